@@ -9,8 +9,8 @@ export interface PlannedBinding {
 }
 
 /** Receives each plan before it is resolved. Returns the tokens whose request-scoped instances must be reported. */
-type OnPlan = (roots: readonly PlannedBinding[]) => ReadonlySet<unknown>;
-type OnInstance = (instance: unknown) => void;
+type PlanListener = (roots: readonly PlannedBinding[]) => ReadonlySet<unknown>;
+type InstanceListener = (instance: unknown) => void;
 
 interface Binding {
   readonly id: number;
@@ -53,15 +53,15 @@ interface InversifyV7Container {
   onActivation(token: unknown, handler: (context: unknown, instance: unknown) => unknown): void;
 }
 
-const IS_PLUGIN = Symbol.for('@inversifyjs/plugin/isPlugin');
+const INVERSIFY_PLUGIN_SYMBOL = Symbol.for('@inversifyjs/plugin/isPlugin');
 
-export function isVersion6(container: object): container is InversifyV6Container {
+export function isInversifyV6Container(container: object): container is InversifyV6Container {
   return 'applyMiddleware' in container;
 }
 
 /** Uses the parent's own class, because a process may have loaded both the ESM and CommonJS builds of Inversify. */
-export function childOf<C extends object>(parent: C): C {
-  if (isVersion6(parent)) return parent.createChild() as C;
+export function createChildContainer<C extends object>(parent: C): C {
+  if (isInversifyV6Container(parent)) return parent.createChild() as C;
   let base = parent.constructor;
   // A subclass may have a different constructor.
   while (Reflect.getPrototypeOf(base) !== Function.prototype) base = Reflect.getPrototypeOf(base) as typeof base;
@@ -73,29 +73,33 @@ export async function unbindAll(container: { unbindAll(): unknown; unbindAllAsyn
 }
 
 /** Observes every resolution that starts in `container`. An error from `onPlan` cancels the resolution. */
-export function observeResolutions(container: object, onPlan: OnPlan, onInstance: OnInstance = () => undefined): void {
-  if (isVersion6(container)) observeWithMiddleware(container, onPlan, onInstance);
+export function observeResolutions(
+  container: object,
+  onPlan: PlanListener,
+  onInstance: InstanceListener = () => undefined,
+): void {
+  if (isInversifyV6Container(container)) observeWithMiddleware(container, onPlan, onInstance);
   else observeWithPlugin(container as InversifyV7Container, onPlan, onInstance);
 }
 
-function observeWithPlugin(container: InversifyV7Container, onPlan: OnPlan, onInstance: OnInstance): void {
+function observeWithPlugin(container: InversifyV7Container, onPlan: PlanListener, onInstance: InstanceListener): void {
   const activated = (_: unknown, instance: unknown): unknown => {
     onInstance(instance);
     return instance;
   };
   container.register(
     class {
-      readonly [IS_PLUGIN] = true;
+      readonly [INVERSIFY_PLUGIN_SYMBOL] = true;
       load(api: PluginApi): void {
         api.onPlan((_, { tree }) => {
-          for (const token of onPlan(bindingsOf(tree.root))) container.onActivation(token, activated);
+          for (const token of onPlan(plannedBindingsOfService(tree.root))) container.onActivation(token, activated);
         });
       }
     },
   );
 }
 
-function bindingsOf(service: ServiceNode | undefined): PlannedBinding[] {
+function plannedBindingsOfService(service: ServiceNode | undefined): PlannedBinding[] {
   return [service?.bindings ?? []].flat().map((node) => {
     const { binding, constructorParams = [], propertyParams, params = [], redirection, redirections = [] } = node;
     const services = [
@@ -105,18 +109,26 @@ function bindingsOf(service: ServiceNode | undefined): PlannedBinding[] {
       redirection,
       { bindings: redirections },
     ];
-    return { token: binding.serviceIdentifier, scope: binding.scope, dependencies: services.flatMap(bindingsOf) };
+    return {
+      token: binding.serviceIdentifier,
+      scope: binding.scope,
+      dependencies: services.flatMap(plannedBindingsOfService),
+    };
   });
 }
 
 /** Version 6 does not run a child container's activation hooks for its parent's bindings, so read the request cache. */
-function observeWithMiddleware(container: InversifyV6Container, onPlan: OnPlan, onInstance: OnInstance): void {
+function observeWithMiddleware(
+  container: InversifyV6Container,
+  onPlan: PlanListener,
+  onInstance: InstanceListener,
+): void {
   container.applyMiddleware((next) => (args) => {
     let report = (): void => undefined;
     const contextInterceptor = (context: InversifyV6Context): InversifyV6Context => {
       const { rootRequest } = context.plan;
       const tokens = new Map<number, unknown>();
-      const wanted = onPlan(bindingsOfRequest(rootRequest, tokens));
+      const wanted = onPlan(plannedBindingsOfRequest(rootRequest, tokens));
       report = () => {
         for (const [id, instance] of rootRequest.requestScope) {
           if (!wanted.has(tokens.get(id))) continue;
@@ -134,11 +146,11 @@ function observeWithMiddleware(container: InversifyV6Container, onPlan: OnPlan, 
   });
 }
 
-function bindingsOfRequest(
+function plannedBindingsOfRequest(
   { bindings, childRequests }: InversifyV6Request,
   tokens: Map<number, unknown>,
 ): PlannedBinding[] {
-  const dependencies = childRequests.flatMap((child) => bindingsOfRequest(child, tokens));
+  const dependencies = childRequests.flatMap((child) => plannedBindingsOfRequest(child, tokens));
   const [binding] = bindings;
   // A multi-injection has a child request for each binding.
   if (binding === undefined || bindings.length > 1) return dependencies;

@@ -9,13 +9,19 @@ import {
   type ResolvableClass,
 } from '../src/index.js';
 import { isWorkflowClass } from './class-record.js';
-import { childOf, isVersion6, observeResolutions, unbindAll, type PlannedBinding } from './inversify-versions.js';
+import {
+  createChildContainer,
+  isInversifyV6Container,
+  observeResolutions,
+  unbindAll,
+  type PlannedBinding,
+} from './inversify-versions.js';
 
 /** The token of the current `Delivery`, or of the array of deliveries in a batch handler. */
 export const DELIVERY: unique symbol = Symbol.for('pulsework.delivery');
 
 /** Marks inversify's binding and decorator errors, as opposed to errors thrown by constructors. */
-const INVERSIFY_ERROR = Symbol.for('@inversifyjs/core/InversifyCoreError');
+const INVERSIFY_ERROR_SYMBOL = Symbol.for('@inversifyjs/core/InversifyCoreError');
 
 /**
  * Creates handler instances with an inversify container. Use one resolver per runtime.
@@ -34,7 +40,7 @@ const INVERSIFY_ERROR = Symbol.for('@inversifyjs/core/InversifyCoreError');
  * const runtime = await Runtime.start({ transport, handlers: [Billing], resolve: inversifyResolver(container) });
  */
 export function inversifyResolver(container: Container): HandlerResolver {
-  const child = childOf(container);
+  const child = createChildContainer(container);
   const instances = new Map<ResolvableClass, Promise<object>>();
   const references = new Map<ResolvableClass, object>();
   return {
@@ -47,13 +53,13 @@ export function inversifyResolver(container: Container): HandlerResolver {
       return child.getAsync(referenceClass);
     },
     resolve(handlerClass) {
-      if (isWorkflowClass(handlerClass)) return instanceOf(handlerClass, child);
-      const instance = instances.get(handlerClass) ?? instanceOf(handlerClass, child);
+      if (isWorkflowClass(handlerClass)) return resolveInstance(handlerClass, child);
+      const instance = instances.get(handlerClass) ?? resolveInstance(handlerClass, child);
       instances.set(handlerClass, instance);
       return instance;
     },
-    isScoped: (handlerClass, declared) => isScoped(handlerClass, declared, child),
-    resolveScoped: (handlerClass, scope) => scopedInstanceOf(handlerClass, scope, child),
+    isScoped: (handlerClass, declared) => isMessageScoped(handlerClass, declared, child),
+    resolveScoped: (handlerClass, scope) => resolveMessageScopedInstance(handlerClass, scope, child),
     async close() {
       instances.clear();
       await unbindAll(child);
@@ -61,7 +67,7 @@ export function inversifyResolver(container: Container): HandlerResolver {
   };
 }
 
-async function instanceOf(handlerClass: ResolvableClass, child: Container): Promise<object> {
+async function resolveInstance(handlerClass: ResolvableClass, child: Container): Promise<object> {
   try {
     if (!child.isBound(handlerClass)) {
       ensureInjectable(handlerClass, child);
@@ -71,7 +77,7 @@ async function instanceOf(handlerClass: ResolvableClass, child: Container): Prom
     }
     return await child.getAsync(handlerClass);
   } catch (error) {
-    if (typeof error === 'object' && error !== null && INVERSIFY_ERROR in error)
+    if (typeof error === 'object' && error !== null && INVERSIFY_ERROR_SYMBOL in error)
       throw bindingError(handlerClass, error);
     const message = `handler class ${handlerClass.name} could not be created: ${firstLine(error)}`;
     throw new PulseworkError('START_FAILED', message, { cause: error });
@@ -80,7 +86,7 @@ async function instanceOf(handlerClass: ResolvableClass, child: Container): Prom
 
 /** `@injectable()` passes the types from `emitDecoratorMetadata` to Inversify. Version 6 needs it on every class. */
 function ensureInjectable(handlerClass: ResolvableClass, container: Container): void {
-  if (handlerClass.length === 0 && !isVersion6(container)) return;
+  if (handlerClass.length === 0 && !isInversifyV6Container(container)) return;
   try {
     injectable()(handlerClass);
   } catch {
@@ -88,9 +94,9 @@ function ensureInjectable(handlerClass: ResolvableClass, container: Container): 
   }
 }
 
-async function isScoped(handlerClass: ResolvableClass, declared: boolean, parent: Container): Promise<boolean> {
-  const roots = await planOf(handlerClass, parent);
-  const { own, shared } = splitAtSingletons(roots);
+async function isMessageScoped(handlerClass: ResolvableClass, declared: boolean, parent: Container): Promise<boolean> {
+  const roots = await planDependencyTree(handlerClass, parent);
+  const { own, shared } = splitOwnAndSharedBindings(roots);
   const subject = `handler class ${handlerClass.name}`;
   if (shared.some(({ token }) => token === DELIVERY))
     throw new ConfigurationError([
@@ -104,7 +110,10 @@ async function isScoped(handlerClass: ResolvableClass, declared: boolean, parent
 }
 
 /** Returns the dependency tree without creating any instance. */
-async function planOf(handlerClass: ResolvableClass, parent: Container): Promise<readonly PlannedBinding[]> {
+async function planDependencyTree(
+  handlerClass: ResolvableClass,
+  parent: Container,
+): Promise<readonly PlannedBinding[]> {
   const container = childContainerWithDelivery(parent, undefined);
   let plan: readonly PlannedBinding[] | undefined;
   observeResolutions(container, (roots) => {
@@ -123,7 +132,7 @@ async function planOf(handlerClass: ResolvableClass, parent: Container): Promise
   return plan ?? [];
 }
 
-async function scopedInstanceOf(
+async function resolveMessageScopedInstance(
   handlerClass: ResolvableClass,
   scope: MessageScope,
   parent: Container,
@@ -146,7 +155,7 @@ async function scopedInstanceOf(
 }
 
 function childContainerWithDelivery(parent: Container, delivery: unknown): Container {
-  const container = childOf(parent);
+  const container = createChildContainer(parent);
   container
     .bind(DELIVERY)
     .toDynamicValue(() => delivery)
@@ -156,14 +165,14 @@ function childContainerWithDelivery(parent: Container, delivery: unknown): Conta
 
 /** The request-scoped services that no singleton holds. */
 function disposableTokens(roots: readonly PlannedBinding[]): ReadonlySet<unknown> {
-  const { own, shared } = splitAtSingletons(roots);
+  const { own, shared } = splitOwnAndSharedBindings(roots);
   const tokens = new Set(own.filter(({ scope }) => scope === 'Request').map(({ token }) => token));
   for (const { token } of shared) tokens.delete(token);
   return tokens;
 }
 
 /** Separates singletons and their dependencies from the bindings that each resolution creates. */
-function splitAtSingletons(roots: readonly PlannedBinding[]): Record<'own' | 'shared', PlannedBinding[]> {
+function splitOwnAndSharedBindings(roots: readonly PlannedBinding[]): Record<'own' | 'shared', PlannedBinding[]> {
   const parts: Record<'own' | 'shared', PlannedBinding[]> = { own: [], shared: [] };
   const visit = (binding: PlannedBinding, above: 'own' | 'shared'): void => {
     const part = binding.scope === 'Singleton' ? 'shared' : above;

@@ -4,41 +4,41 @@ import { ConfigurationError, type HandlerResolver, type MessageScope, type Resol
 import { isDecorated, isWorkflowClass } from './class-record.js';
 
 type Module = NonNullable<ReturnType<ModulesContainer['get']>>;
-type Wrapper = NonNullable<ReturnType<Module['providers']['get']>>;
-type ObjectResolver = Extract<HandlerResolver, { resolve: unknown }>;
+type ProviderWrapper = NonNullable<ReturnType<Module['providers']['get']>>;
+type HandlerResolverObject = Extract<HandlerResolver, { resolve: unknown }>;
 
 interface Provider {
-  readonly wrapper: Wrapper;
+  readonly wrapper: ProviderWrapper;
   readonly moduleRef: ModuleRef;
 }
 
 export class NestProviders {
-  readonly #providers = new Map<ResolvableClass, Provider>();
+  readonly #providerByClass = new Map<ResolvableClass, Provider>();
 
   constructor(modules: ModulesContainer) {
     for (const host of modules.values()) {
       const moduleRef = host.getProviderByKey<ModuleRef>(ModuleRef).instance;
       for (const wrapper of [...host.providers.values(), ...host.controllers.values()]) {
         const found = decoratedClassOf(wrapper);
-        if (found !== undefined && !wrapper.isAlias) this.#providers.set(found, { wrapper, moduleRef });
+        if (found !== undefined && !wrapper.isAlias) this.#providerByClass.set(found, { wrapper, moduleRef });
       }
     }
   }
 
   get handlers(): readonly ResolvableClass[] {
-    return [...this.#providers.keys()].filter(isDecorated);
+    return [...this.#providerByClass.keys()].filter(isDecorated);
   }
 
   get workflows(): readonly ResolvableClass[] {
-    return [...this.#providers.keys()].filter(isWorkflowClass);
+    return [...this.#providerByClass.keys()].filter(isWorkflowClass);
   }
 
   /** Resolves the providers, and leaves other classes to `others`. */
-  resolver(others: HandlerResolver | undefined): HandlerResolver {
+  resolverWithFallback(others: HandlerResolver | undefined): HandlerResolver {
     if (others === undefined) return this;
-    const fallback: ObjectResolver = typeof others === 'function' ? { resolve: others } : others;
-    const pick = (handlerClass: ResolvableClass): ObjectResolver =>
-      this.#providers.has(handlerClass) ? this : fallback;
+    const fallback: HandlerResolverObject = typeof others === 'function' ? { resolve: others } : others;
+    const pick = (handlerClass: ResolvableClass): HandlerResolverObject =>
+      this.#providerByClass.has(handlerClass) ? this : fallback;
     return {
       resolve: (handlerClass) => pick(handlerClass).resolve(handlerClass),
       resolveScoped: (handlerClass, scope) =>
@@ -59,7 +59,7 @@ export class NestProviders {
   }
 
   resolve(handlerClass: ResolvableClass): Promise<object> {
-    if (isWorkflowClass(handlerClass)) return this.#create(handlerClass, ContextIdFactory.create());
+    if (isWorkflowClass(handlerClass)) return this.#createInstance(handlerClass, ContextIdFactory.create());
     const { wrapper, moduleRef } = this.#providerOf(handlerClass);
     return moduleRef.resolve(wrapper.token);
   }
@@ -69,7 +69,7 @@ export class NestProviders {
     const contextId = ContextIdFactory.create();
     moduleRef.registerRequestByContextId(scope.batch ?? scope.delivery, contextId);
     try {
-      return await this.#create(handlerClass, contextId);
+      return await this.#createInstance(handlerClass, contextId);
     } finally {
       for (const each of requestScopedProviders(wrapper, new Set())) {
         const { isResolved, instance } = each.getInstanceByContextId(contextId);
@@ -79,21 +79,21 @@ export class NestProviders {
   }
 
   /** Creates a new instance, even of a class that Nest treats as a singleton. */
-  #create(handlerClass: ResolvableClass, contextId: ContextId): Promise<object> {
+  #createInstance(handlerClass: ResolvableClass, contextId: ContextId): Promise<object> {
     const { wrapper, moduleRef } = this.#providerOf(handlerClass);
     if (wrapper.isDependencyTreeStatic() && wrapper.metatype === handlerClass) return moduleRef.create(handlerClass);
     return moduleRef.resolve(wrapper.token, contextId);
   }
 
   #providerOf(handlerClass: ResolvableClass): Provider {
-    const provider = this.#providers.get(handlerClass);
+    const provider = this.#providerByClass.get(handlerClass);
     if (provider !== undefined) return provider;
     throw new ConfigurationError([`class ${handlerClass.name}: add it to the "providers" of a Nest module`]);
   }
 }
 
 /** A request-scoped factory has no instance yet, so only its token can name the class. */
-function decoratedClassOf(wrapper: Wrapper): ResolvableClass | undefined {
+function decoratedClassOf(wrapper: ProviderWrapper): ResolvableClass | undefined {
   const { instance, metatype, token } = wrapper;
   const prototype = typeof instance === 'object' && instance !== null ? Reflect.getPrototypeOf(instance) : null;
   const candidates = [metatype, prototype?.constructor, wrapper.isDependencyTreeStatic() ? undefined : token];
@@ -103,11 +103,11 @@ function decoratedClassOf(wrapper: Wrapper): ResolvableClass | undefined {
 }
 
 /** The request-scoped providers in a dependency tree, dependencies first. */
-function requestScopedProviders(wrapper: Wrapper | undefined, seen: Set<Wrapper>): Wrapper[] {
+function requestScopedProviders(wrapper: ProviderWrapper | undefined, seen: Set<ProviderWrapper>): ProviderWrapper[] {
   if (wrapper === undefined || seen.has(wrapper) || wrapper.isDependencyTreeStatic()) return [];
   seen.add(wrapper);
-  const parameters = wrapper.getCtorMetadata() as Wrapper[] | undefined;
-  const properties = wrapper.getPropertiesMetadata() as { readonly wrapper: Wrapper }[] | undefined;
+  const parameters = wrapper.getCtorMetadata() as ProviderWrapper[] | undefined;
+  const properties = wrapper.getPropertiesMetadata() as { readonly wrapper: ProviderWrapper }[] | undefined;
   const dependencies = [...(parameters ?? []), ...(properties ?? []).map((property) => property.wrapper)];
   return [...dependencies.flatMap((dependency) => requestScopedProviders(dependency, seen)), wrapper];
 }

@@ -42,7 +42,7 @@ export class PulseworkModule {
   }
 
   static forRootAsync({ imports = [], inject = [], useFactory }: PulseworkModuleAsyncOptions): DynamicModule {
-    const drain = { provide: 'drain', inject: [Worker, ModulesContainer], useFactory: orderHooks };
+    const drain = { provide: 'drain', inject: [Worker, ModulesContainer], useFactory: orderModuleLifecycleHooks };
     return {
       module: PulseworkModule,
       global: true,
@@ -68,7 +68,7 @@ class PulseworkShutdownModule {}
  * Nest bootstraps the modules that are farthest from the root first, and destroys them last. The runtime must start
  * before other modules publish, and must drain before they close their connections, so each step has its own module.
  */
-function orderHooks(worker: Worker, modules: ModulesContainer): object {
+function orderModuleLifecycleHooks(worker: Worker, modules: ModulesContainer): object {
   for (const each of modules.values()) {
     if (each.metatype === PulseworkModule) each.distance = Infinity;
     if (each.metatype === PulseworkShutdownModule) each.distance = -1;
@@ -97,12 +97,12 @@ class Worker {
     const application: PulseworkConfig = {
       ...config,
       logger,
-      resolve: providers.resolver(config.resolve),
+      resolve: providers.resolverWithFallback(config.resolve),
       handlers: [...new Set([...providers.handlers, ...handlers])],
       references: [this.runtimeRef, this.workflowsRef, ...references],
       workflows: workflows && {
         ...workflows,
-        resolve: workflows.resolve && providers.resolver(workflows.resolve),
+        resolve: workflows.resolve && providers.resolverWithFallback(workflows.resolve),
         definitions: definitions as WorkflowsOptions['definitions'],
       },
     };

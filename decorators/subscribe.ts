@@ -26,7 +26,7 @@ export interface SubscribeOptions extends HandlerOptions {
 }
 
 /** Options for a method that handles one message at a time. */
-type SingleOptions = SubscribeOptions & { readonly batch?: undefined };
+type SingleMessageOptions = SubscribeOptions & { readonly batch?: undefined };
 type BatchSubscribeOptions = SubscribeOptions & { readonly batch: BatchOptions };
 
 /**
@@ -50,7 +50,7 @@ export type BatchMethodDecorator<Payload> = <Method extends BatchHandlerFunction
   descriptor: TypedPropertyDescriptor<Method>,
 ) => void;
 
-type SingleDecorator<Payload> = CheckedDecorator<HandlerFunction<Payload>>;
+type SingleMessageDecorator<Payload> = CheckedDecorator<HandlerFunction<Payload>>;
 type BatchDecorator<Payload> = CheckedDecorator<BatchHandlerFunction<Payload>>;
 
 /**
@@ -70,12 +70,12 @@ export function Subscribe<const S extends Source, T = unknown>(
 ): BatchDecorator<PayloadOf<S, T>>;
 export function Subscribe<Schema extends StandardSchemaV1>(
   source: string | { readonly pattern: RegExp },
-  options: SingleOptions & SourcePayload<Schema> & { readonly payload: Schema },
-): SingleDecorator<StandardSchemaV1.InferOutput<Schema>>;
+  options: SingleMessageOptions & SourcePayload<Schema> & { readonly payload: Schema },
+): SingleMessageDecorator<StandardSchemaV1.InferOutput<Schema>>;
 export function Subscribe<const S extends Source, T = unknown>(
   source: S,
-  options?: SingleOptions & SourceCodec<T>,
-): SingleDecorator<PayloadOf<S, T>>;
+  options?: SingleMessageOptions & SourceCodec<T>,
+): SingleMessageDecorator<PayloadOf<S, T>>;
 // The compiler reports the last overload when none matches, so this one accepts every valid combination of options.
 export function Subscribe<const S extends Source>(
   source: S,
@@ -85,14 +85,14 @@ export function Subscribe(source: Source, options: SubscribeOptions & SourcePayl
   return (target: object, method: string | symbol | object, descriptor?: unknown): void => {
     if (typeof method === 'object') {
       const context = method as ClassMemberDecoratorContext;
-      return recordMethod(metadataOf(context), { method: context.name, source, options });
+      return recordMethod(requireDecoratorMetadata(context), { method: context.name, source, options });
     }
     if (descriptor === undefined) throw notAMethodError(method);
     recordMethod(typeof target === 'function' ? target : target.constructor, { method, source, options });
   };
 }
 
-function metadataOf(context: ClassMemberDecoratorContext): object {
+function requireDecoratorMetadata(context: ClassMemberDecoratorContext): object {
   if (context.kind !== 'method' || context.static || context.private) throw notAMethodError(context.name);
   const { metadata } = context as { readonly metadata?: object };
   if (metadata !== undefined) return metadata;

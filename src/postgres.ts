@@ -18,7 +18,7 @@ import {
 import { PostgresOutboxStore } from './stores/postgres/postgres-outbox-store.js';
 import { PostgresWorkflowStore } from './stores/postgres/postgres-workflow-store.js';
 import type { WorkflowStore } from './ports/workflow-store.js';
-import { realTurn } from './system/real-turns.js';
+import { waitForRealEventLoopTurn } from './system/real-turns.js';
 import { systemClock } from './system/system-clock.js';
 
 export type {
@@ -97,5 +97,5 @@ export function postgresEffects(options: PostgresStoreOptions): EffectStore<Post
  */
 export function postgresWorkflowStore(options: PostgresStoreOptions): WorkflowStore {
   const { database, schema } = resolvePostgresOptions('postgresWorkflowStore', options, systemClock);
-  return new PostgresWorkflowStore(database, schema, realTurn);
+  return new PostgresWorkflowStore(database, schema, waitForRealEventLoopTurn);
 }

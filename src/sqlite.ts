@@ -8,7 +8,7 @@ import { resolveSqliteStoreOptions, type SqliteStoreOptions } from './stores/sql
 import { SqliteBrokerStore } from './stores/sqlite/broker/sqlite-broker-store.js';
 import { SqliteEffectStore } from './stores/sqlite/application/sqlite-effect-store.js';
 import {
-  SqliteIdempotencyKeys,
+  SqliteIdempotencyStoreImpl,
   type SqliteIdempotencyStore,
 } from './stores/sqlite/application/sqlite-idempotency-store.js';
 import {
@@ -100,7 +100,7 @@ export function sqliteAttemptStore(options: SqliteAttemptOptions): AttemptStore 
  * const store = sqliteIdempotencyStore({ path: 'keys.db' });
  */
 export function sqliteIdempotencyStore(options: SqliteTableOptions): SqliteIdempotencyStore {
-  return new SqliteIdempotencyKeys(resolveSqliteTableOptions('sqliteIdempotencyStore', options, systemClock));
+  return new SqliteIdempotencyStoreImpl(resolveSqliteTableOptions('sqliteIdempotencyStore', options, systemClock));
 }
 
 /**
@@ -123,7 +123,7 @@ export function sqliteOutbox(options: SqliteUserDatabaseOptions): SyncOutbox<Sql
  */
 export function sqliteEffects(options: SqliteUserDatabaseOptions): EffectStore<SqliteDatabase> {
   const settings = resolveSqliteUserDatabaseOptions('sqliteEffects', options, systemClock);
-  return new SqliteEffectStore({ ...settings, place: options.database });
+  return new SqliteEffectStore({ ...settings, pathOrDatabase: options.database });
 }
 
 /**

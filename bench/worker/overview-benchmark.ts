@@ -29,7 +29,7 @@ async function measure(): Promise<Measurement> {
   const runtime = await Runtime.start({ transport, handlers, plugins: [plugin], status: true, logger: SILENT });
   const countWorkers = async (): Promise<number | undefined> =>
     ((await (await fetch(`${plugin.url}api/overview`)).json()) as Overview).handlers[0]?.worker?.workers;
-  const own = internalsOf(runtime).statusReporter()?.report({ failures: 3, retries: 3, blockedKeys: 10 });
+  const own = internalsOf(runtime).statusReporter()?.buildReport({ maxFailures: 3, maxRetries: 3, maxBlockedKeys: 10 });
   if (own === undefined) throw new Error('the runtime has no status reporter');
   const report = { ...own, handlers: own.handlers.map((handler) => ({ ...handler, latency: LATENCY })) };
   await countWorkers();

@@ -1,6 +1,6 @@
 // The progress and results of redrives and purges. They run on the server, so every tab shows them.
 import type { VNode } from 'preact';
-import type { LetterChange } from '../../src/operations/dead-letters/browsing/types.js';
+import type { RedriveOrPurgeJob } from '../../src/operations/dead-letters/browsing/types.js';
 import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
@@ -10,8 +10,8 @@ import { usePoll } from '../frame/use-poll.js';
 const MAX_FINISHED = 3;
 
 /** Shows every running change, and the latest finished ones that `about` accepts. */
-export function Activity({ about = () => true }: { about?: (change: LetterChange) => boolean }): VNode | null {
-  const { data = [] } = usePoll<LetterChange[]>('dead-letters/changes', {}, (changes) =>
+export function Activity({ about = () => true }: { about?: (change: RedriveOrPurgeJob) => boolean }): VNode | null {
+  const { data = [] } = usePoll<RedriveOrPurgeJob[]>('dead-letters/changes', {}, (changes) =>
     changes.some(isActive) ? 500 : 2_000,
   );
   const finished = data.filter((change) => !isActive(change) && about(change)).slice(0, MAX_FINISHED);
@@ -28,7 +28,7 @@ export function Activity({ about = () => true }: { about?: (change: LetterChange
   );
 }
 
-function Entry({ change }: { change: LetterChange }): VNode {
+function Entry({ change }: { change: RedriveOrPurgeJob }): VNode {
   const { id, action, state, handler, topics, search, reason, error, confirmedAtMs = 0 } = change;
   const { completed, failed, total } = countsOf(change);
   const [tone, label] = badgeOf(change);
@@ -67,15 +67,15 @@ function Entry({ change }: { change: LetterChange }): VNode {
   );
 }
 
-function isActive({ state }: LetterChange): boolean {
+function isActive({ state }: RedriveOrPurgeJob): boolean {
   return state === 'running' || state === 'cancelling';
 }
 
-function countsOf({ progress, counted }: LetterChange): Record<'completed' | 'failed' | 'total', number> {
+function countsOf({ progress, counted }: RedriveOrPurgeJob): Record<'completed' | 'failed' | 'total', number> {
   return { completed: progress?.completed ?? 0, failed: progress?.failed ?? 0, total: counted?.selected ?? 0 };
 }
 
-function badgeOf(change: LetterChange): [Tone, string] {
+function badgeOf(change: RedriveOrPurgeJob): [Tone, string] {
   const { state, counted } = change;
   const { completed, failed, total } = countsOf(change);
   if (isActive(change)) return ['info', state === 'running' ? 'Running' : 'Cancelling'];
@@ -85,7 +85,7 @@ function badgeOf(change: LetterChange): [Tone, string] {
   return ['good', counted?.routes['retry-topic'] === undefined ? 'Succeeded' : 'Sent'];
 }
 
-function remarksOn(change: LetterChange): string[] {
+function remarksOn(change: RedriveOrPurgeJob): string[] {
   const { state, counted, progress } = change;
   const { completed, failed, total } = countsOf(change);
   const rest = total - completed - failed;

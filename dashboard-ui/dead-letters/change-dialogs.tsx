@@ -1,7 +1,11 @@
 // Starts a redrive or purge: an optional edit, a count on the server, and a confirmation of that count.
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ChangeRequest, LetterChange, LetterFilter } from '../../src/operations/dead-letters/browsing/types.js';
+import type {
+  RedriveOrPurgeRequest,
+  RedriveOrPurgeJob,
+  LetterFilter,
+} from '../../src/operations/dead-letters/browsing/types.js';
 import { Action, Dialog } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
@@ -20,10 +24,10 @@ interface ButtonProps {
 }
 
 export function ChangeButtons({ target, noun = '', payload, onConfirmed }: ButtonProps): VNode {
-  const [prepared, setPrepared] = useState<LetterChange>();
+  const [prepared, setPrepared] = useState<RedriveOrPurgeJob>();
   const [draft, setDraft] = useState(payload);
-  const prepare = async (request: ChangeRequest): Promise<void> =>
-    setPrepared(await post<LetterChange>('dead-letters/prepare', { ...target, ...request }));
+  const prepare = async (request: RedriveOrPurgeRequest): Promise<void> =>
+    setPrepared(await post<RedriveOrPurgeJob>('dead-letters/prepare', { ...target, ...request }));
   return (
     <>
       <Action label={`Redrive ${noun}`.trim()} kind="primary" run={() => prepare({ action: 'redrive' })} />
@@ -61,13 +65,13 @@ export function ChangeButtons({ target, noun = '', payload, onConfirmed }: Butto
 }
 
 interface ConfirmationProps extends Pick<ButtonProps, 'onConfirmed'> {
-  readonly prepared: LetterChange;
+  readonly prepared: RedriveOrPurgeJob;
   readonly onClose: () => void;
 }
 
 function Confirmation({ prepared, onConfirmed, onClose }: ConfirmationProps): VNode {
   const { id, action, letter, handler, search, topics } = prepared;
-  const poll = usePoll<LetterChange>('dead-letters/change', { change: id }, ({ state }) =>
+  const poll = usePoll<RedriveOrPurgeJob>('dead-letters/change', { change: id }, ({ state }) =>
     state === 'counting' ? 200 : Infinity,
   );
   const count = poll.data?.counted?.selected ?? 0;
@@ -108,14 +112,18 @@ function Confirmation({ prepared, onConfirmed, onClose }: ConfirmationProps): VN
   );
 }
 
-function subjectOf({ letter, isEdited, ids, search, group }: LetterChange): string {
+function subjectOf({ letter, isEdited, ids, search, group }: RedriveOrPurgeJob): string {
   if (letter !== undefined) return isEdited ? 'the edited letter' : 'the letter';
   if (ids !== undefined) return 'the selected letters';
   if (search !== undefined) return 'all matching letters';
   return group === undefined ? 'all letters of the handler' : 'the whole group';
 }
 
-function Reasons({ counted: { reasons = [], selected } }: { counted: NonNullable<LetterChange['counted']> }): VNode {
+function Reasons({
+  counted: { reasons = [], selected },
+}: {
+  counted: NonNullable<RedriveOrPurgeJob['counted']>;
+}): VNode {
   const others = reasons.reduce((rest, { count }) => rest - count, selected);
   return (
     <div class="letters-reasons" role="group" aria-label="Reasons" tabIndex={0}>
@@ -138,7 +146,7 @@ function Reasons({ counted: { reasons = [], selected } }: { counted: NonNullable
   );
 }
 
-function Count({ change }: { change: LetterChange }): VNode {
+function Count({ change }: { change: RedriveOrPurgeJob }): VNode {
   const { state, counted, progress, error } = change;
   if (state === 'counting')
     return (
@@ -176,8 +184,8 @@ function Consequences({
   change,
   counted,
 }: {
-  change: LetterChange;
-  counted: NonNullable<LetterChange['counted']>;
+  change: RedriveOrPurgeJob;
+  counted: NonNullable<RedriveOrPurgeJob['counted']>;
 }): VNode {
   const { standalone } = useSession();
   const { handler, 'retry-topic': retried } = counted.routes;

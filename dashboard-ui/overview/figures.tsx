@@ -1,6 +1,6 @@
 // Figures and labels that the overview and the handler view share.
 import type { JSX } from 'preact';
-import type { Coverage, HandlerStatus, WorkerFigures } from '../../src/operations/monitor/types.js';
+import type { StatsAvailability, HandlerStatus, WorkerFigures } from '../../src/operations/monitor/types.js';
 import { shortTopic } from '../frame/format.js';
 import { Badge, Notice } from '../frame/layout.js';
 
@@ -36,7 +36,7 @@ export function StatusBadge({ status }: { readonly status: HandlerStatus }): JSX
 }
 
 /** Says which figures are missing, and how to get them. */
-export function CoverageNote({ hasWorker, workerScope, brokerStats }: Coverage): JSX.Element | null {
+export function CoverageNote({ hasWorker, workerScope, brokerStats }: StatsAvailability): JSX.Element | null {
   if (hasWorker && brokerStats === 'available') return null;
   return (
     <Notice tone="neutral">

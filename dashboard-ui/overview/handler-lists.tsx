@@ -1,7 +1,7 @@
 // The tables of the handler view.
 import type { JSX } from 'preact';
-import type { FromWorker, HandlerDetail, WorkerScope } from '../../src/operations/monitor/types.js';
-import type { BlockedKeyRow, Excerpt, MessageReference } from '../../src/runtime/status/report-types.js';
+import type { WithWorkerId, HandlerDetail, WorkerScope } from '../../src/operations/monitor/types.js';
+import type { BlockedKeyRow, TruncatedList, MessageReference } from '../../src/runtime/status/report-types.js';
 import { Action } from '../frame/actions.js';
 import { formatCount, formatDuration, plural } from '../frame/format.js';
 import { Badge, Card, Empty, Time } from '../frame/layout.js';
@@ -12,7 +12,7 @@ import { sendCommand } from './handler-controls.js';
 
 const MESSAGE = {
   header: 'Message',
-  cell: ({ topic, messageId, worker }: FromWorker<MessageReference>) => (
+  cell: ({ topic, messageId, worker }: WithWorkerId<MessageReference>) => (
     <div class="mono nowrap" title={topic}>
       {messageId}
       {worker !== undefined && <div class="muted">{worker}</div>}
@@ -28,11 +28,11 @@ const KEY = {
   cell: ({ key }: { readonly key: string | undefined }) => <div class="mono message-key">{key ?? '–'}</div>,
 };
 
-function idOf({ topic, messageId, worker = '' }: FromWorker<MessageReference>): string {
+function idOf({ topic, messageId, worker = '' }: WithWorkerId<MessageReference>): string {
   return `${topic} ${messageId} ${worker}`;
 }
 
-function noteOf({ total, rows }: Excerpt<unknown>, scope: WorkerScope): string {
+function noteOf({ total, rows }: TruncatedList<unknown>, scope: WorkerScope): string {
   return total > rows.length ? `${SCOPES[scope]}, first ${rows.length} of ${formatCount(total)}` : SCOPES[scope];
 }
 

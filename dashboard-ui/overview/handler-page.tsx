@@ -1,6 +1,6 @@
 // The handler view: status, figures, charts and controls of one handler.
 import type { JSX } from 'preact';
-import type { HandlerDetail, SubscriptionPoint } from '../../src/operations/monitor/types.js';
+import type { HandlerDetail, SubscriptionSample } from '../../src/operations/monitor/types.js';
 import type { ActivityPoint } from '../../src/runtime/status/handler-activity.js';
 import { formatCount, formatDuration, formatRate, formatTime, plural } from '../frame/format.js';
 import { Loaded, Notice, PageHeader, Stat, Stats } from '../frame/layout.js';
@@ -23,10 +23,10 @@ const LATENCY: readonly Line<ActivityPoint>[] = [
   { label: 'Median', color: '--good', value: (point) => point.latency?.p50Ms },
   { label: 'p99', color: '--accent', value: (point) => point.latency?.p99Ms },
 ];
-const BACKLOG: readonly Line<SubscriptionPoint>[] = [
+const BACKLOG: readonly Line<SubscriptionSample>[] = [
   { label: 'Unacknowledged entries', color: '--accent', value: ({ backlog }) => backlog },
 ];
-const THROUGHPUT: readonly Line<SubscriptionPoint>[] = [
+const THROUGHPUT: readonly Line<SubscriptionSample>[] = [
   { label: 'Published', color: '--accent', value: ({ publishedPerSecond }) => publishedPerSecond },
   { label: 'Delivered', color: '--good', value: ({ deliveredPerSecond }) => deliveredPerSecond },
 ];

@@ -56,7 +56,7 @@ export class BrokerLifecycle {
     this.#store.changed?.(change);
   }
 
-  whenWritten(): Stored {
+  whenChangesPersisted(): Stored {
     return this.#durableStore?.written();
   }
 

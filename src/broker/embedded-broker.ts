@@ -11,10 +11,10 @@ import { resolveBrokerOptions, type BrokerOptions, type ResolvedBrokerOptions } 
 import { BrokerProducer } from './topics/broker-producer.js';
 import {
   checkConsumerRequest,
-  checkExpiry,
-  checkForce,
+  checkExpireMessagesArguments,
+  checkForceOption,
   checkOrigin,
-  checkPartitions,
+  checkPartitionCount,
   checkProducerRequest,
   checkSubscriptionName,
   type ConsumerRequest,
@@ -29,7 +29,7 @@ import type { EntryOrigin } from './log/entry.js';
 import { EntryFactory } from './log/entry-factory.js';
 import type { FaultOptions } from './clients/fault-options.js';
 import { ConsumerConnection } from './clients/consumer-connection.js';
-import { LedgerIds } from './log/ledger-ids.js';
+import { LedgerIdAllocator } from './log/ledger-ids.js';
 import { startMessageExpiry } from './topics/message-expiry.js';
 import { ProducerHandle } from './clients/producer-handle.js';
 import { TopicRegistry, type TopicsChanged } from './topics/topic-registry.js';
@@ -37,7 +37,7 @@ import { topicStats, type TopicStats } from './topics/topic-stats.js';
 import { BrokerTransactions, type BrokerTransactionOptions } from './transactions/broker-transactions.js';
 import type { PendingAckStoreProvider } from './transactions/pending-ack-store.js';
 import { DispatchScheduler } from './dispatch/dispatch-scheduler.js';
-import { isNonPersistentName, nonPersistentSink } from './topics/non-persistent-topic.js';
+import { isNonPersistentName, withNonPersistentEntryIds } from './topics/non-persistent-topic.js';
 import { SchemaRegistry } from './topics/schema-registry.js';
 
 export interface EmbeddedBrokerOptions extends BrokerOptions {
@@ -63,31 +63,31 @@ export class EmbeddedBroker {
   readonly #store: BrokerStore;
   /** Undefined if transactions are disabled. */
   readonly transactions: BrokerTransactions | undefined;
-  readonly #pendingAcks: PendingAckStoreProvider | undefined;
+  readonly #pendingAckStoreProvider: PendingAckStoreProvider | undefined;
   /** Only one broker uses a store at a time, so transactions from earlier brokers have no owner. */
   readonly #hasExclusiveStore: boolean;
   readonly #scheduler = new DispatchScheduler();
   readonly #faults = new BrokerFaults();
   readonly #entryFactory: EntryFactory;
-  readonly #registry: TopicRegistry;
+  readonly #topicRegistry: TopicRegistry;
   readonly #lifecycle: BrokerLifecycle;
-  readonly #ledgerIds: LedgerIds;
-  readonly #stopExpiry: () => void;
+  readonly #ledgerIdAllocator: LedgerIdAllocator;
+  readonly #stopMessageExpiry: () => void;
   #lastProducerId = 0;
-  #ownProducerName = 'embedded-broker';
+  #internalProducerName = 'embedded-broker';
   #lastSequenceId = -1;
 
   /** @throws ConfigurationError */
   constructor(options: EmbeddedBrokerOptions) {
     this.options = resolveBrokerOptions(options);
     this.clock = options.clock;
-    this.#ledgerIds = new LedgerIds(this.clock.now());
+    this.#ledgerIdAllocator = new LedgerIdAllocator(this.clock.now());
     this.#store = options.store ?? memoryStore;
     const metadata = isDurable(this.#store) ? this.#store.metadata : undefined;
     const transactions = options.transactions ?? (metadata && { store: metadata });
     this.#hasExclusiveStore = transactions?.store === metadata;
     this.transactions = transactions && new BrokerTransactions(transactions, this.clock);
-    this.#pendingAcks = options.pendingAcks ?? this.transactions?.pendingAcks;
+    this.#pendingAckStoreProvider = options.pendingAcks ?? this.transactions?.pendingAcks;
     this.#entryFactory = new EntryFactory(this.options, this.clock);
     this.#lifecycle = new BrokerLifecycle(this.#store, {
       // Find the topics that have transaction records before restoring the topics.
@@ -95,12 +95,14 @@ export class EmbeddedBroker {
       restore: (stored) => this.#restore(stored),
       close: () => this.#closeTransactions(),
     });
-    this.#registry = new TopicRegistry({
+    this.#topicRegistry = new TopicRegistry({
       create: (name) => this.#createTopic(name),
       defer: (report) => this.#scheduler.later(report),
       onChange: (change) => this.#lifecycle.recordChange(change),
     });
-    this.#stopExpiry = startMessageExpiry(this.clock, this.options.messageTtlMs, () => this.#registry.all());
+    this.#stopMessageExpiry = startMessageExpiry(this.clock, this.options.messageTtlMs, () =>
+      this.#topicRegistry.all(),
+    );
   }
 
   /** Whether messages are kept only in memory. */
@@ -123,12 +125,12 @@ export class EmbeddedBroker {
 
   /** Resolves when all changes so far, including synchronous calls, are durable. Undefined if they already are. */
   written(): Stored {
-    return this.#lifecycle.whenWritten();
+    return this.#lifecycle.whenChangesPersisted();
   }
 
   /** Waits for pending writes and releases the durable store. Idempotent. */
   close(): Promise<void> {
-    this.#stopExpiry();
+    this.#stopMessageExpiry();
     return this.#lifecycle.close();
   }
 
@@ -137,8 +139,8 @@ export class EmbeddedBroker {
    * @throws TransportError NOT_SUPPORTED if the topic exists.
    */
   createPartitionedTopic(name: string, partitions: number): void {
-    checkPartitions('createPartitionedTopic', partitions);
-    this.#topics.createPartitioned(this.fullName(name), partitions);
+    checkPartitionCount('createPartitionedTopic', partitions);
+    this.#registryOrThrowIfNotOpen.createPartitioned(this.fullName(name), partitions);
   }
 
   /**
@@ -148,28 +150,28 @@ export class EmbeddedBroker {
    * @throws TransportError NOT_SUPPORTED for a lower count or a non-partitioned topic.
    */
   growPartitions(name: string, partitions: number): void {
-    checkPartitions('growPartitions', partitions);
-    this.#topics.increasePartitions(this.fullName(name), partitions);
+    checkPartitionCount('growPartitions', partitions);
+    this.#registryOrThrowIfNotOpen.increasePartitions(this.fullName(name), partitions);
   }
 
   /** Resolves a topic name to its full form. @throws PulseworkError TOPIC_NAME_INVALID. */
   fullName(name: string): string {
-    return this.#registry.fullName(name);
+    return this.#topicRegistry.fullName(name);
   }
 
   /** Returns the full names of all topics, listing each partition separately. */
   topics(): readonly string[] {
-    return this.#topics.names();
+    return this.#registryOrThrowIfNotOpen.names();
   }
 
   /** Creates a topic without partitions, unless it exists. @internal */
   createTopic(name: string): void {
-    this.#topics.open(this.fullName(name));
+    this.#registryOrThrowIfNotOpen.getOrCreate(this.fullName(name));
   }
 
   /** Whether a topic or partition exists. False for the base name of a partitioned topic. */
   hasTopic(name: string): boolean {
-    return this.#topics.has(this.fullName(name));
+    return this.#registryOrThrowIfNotOpen.has(this.fullName(name));
   }
 
   /**
@@ -177,19 +179,19 @@ export class EmbeddedBroker {
    * @returns A function that stops watching.
    */
   watchTopics(changed: TopicsChanged): () => void {
-    return this.#topics.watch(changed);
+    return this.#registryOrThrowIfNotOpen.watch(changed);
   }
 
   /** Returns a topic's partition names, or its own name if it is not partitioned. Creates a missing topic. */
   partitionsOf(name: string): readonly string[] {
     const full = this.fullName(name);
-    if (this.#topics.partitions(full) === 0) this.#topics.open(full);
-    return this.#topics.partitionNames(full);
+    if (this.#registryOrThrowIfNotOpen.partitionCount(full) === 0) this.#registryOrThrowIfNotOpen.getOrCreate(full);
+    return this.#registryOrThrowIfNotOpen.partitionNames(full);
   }
 
   /** Returns the number of partitions, or 0 if the topic is not partitioned or does not exist. */
   partitionCount(name: string): number {
-    return this.#topics.partitions(this.fullName(name));
+    return this.#registryOrThrowIfNotOpen.partitionCount(this.fullName(name));
   }
 
   /**
@@ -198,8 +200,8 @@ export class EmbeddedBroker {
    * @throws TransportError TOPIC_NOT_FOUND; NOT_ALLOWED while clients are connected, unless `force` is set.
    */
   deleteTopic(name: string, options: ForceOption = {}): void {
-    checkForce('deleteTopic', options);
-    this.#topics.delete(this.fullName(name), options.force === true);
+    checkForceOption('deleteTopic', options);
+    this.#registryOrThrowIfNotOpen.delete(this.fullName(name), options.force === true);
     this.schemas.delete(this.fullName(name));
   }
 
@@ -210,7 +212,7 @@ export class EmbeddedBroker {
    * @throws TransportError TOPIC_NOT_FOUND.
    */
   terminate(name: string): ReadonlyMap<string, MessageId | undefined> {
-    const topics = this.#topics.existingTopicsOf(this.fullName(name));
+    const topics = this.#registryOrThrowIfNotOpen.requireTopicOrPartitions(this.fullName(name));
     return new Map(topics.map((topic) => [topic.name, topic.terminate()]));
   }
 
@@ -223,9 +225,9 @@ export class EmbeddedBroker {
   async publish(topic: string, message: EncodedMessage, origin?: EntryOrigin): Promise<MessageId> {
     const copy = this.#entryFactory.message(message);
     if (origin !== undefined) checkOrigin(origin);
-    const target = this.#route(topic, copy);
+    const target = this.#resolvePublishTopic(topic, copy);
     const { id, stored } = target.append(
-      this.#entryFactory.single(copy, target.name, origin ?? this.#brokerEntryOrigin()),
+      this.#entryFactory.single(copy, target.name, origin ?? this.#nextInternalProducerOrigin()),
     );
     if (stored !== undefined) await stored;
     return id;
@@ -243,9 +245,9 @@ export class EmbeddedBroker {
     const copies = this.#entryFactory.batch(messages);
     if (origin !== undefined) checkOrigin(origin);
     const [first] = copies;
-    const target = this.#route(topic, first as EncodedMessage);
+    const target = this.#resolvePublishTopic(topic, first as EncodedMessage);
     const { id, stored } = target.append(
-      this.#entryFactory.batched(copies, target.name, origin ?? this.#brokerEntryOrigin(copies.length)),
+      this.#entryFactory.batched(copies, target.name, origin ?? this.#nextInternalProducerOrigin(copies.length)),
     );
     if (stored !== undefined) await stored;
     return copies.map((_, batchIndex) => ({ ...id, batchIndex }));
@@ -257,13 +259,13 @@ export class EmbeddedBroker {
    */
   subscribe(request: ConsumerRequest, sink: ConsumerSink): ConsumerHandle {
     checkConsumerRequest(request, sink);
-    const topic = this.#nonPartitionedTopic(request.topic, 'subscribe');
+    const topic = this.#requireNonPartitionedTopic(request.topic, 'subscribe');
     const subscription = topic.subscription(request.subscription, request.initialPosition);
     const maxUnacked = supportsIndividualRedelivery(request.type) ? this.options.maxUnackedPerConsumer : Infinity;
     const { consumerName: name, priority = 0, type, stickyRanges, allowOutOfOrder = false } = request;
     const keyShared = type === 'key-shared' ? { stickyRanges, allowOutOfOrder } : undefined;
     const settings = { name, priority, maxUnacked, keyShared, nowMs: this.clock.now() };
-    const connection = new ConsumerConnection(topic.isVolatile ? nonPersistentSink(sink) : sink, {
+    const connection = new ConsumerConnection(topic.isVolatile ? withNonPersistentEntryIds(sink) : sink, {
       target: { topic: topic.name, subscription: request.subscription },
       faults: this.#faults,
       clock: this.clock,
@@ -284,7 +286,7 @@ export class EmbeddedBroker {
    */
   producer(request: ProducerRequest, disconnected: () => void = () => undefined): ProducerHandle {
     checkProducerRequest(request, disconnected);
-    const topic = this.#nonPartitionedTopic(request.topic, 'publish');
+    const topic = this.#requireNonPartitionedTopic(request.topic, 'publish');
     const { producerName: name = this.newProducerName(), accessMode = 'shared' } = request;
     const producer = new BrokerProducer({ name, accessMode, disconnected });
     const lastSequenceId = topic.attach(producer);
@@ -301,7 +303,7 @@ export class EmbeddedBroker {
     if (isNonPersistentName(full))
       throw notSupported(`cannot create a durable subscription on non-persistent topic "${full}"`);
     for (const partition of this.partitionsOf(name))
-      this.#topics.open(partition).subscription(subscription, 'earliest');
+      this.#registryOrThrowIfNotOpen.getOrCreate(partition).subscription(subscription, 'earliest');
   }
 
   /**
@@ -310,9 +312,9 @@ export class EmbeddedBroker {
    * connected, unless `force` is set.
    */
   deleteSubscription(name: string, subscription: string, options: ForceOption = {}): void {
-    checkForce('deleteSubscription', options);
+    checkForceOption('deleteSubscription', options);
     const force = options.force === true;
-    const topics = this.#topics.existingTopicsOf(this.fullName(name));
+    const topics = this.#registryOrThrowIfNotOpen.requireTopicOrPartitions(this.fullName(name));
     for (const topic of topics) topic.checkDeletable(subscription, force);
     for (const topic of topics) topic.deleteSubscription(subscription);
   }
@@ -322,8 +324,8 @@ export class EmbeddedBroker {
    * @throws TransportError TOPIC_NOT_FOUND for an unknown topic or subscription.
    */
   expireMessages(name: string, subscription: string, olderThanMs: number): void {
-    checkExpiry(subscription, olderThanMs);
-    const topics = this.#topics.existingTopicsOf(this.fullName(name));
+    checkExpireMessagesArguments(subscription, olderThanMs);
+    const topics = this.#registryOrThrowIfNotOpen.requireTopicOrPartitions(this.fullName(name));
     for (const topic of topics) topic.expire(this.clock.now() - olderThanMs, subscription);
   }
 
@@ -335,12 +337,12 @@ export class EmbeddedBroker {
    * @throws TransportError TOPIC_NOT_FOUND.
    */
   unload(name: string): void {
-    for (const topic of this.#topics.existingTopicsOf(this.fullName(name))) topic.unload();
+    for (const topic of this.#registryOrThrowIfNotOpen.requireTopicOrPartitions(this.fullName(name))) topic.unload();
   }
 
   /** Simulates a broker restart by unloading all topics. */
   restart(): void {
-    for (const topic of this.#topics.all()) topic.unload();
+    for (const topic of this.#registryOrThrowIfNotOpen.all()) topic.unload();
   }
 
   /**
@@ -355,7 +357,12 @@ export class EmbeddedBroker {
   /** @throws TransportError TOPIC_NOT_FOUND. */
   stats(name: string): TopicStats {
     const full = this.fullName(name);
-    return topicStats(full, this.#topics.partitions(full), this.#topics.existingTopicsOf(full), this.clock.now());
+    return topicStats(
+      full,
+      this.#registryOrThrowIfNotOpen.partitionCount(full),
+      this.#registryOrThrowIfNotOpen.requireTopicOrPartitions(full),
+      this.clock.now(),
+    );
   }
 
   /** Generates a producer name that is unique on this broker. */
@@ -364,40 +371,40 @@ export class EmbeddedBroker {
     return `embedded-${this.#lastProducerId}`;
   }
 
-  get #topics(): TopicRegistry {
+  get #registryOrThrowIfNotOpen(): TopicRegistry {
     if (!this.#lifecycle.isOpen) this.#lifecycle.checkOpen();
-    return this.#registry;
+    return this.#topicRegistry;
   }
 
   #restore(stored: StoredBroker): void {
-    this.#ledgerIds.skipThrough(stored.lastLedgerId);
+    this.#ledgerIdAllocator.skipIdsUpTo(stored.lastLedgerId);
     // Reusing a name from an earlier broker would collide with its sequence ids and chunks.
-    this.#lastProducerId = this.#ledgerIds.next();
-    this.#ownProducerName = `embedded-broker-${this.#lastProducerId}`;
-    this.#registry.restore(stored);
+    this.#lastProducerId = this.#ledgerIdAllocator.next();
+    this.#internalProducerName = `embedded-broker-${this.#lastProducerId}`;
+    this.#topicRegistry.restore(stored);
     this.schemas.restore(stored);
   }
 
   async #closeTransactions(): Promise<void> {
     if (this.transactions === undefined) return;
-    await Promise.all([...this.#registry.all()].map((topic) => topic.closeTransactions()));
+    await Promise.all([...this.#topicRegistry.all()].map((topic) => topic.closeTransactions()));
     await this.transactions.close();
   }
 
-  #route(name: string, message: EncodedMessage): BrokerTopic {
-    const topic = this.#topics.route(name, message);
+  #resolvePublishTopic(name: string, message: EncodedMessage): BrokerTopic {
+    const topic = this.#registryOrThrowIfNotOpen.route(name, message);
     if (topic.producers.isExclusive) throw producerBusy(`topic "${topic.name}" has an existing exclusive producer`);
     if (message.schema !== undefined) this.schemas.register(topic.name, message.schema);
     return topic;
   }
 
   /** @throws TransportError NOT_SUPPORTED for a partitioned topic. */
-  #nonPartitionedTopic(name: string, call: string): BrokerTopic {
+  #requireNonPartitionedTopic(name: string, call: string): BrokerTopic {
     const full = this.fullName(name);
-    if (this.#topics.partitions(full) > 0) {
+    if (this.#registryOrThrowIfNotOpen.partitionCount(full) > 0) {
       throw notSupported(`topic "${full}" is partitioned: ${call} to one of its partitions instead`);
     }
-    return this.#topics.open(full);
+    return this.#registryOrThrowIfNotOpen.getOrCreate(full);
   }
 
   #createTopic(name: string): BrokerTopic {
@@ -407,16 +414,16 @@ export class EmbeddedBroker {
       clock,
       options,
       store: this.#store,
-      pendingAcks: this.#pendingAcks,
+      pendingAcks: this.#pendingAckStoreProvider,
       scheduler: this.#scheduler,
     };
     const { buffers: transactionBuffers } = this.transactions ?? {};
-    return new BrokerTopic({ ...context, transactionBuffers }, () => this.#ledgerIds.next());
+    return new BrokerTopic({ ...context, transactionBuffers }, () => this.#ledgerIdAllocator.next());
   }
 
-  #brokerEntryOrigin(messages = 1): EntryOrigin {
+  #nextInternalProducerOrigin(messages = 1): EntryOrigin {
     const sequenceId = this.#lastSequenceId + 1;
     this.#lastSequenceId += messages;
-    return { producerName: this.#ownProducerName, sequenceId };
+    return { producerName: this.#internalProducerName, sequenceId };
   }
 }

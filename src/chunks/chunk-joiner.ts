@@ -5,13 +5,13 @@ import type { ReceivedMessage } from '../core/message/message.js';
 import type { EntryPosition } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Chunk, ChunkLimits } from './chunk.js';
-import { ChunkedMessage, type ChunkedAcks } from './chunked-acks.js';
+import { ChunkedMessage, type ChunkedMessageAckTracker } from './chunked-acks.js';
 import { comparePositions, samePosition } from '../core/client/entry-order.js';
 import { IncompleteMessage, type JoinedChunks } from './incomplete-message.js';
 import type { UnreadableEntries } from './unreadable-entries.js';
 
 /** Delivering a message as unreadable is final, so it waits this many expiry periods: its producer may be reconnecting. */
-const MAX_EXPIRIES = 5;
+const MAX_EXPIRIES_BEFORE_UNREADABLE = 5;
 /** For the same reason, up to this many incomplete messages are kept while they fit the memory limit. */
 const MAX_INCOMPLETE_MESSAGES = 1_000;
 /** How many times an abandoned message is requested again after its last chunk arrives. */
@@ -19,21 +19,21 @@ const MAX_REDELIVERY_REQUESTS = 3;
 /** How many abandoned messages to remember. Only their entry ids are kept. */
 const MAX_ABANDONED_MESSAGES = 1_000;
 
-export type ChunkVerdict =
+export type AddChunkResult =
   | { readonly kind: 'buffered' }
-  /** `requestedRedeliveries` counts redeliveries that the joiner requested, which are not handler failures. */
-  | { readonly kind: 'joined'; readonly message: JoinedChunks; readonly requestedRedeliveries: number }
+  /** `requestedRedeliveryCount` counts redeliveries that the joiner requested, which are not handler failures. */
+  | { readonly kind: 'joined'; readonly message: JoinedChunks; readonly requestedRedeliveryCount: number }
   /** A duplicate chunk of an acknowledged message. */
   | { readonly kind: 'discard' }
   | { readonly kind: 'redeliver'; readonly entries: readonly EntryPosition[] };
 
 export interface ChunkJoinerDependencies {
   readonly limits: ChunkLimits;
-  readonly acks: ChunkedAcks;
+  readonly acks: ChunkedMessageAckTracker;
   readonly clock: Clock;
   /** Whether the broker is allowed to deliver. Messages do not expire while it is not. */
   readonly canReceive: () => boolean;
-  readonly unreadable: UnreadableEntries;
+  readonly unreadableEntries: UnreadableEntries;
   /** Delivers the chunks of an abandoned message as one unreadable message. Without it they stay at the broker. */
   readonly deliver: ((message: ReceivedMessage) => void) | undefined;
   /**
@@ -47,7 +47,7 @@ export interface ChunkJoinerDependencies {
 
 interface AbandonedMessage {
   entries: readonly EntryPosition[];
-  redeliveryRequests: number;
+  redeliveryRequestCount: number;
 }
 
 export class ChunkJoiner {
@@ -56,8 +56,8 @@ export class ChunkJoiner {
   readonly #incompleteMessages = new Map<string, IncompleteMessage>();
   readonly #abandonedMessages = new Map<string, AbandonedMessage>();
   /** How often each incomplete message has expired, oldest first. Only with `deliver`. */
-  readonly #expiryCounts = new Map<string, number>();
-  #timer: Timer | undefined;
+  readonly #expiryCountByMessageKey = new Map<string, number>();
+  #expiryTimer: Timer | undefined;
 
   constructor(deps: ChunkJoinerDependencies) {
     this.#deps = deps;
@@ -67,14 +67,14 @@ export class ChunkJoiner {
    * @param payload a view, copied if it is kept.
    * @param fields the entry's id, key and properties.
    */
-  add(entry: EntryPosition, chunk: Chunk, payload: Uint8Array, fields: ReceivedMessage): ChunkVerdict {
+  add(entry: EntryPosition, chunk: Chunk, payload: Uint8Array, fields: ReceivedMessage): AddChunkResult {
     const known = this.#incompleteMessages.get(chunk.key);
     const lateVerdict = known === undefined && chunk.index > 0 ? this.#handleOrphanChunk(entry, chunk) : undefined;
     if (lateVerdict !== undefined) return lateVerdict;
     const nowMs = this.#deps.clock.now();
     const message = known ?? new IncompleteMessage(chunk, fields, nowMs);
     const fits = message.add(entry, chunk, payload);
-    message.updatedMs = nowMs;
+    message.lastChunkAtMs = nowMs;
     this.#incompleteMessages.delete(chunk.key);
     if (!fits || message.isTruncated) {
       const reason = `its chunks add up to ${fits ? 'less' : 'more'} than the ${chunk.totalBytes} bytes that the producer declared`;
@@ -82,10 +82,10 @@ export class ChunkJoiner {
       return { kind: 'buffered' };
     }
     const joined = message.assemble();
-    if (joined !== undefined) return this.#complete(chunk.key, joined);
+    if (joined !== undefined) return this.#completeMessage(chunk.key, joined);
     this.#incompleteMessages.set(chunk.key, message);
     for (const [key, oldest] of this.#incompleteMessages) {
-      if (this.#hasRoom()) break;
+      if (this.#isWithinBufferLimits()) break;
       this.#abandonIncomplete(key, oldest, `and more than ${this.#deps.limits.maxIncomplete} messages are incomplete`);
     }
     this.#armExpiryTimer();
@@ -94,18 +94,18 @@ export class ChunkJoiner {
 
   /** Call when the broker will redeliver everything, to this or another consumer. */
   reset(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#expiryTimer?.cancel();
+    this.#expiryTimer = undefined;
     this.#incompleteMessages.clear();
-    this.#expiryCounts.clear();
-    for (const [key, { redeliveryRequests }] of this.#abandonedMessages) {
-      if (redeliveryRequests === 0) this.#abandonedMessages.delete(key);
-      else this.#abandonedMessages.set(key, { entries: [], redeliveryRequests });
+    this.#expiryCountByMessageKey.clear();
+    for (const [key, { redeliveryRequestCount }] of this.#abandonedMessages) {
+      if (redeliveryRequestCount === 0) this.#abandonedMessages.delete(key);
+      else this.#abandonedMessages.set(key, { entries: [], redeliveryRequestCount });
     }
   }
 
   /** Handles a chunk other than the first when its message is not buffered. */
-  #handleOrphanChunk(entry: EntryPosition, chunk: Chunk): ChunkVerdict | undefined {
+  #handleOrphanChunk(entry: EntryPosition, chunk: Chunk): AddChunkResult | undefined {
     const abandoned = this.#abandonedMessages.get(chunk.key);
     if (abandoned !== undefined && abandoned.entries.length > 0) return this.#addToAbandoned(abandoned, entry, chunk);
     const when = this.#deps.acks.addDuplicateChunks(chunk.key, chunk.publishTimeMs, [entry]);
@@ -113,49 +113,49 @@ export class ChunkJoiner {
   }
 
   /** Once the last chunk arrives, the broker has them all, so a redelivery can complete the message. */
-  #addToAbandoned(abandoned: AbandonedMessage, entry: EntryPosition, chunk: Chunk): ChunkVerdict {
-    abandoned.entries = union(abandoned.entries, [entry]);
-    if (chunk.index < chunk.count - 1 || abandoned.redeliveryRequests >= MAX_REDELIVERY_REQUESTS)
+  #addToAbandoned(abandoned: AbandonedMessage, entry: EntryPosition, chunk: Chunk): AddChunkResult {
+    abandoned.entries = unionOfPositions(abandoned.entries, [entry]);
+    if (chunk.index < chunk.count - 1 || abandoned.redeliveryRequestCount >= MAX_REDELIVERY_REQUESTS)
       return { kind: 'buffered' };
-    abandoned.redeliveryRequests += 1;
+    abandoned.redeliveryRequestCount += 1;
     return { kind: 'redeliver', entries: abandoned.entries };
   }
 
-  #complete(key: string, joined: JoinedChunks): ChunkVerdict {
-    const { entries = [], redeliveryRequests = 0 } = this.#abandonedMessages.get(key) ?? {};
+  #completeMessage(key: string, joined: JoinedChunks): AddChunkResult {
+    const { entries = [], redeliveryRequestCount = 0 } = this.#abandonedMessages.get(key) ?? {};
     this.#abandonedMessages.delete(key);
     const before = entries.filter((entry) => comparePositions(entry, joined.last) < 0);
-    const all = union(joined.entries, before);
-    this.#expiryCounts.delete(key);
-    this.#deps.unreadable.onEntriesAssembled(all);
-    return { kind: 'joined', message: { ...joined, entries: all }, requestedRedeliveries: redeliveryRequests };
+    const all = unionOfPositions(joined.entries, before);
+    this.#expiryCountByMessageKey.delete(key);
+    this.#deps.unreadableEntries.onEntriesAssembled(all);
+    return { kind: 'joined', message: { ...joined, entries: all }, requestedRedeliveryCount: redeliveryRequestCount };
   }
 
-  #hasRoom(): boolean {
+  #isWithinBufferLimits(): boolean {
     const { limits, deliver } = this.#deps;
     const { size } = this.#incompleteMessages;
     if (size <= limits.maxIncomplete) return true;
     if (deliver === undefined || size > MAX_INCOMPLETE_MESSAGES) return false;
-    const bytes = [...this.#incompleteMessages.values()].reduce((sum, message) => sum + message.bytes, 0);
+    const bytes = [...this.#incompleteMessages.values()].reduce((sum, message) => sum + message.bufferedBytes, 0);
     return bytes <= limits.maxIncomplete * limits.maxMessageBytes;
   }
 
   #armExpiryTimer(): void {
     const { limits, clock } = this.#deps;
     const [oldest] = this.#incompleteMessages.values();
-    if (this.#timer !== undefined || oldest === undefined || limits.expireMs === Infinity) return;
-    const delayMs = Math.max(0, oldest.updatedMs + limits.expireMs - clock.now());
-    this.#timer = clock.setTimer(delayMs, () => this.#expire());
+    if (this.#expiryTimer !== undefined || oldest === undefined || limits.expireMs === Infinity) return;
+    const delayMs = Math.max(0, oldest.lastChunkAtMs + limits.expireMs - clock.now());
+    this.#expiryTimer = clock.setTimer(delayMs, () => this.#expireIncompleteMessages());
   }
 
-  #expire(): void {
-    this.#timer = undefined;
+  #expireIncompleteMessages(): void {
+    this.#expiryTimer = undefined;
     const { limits, clock, canReceive } = this.#deps;
     const nowMs = clock.now();
     const isReceiving = canReceive();
     for (const [key, message] of this.#incompleteMessages) {
-      if (!isReceiving) message.updatedMs = nowMs;
-      if (message.updatedMs + limits.expireMs > nowMs) continue;
+      if (!isReceiving) message.lastChunkAtMs = nowMs;
+      if (message.lastChunkAtMs + limits.expireMs > nowMs) continue;
       if (this.#deps.deliver === undefined) {
         this.#abandonIncomplete(key, message, `and no more followed within ${limits.expireMs} ms`);
         this.#redeliverAbandoned(key);
@@ -167,17 +167,18 @@ export class ChunkJoiner {
   }
 
   #extendExpiry(key: string, message: IncompleteMessage): void {
-    const { limits, clock, unreadable, returnToBroker } = this.#deps;
-    const expiries = (this.#expiryCounts.get(key) ?? 0) + 1;
+    const { limits, clock, unreadableEntries, returnToBroker } = this.#deps;
+    const expiries = (this.#expiryCountByMessageKey.get(key) ?? 0) + 1;
     const reason = `and no more followed within ${expiries * limits.expireMs} ms`;
-    if (expiries >= MAX_EXPIRIES) return this.#abandonIncomplete(key, message, reason);
+    if (expiries >= MAX_EXPIRIES_BEFORE_UNREADABLE) return this.#abandonIncomplete(key, message, reason);
     this.#incompleteMessages.delete(key);
     if (this.#discardIfDuplicate(key, message)) return;
-    this.#expiryCounts.set(key, expiries);
-    evictOldest(this.#expiryCounts, MAX_INCOMPLETE_MESSAGES);
-    if (expiries === 1) unreadable.warnIncomplete(message.position, `${message.describeProgress}, ${reason}`);
+    this.#expiryCountByMessageKey.set(key, expiries);
+    evictOldest(this.#expiryCountByMessageKey, MAX_INCOMPLETE_MESSAGES);
+    if (expiries === 1)
+      unreadableEntries.warnIncomplete(message.firstReceivedPosition, `${message.progressDescription}, ${reason}`);
     if (returnToBroker !== undefined) return returnToBroker(message.entries);
-    message.updatedMs = clock.now();
+    message.lastChunkAtMs = clock.now();
     this.#incompleteMessages.set(key, message);
   }
 
@@ -189,14 +190,17 @@ export class ChunkJoiner {
   }
 
   #reportUnreadable(key: string, message: IncompleteMessage, reason: string): void {
-    const { deliver, unreadable, acks } = this.#deps;
-    const { position, publishTimeMs, entries } = message;
-    if (deliver === undefined) return unreadable.leaveUnacknowledged(position, reason);
-    this.#expiryCounts.delete(key);
+    const { deliver, unreadableEntries, acks } = this.#deps;
+    const { firstReceivedPosition, publishTimeMs, entries } = message;
+    if (deliver === undefined) return unreadableEntries.leaveUnacknowledged(firstReceivedPosition, reason);
+    this.#expiryCountByMessageKey.delete(key);
     // Under its real key, chunks that arrive later would be discarded as repeats.
-    const ownKey = `${key} ${position.ledgerId}:${position.entryId}`;
+    const ownKey = `${key} ${firstReceivedPosition.ledgerId}:${firstReceivedPosition.entryId}`;
     acks.onMessageAssembled(
-      new ChunkedMessage({ key: ownKey, publishTimeMs, first: position, last: position }, entries),
+      new ChunkedMessage(
+        { key: ownKey, publishTimeMs, first: firstReceivedPosition, last: firstReceivedPosition },
+        entries,
+      ),
     );
     deliver(message.toUnreadableMessage(reason));
   }
@@ -213,19 +217,19 @@ export class ChunkJoiner {
   #abandonIncomplete(key: string, message: IncompleteMessage, reason: string): void {
     this.#incompleteMessages.delete(key);
     if (this.#discardIfDuplicate(key, message)) return;
-    const { entries, describeProgress } = message;
-    this.#reportUnreadable(key, message, `${describeProgress}, ${reason}`);
+    const { entries, progressDescription } = message;
+    this.#reportUnreadable(key, message, `${progressDescription}, ${reason}`);
     if (this.#deps.deliver !== undefined) return;
     const earlier = this.#abandonedMessages.get(key);
     this.#abandonedMessages.delete(key);
     this.#abandonedMessages.set(key, {
-      entries: union(earlier?.entries ?? [], entries),
-      redeliveryRequests: earlier?.redeliveryRequests ?? 0,
+      entries: unionOfPositions(earlier?.entries ?? [], entries),
+      redeliveryRequestCount: earlier?.redeliveryRequestCount ?? 0,
     });
     evictOldest(this.#abandonedMessages, MAX_ABANDONED_MESSAGES);
   }
 }
 
-function union(some: readonly EntryPosition[], more: readonly EntryPosition[]): readonly EntryPosition[] {
+function unionOfPositions(some: readonly EntryPosition[], more: readonly EntryPosition[]): readonly EntryPosition[] {
   return [...some, ...more.filter((entry) => !some.some((known) => samePosition(known, entry)))];
 }

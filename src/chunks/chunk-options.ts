@@ -24,6 +24,6 @@ export function checkChunking(topic: string, options: ChunkingOptions, check: Op
 }
 
 /** `Infinity` for as much as fits; undefined without chunking. */
-export function resolvedChunkBytes({ chunking, maxChunkBytes = Infinity }: ChunkingOptions): number | undefined {
+export function resolveMaxChunkBytes({ chunking, maxChunkBytes = Infinity }: ChunkingOptions): number | undefined {
   return chunking === true ? maxChunkBytes : undefined;
 }

@@ -22,12 +22,12 @@ export const DEFAULT_CHUNK_LIMITS: ChunkLimits = {
 };
 
 /** Bounds the per-message entry list, which tiny chunks could otherwise inflate. */
-export const MAX_CHUNKS = 10_000;
+export const MAX_CHUNKS_PER_MESSAGE = 10_000;
 /** Numbers of chunks and bytes are signed 32 bits in the protocol. */
-export const MAX_CHUNKED_BYTES = 2 ** 31 - 1;
+export const MAX_CHUNKED_MESSAGE_BYTES = 2 ** 31 - 1;
 
 /** Other fields of the chunk's entry. */
-export interface ChunkEntry {
+export interface ChunkEntryMetadata {
   readonly producerName: string;
   readonly publishTimeMs: number;
   /** The payload size of this chunk. */
@@ -45,13 +45,13 @@ export interface Chunk extends Omit<ChunkOrigin, 'uuid'> {
 }
 
 /** @returns the validated chunk, or the reason why it is invalid. */
-export function validateChunk(of: ChunkOrigin, entry: ChunkEntry, maxMessageBytes: number): Chunk | string {
+export function validateChunk(of: ChunkOrigin, entry: ChunkEntryMetadata, maxMessageBytes: number): Chunk | string {
   const { uuid, index, count, totalBytes } = of;
   const { producerName, publishTimeMs, bytes, uncompressedBytes } = entry;
   const what = `it is chunk ${index} of a message in ${count} chunks`;
   if (uuid === '') return `${what} that has no uuid`;
-  if (index < 0 || index >= count || count > MAX_CHUNKS)
-    return `${what}; the zero-based index must be below the count, and the count at most ${MAX_CHUNKS}`;
+  if (index < 0 || index >= count || count > MAX_CHUNKS_PER_MESSAGE)
+    return `${what}; the zero-based index must be below the count, and the count at most ${MAX_CHUNKS_PER_MESSAGE}`;
   if (totalBytes < bytes) return `${what} and has ${bytes} bytes, more than the declared total of ${totalBytes}`;
   const largest = Math.max(totalBytes, uncompressedBytes);
   if (largest > maxMessageBytes)

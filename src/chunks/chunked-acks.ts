@@ -36,23 +36,23 @@ export class ChunkedMessage {
   }
 }
 
-export class ChunkedAcks {
+export class ChunkedMessageAckTracker {
   /** Keyed by the last chunk's position, which is the message id. */
-  readonly #byLastChunk = new EntryMap<ChunkedMessage>();
+  readonly #messageByLastChunk = new EntryMap<ChunkedMessage>();
   /** By key, the oldest first. */
-  readonly #byKey = new Map<string, ChunkedMessage>();
+  readonly #messageByKey = new Map<string, ChunkedMessage>();
   /** Publish times of messages that are acknowledged, by key, the oldest first. */
-  readonly #ackedPublishTimes = new Map<string, number>();
+  readonly #ackedPublishTimeMsByKey = new Map<string, number>();
 
   onMessageAssembled(message: ChunkedMessage): void {
-    this.#byLastChunk.set(message.last, message);
-    this.#byKey.delete(message.key);
-    this.#byKey.set(message.key, message);
+    this.#messageByLastChunk.set(message.last, message);
+    this.#messageByKey.delete(message.key);
+    this.#messageByKey.set(message.key, message);
   }
 
   /** Undefined for an unchunked message. For one received elsewhere, only the first and last entries are known. */
   get(id: MessageId): ChunkedMessage | undefined {
-    const known = this.#byLastChunk.size === 0 ? undefined : this.#byLastChunk.get(id);
+    const known = this.#messageByLastChunk.size === 0 ? undefined : this.#messageByLastChunk.get(id);
     if (known !== undefined || id.firstChunk === undefined) return known;
     return new ChunkedMessage({ key: '', publishTimeMs: 0, first: id.firstChunk, last: id }, [id.firstChunk, id]);
   }
@@ -67,8 +67,8 @@ export class ChunkedAcks {
     publishTimeMs: number,
     entries: readonly EntryPosition[],
   ): 'with-message' | 'now' | undefined {
-    if (this.#ackedPublishTimes.get(key) === publishTimeMs) return 'now';
-    const message = this.#byKey.get(key);
+    if (this.#ackedPublishTimeMsByKey.get(key) === publishTimeMs) return 'now';
+    const message = this.#messageByKey.get(key);
     if (message?.publishTimeMs !== publishTimeMs) return undefined;
     if (message.isAckSent) return 'now';
     for (const entry of entries) {
@@ -80,14 +80,14 @@ export class ChunkedAcks {
   /** Call when the broker has confirmed the acknowledgement. */
   onAckConfirmed(message: ChunkedMessage): void {
     this.#forget(message);
-    this.#ackedPublishTimes.delete(message.key);
-    this.#ackedPublishTimes.set(message.key, message.publishTimeMs);
-    evictOldest(this.#ackedPublishTimes, MAX_TRACKED_MESSAGES);
+    this.#ackedPublishTimeMsByKey.delete(message.key);
+    this.#ackedPublishTimeMsByKey.set(message.key, message.publishTimeMs);
+    evictOldest(this.#ackedPublishTimeMsByKey, MAX_TRACKED_MESSAGES);
   }
 
   /** Everything up to `id` is acknowledged. */
   onCumulativeAck(id: EntryPosition): void {
-    for (const message of this.#byLastChunk.values())
+    for (const message of this.#messageByLastChunk.values())
       if (comparePositions(message.last, id) <= 0) this.onAckConfirmed(message);
   }
 
@@ -104,14 +104,16 @@ export class ChunkedAcks {
 
   /** Call on each new registration. Keeps recent messages, because running handlers may still acknowledge them. */
   onSubscribed(): void {
-    for (const message of this.#byLastChunk.values()) {
-      if (this.#byKey.get(message.key) !== message) this.#byLastChunk.delete(message.last);
+    for (const message of this.#messageByLastChunk.values()) {
+      if (this.#messageByKey.get(message.key) !== message) this.#messageByLastChunk.delete(message.last);
     }
-    evictOldest(this.#byKey, MAX_TRACKED_MESSAGES, (key) => this.#forget(this.#byKey.get(key) as ChunkedMessage));
+    evictOldest(this.#messageByKey, MAX_TRACKED_MESSAGES, (key) =>
+      this.#forget(this.#messageByKey.get(key) as ChunkedMessage),
+    );
   }
 
   #forget(message: ChunkedMessage): void {
-    if (this.#byLastChunk.get(message.last) === message) this.#byLastChunk.delete(message.last);
-    if (this.#byKey.get(message.key) === message) this.#byKey.delete(message.key);
+    if (this.#messageByLastChunk.get(message.last) === message) this.#messageByLastChunk.delete(message.last);
+    if (this.#messageByKey.get(message.key) === message) this.#messageByKey.delete(message.key);
   }
 }

@@ -3,7 +3,7 @@ import type { ReceivedMessage } from '../core/message/message.js';
 import type { EntryPosition } from '../core/message/message-id.js';
 import type { Chunk } from './chunk.js';
 import { comparePositions, samePosition } from '../core/client/entry-order.js';
-import { CHUNKS_PROPERTY, markUnreadable } from './unreadable-message.js';
+import { CHUNK_SIZES_PROPERTY, markUnreadable } from './unreadable-message.js';
 
 interface BufferedChunk {
   readonly entry: EntryPosition;
@@ -24,16 +24,16 @@ export class IncompleteMessage {
   #latestChunk: Chunk;
   readonly #chunksByIndex = new Map<number, BufferedChunk>();
   readonly #entries: EntryPosition[] = [];
-  readonly #fields: ReceivedMessage;
-  #bytes = 0;
+  readonly #messageWithoutPayload: ReceivedMessage;
+  #bufferedBytes = 0;
   /** When the latest chunk arrived. */
-  updatedMs: number;
+  lastChunkAtMs: number;
 
   /** @param fields the id, key and properties of the chunk that arrived first. */
   constructor(chunk: Chunk, fields: ReceivedMessage, nowMs: number) {
-    this.#fields = { ...fields, payload: null };
+    this.#messageWithoutPayload = { ...fields, payload: null };
     this.#latestChunk = chunk;
-    this.updatedMs = nowMs;
+    this.lastChunkAtMs = nowMs;
   }
 
   get publishTimeMs(): number {
@@ -44,25 +44,25 @@ export class IncompleteMessage {
     return this.#entries;
   }
 
-  get bytes(): number {
-    return this.#bytes;
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
   }
 
   /** The position of the chunk that arrived first. */
-  get position(): EntryPosition {
-    const { ledgerId, entryId, partition } = this.#fields.id;
+  get firstReceivedPosition(): EntryPosition {
+    const { ledgerId, entryId, partition } = this.#messageWithoutPayload.id;
     return { ledgerId, entryId, partition };
   }
 
-  /** The chunks that have arrived, concatenated in order, as one unreadable message at `position`. */
+  /** The chunks that have arrived, concatenated in order, as one unreadable message at `firstReceivedPosition`. */
   toUnreadableMessage(reason: string): ReceivedMessage {
     const parts = [...this.#chunksByIndex].sort(([a], [b]) => a - b);
     const payload = Buffer.concat(parts.map(([, part]) => part.payload));
     const layout = JSON.stringify(parts.map(([index, part]) => [index, part.payload.length]));
-    return markUnreadable({ ...this.#fields, payload }, reason, { [CHUNKS_PROPERTY]: layout });
+    return markUnreadable({ ...this.#messageWithoutPayload, payload }, reason, { [CHUNK_SIZES_PROPERTY]: layout });
   }
 
-  get describeProgress(): string {
+  get progressDescription(): string {
     return `${this.#chunksByIndex.size} of ${this.#latestChunk.count} chunks arrived`;
   }
 
@@ -76,19 +76,24 @@ export class IncompleteMessage {
     const first = this.#chunksByIndex.get(0)?.entry;
     // An entry before the first chunk belongs to an unfinished earlier attempt. It is settled with the message.
     if (first !== undefined && comparePositions(entry, first) < 0) return true;
-    if (chunk.index === 0 || !this.#matches(chunk)) this.#restartAt(entry);
+    if (chunk.index === 0 || !this.#hasSameChunkTotals(chunk)) this.#discardChunksUpTo(entry);
     this.#latestChunk = chunk;
     if (this.#chunksByIndex.has(chunk.index)) return true;
     this.#chunksByIndex.set(chunk.index, { entry, payload: Buffer.from(payload) });
-    this.#bytes += payload.length;
-    return this.#bytes <= chunk.totalBytes;
+    this.#bufferedBytes += payload.length;
+    return this.#bufferedBytes <= chunk.totalBytes;
   }
 
   /** Returns undefined if chunks are missing or `isTruncated` is true. */
   assemble(): JoinedChunks | undefined {
     const { count, totalBytes } = this.#latestChunk;
     const [first, last] = [this.#chunksByIndex.get(0), this.#chunksByIndex.get(count - 1)];
-    if (this.#chunksByIndex.size < count || this.#bytes < totalBytes || first === undefined || last === undefined)
+    if (
+      this.#chunksByIndex.size < count ||
+      this.#bufferedBytes < totalBytes ||
+      first === undefined ||
+      last === undefined
+    )
       return undefined;
     const payloads = Array.from(
       { length: count },
@@ -104,19 +109,19 @@ export class IncompleteMessage {
 
   /** Whether all chunks arrived but add up to less than the declared size. */
   get isTruncated(): boolean {
-    return this.#chunksByIndex.size === this.#latestChunk.count && this.#bytes < this.#latestChunk.totalBytes;
+    return this.#chunksByIndex.size === this.#latestChunk.count && this.#bufferedBytes < this.#latestChunk.totalBytes;
   }
 
-  #matches({ count, totalBytes }: Chunk): boolean {
+  #hasSameChunkTotals({ count, totalBytes }: Chunk): boolean {
     return count === this.#latestChunk.count && totalBytes === this.#latestChunk.totalBytes;
   }
 
   /** Discards chunks up to `entry`. A first chunk or changed metadata marks the start of a new attempt. */
-  #restartAt(entry: EntryPosition): void {
+  #discardChunksUpTo(entry: EntryPosition): void {
     for (const [index, part] of this.#chunksByIndex) {
       if (comparePositions(part.entry, entry) > 0) continue;
       this.#chunksByIndex.delete(index);
-      this.#bytes -= part.payload.length;
+      this.#bufferedBytes -= part.payload.length;
     }
   }
 }

@@ -11,7 +11,7 @@ export class UnreadableEntries {
   readonly #topic: string;
   readonly #logger: Logger | undefined;
   #count = 0;
-  #unacknowledged: EntryPosition[] = [];
+  #unacknowledgedPositions: EntryPosition[] = [];
   /** Entries left before the broker started over. They count until the broker sends or passes them. */
   #awaitingRedelivery: EntryPosition[] = [];
 
@@ -22,22 +22,27 @@ export class UnreadableEntries {
 
   /** Logs only the 1st, the 10th, the 100th and so on, because a whole topic may be unreadable. */
   leaveUnacknowledged(position: EntryPosition, reason: string): void {
-    if (this.#unacknowledged.length < MAX_TRACKED_ENTRIES) this.#unacknowledged.push(position);
+    if (this.#unacknowledgedPositions.length < MAX_TRACKED_ENTRIES) this.#unacknowledgedPositions.push(position);
     this.#count += 1;
     if (!/^10*$/.test(String(this.#count))) return;
     const count = `unreadable entries: ${this.#count} so far`;
-    this.#logger?.error(`${this.nameOf(position)} cannot be read and stays unacknowledged (${count}): ${reason}`);
+    this.#logger?.error(
+      `${this.describeEntry(position)} cannot be read and stays unacknowledged (${count}): ${reason}`,
+    );
   }
 
   /** Warns of a chunked message that is still awaited. */
   warnIncomplete(position: EntryPosition, reason: string): void {
-    this.#logger?.warn(`${this.nameOf(position)} is part of an incomplete chunked message: ${reason}`);
+    this.#logger?.warn(`${this.describeEntry(position)} is part of an incomplete chunked message: ${reason}`);
   }
 
   /** The broker sends everything unacknowledged again. */
   onRewind(): void {
-    this.#awaitingRedelivery = [...this.#unacknowledged, ...this.#awaitingRedelivery].slice(0, MAX_TRACKED_ENTRIES);
-    this.#unacknowledged = [];
+    this.#awaitingRedelivery = [...this.#unacknowledgedPositions, ...this.#awaitingRedelivery].slice(
+      0,
+      MAX_TRACKED_ENTRIES,
+    );
+    this.#unacknowledgedPositions = [];
   }
 
   onEntryReceived(position: EntryPosition): void {
@@ -47,19 +52,21 @@ export class UnreadableEntries {
 
   /** These entries became part of a delivered message after all. */
   onEntriesAssembled(entries: readonly EntryPosition[]): void {
-    this.#unacknowledged = this.#unacknowledged.filter((left) => !entries.some((entry) => samePosition(left, entry)));
+    this.#unacknowledgedPositions = this.#unacknowledgedPositions.filter(
+      (left) => !entries.some((entry) => samePosition(left, entry)),
+    );
   }
 
   /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
   checkCumulativeAck(id: EntryPosition): void {
     const isCovered = (entry: EntryPosition): boolean => comparePositions(entry, id) <= 0;
-    const covered = this.#unacknowledged.find(isCovered) ?? this.#awaitingRedelivery.find(isCovered);
+    const covered = this.#unacknowledgedPositions.find(isCovered) ?? this.#awaitingRedelivery.find(isCovered);
     if (covered === undefined) return;
-    const text = `a cumulative acknowledgement would discard ${this.nameOf(covered)}, which could not be read; acknowledge messages individually, or subscribe with "deliverUnreadable: true" to receive that entry`;
+    const text = `a cumulative acknowledgement would discard ${this.describeEntry(covered)}, which could not be read; acknowledge messages individually, or subscribe with "deliverUnreadable: true" to receive that entry`;
     throw new TransportError('NOT_ALLOWED', text, { retriable: false, sent: false });
   }
 
-  nameOf({ ledgerId, entryId }: EntryPosition): string {
+  describeEntry({ ledgerId, entryId }: EntryPosition): string {
     return `entry ${ledgerId}:${entryId} of ${this.#topic}`;
   }
 }

@@ -3,9 +3,9 @@ import type { ReceivedMessage } from '../core/message/message.js';
 import { copyProperties } from '../core/message/properties.js';
 
 /** JSON of the entry's Pulsar metadata: compression, batch size, encryption keys and chunk fields. */
-export const ENTRY_PROPERTY = 'pulsework-entry';
+export const ENTRY_METADATA_PROPERTY = 'pulsework-entry';
 /** JSON list of `[chunk number, bytes]` for the chunks that the payload consists of. */
-export const CHUNKS_PROPERTY = 'pulsework-chunks';
+export const CHUNK_SIZES_PROPERTY = 'pulsework-chunks';
 
 export function markUnreadable(
   message: ReceivedMessage,

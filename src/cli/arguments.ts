@@ -2,30 +2,30 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import { systemClock } from '../system/system-clock.js';
 
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const MS_BY_UNIT: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const DURATION_PATTERN = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/;
 const ISO_TIME_PATTERN = /^(\d{4}-\d\d-\d\d)([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d))?$/;
 
-export function positiveInteger(text: string): number {
+export function parsePositiveInteger(text: string): number {
   if (!/^[1-9]\d{0,14}$/.test(text)) throw new InvalidArgumentError('Use a whole number of 1 or more.');
   return Number(text);
 }
 
-export function portNumber(text: string): number {
+export function parsePort(text: string): number {
   if (!/^\d+$/.test(text) || Number(text) > 65_535) throw new InvalidArgumentError('Use a port from 0 to 65535.');
   return Number(text);
 }
 
-export function durationMs(text: string): number {
+export function parseDurationMs(text: string): number {
   const [, amount, unit = ''] = DURATION_PATTERN.exec(text) ?? [];
-  const unitMs = UNIT_MS[unit];
+  const unitMs = MS_BY_UNIT[unit];
   if (unitMs === undefined) throw new InvalidArgumentError('Use a duration such as 500ms, 30s, 15m, 2h or 7d.');
   return Math.round(Number(amount) * unitMs);
 }
 
 /** Parses an age such as `2h`, a date in UTC, or an ISO 8601 time with a zone. */
 export function parsePointInTime(text: string): Date {
-  if (DURATION_PATTERN.test(text)) return new Date(Math.max(0, systemClock.now() - durationMs(text)));
+  if (DURATION_PATTERN.test(text)) return new Date(Math.max(0, systemClock.now() - parseDurationMs(text)));
   const [, day] = ISO_TIME_PATTERN.exec(text) ?? [];
   const time = new Date(text.replace(' ', 'T'));
   // Date turns February 30 into March 2.

@@ -7,7 +7,7 @@ import { toError } from '../core/base/errors.js';
 import { systemProcessSignals } from '../system/process-signals.js';
 import { readEnvFile } from './env-file.js';
 import { EXIT } from './exit-codes.js';
-import type { Host } from './host.js';
+import type { ProcessHost } from './host.js';
 import { importModule } from './import-module.js';
 import { main } from './main.js';
 
@@ -35,14 +35,14 @@ if (process.send !== undefined) {
 }
 
 const programPath = fileURLToPath(import.meta.url);
-const host: Host = {
+const host: ProcessHost = {
   cwd: process.cwd(),
   env,
   stdin,
   stdout,
   stderr,
   signals: systemProcessSignals,
-  program: programPath,
+  programPath,
   importModule,
   fork: (args, added) =>
     fork(programPath, args, { env: { ...inheritedEnv, ...added }, stdio: ['ignore', 1, 2, 'ipc'] }),

@@ -8,9 +8,9 @@ import type { PulseworkConfig } from '../operations/config.js';
 import { systemClock } from '../system/system-clock.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
 import type { WireTransport } from '../transports/wire/wire-transport.js';
-import { runningDevUrl } from './dev-address.js';
+import { readRunningDevBrokerUrl } from './dev-address.js';
 import { CliError, EXIT, EXIT_CODES_HELP, type ExitCode } from './exit-codes.js';
-import type { Host } from './host.js';
+import type { ProcessHost } from './host.js';
 import { findConfig, loadConfig, loadHandlers } from './load-config.js';
 import { Output } from './output.js';
 
@@ -19,11 +19,11 @@ export interface CommandSpec {
   /** Complete command lines for `--help`. */
   readonly examples: readonly string[];
   /** Adds `--config` and `--namespace`. @default true */
-  readonly config?: boolean;
+  readonly hasConfigOption?: boolean;
   /** Adds `--url`. @default true */
-  readonly connects?: boolean;
+  readonly connectsToBroker?: boolean;
   /** Adds `--json`. @default true */
-  readonly json?: boolean;
+  readonly hasJsonOption?: boolean;
   /** Adds `--yes`, which `confirm` reads. @default false */
   readonly destructive?: boolean;
 }
@@ -40,7 +40,7 @@ interface CommonOptions {
 const DUPLICATE_SIGNAL_WINDOW_MS = 500;
 
 export class Cli {
-  readonly host: Host;
+  readonly host: ProcessHost;
   readonly out: Output;
   /** Set this to report a failure after printing a result. Otherwise throw a `CliError`. */
   exitCode: ExitCode = EXIT.ok;
@@ -49,49 +49,50 @@ export class Cli {
   #config: Promise<PulseworkConfig> | undefined;
   #interruptController: AbortController | undefined;
 
-  constructor(host: Host) {
+  constructor(host: ProcessHost) {
     this.host = host;
     this.out = new Output(host);
   }
 
   /** Adds a command with the common options and help text. */
-  command(parent: Command, nameAndArguments: string, spec: CommandSpec): Command {
+  addCommand(parent: Command, nameAndArguments: string, spec: CommandSpec): Command {
     const command = parent.command(nameAndArguments).description(spec.description);
-    if (spec.config !== false) {
+    if (spec.hasConfigOption !== false) {
       command.option('-c, --config <file>', 'the config file (default: pulsework.config.ts or .js)');
       command.option('--namespace <tenant/namespace>', 'the namespace of short topic names');
     }
-    if (spec.connects !== false) command.option('--url <url>', 'the broker (default: PULSAR_URL, or a running "dev")');
-    if (spec.json !== false) command.option('--json', 'print JSON, one value per line');
+    if (spec.connectsToBroker !== false)
+      command.option('--url <url>', 'the broker (default: PULSAR_URL, or a running "dev")');
+    if (spec.hasJsonOption !== false) command.option('--json', 'print JSON, one value per line');
     if (spec.destructive === true) command.option('-y, --yes', 'do not ask for confirmation');
     return command
       .addHelpText('after', `\nExamples:\n  ${spec.examples.join('\n  ')}\n\n${EXIT_CODES_HELP}`)
       .hook('preAction', () => void (this.#options = command.opts()));
   }
 
-  get json(): boolean {
+  get isJsonOutput(): boolean {
     return this.#options.json === true;
   }
 
   /** Prints `value` with `--json`, and calls `readable` otherwise. */
   printResult(value: unknown, readable: () => void): void {
-    if (this.json) this.out.json(value);
+    if (this.isJsonOutput) this.out.printJson(value);
     else readable();
   }
 
   /** Aborts on the first SIGINT or SIGTERM. A second signal, or any signal before this is read, ends the process. */
-  get signal(): AbortSignal {
+  get interruptSignal(): AbortSignal {
     if (this.#interruptController !== undefined) return this.#interruptController.signal;
     const interruption = (this.#interruptController = new AbortController());
     const stopListening = (): void => listeners.forEach((remove) => remove());
     const listeners = ['SIGINT', 'SIGTERM'].map((name) =>
       this.host.signals.on(name, () => {
         const timer = systemClock.setTimer(DUPLICATE_SIGNAL_WINDOW_MS, stopListening);
-        this.defer(() => timer.cancel());
+        this.addCleanup(() => timer.cancel());
         interruption.abort(new CliError('interrupted', EXIT.interrupted));
       }),
     );
-    this.defer(stopListening);
+    this.addCleanup(stopListening);
     return interruption.signal;
   }
 
@@ -111,27 +112,27 @@ export class Cli {
   }
 
   /** Runs the config's `onStart` now and its `onStop` after all other cleanup. For commands that may run handlers. */
-  async runHooks(): Promise<void> {
+  async runLifecycleHooks(): Promise<void> {
     const { runStartHook } = await import('../operations/start-application.js');
     this.#cleanups.push(await runStartHook(await this.config()));
   }
 
   /** The `workflows` section of the config. Its store is not opened. */
-  async workflows(): Promise<NonNullable<PulseworkConfig['workflows']>> {
+  async loadWorkflowsConfig(): Promise<NonNullable<PulseworkConfig['workflows']>> {
     const { workflows } = await this.loadApplication();
     if (workflows !== undefined) return workflows;
     throw new CliError('the config has no workflows; add "workflows: { store, definitions }"', EXIT.usage);
   }
 
   /** The full name of a topic that the user typed. A full name is not mapped by the `topics` option. */
-  async topic(name: string): Promise<string> {
-    const { deployedTopic } = await import('../operations/config.js');
-    return deployedTopic(name.includes('://') ? {} : await this.config(), name);
+  async resolveTopicName(name: string): Promise<string> {
+    const { resolveFullTopicName } = await import('../operations/config.js');
+    return resolveFullTopicName(name.includes('://') ? {} : await this.config(), name);
   }
 
   /** The broker's address, or undefined if none is configured. */
-  get url(): string | undefined {
-    return this.#options.url ?? (this.host.env['PULSAR_URL']?.trim() || runningDevUrl(this.host.cwd));
+  get brokerUrl(): string | undefined {
+    return this.#options.url ?? (this.host.env['PULSAR_URL']?.trim() || readRunningDevBrokerUrl(this.host.cwd));
   }
 
   /**
@@ -140,15 +141,15 @@ export class Cli {
    */
   async transport(defaults: Partial<WireOptions> = { operationTimeoutMs: seconds(10) }): Promise<WireTransport> {
     const { connection = {} } = await this.config();
-    const { url: serviceUrl } = this;
+    const { brokerUrl: serviceUrl } = this;
     if (serviceUrl === undefined)
       throw new CliError(
         'no broker address; set PULSAR_URL, pass --url, or start "pulsework dev" in this folder',
         EXIT.usage,
       );
-    const devUrl = runningDevUrl(this.host.cwd);
+    const devUrl = readRunningDevBrokerUrl(this.host.cwd);
     if (devUrl !== undefined && devUrl !== serviceUrl && this.#options.url === undefined)
-      this.out.note(`Using PULSAR_URL (${serviceUrl}). To use "pulsework dev" instead, pass --url ${devUrl}`);
+      this.out.printToStderr(`Using PULSAR_URL (${serviceUrl}). To use "pulsework dev" instead, pass --url ${devUrl}`);
     const options = { ...defaults, ...withoutUndefined(connection), serviceUrl };
     const { wireFromEnv } = await import('../transports/wire/wire-from-env.js');
     // The credentials and the admin address of a cluster do not apply to the development broker.
@@ -156,7 +157,7 @@ export class Cli {
       serviceUrl === devUrl
         ? wireFromEnv({ ...options, authentication: undefined, tls: undefined, adminUrl: undefined }, {})
         : wireFromEnv(options, this.host.env);
-    this.defer(() => transport.close());
+    this.addCleanup(() => transport.close());
     return transport;
   }
 
@@ -164,7 +165,7 @@ export class Cli {
   async confirm(question: string): Promise<void> {
     if (this.#options.yes === true) return;
     const { stdin, stderr } = this.host;
-    this.out.note(question);
+    this.out.printToStderr(question);
     if (stdin.isTTY !== true) throw new CliError('cannot ask without a terminal; pass --yes to confirm', EXIT.usage);
     stderr.write('[y/N] ');
     const signal = this.#interruptController?.signal;
@@ -176,7 +177,7 @@ export class Cli {
   }
 
   /** Runs `cleanup` when the command ends, in reverse order of registration. */
-  defer(cleanup: () => unknown): void {
+  addCleanup(cleanup: () => unknown): void {
     this.#cleanups.unshift(cleanup);
   }
 
@@ -186,7 +187,7 @@ export class Cli {
       try {
         await cleanup();
       } catch (error) {
-        this.out.note(`warning: cleanup failed: ${toError(error).message}`);
+        this.out.printToStderr(`warning: cleanup failed: ${toError(error).message}`);
       }
     }
   }

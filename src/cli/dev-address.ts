@@ -11,14 +11,14 @@ export function createDevFolder(cwd: string): void {
 }
 
 /** @returns a function that removes the file. */
-export function announceDevUrl(cwd: string, url: string): () => void {
+export function writeDevBrokerUrlFile(cwd: string, url: string): () => void {
   const path = join(cwd, DEV_FOLDER, 'dev.json');
   createDevFolder(cwd);
   writeFileSync(path, JSON.stringify({ url, pid: process.pid }));
   return () => rmSync(path, { force: true });
 }
 
-export function runningDevUrl(cwd: string): string | undefined {
+export function readRunningDevBrokerUrl(cwd: string): string | undefined {
   try {
     const text = readFileSync(join(cwd, DEV_FOLDER, 'dev.json'), 'utf8');
     const { url, pid } = JSON.parse(text) as { readonly url: string; readonly pid: number };

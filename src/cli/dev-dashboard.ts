@@ -6,7 +6,7 @@ import type { Plugin } from '../ports/plugin.js';
 import type { Cli } from './cli.js';
 import { DEV_FOLDER, createDevFolder } from './dev-address.js';
 
-interface SavedAddress {
+interface SavedPortAndToken {
   readonly port: number;
   readonly token: string;
 }
@@ -29,7 +29,7 @@ export async function withDevDashboard(
   const wanted = port === true ? configured?.options.port : port;
   const announce = (link: string): void => {
     saveAddress(cli, { port: Number(new URL(plugin.url ?? link).port), token });
-    cli.out.line(`Dashboard at ${link}`);
+    cli.out.printLine(`Dashboard at ${link}`);
   };
   // Port 0 also keeps the port that it got the first time.
   const options = { ...configured?.options, port: wanted || undefined };
@@ -41,7 +41,7 @@ export async function withDevDashboard(
   return [...plugins.filter((each) => each !== configured), plugin];
 }
 
-function readAddress({ host }: Cli): SavedAddress | undefined {
+function readAddress({ host }: Cli): SavedPortAndToken | undefined {
   try {
     const { port, token } = JSON.parse(readFileSync(join(host.cwd, ADDRESS_FILE), 'utf8')) as Record<string, unknown>;
     return typeof port === 'number' && typeof token === 'string' && token.length >= 16 ? { port, token } : undefined;
@@ -50,11 +50,11 @@ function readAddress({ host }: Cli): SavedAddress | undefined {
   }
 }
 
-function saveAddress({ host, out }: Cli, address: SavedAddress): void {
+function saveAddress({ host, out }: Cli, address: SavedPortAndToken): void {
   try {
     createDevFolder(host.cwd);
     writeFileSync(join(host.cwd, ADDRESS_FILE), JSON.stringify(address), { mode: 0o600 });
   } catch (error) {
-    out.note(`warning: the dashboard's link will change at each restart: ${toError(error).message}`);
+    out.printToStderr(`warning: the dashboard's link will change at each restart: ${toError(error).message}`);
   }
 }

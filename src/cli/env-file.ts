@@ -8,7 +8,7 @@ const QUOTED_VALUE_PATTERN = String.raw`"(?:\\"|[^"])*"|'[^']*'|\x60[^\x60]*\x60
 const UNQUOTED_VALUE_PATTERN = String.raw`(?![\s"'\x60])[^#\n]*`;
 const ASSIGNMENT_PATTERN = String.raw`(?:export[^\S\n]+)?(?<name>[\w.-]+)(?:${SPACE_PATTERN}(?<sign>=|:(?=\s))${SPACE_PATTERN}(?<value>${QUOTED_VALUE_PATTERN}|${UNQUOTED_VALUE_PATTERN})?)?`;
 /** A setting, a bare name or nothing, and then an optional comment. A quoted value may span lines. */
-const STATEMENT_PATTERN = new RegExp(
+const ENV_LINE_PATTERN = new RegExp(
   String.raw`${SPACE_PATTERN}(?:${ASSIGNMENT_PATTERN}${SPACE_PATTERN})?(?:#[^\n]*)?(?:\n|$)`,
   'y',
 );
@@ -18,12 +18,12 @@ export function readEnvFile(path: string): Record<string, string> {
   if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return {};
   const text = readTextFile(path);
   const settings = new Map<string, string>();
-  for (let offset = 0; offset < text.length; offset = STATEMENT_PATTERN.lastIndex) {
+  for (let offset = 0; offset < text.length; offset = ENV_LINE_PATTERN.lastIndex) {
     // The line itself may hold a secret.
     const reject = (problem: string): CliError =>
       new CliError(`${path}, line ${text.slice(0, offset).split('\n').length}: ${problem}`, EXIT.usage);
-    STATEMENT_PATTERN.lastIndex = offset;
-    const match = STATEMENT_PATTERN.exec(text);
+    ENV_LINE_PATTERN.lastIndex = offset;
+    const match = ENV_LINE_PATTERN.exec(text);
     const { name, sign, value = '' } = match?.groups ?? {};
     // PowerShell's ">>" appends UTF-16 to a UTF-8 file, which leaves NUL characters.
     const line = match?.[0] ?? text.slice(offset).split('\n', 1).join('');

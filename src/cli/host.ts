@@ -3,7 +3,7 @@ import type { ChildProcess } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import type { ProcessSignals } from '../ports/process-signals.js';
 
-export interface Host {
+export interface ProcessHost {
   readonly cwd: string;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly stdin: Readable & { readonly isTTY?: boolean };
@@ -11,7 +11,7 @@ export interface Host {
   readonly stderr: Writable & { readonly isTTY?: boolean; readonly columns?: number };
   readonly signals: ProcessSignals;
   /** The path of the `pulsework` program. */
-  readonly program: string;
+  readonly programPath: string;
   /** Runs the program in a child process, which shuts down gracefully when it is disconnected. */
   fork(args: readonly string[], env: Readonly<Record<string, string>>): ChildProcess;
   /** Imports a JavaScript or TypeScript file by its absolute path. */

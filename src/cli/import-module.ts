@@ -12,11 +12,11 @@ import { readManifest, type Manifest } from './manifest.js';
  */
 const PRELOADED_PACKAGES = ['zod', 'reflect-metadata', 'inversify'];
 
-let loaderRegistration: Promise<void> | undefined;
+let typeScriptLoaderPromise: Promise<void> | undefined;
 
 export async function importModule(path: string): Promise<Readonly<Record<string, unknown>>> {
   if (/\.[cm]?tsx?$/.test(path)) {
-    await (loaderRegistration ??= registerTypeScript(path));
+    await (typeScriptLoaderPromise ??= registerTypeScript(path));
     // With tsx's hooks, a CommonJS file that is loaded by import() cannot require an ES module.
     if (isCommonJs(path)) return { default: createRequire(path)(path) as unknown };
   }

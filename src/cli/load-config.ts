@@ -11,19 +11,19 @@ import {
 import type { PulseworkConfig } from '../operations/config.js';
 import { detectEncoding } from '../system/text-file.js';
 import { CliError, EXIT } from './exit-codes.js';
-import type { Host } from './host.js';
-import { applicationFrames } from './output.js';
+import type { ProcessHost } from './host.js';
+import { applicationStackFrames } from './output.js';
 
 type AnyHandler = HandlerDefinition | HandlerClass;
 
 const CONFIG_FILES = ['ts', 'mts', 'cts', 'js', 'mjs', 'cjs'].map((extension) => `pulsework.config.${extension}`);
 
-export function findConfig(host: Host, given: string | undefined): string | undefined {
+export function findConfig(host: ProcessHost, given: string | undefined): string | undefined {
   return given ?? (host.env['PULSEWORK_CONFIG'] || CONFIG_FILES.find((name) => existsSync(resolve(host.cwd, name))));
 }
 
-export async function loadConfig(host: Host, file: string): Promise<PulseworkConfig> {
-  const exported = (await exportsOf(host, file))['default'];
+export async function loadConfig(host: ProcessHost, file: string): Promise<PulseworkConfig> {
+  const exported = (await importExports(host, file))['default'];
   if (exported === undefined)
     throw new CliError(`${file} has no default export; add: export default defineConfig({ handlers })`, EXIT.usage);
   const config: unknown = await (typeof exported === 'function' ? (exported as () => unknown)() : exported);
@@ -32,10 +32,10 @@ export async function loadConfig(host: Host, file: string): Promise<PulseworkCon
 }
 
 /** Every handler that the modules export, alone or in an array. */
-export async function loadHandlers(host: Host, files: readonly string[]): Promise<AnyHandler[]> {
+export async function loadHandlers(host: ProcessHost, files: readonly string[]): Promise<AnyHandler[]> {
   const handlers: AnyHandler[] = [];
   for (const file of files) {
-    const exports = await exportsOf(host, file);
+    const exports = await importExports(host, file);
     // Node does not detect every named export of a CommonJS module.
     const found = [...Object.values(exports), ...Object.values<unknown>({ ...(exports['default'] as object) })];
     if (!('handlers' in exports) && (exports['default'] as PulseworkConfig | undefined)?.handlers !== undefined)
@@ -55,7 +55,7 @@ function isHandler(value: unknown): value is AnyHandler {
   return Object.hasOwn(value, HANDLER_CLASS) && record?.defaults !== undefined;
 }
 
-async function exportsOf(host: Host, file: string): Promise<Readonly<Record<string, unknown>>> {
+async function importExports(host: ProcessHost, file: string): Promise<Readonly<Record<string, unknown>>> {
   const path = resolve(host.cwd, file);
   if (!existsSync(path)) throw new CliError(`${file} does not exist`, EXIT.usage);
   if (statSync(path).isFile() && detectEncoding(readFileSync(path)) !== 'utf-8')
@@ -67,6 +67,6 @@ async function exportsOf(host: Host, file: string): Promise<Readonly<Record<stri
   } catch (thrown) {
     if (thrown instanceof CliError) throw thrown;
     const { message, stack = '' } = toError(thrown);
-    throw new CliError([`cannot load ${file}: ${message}`, ...applicationFrames(stack)].join('\n'), EXIT.usage);
+    throw new CliError([`cannot load ${file}: ${message}`, ...applicationStackFrames(stack)].join('\n'), EXIT.usage);
   }
 }

@@ -5,7 +5,7 @@ import { VERSION } from '../core/base/version.js';
 import { Cli } from './cli.js';
 import { loadCommands, type AddCommand } from './command-loaders.js';
 import { EXIT, EXIT_CODES_HELP, exitCodeOf, type ExitCode } from './exit-codes.js';
-import type { Host } from './host.js';
+import type { ProcessHost } from './host.js';
 
 export function createProgram(cli: Cli, commands: readonly AddCommand[]): Command {
   const program = new Command('pulsework')
@@ -15,15 +15,19 @@ export function createProgram(cli: Cli, commands: readonly AddCommand[]): Comman
     .exitOverride()
     .showHelpAfterError('Add --help for options and examples.')
     .configureOutput({
-      writeOut: (text) => cli.out.text(text.trimEnd()),
-      writeErr: (text) => cli.out.note(text.trimEnd()),
+      writeOut: (text) => cli.out.printMultiline(text.trimEnd()),
+      writeErr: (text) => cli.out.printToStderr(text.trimEnd()),
     })
     .addHelpText('after', `\nExamples:\n  pulsework init my-worker\n  pulsework publish --help\n\n${EXIT_CODES_HELP}`);
   for (const add of commands) add(program, cli);
   return program;
 }
 
-export async function main(args: readonly string[], host: Host, commands?: readonly AddCommand[]): Promise<ExitCode> {
+export async function main(
+  args: readonly string[],
+  host: ProcessHost,
+  commands?: readonly AddCommand[],
+): Promise<ExitCode> {
   const cli = new Cli(host);
   try {
     await createProgram(cli, commands ?? (await loadCommands(args[0]))).parseAsync(args, { from: 'user' });
@@ -31,7 +35,7 @@ export async function main(args: readonly string[], host: Host, commands?: reado
   } catch (thrown) {
     if (thrown instanceof CommanderError) return thrown.exitCode === 0 ? EXIT.ok : EXIT.usage;
     const { message, stack = message } = toError(thrown);
-    cli.out.note(`error: ${host.env['PULSEWORK_LOG_LEVEL'] === 'debug' ? stack : message}`);
+    cli.out.printToStderr(`error: ${host.env['PULSEWORK_LOG_LEVEL'] === 'debug' ? stack : message}`);
     return exitCodeOf(thrown);
   } finally {
     await cli.close();

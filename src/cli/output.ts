@@ -2,11 +2,11 @@
 import type { Writable } from 'node:stream';
 import { toJson } from '../operations/json-text.js';
 import { systemClock } from '../system/system-clock.js';
-import type { Host } from './host.js';
+import type { ProcessHost } from './host.js';
 
 /** Control characters, line separators and the marks that reorder text. */
 const UNSAFE_CHARACTERS = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
-const SECRET_VARIABLE = /^(PULSAR_\w*(TOKEN|SECRET|PASSPHRASE)|PULSEWORK_DASHBOARD_TOKEN|PGPASSWORD)$/;
+const SECRET_ENV_NAME_PATTERN = /^(PULSAR_\w*(TOKEN|SECRET|PASSPHRASE)|PULSEWORK_DASHBOARD_TOKEN|PGPASSWORD)$/;
 const URL_PASSWORD = /(:\/\/[^\s/:@"\\]{0,256}):[^\s/"\\]{1,1024}@/g;
 /** Masking a shorter value would garble unrelated text. */
 const MIN_SECRET_LENGTH = 10;
@@ -21,34 +21,34 @@ export function escapeText(text: string): string {
 }
 
 export class Output {
-  readonly #host: Host;
+  readonly #host: ProcessHost;
   readonly #secrets: readonly string[];
   #lastProgressMs = 0;
-  #showsProgress = false;
+  #isProgressVisible = false;
 
-  constructor(host: Host) {
+  constructor(host: ProcessHost) {
     this.#host = host;
     this.#secrets = Object.entries(host.env)
-      .map(([name, value = '']) => (SECRET_VARIABLE.test(name) ? value.trim() : ''))
+      .map(([name, value = '']) => (SECRET_ENV_NAME_PATTERN.test(name) ? value.trim() : ''))
       .filter((value) => value.length >= MIN_SECRET_LENGTH);
   }
 
   /** Prints one line of the result. Line breaks in `text` are escaped. */
-  line(text = ''): void {
+  printLine(text = ''): void {
     this.#write(this.#host.stdout, this.#maskAndEscape(text));
   }
 
   /** Prints text that has several lines, such as a stack trace. */
-  text(text: string): void {
-    for (const line of linesOf(text)) this.line(line);
+  printMultiline(text: string): void {
+    for (const line of linesOf(text)) this.printLine(line);
   }
 
   /** Prints a value as one line of JSON. Nothing is masked, because programs read it as data. */
-  json(value: unknown): void {
+  printJson(value: unknown): void {
     this.#write(this.#host.stdout, escapeText(toJson(value)));
   }
 
-  table(header: readonly string[], rows: readonly (readonly (string | number | undefined)[])[]): void {
+  printTable(header: readonly string[], rows: readonly (readonly (string | number | undefined)[])[]): void {
     const cells = [header, ...rows].map((row) => row.map((cell) => this.#maskAndEscape(String(cell ?? '-'))));
     const widths = header.map((_, at) => cells.reduce((width, row) => Math.max(width, row[at]?.length ?? 0), 0));
     for (const row of cells) {
@@ -58,22 +58,22 @@ export class Output {
   }
 
   /** Prints a hint, warning or error on standard error. */
-  note(text: string): void {
+  printToStderr(text: string): void {
     for (const line of linesOf(text)) this.#write(this.#host.stderr, this.#maskAndEscape(line));
   }
 
   /** Updates the status line if standard error is a terminal. The next output erases it. */
-  progress(text: string): void {
+  showProgress(text: string): void {
     const { stderr } = this.#host;
     if (stderr.isTTY !== true || systemClock.now() - this.#lastProgressMs < PROGRESS_INTERVAL_MS) return;
     this.#lastProgressMs = systemClock.now();
-    this.#showsProgress = true;
+    this.#isProgressVisible = true;
     stderr.write(CLEAR_LINE + this.#maskAndEscape(text).slice(0, (stderr.columns || 80) - 1));
   }
 
   clearProgress(): void {
-    if (this.#showsProgress) this.#host.stderr.write(CLEAR_LINE);
-    this.#showsProgress = false;
+    if (this.#isProgressVisible) this.#host.stderr.write(CLEAR_LINE);
+    this.#isProgressVisible = false;
   }
 
   /** Waits while a slow reader is behind. Await it in loops that print without a limit. */
@@ -98,6 +98,6 @@ function linesOf(text: string): string[] {
 }
 
 /** The lines of a stack trace that are outside Node and installed packages. */
-export function applicationFrames(stack: string): string[] {
+export function applicationStackFrames(stack: string): string[] {
   return stack.split('\n').filter((line) => /^\s+at .*:\d/.test(line) && !/node:|node_modules/.test(line));
 }

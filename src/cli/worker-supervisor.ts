@@ -5,7 +5,7 @@ import { systemClock } from '../system/system-clock.js';
 import type { Output } from './output.js';
 
 /** Editors and formatters write a file several times. */
-const DEBOUNCE_MS = 150;
+const RESTART_DEBOUNCE_MS = 150;
 export const DRAIN_DEADLINE_MS = 5_000;
 /** A runtime closes within 2 s of its deadline. */
 const KILL_AFTER_MS = DRAIN_DEADLINE_MS + 3_000;
@@ -29,7 +29,7 @@ export class WorkerSupervisor {
     const ended = (reason: string): void => {
       if (this.#child !== child) return;
       this.#child = undefined;
-      this.#out.note(`The worker stopped (${reason}). Save a file to restart it.`);
+      this.#out.printToStderr(`The worker stopped (${reason}). Save a file to restart it.`);
     };
     child.on('error', ({ message }) => ended(message));
     child.on('exit', (code, signal) => ended(signal ?? `exit code ${code}`));
@@ -37,8 +37,8 @@ export class WorkerSupervisor {
 
   onFileChanged(file: string): void {
     this.#debounceTimer?.cancel();
-    this.#debounceTimer = systemClock.setTimer(DEBOUNCE_MS, () => {
-      this.#out.note(`${file} changed; restarting the worker`);
+    this.#debounceTimer = systemClock.setTimer(RESTART_DEBOUNCE_MS, () => {
+      this.#out.printToStderr(`${file} changed; restarting the worker`);
       this.#restartChain = this.#restartChain.then(() => this.#stop()).then(() => this.start());
     });
   }
@@ -55,7 +55,7 @@ export class WorkerSupervisor {
     if (child === undefined) return;
     this.#child = undefined;
     const timer = systemClock.setTimer(KILL_AFTER_MS, () => {
-      this.#out.note('The worker did not stop in time and was killed. Its messages are redelivered.');
+      this.#out.printToStderr('The worker did not stop in time and was killed. Its messages are redelivered.');
       child.kill('SIGKILL');
     });
     if (child.connected) child.disconnect();

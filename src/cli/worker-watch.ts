@@ -1,16 +1,16 @@
 // Connects a command to the status channel of the workers.
 import { planApplication } from '../operations/application-plan.js';
-import { deployedTopic } from '../operations/config.js';
-import { statusSummary, type StatusSummary } from '../operations/workers/status-summary.js';
+import { resolveFullTopicName } from '../operations/config.js';
+import { buildStatusSummary, type StatusSummary } from '../operations/workers/status-summary.js';
 import { waitUntilCaughtUp } from '../operations/workers/worker-commands.js';
-import { WorkerWatch } from '../operations/workers/worker-watch.js';
-import { identityOf } from '../runtime/status/observed-runner.js';
+import { WorkerStatusWatcher } from '../operations/workers/worker-watch.js';
+import { handlerIdentityOf } from '../runtime/status/observed-runner.js';
 import { systemClock } from '../system/system-clock.js';
 import type { Cli } from './cli.js';
 import { CliError, EXIT } from './exit-codes.js';
 
 /** Works without a config file too, because the reports name the handlers. */
-export async function watchWorkers(cli: Cli): Promise<{ watch: WorkerWatch; summary: StatusSummary }> {
+export async function watchWorkers(cli: Cli): Promise<{ watch: WorkerStatusWatcher; summary: StatusSummary }> {
   const config = await cli.config();
   const { plans } = planApplication(config);
   if (plans.length > 0 && !config.status)
@@ -18,9 +18,9 @@ export async function watchWorkers(cli: Cli): Promise<{ watch: WorkerWatch; summ
       'the workers do not report their status; add "status: true" to the config and deploy',
       EXIT.usage,
     );
-  const fullName = (name: string): string => deployedTopic(config, name);
-  const watch = new WorkerWatch({ transport: await cli.transport(), clock: systemClock, fullName });
-  cli.defer(() => watch.close());
+  const fullName = (name: string): string => resolveFullTopicName(config, name);
+  const watch = new WorkerStatusWatcher({ transport: await cli.transport(), clock: systemClock, fullName });
+  cli.addCleanup(() => watch.close());
   await waitUntilCaughtUp(watch);
-  return { watch, summary: statusSummary(watch, plans.map(identityOf)) };
+  return { watch, summary: buildStatusSummary(watch, plans.map(handlerIdentityOf)) };
 }

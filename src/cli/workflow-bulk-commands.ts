@@ -3,15 +3,15 @@ import { Option, type Command } from 'commander';
 import { WORKFLOW_STATUSES, type WorkflowStatus } from '../core/records/workflow-journal.js';
 import {
   BULK_ACTIONS,
-  MAX_SELECTED,
-  performOnAll,
+  MAX_SELECTED_WORKFLOWS,
+  performBulkAction,
   selectWorkflows,
   type BulkAction,
 } from '../operations/workflows/bulk-actions.js';
 import { collectNameValue, rejectRepeatedOptions } from './arguments.js';
 import type { Cli } from './cli.js';
 import { EXIT } from './exit-codes.js';
-import { workflowOperations } from './workflow-client.js';
+import { openWorkflowOperations } from './workflow-client.js';
 
 interface BulkFlags {
   readonly status?: WorkflowStatus;
@@ -19,7 +19,7 @@ interface BulkFlags {
   readonly dryRun?: boolean;
 }
 
-const ACTION_TEXTS = {
+const WORDING_BY_BULK_ACTION = {
   retry: {
     description: 'retry the failed workflows of a type, and resume the stuck ones',
     verb: 'Retry',
@@ -36,8 +36,8 @@ export function addBulkCommands(group: Command, cli: Cli): void {
   for (const action of BULK_ACTIONS) {
     const examples = [`pulsework workflows ${action}-all checkout --attribute region=eu --dry-run`];
     const command = cli
-      .command(group, `${action}-all <name>`, {
-        description: ACTION_TEXTS[action].description,
+      .addCommand(group, `${action}-all <name>`, {
+        description: WORDING_BY_BULK_ACTION[action].description,
         examples,
         destructive: true,
       })
@@ -51,34 +51,35 @@ export function addBulkCommands(group: Command, cli: Cli): void {
 
 async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: BulkFlags): Promise<void> {
   const { out } = cli;
-  const { verb, past } = ACTION_TEXTS[action];
-  const operations = await workflowOperations(cli);
+  const { verb, past } = WORDING_BY_BULK_ACTION[action];
+  const operations = await openWorkflowOperations(cli);
   const filter = { name, status: flags.status, attributes: flags.attribute };
   const { workflows, hasMore } = await selectWorkflows(operations, action, filter);
-  if (workflows.length === 0) out.note(`No workflows to ${action}.`);
-  else if (!cli.json)
-    out.table(
+  if (workflows.length === 0) out.printToStderr(`No workflows to ${action}.`);
+  else if (!cli.isJsonOutput)
+    out.printTable(
       ['ID', 'STATUS', 'DETAIL'],
       workflows.map(({ id, status, detail }) => [id, status, detail]),
     );
-  if (hasMore) out.note(`More than ${MAX_SELECTED} workflows match. Run the command again for the others.`);
+  if (hasMore)
+    out.printToStderr(`More than ${MAX_SELECTED_WORKFLOWS} workflows match. Run the command again for the others.`);
   if (flags.dryRun === true) {
-    if (cli.json) out.json({ workflows, hasMore });
+    if (cli.isJsonOutput) out.printJson({ workflows, hasMore });
     return;
   }
-  if (workflows.length > 0) await cli.confirm(`${verb} ${countText(workflows.length)}?`);
-  const { signal } = cli;
-  const result = await performOnAll(operations, action, workflows, (done) => {
-    out.progress(`${done} of ${workflows.length}`);
-    signal.throwIfAborted();
+  if (workflows.length > 0) await cli.confirm(`${verb} ${formatWorkflowCount(workflows.length)}?`);
+  const { interruptSignal } = cli;
+  const result = await performBulkAction(operations, action, workflows, (done) => {
+    out.showProgress(`${done} of ${workflows.length}`);
+    interruptSignal.throwIfAborted();
   });
   cli.printResult({ ...result, hasMore }, () => {
-    if (workflows.length > 0) out.line(`${past} ${countText(result.completed)}.`);
+    if (workflows.length > 0) out.printLine(`${past} ${formatWorkflowCount(result.completed)}.`);
   });
-  for (const { reason } of result.skipped) out.note(`Skipped: ${reason}`);
+  for (const { reason } of result.skipped) out.printToStderr(`Skipped: ${reason}`);
   if (result.skipped.length > 0) cli.exitCode = EXIT.failed;
 }
 
-function countText(count: number): string {
+function formatWorkflowCount(count: number): string {
   return count === 1 ? '1 workflow' : `${count} workflows`;
 }

@@ -10,18 +10,18 @@ import type { Cli } from './cli.js';
 import { CliError, EXIT } from './exit-codes.js';
 
 /** A client that wakes the workers through the broker. */
-export async function workflowClient(cli: Cli): Promise<WorkflowClient> {
+export async function openWorkflowClient(cli: Cli): Promise<WorkflowClient> {
   return (await connect(cli, () => cli.transport())).client;
 }
 
-/** Like `workflowClient`, for commands that search across workflow types. */
-export async function workflowOperations(cli: Cli): Promise<WorkflowOperations> {
+/** Like `openWorkflowClient`, for commands that search across workflow types. */
+export async function openWorkflowOperations(cli: Cli): Promise<WorkflowOperations> {
   const { runtime } = await connect(cli, () => cli.transport());
-  return new WorkflowOperations(runtime, (await cli.workflows()).redact);
+  return new WorkflowOperations(runtime, (await cli.loadWorkflowsConfig()).redact);
 }
 
 /** A client for commands that send no events. It works while the broker is down. */
-export async function workflowReader(cli: Cli): Promise<WorkflowClient> {
+export async function openStoreOnlyWorkflowClient(cli: Cli): Promise<WorkflowClient> {
   return (await connect(cli, embedded)).client;
 }
 
@@ -29,17 +29,17 @@ async function connect(
   cli: Cli,
   createTransport: () => Transport | Promise<Transport>,
 ): Promise<{ runtime: Runtime; client: WorkflowClient }> {
-  const { store, definitions } = await cli.workflows();
+  const { store, definitions } = await cli.loadWorkflowsConfig();
   if (store.name === 'memory')
     throw new CliError(
       'the workflow store is in memory, so this command cannot reach it; use sqliteWorkflowStore() or postgresWorkflowStore()',
       EXIT.usage,
     );
   const { namespace, topics, workflowCodec } = await cli.config();
-  const warn = (message: string): void => cli.out.note(`warning: ${message}`);
+  const warn = (message: string): void => cli.out.printToStderr(`warning: ${message}`);
   const logger: Logger = { debug: () => undefined, info: () => undefined, warn, error: warn };
   const transport = await createTransport();
   const runtime = await Runtime.start({ transport, handlers: [], logger, namespace, topics, workflowCodec });
-  cli.defer(() => runtime.drain({ deadlineMs: seconds(5) }));
+  cli.addCleanup(() => runtime.drain({ deadlineMs: seconds(5) }));
   return { runtime, client: await WorkflowClient.connect({ runtime, store, contracts: definitions }) };
 }

@@ -22,14 +22,14 @@ export interface DashboardContext extends RuntimeInternals {
   /** Aborts when the runtime begins to shut down. */
   readonly signal: AbortSignal;
   /** The application's handlers, including those of workflows. The list can grow after startup. */
-  readonly plans: () => readonly HandlerPlan[];
+  readonly getHandlerPlans: () => readonly HandlerPlan[];
   /** Calls `create` once per dashboard, so that views can share its result. */
-  readonly service: <T>(create: (context: DashboardContext) => T) => T;
+  readonly getOrCreateService: <T>(create: (context: DashboardContext) => T) => T;
   /** Runs `close` after `signal` aborts. The drain awaits it, so it may wait for changes but never for reads. */
   readonly onClose: (close: () => unknown) => void;
 }
 
-export function openContext(
+export function openDashboardContext(
   internals: RuntimeInternals,
   { readOnly = false, traceUrl }: DashboardOptions,
   config: PulseworkConfig | undefined,
@@ -56,8 +56,8 @@ export function openContext(
     readOnly,
     traceUrl,
     signal: closing.signal,
-    plans: () => configuredPlans ?? internals.startPlan().plans,
-    service: <T>(create: (context: DashboardContext) => T): T => {
+    getHandlerPlans: () => configuredPlans ?? internals.startPlan().plans,
+    getOrCreateService: <T>(create: (context: DashboardContext) => T): T => {
       if (!services.has(create)) services.set(create, create(context));
       return services.get(create) as T;
     },

@@ -5,7 +5,7 @@ import type { Plugin } from '../ports/plugin.js';
 import type { RuntimeControl } from '../ports/runtime-view.js';
 import { internalsOf } from '../runtime/runtime.js';
 import { systemEnvironment } from '../system/environment.js';
-import { openContext } from './context.js';
+import { openDashboardContext } from './context.js';
 import { TOKEN_VARIABLE, checkDashboardOptions, randomToken, type DashboardOptions } from './dashboard-options.js';
 import { AccessControl } from './http/access.js';
 import { Api } from './http/api.js';
@@ -23,7 +23,7 @@ export interface Dashboard extends Plugin {
 }
 
 /** Settings that only the `pulsework` command uses. */
-interface CommandSettings {
+interface CliDashboardSettings {
   /** The application to show, if the runtime does not run it. */
   readonly config?: PulseworkConfig | undefined;
   /** Tried instead of the default port. */
@@ -48,14 +48,14 @@ export function dashboard(options: DashboardOptions = {}): Dashboard {
 export class DashboardPlugin implements Dashboard {
   readonly name: string = 'dashboard';
   readonly options: DashboardOptions;
-  readonly #settings: CommandSettings;
+  readonly #settings: CliDashboardSettings;
   readonly #token: string | false;
   readonly #isTokenGenerated: boolean;
   #server: DashboardServer | undefined;
   #closeContext: (() => Promise<unknown>) | undefined;
 
-  constructor(options: DashboardOptions, settings: CommandSettings = {}) {
-    const variable = systemEnvironment.variable(TOKEN_VARIABLE)?.trim();
+  constructor(options: DashboardOptions, settings: CliDashboardSettings = {}) {
+    const variable = systemEnvironment.getVariable(TOKEN_VARIABLE)?.trim();
     checkDashboardOptions(options, variable);
     this.options = options;
     this.#settings = settings;
@@ -82,7 +82,7 @@ export class DashboardPlugin implements Dashboard {
       throw new PulseworkError('START_FAILED', 'import the dashboard and the runtime from the same copy of pulsework');
     if (this.#closeContext !== undefined)
       throw new PulseworkError('START_FAILED', 'this dashboard is used by another runtime; create one per runtime');
-    const { context, close } = openContext(internals, this.options, this.#settings.config);
+    const { context, close } = openDashboardContext(internals, this.options, this.#settings.config);
     this.#closeContext = close;
     try {
       const routes = [sessionRoutes, overviewRoutes, deadLetterRoutes, workflowRoutes].flatMap((of) => of(context));

@@ -1,28 +1,39 @@
 // The dead letter index and the running changes, which all tabs and views of a dashboard share.
-import { borrowStore, borrowWorker } from '../operations/dead-letters/browsing/borrowed-application.js';
+import {
+  keepWorkflowStoreOpen,
+  optionsFromRunningWorker,
+} from '../operations/dead-letters/browsing/borrowed-application.js';
 import { LetterBrowser } from '../operations/dead-letters/browsing/letter-browser.js';
-import { LetterChanges } from '../operations/dead-letters/browsing/letter-changes.js';
+import { RedriveOrPurgeJobs } from '../operations/dead-letters/browsing/letter-changes.js';
 import { DeadLetters } from '../operations/dead-letters/dead-letters.js';
 import type { DashboardContext } from './context.js';
 
 export interface DeadLetterService {
   readonly browser: LetterBrowser;
-  readonly changes: LetterChanges;
+  readonly changes: RedriveOrPurgeJobs;
 }
 
 /** Undefined if the transport cannot browse dead letters. */
-export function deadLettersOf(context: DashboardContext): DeadLetterService | undefined {
-  return 'listTopics' in context.transport ? context.service(createService) : undefined;
+export function deadLetterServiceOf(context: DashboardContext): DeadLetterService | undefined {
+  return 'listTopics' in context.transport ? context.getOrCreateService(createService) : undefined;
 }
 
 function createService(context: DashboardContext): DeadLetterService {
   const { config, transport, clock, logger } = context;
-  const browser = new LetterBrowser(() => ({ ...context.startPlan(), plans: context.plans() }));
+  const browser = new LetterBrowser(() => ({ ...context.startPlan(), plans: context.getHandlerPlans() }));
   const letters = (): DeadLetters =>
     new DeadLetters(
-      config === undefined ? borrowWorker(context.startPlan()) : borrowStore({ ...config, transport, logger }),
+      config === undefined
+        ? optionsFromRunningWorker(context.startPlan())
+        : keepWorkflowStoreOpen({ ...config, transport, logger }),
     );
-  const changes = new LetterChanges({ browser, letters, clock, logger, startsPlugins: config !== undefined });
+  const changes = new RedriveOrPurgeJobs({
+    browser,
+    getDeadLetters: letters,
+    clock,
+    logger,
+    redriveStartsPlugins: config !== undefined,
+  });
   context.onClose(() => {
     browser.close();
     return changes.close();

@@ -13,31 +13,31 @@ export interface RouteRequest {
   readonly optionalText: (name: string) => string | undefined;
   readonly optionalNumber: (name: string) => number | undefined;
   /** Adds fields to the log line of a change. Never pass payloads. */
-  readonly log: (fields: LogFields) => void;
+  readonly addLogFields: (fields: LogFields) => void;
   /**
    * Redacts and truncates a value. Its download link repeats this read and returns the value of the same `name` whole,
    * so the name must be stable and unique in the response.
    */
-  readonly present: (name: string, value: unknown, redact?: Redact, maxLength?: number) => Promise<ValuePreview>;
+  readonly createPreview: (name: string, value: unknown, redact?: Redact, maxLength?: number) => Promise<ValuePreview>;
 }
 
 export interface Route {
   /** The path below `api/`. */
   readonly path: string;
   /** Names a change in the log. Undefined for a read. */
-  readonly action: string | undefined;
+  readonly loggedActionName: string | undefined;
   /** Returns the response, or a promise of it. */
   readonly handle: (request: RouteRequest) => unknown;
 }
 
 /** A GET route. It must change nothing. */
 export function getRoute(path: string, handle: Route['handle']): Route {
-  return { path, action: undefined, handle };
+  return { path, loggedActionName: undefined, handle };
 }
 
 /** A POST route. The server logs each call, and rejects it in read-only mode. */
 export function postRoute(path: string, action: string, handle: Route['handle']): Route {
-  return { path, action, handle };
+  return { path, loggedActionName: action, handle };
 }
 
 /** The browser shows the message to the user. */

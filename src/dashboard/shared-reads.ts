@@ -5,12 +5,12 @@ import type { Clock } from '../ports/clock.js';
 
 /** Keeps a repeated read at 2% of the time. */
 const TTL_TO_READ_TIME_RATIO = 50;
-const MAX_AGE_MS = seconds(10);
-const MAX_ENTRIES = 8;
+const MAX_CACHE_TTL_MS = seconds(10);
+const MAX_CACHED_READS = 8;
 
 interface CacheEntry {
   readonly result: Promise<unknown>;
-  expiry?: ReturnType<Clock['setTimer']>;
+  expiryTimer?: ReturnType<Clock['setTimer']>;
 }
 
 export class ReadCache {
@@ -24,21 +24,21 @@ export class ReadCache {
   /** A failure is not reused. */
   get<T>(keyParts: readonly unknown[], read: () => Promise<T>): Promise<T> {
     const key = JSON.stringify(keyParts);
-    return (this.#entries.get(key) ?? this.#start(key, read)).result as Promise<T>;
+    return (this.#entries.get(key) ?? this.#startRead(key, read)).result as Promise<T>;
   }
 
   clear(): void {
-    for (const key of this.#entries.keys()) this.#drop(key);
+    for (const key of this.#entries.keys()) this.#evict(key);
   }
 
-  #start(key: string, read: () => Promise<unknown>): CacheEntry {
-    evictOldest(this.#entries, MAX_ENTRIES - 1, (oldest) => this.#drop(oldest));
+  #startRead(key: string, read: () => Promise<unknown>): CacheEntry {
+    evictOldest(this.#entries, MAX_CACHED_READS - 1, (oldest) => this.#evict(oldest));
     const startedMs = this.#clock.elapsedMs();
     const entry: CacheEntry = { result: read() };
     const keepFor = (ageMs: number): void => {
       if (this.#entries.get(key) !== entry) return;
-      if (ageMs === 0) this.#drop(key);
-      else entry.expiry = this.#clock.setTimer(Math.min(ageMs, MAX_AGE_MS), () => this.#drop(key));
+      if (ageMs === 0) this.#evict(key);
+      else entry.expiryTimer = this.#clock.setTimer(Math.min(ageMs, MAX_CACHE_TTL_MS), () => this.#evict(key));
     };
     this.#entries.set(key, entry);
     entry.result.then(
@@ -48,8 +48,8 @@ export class ReadCache {
     return entry;
   }
 
-  #drop(key: string): void {
-    this.#entries.get(key)?.expiry?.cancel();
+  #evict(key: string): void {
+    this.#entries.get(key)?.expiryTimer?.cancel();
     this.#entries.delete(key);
   }
 }

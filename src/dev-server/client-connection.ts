@@ -12,7 +12,7 @@ import { consumerCommands } from './consumer-commands.js';
 import { errorFields, errorResponse } from './error-responses.js';
 import { lookupCommands } from './lookup-commands.js';
 import { producerCommands } from './producer-commands.js';
-import { scalableCommands, withStoredTopic } from './scalable-commands.js';
+import { scalableCommands, replaceSegmentWithTopicName } from './scalable-commands.js';
 import { schemaCommands } from './schema-commands.js';
 import type { CommandHandlers, ServerState, Session } from './session.js';
 import { transactionCommands } from './transaction-commands.js';
@@ -76,7 +76,7 @@ export class ClientConnection {
     // The request id of an unknown command cannot be read, so only closing the connection ends the client's wait.
     if (command === undefined) throw notSupported('the development broker does not know this command; use Pulsar');
     if (this.#handlers !== undefined) void this.#handle(this.#handlers, command, payload);
-    else if (command.name === 'CONNECT') this.#connect(command.body);
+    else if (command.name === 'CONNECT') this.#handleConnect(command.body);
     else throw new WireFormatError(`expected CONNECT, got ${command.name}`);
   }
 
@@ -86,13 +86,13 @@ export class ClientConnection {
       const handler = handlers[name];
       if (handler === undefined) throw notSupported(`the development broker does not support ${name}; use Pulsar`);
       // TypeScript cannot correlate the name with its body type through the table.
-      await handler(withStoredTopic(this.#session.broker, body) as never, payload);
+      await handler(replaceSegmentWithTopicName(this.#session.broker, body) as never, payload);
     } catch (error) {
-      this.#reject(command, error);
+      this.#sendErrorResponse(command, error);
     }
   }
 
-  #reject(command: Command, error: unknown): void {
+  #sendErrorResponse(command: Command, error: unknown): void {
     try {
       const response = errorResponse(command, error);
       if (response === undefined) this.#fail(error);
@@ -102,7 +102,7 @@ export class ClientConnection {
     }
   }
 
-  #connect({ protocolVersion = 0 }: CommandBody<'CONNECT'>): void {
+  #handleConnect({ protocolVersion = 0 }: CommandBody<'CONNECT'>): void {
     const session = this.#session;
     const { maxMessageBytes } = session.broker.options;
     this.#handlers = {

@@ -2,25 +2,25 @@
 import { notSupported } from '../broker/base/broker-errors.js';
 import { supportsIndividualRedelivery } from '../core/message/subscription-spec.js';
 import { partitionOf } from '../core/message/topic-name.js';
-import { connectionLost } from '../transports/wire/network/server-errors.js';
+import { connectionLostError } from '../transports/wire/network/server-errors.js';
 import type { CommandBody } from '../transports/wire/protocol/commands.js';
-import { acknowledgedIds, seekTarget, wholeEntry } from './message-ids.js';
-import { ServedConsumer } from './served-consumer.js';
+import { acknowledgedIds, seekTarget, wholeEntryMessageId } from './message-ids.js';
+import { ServerSideConsumer } from './served-consumer.js';
 import type { CommandHandlers, Session } from './session.js';
-import { transactionOf } from './transaction-commands.js';
+import { transactionKeyOf } from './transaction-commands.js';
 import type { RequestId } from '../transports/wire/protocol/request-id.js';
 
 export function consumerCommands(session: Session): CommandHandlers {
-  const consumers = new Map<number, ServedConsumer>();
+  const consumers = new Map<number, ServerSideConsumer>();
   session.onClose(() => consumers.forEach((consumer) => consumer.close()));
   // A command can cross the broker's CLOSE_CONSUMER. It is then ignored, unless the client waits for a response.
-  const connected = (consumerId: number): ServedConsumer | undefined => {
+  const connected = (consumerId: number): ServerSideConsumer | undefined => {
     const consumer = consumers.get(consumerId);
     return consumer?.isConnected === true ? consumer : undefined;
   };
-  const required = (consumerId: number): ServedConsumer => {
+  const required = (consumerId: number): ServerSideConsumer => {
     const consumer = connected(consumerId);
-    if (consumer === undefined) throw connectionLost(`consumer ${consumerId} is not connected; subscribe again`);
+    if (consumer === undefined) throw connectionLostError(`consumer ${consumerId} is not connected; subscribe again`);
     return consumer;
   };
   const confirm = async (requestId: RequestId): Promise<void> => {
@@ -35,7 +35,7 @@ export function consumerCommands(session: Session): CommandHandlers {
   return {
     SUBSCRIBE: (request) => {
       const { consumerId, requestId } = request;
-      if (connected(consumerId) === undefined) consumers.set(consumerId, new ServedConsumer(session, request));
+      if (connected(consumerId) === undefined) consumers.set(consumerId, new ServerSideConsumer(session, request));
       return confirm(requestId);
     },
     FLOW: ({ consumerId, messagePermits }) => connected(consumerId)?.handle.flow(messagePermits),
@@ -50,9 +50,9 @@ export function consumerCommands(session: Session): CommandHandlers {
       session.send('SUCCESS', request);
     },
     GET_LAST_MESSAGE_ID: ({ consumerId, requestId }) =>
-      session.send('GET_LAST_MESSAGE_ID_RESPONSE', lastMessage(required(consumerId), requestId)),
+      session.send('GET_LAST_MESSAGE_ID_RESPONSE', lastMessageIdResponse(required(consumerId), requestId)),
     CONSUMER_STATS: ({ consumerId, requestId }) =>
-      session.send('CONSUMER_STATS_RESPONSE', consumerStats(required(consumerId), requestId)),
+      session.send('CONSUMER_STATS_RESPONSE', consumerStatsResponse(required(consumerId), requestId)),
     UNSUBSCRIBE: (command) => {
       const { handle, request } = required(command.consumerId);
       if (command.force === true)
@@ -64,8 +64,8 @@ export function consumerCommands(session: Session): CommandHandlers {
   };
 }
 
-async function acknowledge({ handle, request }: ServedConsumer, ack: CommandBody<'ACK'>): Promise<void> {
-  const transaction = transactionOf(ack);
+async function acknowledge({ handle, request }: ServerSideConsumer, ack: CommandBody<'ACK'>): Promise<void> {
+  const transaction = transactionKeyOf(ack);
   const ids = (ack.messageId ?? []).flatMap((id) => acknowledgedIds(id, handle.batchSizeOf(id)));
   if (ack.ackType === 0) {
     if (transaction !== undefined) return handle.acknowledgeIn(transaction, ids);
@@ -82,17 +82,17 @@ async function acknowledge({ handle, request }: ServedConsumer, ack: CommandBody
 }
 
 function redeliver(
-  consumer: ServedConsumer | undefined,
+  consumer: ServerSideConsumer | undefined,
   request: CommandBody<'REDELIVER_UNACKNOWLEDGED_MESSAGES'>,
 ): void {
   if (consumer === undefined) return;
   const { messageIds = [], consumerEpoch } = request;
   if (consumerEpoch !== undefined) consumer.epoch = Math.max(consumerEpoch, consumer.epoch ?? 0);
   if (messageIds.length === 0) consumer.handle.redeliverAll();
-  else consumer.handle.redeliver(messageIds.map(wholeEntry));
+  else consumer.handle.redeliver(messageIds.map(wholeEntryMessageId));
 }
 
-function seek(consumer: ServedConsumer, { messageId, messagePublishTime }: CommandBody<'SEEK'>): void {
+function seek(consumer: ServerSideConsumer, { messageId, messagePublishTime }: CommandBody<'SEEK'>): void {
   if (messageId !== undefined) consumer.handle.seek(seekTarget(messageId));
   else if (messagePublishTime !== undefined) consumer.handle.seek(new Date(messagePublishTime));
   else throw notSupported('SEEK needs a message id or a publish time');
@@ -100,14 +100,20 @@ function seek(consumer: ServedConsumer, { messageId, messagePublishTime }: Comma
   consumer.disconnected();
 }
 
-function lastMessage({ handle }: ServedConsumer, requestId: RequestId): CommandBody<'GET_LAST_MESSAGE_ID_RESPONSE'> {
+function lastMessageIdResponse(
+  { handle }: ServerSideConsumer,
+  requestId: RequestId,
+): CommandBody<'GET_LAST_MESSAGE_ID_RESPONSE'> {
   const { lastReadable, markDelete } = handle.positions();
   const batchIndex = handle.batchSizeOf(lastReadable) - 1;
   const lastMessageId = { ...lastReadable, partition: partitionOf(handle.topic), batchIndex };
   return { requestId, lastMessageId, consumerMarkDeletePosition: markDelete };
 }
 
-function consumerStats(consumer: ServedConsumer, requestId: RequestId): CommandBody<'CONSUMER_STATS_RESPONSE'> {
+function consumerStatsResponse(
+  consumer: ServerSideConsumer,
+  requestId: RequestId,
+): CommandBody<'CONSUMER_STATS_RESPONSE'> {
   const { consumerName } = consumer.request;
   const subscription = consumer.stats();
   const own = subscription?.consumers.find(({ name }) => name === consumerName);

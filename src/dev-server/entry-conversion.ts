@@ -2,7 +2,7 @@
 // decrypts. It stores such an entry unchanged as the payload of a marked message.
 import { publishRefused } from '../broker/base/broker-errors.js';
 import type { ChunkOrigin, Entry as BrokerEntry } from '../broker/log/entry.js';
-import { keyText } from '../core/message/key-hash.js';
+import { keyToStringOrBase64 } from '../core/message/key-hash.js';
 import type { EncodedMessage } from '../core/message/message.js';
 import { NO_PROPERTIES } from '../core/message/properties.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
@@ -11,9 +11,9 @@ import type { CommandBody } from '../transports/wire/protocol/commands.js';
 import { decodeEntry, encodeMessage, type Entry } from '../transports/wire/protocol/frames.js';
 import { messageFieldsOf } from '../transports/wire/protocol/message-fields.js';
 import type { MessageMetadata } from '../transports/wire/protocol/message-metadata.js';
-import { schemaWithVersion, versionOf } from './schema-commands.js';
+import { schemaWithVersion, schemaVersionOf } from './schema-commands.js';
 
-const OPAQUE_PROPERTY = 'pulsework-opaque-entry';
+const UNDECODED_ENTRY_PROPERTY = 'pulsework-opaque-entry';
 /** Stands for each further message of an opaque batch, so that the broker counts permits and acknowledgements. */
 const PLACEHOLDER_MESSAGE: EncodedMessage = { payload: null, properties: NO_PROPERTIES };
 /** The declared size of an opaque batch cannot be verified, and each placeholder takes memory. */
@@ -31,13 +31,13 @@ export type EntryContent =
  * @param schemas The topic's schemas.
  * @throws WireFormatError or TransportError PUBLISH_REFUSED for an invalid batch.
  */
-export function contentOf(entry: Entry, section: Buffer, schemas: readonly SchemaInfo[]): EntryContent {
+export function toEntryContent(entry: Entry, section: Buffer, schemas: readonly SchemaInfo[]): EntryContent {
   const { metadata } = entry;
   const { numMessagesInBatch: count = 1, deliverAtTime: deliverAtMs, schemaVersion } = metadata;
   if (count < 1 || count > MAX_BATCH_MESSAGES)
     throw publishRefused(`a batch must hold 1 to ${MAX_BATCH_MESSAGES} messages, got ${count}`);
   const schema = schemaVersion && schemaWithVersion(schemas, schemaVersion);
-  const messages = plainMessages(entry) ?? opaqueMessages(metadata, section);
+  const messages = tryDecodeMessages(entry) ?? wrapUndecodedEntry(metadata, section);
   const [message = PLACEHOLDER_MESSAGE, ...others] = messages.map((one) => ({ ...one, schema, deliverAtMs }));
   // The broker delays only single messages.
   const isSingle = metadata.numMessagesInBatch === undefined || (count === 1 && deliverAtMs !== undefined);
@@ -45,21 +45,22 @@ export function contentOf(entry: Entry, section: Buffer, schemas: readonly Schem
 }
 
 /** Returns undefined if the entry could not be rebuilt from its messages. */
-function plainMessages({ metadata, payload }: Entry): readonly EncodedMessage[] | undefined {
+function tryDecodeMessages({ metadata, payload }: Entry): readonly EncodedMessage[] | undefined {
   const { compression = 0, encryptionKeys, numMessagesInBatch: count, sequenceId } = metadata;
   if (compression !== 0 || encryptionKeys !== undefined) return undefined;
-  const parts = count === undefined ? [{ metadata, start: 0, end: payload.length }] : decodeBatch(payload, count);
+  const parts =
+    count === undefined ? [{ metadata, payloadStart: 0, payloadEnd: payload.length }] : decodeBatch(payload, count);
   if (parts.some((part, index) => (part.metadata.sequenceId ?? sequenceId + index) !== sequenceId + index))
     return undefined;
   const messages = parts.map((part) => ({
     ...messageFieldsOf(part.metadata),
-    payload: part.metadata.nullValue === true ? null : payload.subarray(part.start, part.end),
+    payload: part.metadata.nullValue === true ? null : payload.subarray(part.payloadStart, part.payloadEnd),
   }));
-  return messages[0]?.properties[OPAQUE_PROPERTY] === undefined ? messages : undefined;
+  return messages[0]?.properties[UNDECODED_ENTRY_PROPERTY] === undefined ? messages : undefined;
 }
 
-function opaqueMessages(metadata: MessageMetadata, section: Buffer): readonly EncodedMessage[] {
-  const first = { ...messageFieldsOf(metadata), payload: section, properties: { [OPAQUE_PROPERTY]: '' } };
+function wrapUndecodedEntry(metadata: MessageMetadata, section: Buffer): readonly EncodedMessage[] {
+  const first = { ...messageFieldsOf(metadata), payload: section, properties: { [UNDECODED_ENTRY_PROPERTY]: '' } };
   return Array.from({ length: metadata.numMessagesInBatch ?? 1 }, (_, index) =>
     index === 0 ? first : PLACEHOLDER_MESSAGE,
   );
@@ -71,11 +72,11 @@ function chunkOf(metadata: MessageMetadata, { payload }: EncodedMessage): ChunkO
   return count > 1 ? { uuid, index, count, totalBytes: Math.max(total, payload?.length ?? 0) } : undefined;
 }
 
-export function messageFrame(command: CommandBody<'MESSAGE'>, entry: BrokerEntry): Buffer {
+export function encodeMessageFrame(command: CommandBody<'MESSAGE'>, entry: BrokerEntry): Buffer {
   const first = entry.messageAt(0);
   const { producerName, sequenceId, batchSize } = entry;
   let payload = first.payload ?? new Uint8Array();
-  if (first.properties[OPAQUE_PROPERTY] !== undefined) {
+  if (first.properties[UNDECODED_ENTRY_PROPERTY] !== undefined) {
     const original = decodeEntry(Buffer.from(payload.buffer, payload.byteOffset, payload.length));
     if ('metadata' in original) return encodeMessage(command, original.metadata, original.payload);
   }
@@ -88,18 +89,21 @@ export function messageFrame(command: CommandBody<'MESSAGE'>, entry: BrokerEntry
     producerName,
     sequenceId,
     publishTime: Math.floor(entry.publishTimeMs),
-    schemaVersion: first.schema && versionOf(first.schema),
+    schemaVersion: first.schema && schemaVersionOf(first.schema),
     uncompressedSize: entry.chunk?.totalBytes ?? payload.length,
-    ...(batchSize > 0 ? { numMessagesInBatch: batchSize } : singleMetadata(first, entry.chunk)),
+    ...(batchSize > 0 ? { numMessagesInBatch: batchSize } : singleMessageMetadata(first, entry.chunk)),
   };
   return encodeMessage(command, metadata, payload);
 }
 
-function singleMetadata(message: EncodedMessage, chunk: ChunkOrigin | undefined): Partial<MessageMetadata> {
+function singleMessageMetadata(message: EncodedMessage, chunk: ChunkOrigin | undefined): Partial<MessageMetadata> {
   const { key, orderingKey, properties, eventTimeMs, deliverAtMs, payload } = message;
   return {
     properties: Object.entries(properties).map(([name, value]) => ({ key: name, value })),
-    ...(key !== undefined && { partitionKey: keyText(key), partitionKeyB64Encoded: typeof key !== 'string' }),
+    ...(key !== undefined && {
+      partitionKey: keyToStringOrBase64(key),
+      partitionKeyB64Encoded: typeof key !== 'string',
+    }),
     orderingKey,
     eventTime: eventTimeMs,
     deliverAtTime: deliverAtMs && Math.ceil(deliverAtMs),

@@ -1,6 +1,6 @@
 // Converts an error to the response that Pulsar clients expect for each request.
 import { PulseworkError, TransportError, toError, type ErrorCode } from '../core/base/errors.js';
-import { SERVER_ERROR } from '../transports/wire/network/server-errors.js';
+import { SERVER_ERROR_NUMBERS } from '../transports/wire/network/server-errors.js';
 import type { Command } from '../transports/wire/protocol/commands.js';
 import { encodeCommand } from '../transports/wire/protocol/frames.js';
 import type { RequestId } from '../transports/wire/protocol/request-id.js';
@@ -27,7 +27,7 @@ const SERVER_ERROR_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {
 /** A permanent error without a number of its own becomes NotAllowedError, which clients do not retry. */
 export function errorFields(cause: unknown): { readonly error: number; readonly message: string } {
   const known = cause instanceof PulseworkError ? SERVER_ERROR_BY_CODE[cause.code] : undefined;
-  const general = cause instanceof TransportError && cause.retriable ? METADATA_ERROR : SERVER_ERROR.notAllowed;
+  const general = cause instanceof TransportError && cause.retriable ? METADATA_ERROR : SERVER_ERROR_NUMBERS.notAllowed;
   return { error: known ?? general, message: toError(cause).message };
 }
 

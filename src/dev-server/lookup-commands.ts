@@ -9,7 +9,11 @@ import type { CommandHandlers, Session } from './session.js';
 /** Clients take this topic's partition count as the number of transaction coordinators. */
 const COORDINATOR_TOPIC = 'persistent://pulsar/system/transaction_coordinator_assign';
 /** Indexed by the mode of GET_TOPICS_OF_NAMESPACE. */
-const DOMAINS: readonly (readonly string[])[] = [['persistent'], ['non-persistent'], ['persistent', 'non-persistent']];
+const DOMAINS_BY_LOOKUP_MODE: readonly (readonly string[])[] = [
+  ['persistent'],
+  ['non-persistent'],
+  ['persistent', 'non-persistent'],
+];
 
 export function lookupCommands(session: Session): CommandHandlers {
   const { broker, serviceUrl: brokerServiceUrl } = session;
@@ -25,8 +29,8 @@ export function lookupCommands(session: Session): CommandHandlers {
       session.send('PARTITIONED_METADATA_RESPONSE', { requestId, response: 0, partitions });
     },
     GET_TOPICS_OF_NAMESPACE: ({ requestId, namespace, mode }) => {
-      const topics = topicsOf(broker, namespace, mode);
-      session.send('GET_TOPICS_OF_NAMESPACE_RESPONSE', { requestId, topics, topicsHash: hashOf(topics) });
+      const topics = listNamespaceTopics(broker, namespace, mode);
+      session.send('GET_TOPICS_OF_NAMESPACE_RESPONSE', { requestId, topics, topicsHash: hashTopicList(topics) });
     },
     WATCH_TOPIC_LIST: (request) => {
       watchers.get(request.watcherId)?.();
@@ -45,21 +49,23 @@ function watchTopics(session: Session, request: CommandBody<'WATCH_TOPIC_LIST'>)
   const { requestId, watcherId, namespace, topicsPattern } = request;
   const pattern = new RegExp(`^(?:${withoutDomain(topicsPattern)})$`);
   const matching = (): readonly string[] =>
-    topicsOf(session.broker, namespace).filter((topic) => pattern.test(withoutDomain(withoutPartition(topic))));
+    listNamespaceTopics(session.broker, namespace).filter((topic) =>
+      pattern.test(withoutDomain(withoutPartition(topic))),
+    );
   let topics = matching();
-  session.send('WATCH_TOPIC_LIST_SUCCESS', { requestId, watcherId, topics, topicsHash: hashOf(topics) });
+  session.send('WATCH_TOPIC_LIST_SUCCESS', { requestId, watcherId, topics, topicsHash: hashTopicList(topics) });
   return session.broker.watchTopics((changed) => {
     const before = topics;
     topics = matching();
     const newTopics = changed.filter((topic) => topics.includes(topic) && !before.includes(topic));
     const deletedTopics = changed.filter((topic) => before.includes(topic) && !topics.includes(topic));
     if (newTopics.length + deletedTopics.length > 0)
-      session.send('WATCH_TOPIC_UPDATE', { watcherId, newTopics, deletedTopics, topicsHash: hashOf(topics) });
+      session.send('WATCH_TOPIC_UPDATE', { watcherId, newTopics, deletedTopics, topicsHash: hashTopicList(topics) });
   });
 }
 
-function topicsOf(broker: EmbeddedBroker, namespace: string, mode: number = 0): readonly string[] {
-  const prefixes = (DOMAINS[mode] ?? []).map((domain) => `${domain}://${namespace}/`);
+function listNamespaceTopics(broker: EmbeddedBroker, namespace: string, mode: number = 0): readonly string[] {
+  const prefixes = (DOMAINS_BY_LOOKUP_MODE[mode] ?? []).map((domain) => `${domain}://${namespace}/`);
   return broker.topics().filter((topic) => prefixes.some((prefix) => topic.startsWith(prefix)));
 }
 
@@ -67,6 +73,6 @@ function withoutDomain(name: string): string {
   return name.replace(/^.*?:\/\//, '');
 }
 
-function hashOf(topics: readonly string[]): string {
+function hashTopicList(topics: readonly string[]): string {
   return crc32c(Buffer.from([...topics].sort().join(',')), 0).toString(16);
 }

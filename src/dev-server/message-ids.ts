@@ -4,13 +4,13 @@ import type { MessageId } from '../core/message/message-id.js';
 import type { SeekTarget } from '../core/client/topic-parts.js';
 import type { MessageIdData } from '../transports/wire/protocol/message-metadata.js';
 
-export function wholeEntry({ ledgerId, entryId }: MessageIdData): MessageId {
+export function wholeEntryMessageId({ ledgerId, entryId }: MessageIdData): MessageId {
   return { ledgerId, entryId, partition: -1, batchIndex: -1, batchSize: 0, topic: '' };
 }
 
 /** Returns the messages that an acknowledgement covers. @param batchSize 0 if the entry is not a batch. */
 export function acknowledgedIds(data: MessageIdData, batchSize: number): readonly MessageId[] {
-  const id = wholeEntry(data);
+  const id = wholeEntryMessageId(data);
   const left = data.ackSet && new AckSet(batchSize, data.ackSet);
   if (left === undefined || left.isEmpty) return [id];
   const ids: MessageId[] = [];
@@ -25,8 +25,8 @@ export function seekTarget(data: MessageIdData): SeekTarget {
   if (ledgerId < 0) return 'earliest';
   if (!Number.isSafeInteger(ledgerId)) return 'latest';
   const wanted = new AckSet(64 * ackSet.length, ackSet);
-  if (wanted.isEmpty) return wholeEntry(data);
+  if (wanted.isEmpty) return wholeEntryMessageId(data);
   let batchIndex = 0;
   while (!wanted.has(batchIndex)) batchIndex += 1;
-  return { ...wholeEntry(data), batchIndex };
+  return { ...wholeEntryMessageId(data), batchIndex };
 }

@@ -3,28 +3,28 @@ import { notSupported, producerFenced } from '../broker/base/broker-errors.js';
 import type { ProducerHandle } from '../broker/clients/producer-handle.js';
 import type { AccessMode } from '../core/message/access-mode.js';
 import type { MessageId } from '../core/message/message-id.js';
-import { SERVER_ERROR } from '../transports/wire/network/server-errors.js';
+import { SERVER_ERROR_NUMBERS } from '../transports/wire/network/server-errors.js';
 import type { CommandBody } from '../transports/wire/protocol/commands.js';
 import { decodeEntry, encodeCommand, type Entry } from '../transports/wire/protocol/frames.js';
 import { WireFormatError } from '../transports/wire/protocol/wire-format-error.js';
-import { contentOf } from './entry-conversion.js';
+import { toEntryContent } from './entry-conversion.js';
 import { errorFields } from './error-responses.js';
 import { registerSchema } from './schema-commands.js';
 import type { CommandHandlers, Session } from './session.js';
-import { transactionOf } from './transaction-commands.js';
+import { transactionKeyOf } from './transaction-commands.js';
 
 /** Indexed by the protocol's ProducerAccessMode. */
 const ACCESS_MODES: readonly AccessMode[] = ['shared', 'exclusive', 'wait-for-exclusive', 'exclusive-with-fencing'];
 /** InvalidTxnStatus. Clients would resend after it, so SEND_ERROR reports NotAllowedError instead. */
-const TRANSACTION_ENDED = 21;
+const INVALID_TXN_STATUS_CODE = 21;
 
 export function producerCommands(session: Session): CommandHandlers {
-  const producers = new Map<number, ServedProducer>();
+  const producers = new Map<number, ServerSideProducer>();
   session.onClose(() => producers.forEach((producer) => producer.close()));
   return {
     PRODUCER: (request) => {
       producers.get(request.producerId)?.close();
-      const producer = new ServedProducer(session, request);
+      const producer = new ServerSideProducer(session, request);
       producers.set(request.producerId, producer);
       return producer.sendProducerSuccess();
     },
@@ -43,7 +43,7 @@ export function producerCommands(session: Session): CommandHandlers {
   };
 }
 
-class ServedProducer {
+class ServerSideProducer {
   /** Resolves when every SEND so far has its response. Clients require responses in the order of their sends. */
   responseChain: Promise<void> = Promise.resolve();
   readonly #session: Session;
@@ -86,14 +86,14 @@ class ServedProducer {
   send(send: CommandBody<'SEND'>, section: Buffer): void {
     // The broker does not notify a fenced producer. The client finds out when it reconnects.
     if (!this.#handle.isAttached) return this.#disconnect();
-    const transaction = transactionOf(send);
+    const transaction = transactionKeyOf(send);
     if (transaction !== undefined && !this.#handle.hasJoined(transaction)) {
       // The publish repeats a failed join and reports its error.
       this.#transactionJoinChain = this.#transactionJoinChain
         .then(() => this.#handle.join(transaction))
         .catch(() => undefined);
     }
-    const response = this.#transactionJoinChain.then(() => this.#respond(send, section));
+    const response = this.#transactionJoinChain.then(() => this.#publishAndEncodeResponse(send, section));
     this.responseChain = Promise.all([response, this.responseChain]).then(
       ([frame]) => (this.#isClosed ? undefined : this.#session.write(frame)),
       (error: unknown) => this.#session.fail(error),
@@ -116,25 +116,25 @@ class ServedProducer {
       .catch((error: unknown) => this.#session.fail(error));
   }
 
-  async #respond(send: CommandBody<'SEND'>, section: Buffer): Promise<Buffer> {
+  async #publishAndEncodeResponse(send: CommandBody<'SEND'>, section: Buffer): Promise<Buffer> {
     const { producerId, sequenceId, highestSequenceId = 0 } = send;
     const failure = (error: number, message: string): Buffer =>
       encodeCommand('SEND_ERROR', { producerId, sequenceId, error, message });
     const entry = decodeEntry(section);
-    if ('reason' in entry) return failure(SERVER_ERROR.checksum, entry.reason);
+    if ('reason' in entry) return failure(SERVER_ERROR_NUMBERS.checksum, entry.reason);
     try {
-      const { ledgerId, entryId } = await this.#publish(entry, section, transactionOf(send));
+      const { ledgerId, entryId } = await this.#publish(entry, section, transactionKeyOf(send));
       const messageId = { ledgerId, entryId };
       return encodeCommand('SEND_RECEIPT', { producerId, sequenceId, highestSequenceId, messageId });
     } catch (cause) {
       const { error, message } = errorFields(cause);
-      return failure(error === TRANSACTION_ENDED ? SERVER_ERROR.notAllowed : error, message);
+      return failure(error === INVALID_TXN_STATUS_CODE ? SERVER_ERROR_NUMBERS.notAllowed : error, message);
     }
   }
 
   async #publish(entry: Entry, section: Buffer, transaction: string | undefined): Promise<MessageId> {
     const { sequenceId } = entry.metadata;
-    const content = contentOf(entry, section, this.#session.broker.schemas.versions(this.#handle.topic));
+    const content = toEntryContent(entry, section, this.#session.broker.schemas.versions(this.#handle.topic));
     if ('message' in content) return this.#handle.publish(content.message, sequenceId, content.chunk, transaction);
     const [first] = await this.#handle.publishBatch(content.batch, sequenceId, transaction);
     return first as MessageId;

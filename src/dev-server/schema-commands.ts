@@ -3,11 +3,11 @@ import { createHash } from 'node:crypto';
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import { TransportError } from '../core/base/errors.js';
 import { schemaIdentity, type SchemaInfo } from '../core/message/schema-info.js';
-import { toSchemaData, schemaInfoOf } from '../transports/wire/cluster/topic-schema.js';
+import { toSchemaData, fromSchemaData } from '../transports/wire/cluster/topic-schema.js';
 import type { SchemaData } from '../transports/wire/protocol/schema-commands.js';
 import type { CommandHandlers, Session } from './session.js';
 
-const versions: WeakMap<SchemaInfo, Buffer> = new WeakMap();
+const versionCacheBySchema: WeakMap<SchemaInfo, Buffer> = new WeakMap();
 
 export function schemaCommands(session: Session): CommandHandlers {
   const { broker } = session;
@@ -20,7 +20,7 @@ export function schemaCommands(session: Session): CommandHandlers {
       session.send('GET_SCHEMA_RESPONSE', {
         requestId,
         schema: toSchemaData(schema),
-        schemaVersion: versionOf(schema),
+        schemaVersion: schemaVersionOf(schema),
       });
     },
     GET_OR_CREATE_SCHEMA: ({ requestId, topic, schema }) =>
@@ -32,32 +32,32 @@ export function schemaCommands(session: Session): CommandHandlers {
 }
 
 /** Returns undefined for the types that Pulsar does not register. */
-export function declaredSchema(data: SchemaData | undefined): SchemaInfo | undefined {
-  const schema = data && schemaInfoOf(data);
+export function toRegistrableSchema(data: SchemaData | undefined): SchemaInfo | undefined {
+  const schema = data && fromSchemaData(data);
   return schema?.type === 'bytes' || schema?.type === 'auto-consume' ? undefined : schema;
 }
 
 /** Returns the schema's version, which is empty without a schema. @throws TransportError SCHEMA_INCOMPATIBLE */
 export function registerSchema(broker: EmbeddedBroker, topic: string, data: SchemaData | undefined): Uint8Array {
-  const schema = declaredSchema(data);
+  const schema = toRegistrableSchema(data);
   if (schema === undefined) return new Uint8Array();
   broker.schemas.register(broker.fullName(topic), schema);
-  return versionOf(schema);
+  return schemaVersionOf(schema);
 }
 
 /**
  * A version is a 48-bit hash of the schema. A counter would change meaning at a restart, because the broker restores
  * only the schemas of stored messages, and clients cache schemas by version.
  */
-export function versionOf(schema: SchemaInfo): Buffer {
-  let version = versions.get(schema);
+export function schemaVersionOf(schema: SchemaInfo): Buffer {
+  let version = versionCacheBySchema.get(schema);
   if (version === undefined) {
     version = createHash('sha256').update(schemaIdentity(schema)).digest().subarray(0, 8).fill(0, 0, 2);
-    versions.set(schema, version);
+    versionCacheBySchema.set(schema, version);
   }
   return version;
 }
 
 export function schemaWithVersion(known: readonly SchemaInfo[], version: Uint8Array): SchemaInfo | undefined {
-  return known.find((schema) => versionOf(schema).equals(version));
+  return known.find((schema) => schemaVersionOf(schema).equals(version));
 }

@@ -8,16 +8,16 @@ import type { SubscriptionStats } from '../broker/topics/topic-stats.js';
 import { supportsIndividualRedelivery, type SubscriptionType } from '../core/message/subscription-spec.js';
 import { partitionOf } from '../core/message/topic-name.js';
 import type { CommandBody } from '../transports/wire/protocol/commands.js';
-import { messageFrame } from './entry-conversion.js';
+import { encodeMessageFrame } from './entry-conversion.js';
 import { seekTarget } from './message-ids.js';
-import { declaredSchema } from './schema-commands.js';
+import { toRegistrableSchema } from './schema-commands.js';
 import type { Session } from './session.js';
 
 /** Indexed by the protocol's SubType. */
 const SUBSCRIPTION_TYPES_BY_NUMBER: readonly SubscriptionType[] = ['exclusive', 'shared', 'failover', 'key-shared'];
 /** The broker has only durable subscriptions. The server deletes those with this prefix when they are unused. */
-const NON_DURABLE_PREFIX = 'pulsework-non-durable-';
-const IGNORING_SINK: ConsumerSink = {
+const NON_DURABLE_SUBSCRIPTION_PREFIX = 'pulsework-non-durable-';
+const NO_OP_SINK: ConsumerSink = {
   deliver: () => undefined,
   activeChanged: () => undefined,
   disconnected: () => undefined,
@@ -31,10 +31,11 @@ export function removeNonDurableSubscriptions(broker: EmbeddedBroker): void {
 }
 
 function removeIfUnused(broker: EmbeddedBroker, topic: string, { name, consumers }: SubscriptionStats): void {
-  if (name.startsWith(NON_DURABLE_PREFIX) && consumers.length === 0) broker.deleteSubscription(topic, name);
+  if (name.startsWith(NON_DURABLE_SUBSCRIPTION_PREFIX) && consumers.length === 0)
+    broker.deleteSubscription(topic, name);
 }
 
-export class ServedConsumer implements ConsumerSink {
+export class ServerSideConsumer implements ConsumerSink {
   readonly request: ConsumerRequest;
   readonly handle: ConsumerHandle;
   /** Lets an Exclusive or Failover client discard messages sent before its last redelivery request. */
@@ -53,7 +54,7 @@ export class ServedConsumer implements ConsumerSink {
     this.request = consumerRequest(subscribe);
     this.epoch = subscribe.consumerEpoch;
     if (subscribe.forceTopicCreation === false && !broker.hasTopic(topic)) throw topicNotFound(topic);
-    const schema = declaredSchema(subscribe.schema);
+    const schema = toRegistrableSchema(subscribe.schema);
     if (schema !== undefined) broker.schemas.admit(topic, schema);
     // A reader that reconnects after a seek still has its subscription, and keeps that position.
     if (subscribe.durable === false && this.stats() === undefined) this.#createSubscriptionAtStartId(subscribe);
@@ -76,7 +77,7 @@ export class ServedConsumer implements ConsumerSink {
       consumerEpoch: supportsIndividualRedelivery(this.request.type) ? undefined : this.epoch,
     };
     try {
-      this.#session.write(messageFrame(command, entry));
+      this.#session.write(encodeMessageFrame(command, entry));
     } catch (error) {
       // The dispatcher is running, and must not lose its consumer before it returns.
       this.#session.broker.clock.nextTurn(() => this.#session.fail(error));
@@ -116,7 +117,7 @@ export class ServedConsumer implements ConsumerSink {
       rollbackMs > 0 ? new Date(broker.clock.now() - rollbackMs) : startMessageId && seekTarget(startMessageId);
     if (start === undefined) return;
     // A seek disconnects its consumer, so it needs a temporary one.
-    const handle = broker.subscribe(this.request, IGNORING_SINK);
+    const handle = broker.subscribe(this.request, NO_OP_SINK);
     try {
       handle.seek(start);
     } finally {
@@ -131,7 +132,7 @@ function consumerRequest(subscribe: CommandBody<'SUBSCRIBE'>): ConsumerRequest {
   if (type === undefined) throw notSupported(`unknown subscription type ${subType}`);
   return {
     topic,
-    subscription: subscribe.durable === false ? NON_DURABLE_PREFIX + subscription : subscription,
+    subscription: subscribe.durable === false ? NON_DURABLE_SUBSCRIPTION_PREFIX + subscription : subscription,
     type,
     initialPosition: subscribe.initialPosition === 1 ? 'earliest' : 'latest',
     consumerName: consumerName === '' ? `consumer-${consumerId}` : consumerName,

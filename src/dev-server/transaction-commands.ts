@@ -2,7 +2,7 @@
 import { notSupported } from '../broker/base/broker-errors.js';
 import type { BrokerTransactions } from '../broker/transactions/broker-transactions.js';
 import { ConflictingEndError } from '../broker/transactions/transaction-errors.js';
-import { transactionKey, transactionText } from '../core/message/transaction-id.js';
+import { transactionKey, formatTransactionId } from '../core/message/transaction-id.js';
 import type { CommandBody } from '../transports/wire/protocol/commands.js';
 import type { CommandHandlers, Session } from './session.js';
 
@@ -33,7 +33,7 @@ export function transactionCommands(session: Session): CommandHandlers {
       } catch (error) {
         if (!(error instanceof ConflictingEndError)) throw error;
         // Clients read the outcome from Pulsar's wording.
-        const text = `Expected transaction ${transactionText(id)} to be open, but it is in ${error.state} status`;
+        const text = `Expected transaction ${formatTransactionId(id)} to be open, but it is in ${error.state} status`;
         throw new ConflictingEndError(text, error.state);
       }
       session.send('END_TXN_RESPONSE', request);
@@ -42,7 +42,7 @@ export function transactionCommands(session: Session): CommandHandlers {
 }
 
 /** Returns the key of the command's transaction, if it has one. */
-export function transactionOf(command: CommandBody<'SEND' | 'ACK'>): string | undefined {
+export function transactionKeyOf(command: CommandBody<'SEND' | 'ACK'>): string | undefined {
   const { txnidMostBits: mostBits, txnidLeastBits: leastBits } = command;
   return mostBits === undefined || leastBits === undefined ? undefined : transactionKey({ mostBits, leastBits });
 }

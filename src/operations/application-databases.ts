@@ -7,13 +7,13 @@ export interface DatabaseUse {
   readonly database: StoreDatabase;
   readonly feature: 'attemptStore' | 'outbox' | 'workflows' | 'idempotent' | 'effects';
   /** The handler that uses `idempotent` or `effects`. */
-  readonly plan?: HandlerPlan | undefined;
+  readonly handlerPlan?: HandlerPlan | undefined;
 }
 
-export function databaseUses(config: PulseworkConfig, plans: readonly HandlerPlan[]): readonly DatabaseUse[] {
+export function listDatabaseUses(config: PulseworkConfig, plans: readonly HandlerPlan[]): readonly DatabaseUse[] {
   const useOf = (feature: DatabaseUse['feature'], store: object | undefined, plan?: HandlerPlan): DatabaseUse[] => {
     const database = store && databaseOf(store);
-    return database === undefined ? [] : [{ database, feature, plan }];
+    return database === undefined ? [] : [{ database, feature, handlerPlan: plan }];
   };
   return [
     ...useOf('attemptStore', config.attemptStore),

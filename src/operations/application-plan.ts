@@ -4,11 +4,11 @@ import type { HandlerDefinition } from '../core/handler/handler-definition.js';
 import { DEFAULT_NAMESPACE, withoutPartition } from '../core/message/topic-name.js';
 import { subscribesTo } from '../core/message/topic-pattern.js';
 import { isTopic, topic, type Topic } from '../core/message/topic.js';
-import { ANY_TRANSPORT } from '../runtime/explain.js';
+import { ALL_CAPABILITIES_TRANSPORT } from '../runtime/explain.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
 import { planHandlers } from '../runtime/plan/start-checks.js';
 import { eventTopic } from '../workflow/events/event-message.js';
-import { defineConfig, deployedTopic, type PulseworkConfig } from './config.js';
+import { defineConfig, resolveFullTopicName, type PulseworkConfig } from './config.js';
 import { WorkflowHandlers } from './workflow-handlers.js';
 
 export interface ApplicationPlan {
@@ -22,7 +22,7 @@ export interface ApplicationPlan {
 /** @throws ConfigurationError listing every problem with the handlers and workflows. */
 export function planApplication(config: PulseworkConfig): ApplicationPlan {
   const { handlers = [], workflows, namespace = DEFAULT_NAMESPACE, redelivery } = defineConfig(config);
-  const fullName = (name: string): string => deployedTopic(config, name);
+  const fullName = (name: string): string => resolveFullTopicName(config, name);
   const check = new OptionChecker();
   const flows = new WorkflowHandlers(workflows, config.workflowCodec);
   const all = [...handlers, ...flows.allHandlers];
@@ -30,7 +30,7 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
     fullName,
     namespace,
     redelivery,
-    transport: ANY_TRANSPORT,
+    transport: ALL_CAPABILITIES_TRANSPORT,
     consumerName: String,
     hasResolver: true,
   };
@@ -42,9 +42,9 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
     ...classes.flatMap((each) => each.definitions),
   ];
   const topics = new Map<string, Topic<never>>();
-  for (const declared of definitions.flatMap(topicsOf)) {
+  for (const declared of definitions.flatMap(declaredTopicsOf)) {
     const known = topics.get(fullName(declared.name));
-    if (known === undefined || detailScore(declared) > detailScore(known))
+    if (known === undefined || scoreDeclarationDetail(declared) > scoreDeclarationDetail(known))
       topics.set(fullName(declared.name), declared);
   }
   return {
@@ -59,7 +59,7 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
 }
 
 /** How the application declares a topic or partition, by name or through a pattern. @param name a full name. */
-export function declaredTopic({ plans, topics }: ApplicationPlan, name: string): Topic<never> | undefined {
+export function findDeclaredTopic({ plans, topics }: ApplicationPlan, name: string): Topic<never> | undefined {
   const byName = topics.get(withoutPartition(name));
   const byPattern = plans
     .filter(
@@ -69,12 +69,12 @@ export function declaredTopic({ plans, topics }: ApplicationPlan, name: string):
   return byName ?? byPattern[0];
 }
 
-function topicsOf({ source, codec, payload, options }: HandlerDefinition): Topic<never>[] {
+function declaredTopicsOf({ source, codec, payload, options }: HandlerDefinition): Topic<never>[] {
   const sources: unknown[] = [typeof source === 'string' ? topic(source, { codec, payload }) : source].flat();
   return [...(options.publishes ?? []), ...sources.filter(isTopic)];
 }
 
 /** Of several declarations of one topic, the most detailed one describes it. */
-function detailScore({ producer, codec, schema }: Topic<never>): number {
+function scoreDeclarationDetail({ producer, codec, schema }: Topic<never>): number {
   return (producer ? 4 : 0) + (codec.pulsar?.schema ? 2 : 0) + (schema ? 1 : 0);
 }

@@ -8,8 +8,8 @@ import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
 import { planApplication } from './application-plan.js';
 import type { PulseworkConfig } from './config.js';
 
-type Fields = Record<string, unknown>;
-type Channel = Fields & { readonly messages: Fields };
+type JsonObject = Record<string, unknown>;
+type Channel = JsonObject & { readonly messages: JsonObject };
 
 /**
  * Creates an AsyncAPI 3.0 document with a channel for each source, declared output, retry topic and dead letter topic.
@@ -22,7 +22,7 @@ export function asyncApiDocument(
   info: { readonly title: string; readonly version: string },
 ): Record<string, unknown> {
   const { plans, topics } = planApplication(config);
-  const document = new Document();
+  const document = new AsyncApiBuilder();
   for (const [topic, declared] of topics) document.declareTopic(topic, declared);
   for (const plan of plans) addHandler(document, plan);
   return {
@@ -34,7 +34,7 @@ export function asyncApiDocument(
   };
 }
 
-function addHandler(document: Document, plan: HandlerPlan): void {
+function addHandler(document: AsyncApiBuilder, plan: HandlerPlan): void {
   const { name, spec, patternReader, retry } = plan;
   const sources = patternReader === undefined ? spec.topics : [String(spec.pattern)];
   for (const source of sources) {
@@ -47,35 +47,35 @@ function addHandler(document: Document, plan: HandlerPlan): void {
     );
     if (retry !== undefined) {
       const topic = (patternReader && retry.spec.topics[0]) ?? retry.topicFor(source);
-      document.forwardMessages(source, topic);
+      document.addSourceMessagesToChannel(source, topic);
       document.addOperation(name, 'send', topic, 'Schedules retries.');
       document.addOperation(name, 'receive', topic, 'Consumes retries that are due.');
     }
     if (plan.deadLetter !== 'publish') continue;
     const deadLetters = plan.deadLetterTopic(patternReader === undefined ? source : '<topic>');
-    document.forwardMessages(source, deadLetters);
+    document.addSourceMessagesToChannel(source, deadLetters);
     document.addOperation(name, 'send', deadLetters, 'Publishes dead letters.');
   }
   for (const topic of plan.publishes ?? []) document.addOperation(name, 'send', topic, 'Publishes outgoing messages.');
 }
 
-class Document {
+class AsyncApiBuilder {
   readonly channels: Map<string, Channel> = new Map();
-  readonly operations: Map<string, Fields> = new Map();
-  readonly messages: Map<string, Fields> = new Map();
-  readonly #ids: Map<string, string> = new Map();
+  readonly operations: Map<string, JsonObject> = new Map();
+  readonly messages: Map<string, JsonObject> = new Map();
+  readonly #idBySubject: Map<string, string> = new Map();
 
   declareTopic(topic: string, reader: PayloadReader): void {
     const id = this.#channelId(topic);
-    const payload = payloadOf(reader, `#/components/messages/${id}/payload`);
+    const payload = payloadSchemaFields(reader, `#/components/messages/${id}/payload`);
     this.messages.set(id, { name: id, contentType: contentTypeOf(reader.codec), ...payload });
-    this.forwardMessages(topic, topic);
+    this.addSourceMessagesToChannel(topic, topic);
   }
 
   /** Records that `topic` carries the messages of `source`. */
-  forwardMessages(source: string, topic: string): void {
+  addSourceMessagesToChannel(source: string, topic: string): void {
     const [id, message] = [this.#channelId(topic), this.#channelId(source)];
-    const channel: Channel = this.channels.get(id) ?? { ...addressOf(topic), messages: {} };
+    const channel: Channel = this.channels.get(id) ?? { ...channelAddressFields(topic), messages: {} };
     channel.messages[message] = { $ref: `#/components/messages/${message}` };
     this.channels.set(id, channel);
   }
@@ -92,17 +92,17 @@ class Document {
 
   /** A unique identifier that needs no escaping in a reference. */
   #uniqueId(subject: string, wanted: string): string {
-    const known = this.#ids.get(subject);
+    const known = this.#idBySubject.get(subject);
     if (known !== undefined) return known;
-    const [base, taken] = [wanted.replace(/[^\w.-]+/g, '_'), new Set(this.#ids.values())];
+    const [base, taken] = [wanted.replace(/[^\w.-]+/g, '_'), new Set(this.#idBySubject.values())];
     let id = base;
     for (let count = 2; taken.has(id); count++) id = `${base}_${count}`;
-    this.#ids.set(subject, id);
+    this.#idBySubject.set(subject, id);
     return id;
   }
 }
 
-function addressOf(topic: string): Fields {
+function channelAddressFields(topic: string): JsonObject {
   const [, persistence, namespace] = /^((?:non-)?persistent):\/\/[^/]+\/([^/]+)\//.exec(topic) ?? [];
   if (namespace === undefined) return { address: null, description: `Topics that match \`${topic}\`.` };
   return { address: topic, bindings: { pulsar: { namespace, persistence, bindingVersion: '0.1.0' } } };
@@ -115,22 +115,22 @@ function contentTypeOf(codec: Codec): string {
 }
 
 /** JSON Schema has no dates or bigints, but a codec with a Pulsar schema converts them. */
-const ZOD_TYPES: Readonly<Record<string, Fields>> = {
+const JSON_SCHEMA_BY_ZOD_TYPE: Readonly<Record<string, JsonObject>> = {
   bigint: { type: 'integer', format: 'int64' },
   date: { type: 'string', format: 'date-time' },
 };
 
-function addZodType(node: { zodSchema: { _zod: { def: { type: string } } }; jsonSchema: Fields }): void {
-  Object.assign(node.jsonSchema, { ...ZOD_TYPES[node.zodSchema._zod.def.type], ...node.jsonSchema });
+function applyZodTypeOverride(node: { zodSchema: { _zod: { def: { type: string } } }; jsonSchema: JsonObject }): void {
+  Object.assign(node.jsonSchema, { ...JSON_SCHEMA_BY_ZOD_TYPE[node.zodSchema._zod.def.type], ...node.jsonSchema });
 }
 
-function payloadOf({ schema, codec }: PayloadReader, pointer: string): Fields {
+function payloadSchemaFields({ schema, codec }: PayloadReader, pointer: string): JsonObject {
   const pulsar = codec.pulsar?.schema && { 'x-pulsar-schema': codec.pulsar.schema };
   if (schema === undefined) return { ...pulsar };
   const { jsonSchema } = schema['~standard'] as Partial<StandardJSONSchemaV1.Props>;
   try {
     if (jsonSchema === undefined) throw new TypeError('its validator does not implement Standard JSON Schema');
-    const libraryOptions = { unrepresentable: 'any', ...(pulsar && { override: addZodType }) };
+    const libraryOptions = { unrepresentable: 'any', ...(pulsar && { override: applyZodTypeOverride }) };
     const { $schema, ...shape } = jsonSchema.input({ target: 'draft-07', libraryOptions });
     // References are relative to the whole document.
     const payload: unknown = JSON.parse(JSON.stringify(shape).replaceAll('"$ref":"#', `"$ref":"${pointer}`));

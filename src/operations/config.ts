@@ -3,7 +3,7 @@ import { OptionChecker } from '../core/base/options.js';
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../core/message/topic-name.js';
 import type { HealthEndpointOptions } from '../plugins/health-endpoint.js';
 import { LateReference } from '../runtime/base/late-reference.js';
-import { topicResolver } from '../runtime/plan/handler-plan.js';
+import { createTopicNameResolver } from '../runtime/plan/handler-plan.js';
 import { RUNTIME_OPTION_NAMES, type RuntimeOptions } from '../runtime/plan/runtime-options.js';
 import type { RuntimeRef } from '../runtime/runtime-ref.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
@@ -28,10 +28,10 @@ export interface PulseworkConfig extends Omit<RuntimeOptions, 'transport' | 'han
   readonly onStop?: (() => unknown) | undefined;
 }
 
-const APPLICATION_OPTIONS = ['workflows', 'connection', 'health', 'references', 'onStart', 'onStop'];
+const CONFIG_ONLY_OPTION_NAMES = ['workflows', 'connection', 'health', 'references', 'onStart', 'onStop'];
 export const CONFIG_OPTION_NAMES: readonly string[] = [
   ...RUNTIME_OPTION_NAMES.filter((name) => name !== 'transport'),
-  ...APPLICATION_OPTIONS,
+  ...CONFIG_ONLY_OPTION_NAMES,
 ];
 
 /** An enumerable key, so that `{ ...config }` still tells the config's own parts from their overrides. */
@@ -41,7 +41,7 @@ type DeclaredStoreOptions = Pick<PulseworkConfig, 'handlers' | 'outbox' | 'attem
 /** The parts that have stores, as the config declared them. Undefined for plain options of `Runtime.start`. */
 export function declaredStoreOptions(options: PulseworkConfig): DeclaredStoreOptions | undefined {
   const declared = (options as { readonly [DECLARED_STORES_KEY]?: DeclaredStoreOptions })[DECLARED_STORES_KEY];
-  return declared ?? (APPLICATION_OPTIONS.some((name) => name in options) ? options : undefined);
+  return declared ?? (CONFIG_ONLY_OPTION_NAMES.some((name) => name in options) ? options : undefined);
 }
 
 /**
@@ -63,7 +63,7 @@ export function defineConfig(config: PulseworkConfig): PulseworkConfig {
   if (check.object('connection', connection) && 'serviceUrl' in connection)
     check.problem('remove "connection.serviceUrl"; set PULSAR_URL or pass --url');
   if (health !== false) check.object('health', health, '{ port: 9000 }');
-  checkReferences(config.references, check);
+  checkReferencesOption(config.references, check);
   for (const name of ['topics', 'onStart', 'onStop'] as const) check.function(name, config[name]);
   const problem = namespaceProblem(namespace);
   if (problem !== undefined) check.problem(problem);
@@ -72,15 +72,15 @@ export function defineConfig(config: PulseworkConfig): PulseworkConfig {
   return config;
 }
 
-function checkReferences(references: unknown, check: OptionChecker): void {
+function checkReferencesOption(references: unknown, check: OptionChecker): void {
   if (references === undefined) return;
   if (!Array.isArray(references) || !references.every((reference) => reference instanceof LateReference))
     check.problem('"references" must be an array of RuntimeRef and WorkflowsRef objects');
 }
 
 /** The full name of a topic, as the application's runtime resolves it. */
-export function deployedTopic(config: PulseworkConfig, name: string): string {
-  return topicResolver(config.topics ?? ((same) => same), config.namespace ?? DEFAULT_NAMESPACE)(name);
+export function resolveFullTopicName(config: PulseworkConfig, name: string): string {
+  return createTopicNameResolver(config.topics ?? ((same) => same), config.namespace ?? DEFAULT_NAMESPACE)(name);
 }
 
 export function runtimeOptionsOf(config: PulseworkConfig, transport: RuntimeOptions['transport']): RuntimeOptions {

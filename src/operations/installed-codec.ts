@@ -3,14 +3,14 @@ import { PulseworkError } from '../core/base/errors.js';
 import type { Codec } from '../core/message/codec.js';
 import { splitKeyValueSchema } from '../core/message/key-value-schema.js';
 import { autoCodec, type AutoCodec } from '../schemas/auto-codec.js';
-import { storedJsonFormat } from '../schemas/json-schema-codec.js';
-import { loadedFormats, type SchemaFormat } from '../schemas/schema-codec.js';
+import { jsonFormatWithoutDefaults } from '../schemas/json-schema-codec.js';
+import { loadedFormatBySchemaType, type SchemaFormat } from '../schemas/schema-codec.js';
 
-export async function installedAutoCodec(): Promise<AutoCodec> {
+export async function loadAutoCodec(): Promise<AutoCodec> {
   return autoCodec(
-    storedJsonFormat,
-    await formatOf('avro', '../avro.js', 'avsc'),
-    await formatOf('protobuf-native', '../protobuf.js', '@bufbuild/protobuf'),
+    jsonFormatWithoutDefaults,
+    await loadSchemaFormat('avro', '../avro.js', 'avsc'),
+    await loadSchemaFormat('protobuf-native', '../protobuf.js', '@bufbuild/protobuf'),
   );
 }
 
@@ -30,14 +30,14 @@ export function writesJsonSchema(declared: Codec): boolean {
  * therefore has only the formats whose codecs the application uses. The path is also valid in the package, whose shared
  * chunks are one folder below the entry points, as this file is.
  */
-async function formatOf(type: string, path: string, packageName: string): Promise<SchemaFormat> {
+async function loadSchemaFormat(type: string, path: string, packageName: string): Promise<SchemaFormat> {
   let cause: unknown;
-  if (!loadedFormats.has(type))
+  if (!loadedFormatBySchemaType.has(type))
     await import(/* webpackIgnore: true */ /* @vite-ignore */ path).catch((error: unknown) => (cause = error));
   const missing: SchemaFormat = (schema) => {
     if (schema.type !== type) return undefined;
     const remedy = `run "npm install ${packageName}" (a bundle must also use the format's codec)`;
     throw new PulseworkError('PEER_NOT_INSTALLED', `${type} schemas need another package; ${remedy}`, { cause });
   };
-  return loadedFormats.get(type) ?? missing;
+  return loadedFormatBySchemaType.get(type) ?? missing;
 }

@@ -4,7 +4,7 @@ import type { SchemaInfo } from '../core/message/schema-info.js';
 import type { Topic } from '../core/message/topic.js';
 import { UnknownFieldError } from '../schemas/edits.js';
 import { parseLossless, quoteLongFractions } from '../schemas/lossless-json-codec.js';
-import { installedAutoCodec, writesJsonSchema } from './installed-codec.js';
+import { loadAutoCodec, writesJsonSchema } from './installed-codec.js';
 
 export interface JsonEncoder {
   readonly schema: SchemaInfo | undefined;
@@ -13,11 +13,11 @@ export interface JsonEncoder {
 }
 
 /** The application's codec takes precedence over the topic's registered schema. */
-export async function jsonEncoder(
+export async function createJsonEncoder(
   declared: Partial<Pick<Topic<never>, 'codec' | 'tombstones'>> | undefined,
   registered: SchemaInfo | undefined,
 ): Promise<JsonEncoder> {
-  const codec = await codecOf(declared?.codec ?? jsonCodec, registered);
+  const codec = await chooseCodec(declared?.codec ?? jsonCodec, registered);
   const schema = codec.pulsar?.schema;
   return {
     schema,
@@ -28,13 +28,13 @@ export async function jsonEncoder(
   };
 }
 
-async function codecOf(declared: Codec, registered: SchemaInfo | undefined): Promise<Codec> {
+async function chooseCodec(declared: Codec, registered: SchemaInfo | undefined): Promise<Codec> {
   if (writesJsonSchema(declared)) return declared;
   const isGeneric = isRawJsonCodec(declared) || declared.pulsar !== undefined;
   const schema = declared.pulsar?.schema ?? (isGeneric ? registered : undefined);
   if (schema === undefined) return isGeneric ? jsonCodec : declared;
   // A PROTOBUF schema does not describe the full encoding.
-  if (schema.type !== 'protobuf') return (await installedAutoCodec()).codecFor(schema);
+  if (schema.type !== 'protobuf') return (await loadAutoCodec()).codecFor(schema);
   throw new TypeError('JSON cannot be converted for a PROTOBUF schema; publish from code with protobufCodec()');
 }
 
@@ -47,28 +47,29 @@ function encode(text: string, codec: Codec): EncodedPayload {
   const isText = codec === textCodec || schema?.type === 'string';
   if (codec === jsonCodec || (isText && !text.startsWith('"'))) return { payload: Buffer.from(text) };
   const value = parseLossless(schema?.definition.includes('"decimal"') === true ? quoteLongFractions(text) : text);
-  return encodeEveryField(value, codec);
+  return encodeRejectingUnknownFields(value, codec);
 }
 
 /** @throws TypeError if the codec would drop a field. */
-export function encodeEveryField(value: unknown, codec: Codec): EncodedPayload {
+export function encodeRejectingUnknownFields(value: unknown, codec: Codec): EncodedPayload {
   const schema = codec.pulsar?.schema;
   if (codec.pulsar?.encodeWithKey !== undefined) {
     const pair = codec.pulsar.encodeWithKey(value);
-    checkFields(value, codec.pulsar.decoderFor(schema)(pair.payload, pair.key), '');
+    assertNoDroppedFields(value, codec.pulsar.decoderFor(schema)(pair.payload, pair.key), '');
     return pair;
   }
   const payload = codec.encode(value);
-  if (['avro', 'json', 'key-value'].includes(String(schema?.type))) checkFields(value, codec.decode(payload), '');
+  if (['avro', 'json', 'key-value'].includes(String(schema?.type)))
+    assertNoDroppedFields(value, codec.decode(payload), '');
   return { payload };
 }
 
 /** Record codecs drop unknown fields, which would hide a misspelled name. */
-function checkFields(given: unknown, stored: unknown, path: string): void {
+function assertNoDroppedFields(given: unknown, stored: unknown, path: string): void {
   if (typeof given !== 'object' || given === null) return;
   for (const [name, field] of Object.entries(given)) {
     const storedField = (stored as Record<string, unknown> | null)?.[name];
     if (storedField === undefined && field !== null && field !== undefined) throw new UnknownFieldError(path + name);
-    checkFields(field, storedField, `${path}${name}.`);
+    assertNoDroppedFields(field, storedField, `${path}${name}.`);
   }
 }

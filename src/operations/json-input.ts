@@ -20,7 +20,7 @@ export function isJson(text: string): boolean {
 }
 
 /** Says where and why a string is not JSON, or returns undefined. Quotes at most a few characters of it. */
-export function jsonProblem(text: string): string | undefined {
+export function describeJsonSyntaxError(text: string): string | undefined {
   if (isJson(text)) return undefined;
   try {
     // Unlike JSON.parse, this parser always reports a position.
@@ -35,7 +35,7 @@ export function jsonProblem(text: string): string | undefined {
 }
 
 /** Reads a whole text file. @throws InputError */
-export async function decodeText(source: ByteSource): Promise<string> {
+export async function readAllText(source: ByteSource): Promise<string> {
   const lines: string[] = [];
   for await (const line of readLines(source)) lines.push(line);
   return lines.join('\n');
@@ -48,60 +48,63 @@ export async function decodeText(source: ByteSource): Promise<string> {
  * @throws InputError at the first invalid record.
  */
 export async function* readJsonRecords(source: ByteSource, split = true, skip = 0): AsyncGenerator<JsonRecord> {
-  const scanner = new Scanner(split, skip);
+  const scanner = new JsonRecordSplitter(split, skip);
   let buffered: JsonRecord[] = [];
   for await (const line of readLines(source, () => scanner.recordsToSkip > 0)) {
-    const records = scanner.scan(line);
+    const records = scanner.scanLine(line);
     // An array on one line may turn out to be the first record of NDJSON.
-    if (scanner.arrayState === 'closed') buffered = buffered.concat(records);
+    if (scanner.topLevelArrayState === 'closed') buffered = buffered.concat(records);
     else for (const record of records) yield validateRecord(record);
   }
-  while (scanner.isSkippingLines) for (const record of scanner.finishRecord()) yield validateRecord(record);
-  scanner.end();
+  while (scanner.isInSkippedRecord) for (const record of scanner.finishRecord()) yield validateRecord(record);
+  scanner.assertInputComplete();
   for (const record of buffered) yield validateRecord(record);
 }
 
 /** Finds only the boundaries of records. `JSON.parse` checks their content. */
-class Scanner {
-  arrayState: 'possible' | 'open' | 'closed' | 'none';
+class JsonRecordSplitter {
+  topLevelArrayState: 'possible' | 'open' | 'closed' | 'none';
   /** How many records are still to be left out. */
   recordsToSkip: number;
-  #line = 0;
-  #depth = 0;
+  #lineNumber = 0;
+  #bracketDepth = 0;
   #recordText = '';
-  #startLine = 0;
-  #indent = 0;
-  #hasElements = false;
+  #recordStartLine = 0;
+  #recordIndentWidth = 0;
+  #hasArrayElements = false;
 
   constructor(split: boolean, skip: number) {
-    this.arrayState = split ? 'possible' : 'none';
+    this.topLevelArrayState = split ? 'possible' : 'none';
     this.recordsToSkip = skip;
   }
 
   /** Whether the open record is one to leave out, and not an element of an array. */
-  get isSkippingLines(): boolean {
-    return this.recordsToSkip > 0 && this.arrayState === 'none' && this.#recordText !== '';
+  get isInSkippedRecord(): boolean {
+    return this.recordsToSkip > 0 && this.topLevelArrayState === 'none' && this.#recordText !== '';
   }
 
-  scan(given: string): JsonRecord[] {
-    this.#line += 1;
+  scanLine(given: string): JsonRecord[] {
+    this.#lineNumber += 1;
     let line = given;
-    if (line.trim() !== '' && this.arrayState === 'possible') {
-      this.arrayState = line.trimStart().startsWith('[') ? 'open' : 'none';
-      if (this.arrayState === 'open') line = line.trimStart().slice(1);
+    if (line.trim() !== '' && this.topLevelArrayState === 'possible') {
+      this.topLevelArrayState = line.trimStart().startsWith('[') ? 'open' : 'none';
+      if (this.topLevelArrayState === 'open') line = line.trimStart().slice(1);
     }
     const records: JsonRecord[] = [];
-    const rest = this.arrayState === 'closed' ? line : this.#scanElements(line, records);
-    if (this.arrayState === 'closed' && rest.trim() !== '')
-      throw new InputError(this.#line, 'text follows the JSON array; if each array is one message, pass --no-split');
-    this.#append(`${rest}\n`);
-    const isComplete = this.#depth <= 0 || this.#recordText.length > MAX_TEXT_LENGTH;
-    return this.arrayState === 'none' && isComplete && this.#recordText !== '' ? this.finishRecord() : records;
+    const rest = this.topLevelArrayState === 'closed' ? line : this.#scanElements(line, records);
+    if (this.topLevelArrayState === 'closed' && rest.trim() !== '')
+      throw new InputError(
+        this.#lineNumber,
+        'text follows the JSON array; if each array is one message, pass --no-split',
+      );
+    this.#appendToRecord(`${rest}\n`);
+    const isComplete = this.#bracketDepth <= 0 || this.#recordText.length > MAX_TEXT_LENGTH;
+    return this.topLevelArrayState === 'none' && isComplete && this.#recordText !== '' ? this.finishRecord() : records;
   }
 
-  end(): void {
-    if (this.#recordText === '' && this.arrayState !== 'open') return;
-    const line = this.#recordText === '' ? this.#line : this.#startLine;
+  assertInputComplete(): void {
+    if (this.#recordText === '' && this.topLevelArrayState !== 'open') return;
+    const line = this.#recordText === '' ? this.#lineNumber : this.#recordStartLine;
     throw new InputError(line, 'invalid JSON: a closing bracket or quote is missing');
   }
 
@@ -110,39 +113,42 @@ class Scanner {
    * at the next line that is indented no further than the skipped record.
    */
   finishRecord(): JsonRecord[] {
-    const [text, line] = [this.#recordText.trimEnd(), this.#startLine];
-    const lines = this.isSkippingLines && !isJson(text) ? this.#recordText.split('\n').slice(1, -1) : [];
-    [this.#recordText, this.#depth] = ['', 0];
+    const [text, line] = [this.#recordText.trimEnd(), this.#recordStartLine];
+    const lines = this.isInSkippedRecord && !isJson(text) ? this.#recordText.split('\n').slice(1, -1) : [];
+    [this.#recordText, this.#bracketDepth] = ['', 0];
     if (this.recordsToSkip === 0) return [{ text, line }];
     this.recordsToSkip -= 1;
-    const next = lines.findIndex((later) => /^\s*[^\s}\]]/.test(later) && later.search(/\S/) <= this.#indent);
+    const next = lines.findIndex(
+      (later) => /^\s*[^\s}\]]/.test(later) && later.search(/\S/) <= this.#recordIndentWidth,
+    );
     if (next === -1) return [];
-    this.#line = line + next;
-    return lines.slice(next).flatMap((later) => this.scan(later));
+    this.#lineNumber = line + next;
+    return lines.slice(next).flatMap((later) => this.scanLine(later));
   }
 
   /** Tracks nesting and collects the array elements that end on this line. @returns the rest of the line. */
   #scanElements(line: string, records: JsonRecord[]): string {
     let from = 0;
-    for (let at = 0; at < line.length && this.arrayState !== 'closed'; at++) {
+    for (let at = 0; at < line.length && this.topLevelArrayState !== 'closed'; at++) {
       const char = line.charAt(at);
       if (char === '"') at = closingQuoteIndex(line, at);
-      else if (this.arrayState === 'open' && this.#depth === 0 && ',]'.includes(char)) {
-        this.#append(line.slice(from, at));
+      else if (this.topLevelArrayState === 'open' && this.#bracketDepth === 0 && ',]'.includes(char)) {
+        this.#appendToRecord(line.slice(from, at));
         from = at + 1;
-        this.#hasElements ||= char === ',' || this.#recordText !== '';
-        if (this.#hasElements) records.push(...this.finishRecord());
-        if (char === ']') this.arrayState = 'closed';
-      } else if ('{['.includes(char)) this.#depth += 1;
-      else if ('}]'.includes(char)) this.#depth -= 1;
+        this.#hasArrayElements ||= char === ',' || this.#recordText !== '';
+        if (this.#hasArrayElements) records.push(...this.finishRecord());
+        if (char === ']') this.topLevelArrayState = 'closed';
+      } else if ('{['.includes(char)) this.#bracketDepth += 1;
+      else if ('}]'.includes(char)) this.#bracketDepth -= 1;
     }
     return line.slice(from);
   }
 
-  #append(part: string): void {
-    if (this.#recordText === '') [this.#startLine, this.#indent] = [this.#line, part.search(/\S/)];
+  #appendToRecord(part: string): void {
+    if (this.#recordText === '')
+      [this.#recordStartLine, this.#recordIndentWidth] = [this.#lineNumber, part.search(/\S/)];
     this.#recordText += this.#recordText === '' ? part.trimStart() : part;
-    if (this.#recordText.length > MAX_TEXT_LENGTH && !this.isSkippingLines) this.end();
+    if (this.#recordText.length > MAX_TEXT_LENGTH && !this.isInSkippedRecord) this.assertInputComplete();
   }
 }
 
@@ -153,7 +159,7 @@ function closingQuoteIndex(line: string, opening: number): number {
 }
 
 /** A regular expression would search again from every quote inside a string that is not closed. */
-function withoutStrings(text: string): string {
+function blankStringLiterals(text: string): string {
   let result = '';
   let from = 0;
   for (let at = text.indexOf('"'); at !== -1; at = text.indexOf('"', from)) {
@@ -184,7 +190,7 @@ function validateRecord(record: JsonRecord): JsonRecord {
     // Some messages quote the payload.
     const reason =
       message.replace(/( in JSON)? at position.*|(, )?(\.\.\.)?".*is not valid JSON$/s, '') || 'not a value';
-    const outsideStrings = withoutStrings(text);
+    const outsideStrings = blankStringLiterals(text);
     const [, hint = ''] = SYNTAX_ERROR_HINTS.find(([pattern]) => pattern.test(outsideStrings)) ?? [];
     throw new InputError(line + linesBefore, `invalid JSON: ${reason}${hint}`);
   }

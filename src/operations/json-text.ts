@@ -2,7 +2,7 @@
 import { stringifyLossless } from '../schemas/lossless-json-codec.js';
 
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
-const MAX_INDENT = 16;
+const MAX_INDENT_LEVELS = 16;
 /** Above the limit for workflow values, and far below the depth that overflows the stack. */
 const MAX_DEPTH = 600;
 
@@ -12,7 +12,7 @@ export function toJson(value: unknown): string {
 }
 
 /** Like `toJson`, but writes bytes as base64 strings, which the schema codecs accept as input. */
-export function toEditableJson(value: unknown): string {
+export function toJsonWithBase64Strings(value: unknown): string {
   return stringifyLossless(toJsonValue(value ?? null, (base64) => base64));
 }
 
@@ -30,7 +30,7 @@ function toJsonValue(value: unknown, bytesAs: (base64: string) => unknown, depth
 /** Changes only white space. The text must be valid JSON. */
 export function indentJson(text: string): string {
   let depth = 0;
-  const newline = (): string => `\n${'  '.repeat(Math.min(MAX_INDENT, depth))}`;
+  const newline = (): string => `\n${'  '.repeat(Math.min(MAX_INDENT_LEVELS, depth))}`;
   return text.replace(JSON_TOKEN, (token) => {
     if (token === '}' || token === ']') {
       depth -= 1;

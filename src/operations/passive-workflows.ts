@@ -1,37 +1,37 @@
 // The workflow API for handlers that run outside a worker, as in a redrive. It takes no lease and runs no step.
 import { PulseworkError } from '../core/base/errors.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../ports/workflow-store.js';
-import { resolverOf } from '../runtime/plan/handler-classes.js';
+import { normalizeResolver } from '../runtime/plan/handler-classes.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { connectClientHost, type ClientHost } from '../workflow/client-host.js';
 import { instantiateWorkflows } from '../workflow/define/workflow-plans.js';
-import { runQuery, type QueryHost } from '../workflow/query.js';
-import { WorkflowClient, type Query } from '../workflow/workflow-client.js';
+import { runQuery, type QueryDependencies } from '../workflow/query.js';
+import { WorkflowClient, type RunQuery } from '../workflow/workflow-client.js';
 import { resolveWorkflowsOptions, type WorkflowsOptions } from '../workflow/workflows-options.js';
 import type { Workflows } from '../workflow/workflows.js';
 
-export class PassiveWorkflows extends WorkflowClient implements Pick<Workflows, keyof Workflows> {
+export class ClientOnlyWorkflows extends WorkflowClient implements Pick<Workflows, keyof Workflows> {
   /** Opens the store until the runtime closes. The caller closes the resolver. */
-  static async open(options: WorkflowsOptions): Promise<PassiveWorkflows> {
+  static async open(options: WorkflowsOptions): Promise<ClientOnlyWorkflows> {
     const { runtime, store, uninstantiatedWorkflows, redact } = resolveWorkflowsOptions(options);
     const host = await connectClientHost(
       runtime,
-      store.name === 'memory' ? unreachableStore() : store,
+      store.name === 'memory' ? createRejectingStore() : store,
       uninstantiatedWorkflows,
     );
     const { clock, idRandom: random, names, capabilities } = host;
-    return new PassiveWorkflows(runtime, host, async (call) => {
+    return new ClientOnlyWorkflows(runtime, host, async (call) => {
       // Only a query resolves the workflow's class, so that its dependencies need not be available otherwise.
       const versions = uninstantiatedWorkflows.filter((workflow) => workflow.name === call.key.name);
-      const { workflows } = await instantiateWorkflows(versions, resolverOf(options.resolve));
-      const replaying: QueryHost = {
+      const { workflows } = await instantiateWorkflows(versions, normalizeResolver(options.resolve));
+      const replaying: QueryDependencies = {
         clock,
         random,
         names,
         capabilities,
         redact,
-        promiseScope: systemGlobalGuard.promiseScope,
+        promiseScope: systemGlobalGuard.createPromiseScope,
         turn: () => new Promise((resolve) => clock.nextTurn(resolve)),
         storeOnce: (what, call) => host.storeOnce(what, call),
         workflowFor: ({ version }) => workflows.find((workflow) => workflow.options.version === version),
@@ -42,7 +42,7 @@ export class PassiveWorkflows extends WorkflowClient implements Pick<Workflows, 
 
   readonly host: ClientHost;
 
-  private constructor(runtime: Runtime, host: ClientHost, query: Query) {
+  private constructor(runtime: Runtime, host: ClientHost, query: RunQuery) {
     super(runtime, host, query);
     this.host = host;
   }
@@ -51,7 +51,7 @@ export class PassiveWorkflows extends WorkflowClient implements Pick<Workflows, 
 }
 
 /** Stands for a store in the memory of a worker. A client publishes the events that it cannot store. */
-function unreachableStore(): WorkflowStore {
+function createRejectingStore(): WorkflowStore {
   const message =
     'the workflow store is in the memory of the worker; use sqliteWorkflowStore() or postgresWorkflowStore()';
   const reject = (): Promise<never> => Promise.reject(new PulseworkError('NOT_SUPPORTED', message));

@@ -1,15 +1,15 @@
 // Publishes JSON or NDJSON input and reports exactly which records the broker confirmed.
 import { TransportError, toError } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
-import { messageBytes } from '../core/message/message-bytes.js';
+import { estimateMessageBytes } from '../core/message/message-bytes.js';
 import type { EncodedMessage } from '../core/message/message.js';
 import { copyProperties, propertyProblems } from '../core/message/properties.js';
 import { fullTopicName } from '../core/message/topic-name.js';
 import type { Topic } from '../core/message/topic.js';
 import type { Publisher, Transport } from '../ports/transport.js';
-import { Undecodable, decodePayload } from '../runtime/base/payload.js';
+import { DecodeFailure, decodePayload } from '../runtime/base/payload.js';
 import { parseLossless } from '../schemas/lossless-json-codec.js';
-import { jsonEncoder, type JsonEncoder } from './json-encoder.js';
+import { createJsonEncoder, type JsonEncoder } from './json-encoder.js';
 import { readJsonRecords, type JsonRecord } from './json-input.js';
 import { InputError, type ByteSource } from './text-lines.js';
 
@@ -70,27 +70,33 @@ export async function publishJson(options: PublishJsonOptions): Promise<PublishR
   const { transport, declaration, skip = 0, signal } = options;
   checkOptions(options);
   const topic = fullTopicName(options.topic);
-  const encoder = await jsonEncoder(declaration, await transport.schemaOf?.(topic));
+  const encoder = await createJsonEncoder(declaration, await transport.schemaOf?.(topic));
   // The application's producer may be connected under its name.
   const request = { ...declaration?.producer, producerName: undefined, accessMode: undefined, schema: encoder.schema };
   const publisher = options.dryRun === true ? undefined : await transport.publisher(topic, request);
-  const sender = new Sender(publisher, options.onProgress);
+  const sender = new RecordPublisher(publisher, options.onProgress);
   let number = skip;
   let stopped: PublishReport['failure'];
   try {
     for await (const record of readJsonRecords(options.input, options.split, skip)) {
       signal?.throwIfAborted();
       if (sender.failure !== undefined) break;
-      await sender.send(await messageOf(record, encoder, options), ++number, record.line);
+      await sender.send(await encodeRecord(record, encoder, options), ++number, record.line);
     }
   } catch (error) {
     stopped = { error: toError(error), line: error instanceof InputError ? error.line : undefined };
   }
-  await sender.settled;
+  await sender.whenAllSettled;
   // Every receipt has arrived, so a failure to close must not replace the report.
   await publisher?.close().catch(() => undefined);
-  const { count, published, unconfirmed } = sender;
-  return { topic, count, published, unconfirmed, failure: sender.failure ?? stopped };
+  const { publishedCount, publishedRanges, unconfirmedRanges } = sender;
+  return {
+    topic,
+    count: publishedCount,
+    published: publishedRanges,
+    unconfirmed: unconfirmedRanges,
+    failure: sender.failure ?? stopped,
+  };
 }
 
 function checkOptions(options: PublishJsonOptions): void {
@@ -105,7 +111,7 @@ function checkOptions(options: PublishJsonOptions): void {
   check.throwIfAny();
 }
 
-async function messageOf(
+async function encodeRecord(
   { text, line }: JsonRecord,
   encoder: JsonEncoder,
   options: PublishJsonOptions,
@@ -114,13 +120,13 @@ async function messageOf(
   try {
     const encoded = encoder.encode(text);
     const read = declaration && options.validate !== false && (await decodePayload(encoded, declaration));
-    if (read instanceof Undecodable) throw read.error;
-    const key = keyField === undefined ? options.key : keyAt(text, keyField);
+    if (read instanceof DecodeFailure) throw read.error;
+    const key = keyField === undefined ? options.key : extractKeyAtPath(text, keyField);
     if (key !== undefined && encoded.key !== undefined)
       throw new TypeError('this schema takes the key from the payload');
     const message = { ...encoded, key: encoded.key ?? key, properties: copyProperties(options.properties) };
     // With producer options, compression or chunking may make the message fit.
-    if (declaration?.producer === undefined && messageBytes(message) > transport.maxMessageBytes)
+    if (declaration?.producer === undefined && estimateMessageBytes(message) > transport.maxMessageBytes)
       throw new RangeError(`the message exceeds the broker's limit of ${transport.maxMessageBytes} bytes`);
     return message;
   } catch (error) {
@@ -128,7 +134,7 @@ async function messageOf(
   }
 }
 
-function keyAt(text: string, path: string): string {
+function extractKeyAtPath(text: string, path: string): string {
   const key = path
     .split('.')
     .reduce((value, name) => (value as Record<string, unknown> | null)?.[name], parseLossless(text));
@@ -137,15 +143,15 @@ function keyAt(text: string, path: string): string {
 }
 
 /** Pipelines messages and records their results in input order. */
-class Sender {
-  count = 0;
-  readonly published: RecordRange[] = [];
-  readonly unconfirmed: RecordRange[] = [];
+class RecordPublisher {
+  publishedCount = 0;
+  readonly publishedRanges: RecordRange[] = [];
+  readonly unconfirmedRanges: RecordRange[] = [];
   failure: PublishReport['failure'];
-  settled: Promise<void> = Promise.resolve();
+  whenAllSettled: Promise<void> = Promise.resolve();
   readonly #publisher: Publisher | undefined;
   readonly #onProgress: PublishJsonOptions['onProgress'];
-  #inFlight = 0;
+  #inFlightCount = 0;
   #bytesInFlight = 0;
 
   constructor(publisher: Publisher | undefined, onProgress: PublishJsonOptions['onProgress']) {
@@ -154,25 +160,25 @@ class Sender {
   }
 
   async send(message: EncodedMessage, record: number, line: number): Promise<void> {
-    this.#onProgress?.(this.count);
-    if (this.#publisher === undefined) return void (this.count += 1);
+    this.#onProgress?.(this.publishedCount);
+    if (this.#publisher === undefined) return void (this.publishedCount += 1);
     const bytes = message.payload?.length ?? 0;
     const result = this.#publisher.publish(message, this.#publisher.nextSequenceId()).then(() => undefined, toError);
-    this.#inFlight += 1;
+    this.#inFlightCount += 1;
     this.#bytesInFlight += bytes;
-    this.settled = this.settled.then(async () => {
+    this.whenAllSettled = this.whenAllSettled.then(async () => {
       this.#recordResult(await result, record, line);
-      this.#inFlight -= 1;
+      this.#inFlightCount -= 1;
       this.#bytesInFlight -= bytes;
     });
-    if (this.#inFlight >= MAX_IN_FLIGHT || this.#bytesInFlight >= MAX_BYTES_IN_FLIGHT) await this.settled;
+    if (this.#inFlightCount >= MAX_IN_FLIGHT || this.#bytesInFlight >= MAX_BYTES_IN_FLIGHT) await this.whenAllSettled;
   }
 
   #recordResult(error: Error | undefined, record: number, line: number): void {
-    if (error === undefined) this.count += 1;
+    if (error === undefined) this.publishedCount += 1;
     else this.failure ??= { error, line };
     if (error instanceof TransportError && (!error.sent || error.code === 'MESSAGE_TOO_LARGE')) return;
-    const ranges = error === undefined ? this.published : this.unconfirmed;
+    const ranges = error === undefined ? this.publishedRanges : this.unconfirmedRanges;
     const extended = ranges.at(-1)?.lastRecord === record - 1 ? ranges.pop() : undefined;
     ranges.push({ firstRecord: record, firstLine: line, ...extended, lastRecord: record, lastLine: line });
   }

@@ -1,27 +1,27 @@
 // Finds the `RuntimeRef` and `WorkflowsRef` objects of a config, and connects them to one run of its application.
 import { ConfigurationError } from '../core/base/errors.js';
-import type { ReferenceSource } from '../runtime/base/late-reference.js';
+import type { ReferenceTargetProvider } from '../runtime/base/late-reference.js';
 import { RuntimeRef } from '../runtime/runtime-ref.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { WorkflowsRef } from '../workflow/workflows-ref.js';
 import type { Workflows } from '../workflow/workflows.js';
 import type { PulseworkConfig } from './config.js';
 
-interface ReferenceTargets extends Omit<ReferenceSource<unknown>, 'get'> {
+interface ReferenceTargets extends Omit<ReferenceTargetProvider<unknown>, 'get'> {
   readonly runtime: () => Promise<Runtime>;
   readonly workflows: () => Promise<Workflows>;
 }
 
 /** Must precede the resolving of classes, because a resolver may provide the references only when it is asked. */
-export async function connectReferences(config: PulseworkConfig, targets: ReferenceTargets): Promise<void> {
+export async function bindRuntimeAndWorkflowsRefs(config: PulseworkConfig, targets: ReferenceTargets): Promise<void> {
   const { runtime, workflows, ...state } = targets;
-  for (const reference of await findReferences(config, RuntimeRef)) reference.connect({ ...state, get: runtime });
+  for (const reference of await findRefInstances(config, RuntimeRef)) reference.connect({ ...state, get: runtime });
   // A program may start workflows by itself and set this reference afterwards.
   if (config.workflows === undefined) return;
-  for (const reference of await findReferences(config, WorkflowsRef)) reference.connect({ ...state, get: workflows });
+  for (const reference of await findRefInstances(config, WorkflowsRef)) reference.connect({ ...state, get: workflows });
 }
 
-async function findReferences<R extends object>(
+async function findRefInstances<R extends object>(
   { references = [], resolve, workflows }: PulseworkConfig,
   referenceClass: new () => R,
 ): Promise<R[]> {

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { types } from 'node:util';
 import { redactText, type Redact } from '../core/outcome/redaction.js';
-import { NumberText, stringifyLossless } from '../schemas/lossless-json-codec.js';
+import { RawJsonNumber, stringifyLossless } from '../schemas/lossless-json-codec.js';
 import { systemClock } from '../system/system-clock.js';
 
 export interface RenderedValue {
@@ -14,12 +14,12 @@ export interface RenderedValue {
 
 const MAX_DEPTH = 64;
 /** A few milliseconds of work. */
-const CHARACTERS_PER_TURN = 200_000;
-const FIELD_OVERHEAD = 100;
+const CHARS_PER_EVENT_LOOP_TURN = 200_000;
+const WORK_PER_FIELD_IN_CHARS = 100;
 const JSON_TOKEN = /\\.|\{\}|\[\]|["{}[\],:]/g;
 
 /** A computation that yields the number of characters that it has just processed. */
-type RenderSteps<T> = Generator<number, T, undefined>;
+type ResumableRender<T> = Generator<number, T, undefined>;
 
 /** The whole value as redacted text. Bytes are shown as text if they are readable. */
 export function renderValue(value: unknown, redact: Redact | undefined): RenderedValue {
@@ -28,18 +28,18 @@ export function renderValue(value: unknown, redact: Redact | undefined): Rendere
 }
 
 /** Like `renderValue`, but lets the handlers of a worker run while it redacts a large value. */
-export async function renderValueInTurns(value: unknown, redact: Redact | undefined): Promise<RenderedValue> {
+export async function renderValueNonBlocking(value: unknown, redact: Redact | undefined): Promise<RenderedValue> {
   const steps = render(value, redact);
   for (let step = steps.next(), work = 0; ; step = steps.next()) {
     if (step.done === true) return step.value;
-    work += step.value + FIELD_OVERHEAD;
-    if (work < CHARACTERS_PER_TURN) continue;
+    work += step.value + WORK_PER_FIELD_IN_CHARS;
+    if (work < CHARS_PER_EVENT_LOOP_TURN) continue;
     work = 0;
     await new Promise<void>((resolve) => systemClock.nextTurn(resolve));
   }
 }
 
-function* render(value: unknown, redact: Redact | undefined): RenderSteps<RenderedValue> {
+function* render(value: unknown, redact: Redact | undefined): ResumableRender<RenderedValue> {
   if (value === undefined) return { text: 'undefined', format: 'text', redacted: false };
   if (typeof value === 'string') {
     const text = redactText(value, redact);
@@ -48,7 +48,7 @@ function* render(value: unknown, redact: Redact | undefined): RenderSteps<Render
   if (types.isUint8Array(value)) {
     const text = isUtf8(value) ? Buffer.from(value).toString() : undefined;
     if (text !== undefined && !/[^\P{Cc}\t\r\n]/u.test(text)) return yield* render(text, redact);
-    const original = new Bytes(Buffer.from(value));
+    const original = new RedactableBytes(Buffer.from(value));
     const shown = original.redact(redact);
     return { text: shown.toJSON().base64, format: 'base64', redacted: shown !== original };
   }
@@ -61,7 +61,7 @@ function* render(value: unknown, redact: Redact | undefined): RenderSteps<Render
   return { text: indent(json), format: 'json', redacted: shown !== original };
 }
 
-class Bytes {
+class RedactableBytes {
   readonly #buffer: Buffer;
 
   constructor(buffer: Buffer) {
@@ -69,14 +69,14 @@ class Bytes {
   }
 
   /** Binary formats store strings as UTF-8. Latin-1 keeps all other bytes intact, but matches only ASCII secrets. */
-  redact(rule: Redact | undefined): Bytes {
+  redact(rule: Redact | undefined): RedactableBytes {
     let buffer = this.#buffer;
     for (const encoding of ['latin1', 'utf8'] as const) {
       const text = buffer.toString(encoding);
       const redacted = redactText(text, rule);
       if (redacted !== text) buffer = Buffer.from(redacted, encoding);
     }
-    return buffer === this.#buffer ? this : new Bytes(buffer);
+    return buffer === this.#buffer ? this : new RedactableBytes(buffer);
   }
 
   toJSON(): { readonly base64: string } {
@@ -84,12 +84,12 @@ class Bytes {
   }
 }
 
-/** A tree of arrays, plain objects, `Bytes` and primitives. */
+/** A tree of arrays, plain objects, `RedactableBytes` and primitives. */
 function toJsonTree(value: unknown, parents: readonly object[]): unknown {
   if (typeof value === 'number' && !Number.isFinite(value)) return String(value);
   if (typeof value === 'function' || typeof value === 'symbol') return `[${typeof value}]`;
-  if (typeof value !== 'object' || value === null || value instanceof NumberText) return value;
-  if (types.isUint8Array(value)) return new Bytes(Buffer.from(value));
+  if (typeof value !== 'object' || value === null || value instanceof RawJsonNumber) return value;
+  if (types.isUint8Array(value)) return new RedactableBytes(Buffer.from(value));
   if (parents.includes(value)) return '[circular]';
   if (parents.length >= MAX_DEPTH) return '[nested too deeply]';
   const path = [...parents, value];
@@ -112,42 +112,51 @@ interface RedactionResult {
   /** The original value itself if nothing matched. */
   readonly value: unknown;
   /** Its JSON without the parts that matched, so that one match does not hide the enclosing objects too. */
-  readonly unmatchedJson: string;
+  readonly jsonWithoutRedactedParts: string;
 }
 
 /**
  * A rule may match inside a string, as /Bearer \S+/ does, or match JSON text, as /"pin":\d+/ does. The second kind hides
  * the smallest field that contains the match.
  */
-function* redactField(name: string | undefined, original: unknown, rule: Redact): RenderSteps<RedactionResult> {
-  if (original === undefined) return { value: original, unmatchedJson: '' };
-  const { value, unmatchedJson } = yield* redactContents(original, rule);
-  yield unmatchedJson.length;
+function* redactField(name: string | undefined, original: unknown, rule: Redact): ResumableRender<RedactionResult> {
+  if (original === undefined) return { value: original, jsonWithoutRedactedParts: '' };
+  const { value, jsonWithoutRedactedParts } = yield* redactContents(original, rule);
+  yield jsonWithoutRedactedParts.length;
   const label = name === undefined ? '' : `${JSON.stringify(name)}:`;
   const texts =
-    name === undefined ? [unmatchedJson] : [unmatchedJson, label + unmatchedJson, `${label} ${unmatchedJson}`];
+    name === undefined
+      ? [jsonWithoutRedactedParts]
+      : [jsonWithoutRedactedParts, label + jsonWithoutRedactedParts, `${label} ${jsonWithoutRedactedParts}`];
   const matches = texts.some((text) => redactText(text, rule) !== text);
-  return matches ? { value: '[redacted]', unmatchedJson: '' } : { value, unmatchedJson: label + unmatchedJson };
+  return matches
+    ? { value: '[redacted]', jsonWithoutRedactedParts: '' }
+    : { value, jsonWithoutRedactedParts: label + jsonWithoutRedactedParts };
 }
 
-function* redactContents(original: unknown, rule: Redact): RenderSteps<RedactionResult> {
-  if (original instanceof Bytes) return { value: original.redact(rule), unmatchedJson: '"…"' };
-  if (typeof original !== 'object' || original === null || original instanceof NumberText) {
+function* redactContents(original: unknown, rule: Redact): ResumableRender<RedactionResult> {
+  if (original instanceof RedactableBytes) return { value: original.redact(rule), jsonWithoutRedactedParts: '"…"' };
+  if (typeof original !== 'object' || original === null || original instanceof RawJsonNumber) {
     const value = typeof original === 'string' ? redactText(original, rule) : original;
-    return { value, unmatchedJson: stringifyLossless(value === original ? value : '…') };
+    return { value, jsonWithoutRedactedParts: stringifyLossless(value === original ? value : '…') };
   }
   const isArray = Array.isArray(original);
   const fields: (RedactionResult & { readonly name: string; readonly isSame: boolean })[] = [];
   for (const [name, field] of Object.entries(original)) {
-    const { value, unmatchedJson: rest } = yield* redactField(isArray ? undefined : name, field, rule);
+    const { value, jsonWithoutRedactedParts: rest } = yield* redactField(isArray ? undefined : name, field, rule);
     const shownName = isArray ? name : redactText(name, rule);
-    fields.push({ name: shownName, value, unmatchedJson: rest, isSame: shownName === name && value === field });
+    fields.push({
+      name: shownName,
+      value,
+      jsonWithoutRedactedParts: rest,
+      isSame: shownName === name && value === field,
+    });
   }
-  const inner = fields.flatMap(({ unmatchedJson }) => unmatchedJson || []).join(',');
+  const inner = fields.flatMap(({ jsonWithoutRedactedParts }) => jsonWithoutRedactedParts || []).join(',');
   const rest = isArray ? `[${inner}]` : `{${inner}}`;
-  if (fields.every(({ isSame }) => isSame)) return { value: original, unmatchedJson: rest };
-  if (isArray) return { value: fields.map(({ value }) => value), unmatchedJson: rest };
-  return { value: Object.fromEntries(fields.map(({ name, value }) => [name, value])), unmatchedJson: rest };
+  if (fields.every(({ isSame }) => isSame)) return { value: original, jsonWithoutRedactedParts: rest };
+  if (isArray) return { value: fields.map(({ value }) => value), jsonWithoutRedactedParts: rest };
+  return { value: Object.fromEntries(fields.map(({ name, value }) => [name, value])), jsonWithoutRedactedParts: rest };
 }
 
 /** Works on the text, so that large integers keep their digits. */

@@ -4,7 +4,7 @@ const STACK_FRAME = /^\s+at /;
 const LIBRARY_FRAME = /node_modules|[ (]node:|\((?:<anonymous>|native|index \d+)\)$/;
 
 /** Moves the frames of Pulsework, Node and other packages below those of the application, and says so. */
-export function userFramesFirst(stack: string): string {
+export function moveUserFramesFirst(stack: string): string {
   const lines = stack.split('\n');
   // The last line of a stack that was cut may lack its path.
   const start = lines.findLastIndex((line, index) => !STACK_FRAME.test(line) && index < lines.length - 1) + 1;

@@ -1,13 +1,13 @@
 // Assembles an application from its config. The worker command, the test kit and the NestJS module all start it here.
 import type { Transport } from '../ports/transport.js';
-import { startFailed } from '../runtime/base/lifecycle.js';
+import { startFailedError } from '../runtime/base/lifecycle.js';
 import { RuntimeRef } from '../runtime/runtime-ref.js';
 import { Runtime, type ApplicationLifecycleHooks } from '../runtime/runtime.js';
 import { systemClock } from '../system/system-clock.js';
 import { WorkflowsRef } from '../workflow/workflows-ref.js';
 import { Workflows } from '../workflow/workflows.js';
 import { defineConfig, runtimeOptionsOf, type PulseworkConfig } from './config.js';
-import { connectReferences } from './references.js';
+import { bindRuntimeAndWorkflowsRefs } from './references.js';
 
 export interface RunningApplication {
   readonly runtime: Runtime;
@@ -34,7 +34,7 @@ export async function startApplication(config: PulseworkConfig, transport: Trans
   let isClosed = false;
   const steps: ApplicationLifecycleHooks = {
     async beforeOpen() {
-      await connectReferences(config, {
+      await bindRuntimeAndWorkflowsRefs(config, {
         runtime: () => references.runtime.get(),
         workflows: () => references.workflows.get(),
         isClosed: () => isClosed,
@@ -42,7 +42,7 @@ export async function startApplication(config: PulseworkConfig, transport: Trans
       });
       stop = await runStartHook(config);
     },
-    async beforeDeliveries(runtime) {
+    async beforeHandlersStart(runtime) {
       references.runtime.set(runtime);
       if (config.workflows === undefined) return;
       workflows = await Workflows.start({ ...config.workflows, resolve: config.workflows.resolve ?? resolve, runtime });
@@ -53,7 +53,7 @@ export async function startApplication(config: PulseworkConfig, transport: Trans
       await stop?.();
     },
   };
-  return { runtime: await Runtime.startWith(runtimeOptionsOf(config, transport), steps), workflows };
+  return { runtime: await Runtime.startWithHooks(runtimeOptionsOf(config, transport), steps), workflows };
 }
 
 /** Runs `onStart`, and returns a function that runs `onStop`. @throws PulseworkError START_FAILED */
@@ -61,7 +61,7 @@ export async function runStartHook(config: PulseworkConfig): Promise<() => Promi
   try {
     await config.onStart?.();
   } catch (error) {
-    throw startFailed('the "onStart" hook', error);
+    throw startFailedError('the "onStart" hook', error);
   }
   return async () => void (await config.onStop?.());
 }

@@ -9,7 +9,7 @@ import { WriterSchemas } from '../core/client/writer-schemas.js';
 import { systemClock } from '../system/system-clock.js';
 import type { WireReader } from '../transports/wire/consumer/wire-reader.js';
 import type { WireTransport } from '../transports/wire/wire-transport.js';
-import { installedAutoCodec } from './installed-codec.js';
+import { loadAutoCodec } from './installed-codec.js';
 
 export interface TailOptions {
   readonly transport: WireTransport;
@@ -40,7 +40,7 @@ export interface TailedMessage {
 }
 
 /** Asking the broker for its last message costs a round trip, so it is done only after this much silence. */
-const IDLE_MS = 100;
+const IDLE_BEFORE_END_CHECK_MS = 100;
 
 /**
  * @throws TransportError TOPIC_NOT_FOUND if the topic does not exist. It is not created.
@@ -50,11 +50,11 @@ const IDLE_MS = 100;
 export async function* tailTopic(options: TailOptions): AsyncGenerator<TailedMessage> {
   const { transport, from = 'latest', follow = true, signal = new AbortController().signal } = options;
   const topic = fullTopicName(options.topic);
-  if (!topic.startsWith('non-persistent:') && (await transport.client.inspector.exists(topic)) === false)
+  if (!topic.startsWith('non-persistent:') && (await transport.client.inspector.topicExists(topic)) === false)
     throw new TransportError('TOPIC_NOT_FOUND', `${topic} does not exist; check the name and the namespace`, {
       retriable: false,
     });
-  const codec = options.codec ?? (await installedAutoCodec());
+  const codec = options.codec ?? (await loadAutoCodec());
   const schemas = new WriterSchemas(transport);
   const reader = await transport.client.reader({ topic, start: from });
   try {
@@ -81,7 +81,7 @@ export async function* tailTopic(options: TailOptions): AsyncGenerator<TailedMes
 async function readUntilEndOfTopic(reader: WireReader, signal: AbortSignal): Promise<ReceivedMessage | undefined> {
   do {
     const idle = new AbortController();
-    const timer = systemClock.setTimer(IDLE_MS, () => idle.abort());
+    const timer = systemClock.setTimer(IDLE_BEFORE_END_CHECK_MS, () => idle.abort());
     const message = await reader.read(idle.signal).finally(() => timer.cancel());
     if (message !== undefined) return message;
   } while (!signal.aborted && (await reader.hasMessageAvailable()));
@@ -95,7 +95,7 @@ async function decode(
 ): Promise<Pick<TailedMessage, 'payload' | 'decodeError'>> {
   try {
     if (message.unreadable !== undefined) throw new Error(message.unreadable);
-    const schema = await schemas.of(message);
+    const schema = await schemas.schemaOfMessage(message);
     if (schema === 'deleted') throw new Error('its schema version was deleted from the registry');
     const payload = decodeMessage(codec, { ...message, schema });
     const isText = schema === undefined && payload instanceof Uint8Array && isUtf8(payload);

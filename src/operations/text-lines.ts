@@ -33,7 +33,7 @@ export async function* readLines(source: ByteSource, isLenient?: () => boolean):
   let line = 1;
   let endedInReturn = false;
   for await (const chunk of source) {
-    const text = units.add(chunk);
+    const text = units.bytesToCodeUnits(chunk);
     if (text === '') continue;
     const parts: string[] = (endedInReturn ? text.replace(/^\n/, '') : text).split(/\r\n?|\n/);
     endedInReturn = text.endsWith('\r');
@@ -44,7 +44,7 @@ export async function* readLines(source: ByteSource, isLenient?: () => boolean):
     rest += parts.at(-1) ?? '';
     if (rest.length > MAX_TEXT_LENGTH) throw new InputError(line, 'it exceeds 128 MiB; write one value per line');
   }
-  yield decode(rest + units.end(line), line);
+  yield decode(rest + units.flushLeftoverBytes(line), line);
 }
 
 /** Turns bytes into one character per code unit. Lines are validated after splitting, so an error has a line number. */
@@ -52,7 +52,7 @@ class CodeUnitDecoder {
   #encoding: TextEncoding | undefined;
   #leftoverBytes: Buffer = Buffer.alloc(0);
 
-  add(chunk: Uint8Array): string {
+  bytesToCodeUnits(chunk: Uint8Array): string {
     const bytes = (this.#leftoverBytes = Buffer.concat([this.#leftoverBytes, chunk]));
     if (this.#encoding === undefined) {
       if (bytes.length < 2) return '';
@@ -64,7 +64,7 @@ class CodeUnitDecoder {
     return whole.toString(this.#encoding === 'utf-8' ? 'latin1' : 'utf16le');
   }
 
-  end(line: number): string {
+  flushLeftoverBytes(line: number): string {
     if (this.#encoding !== undefined && this.#leftoverBytes.length > 0) throw notTextError(line);
     return this.#leftoverBytes.toString('latin1');
   }

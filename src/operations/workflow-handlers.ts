@@ -7,10 +7,10 @@ import type { Runtime } from '../runtime/runtime.js';
 import type { ClientHost } from '../workflow/client-host.js';
 import type { DeclaredWorkflow } from '../workflow/define/planned-workflow.js';
 import { readDefinitions } from '../workflow/define/workflow-plans.js';
-import { eventHandler } from '../workflow/worker/event-handler.js';
-import { triggerHandlers } from '../workflow/worker/trigger-handlers.js';
+import { createEventHandler } from '../workflow/worker/event-handler.js';
+import { createTriggerHandlers } from '../workflow/worker/trigger-handlers.js';
 import type { PulseworkConfig } from './config.js';
-import { PassiveWorkflows } from './passive-workflows.js';
+import { ClientOnlyWorkflows } from './passive-workflows.js';
 
 export class WorkflowHandlers {
   readonly declaredWorkflows: readonly DeclaredWorkflow[];
@@ -20,8 +20,8 @@ export class WorkflowHandlers {
   /** The consumers of the event topics, and `triggers`. They can run only after `connect`. */
   readonly allHandlers: readonly HandlerDefinition[];
   readonly #options: PulseworkConfig['workflows'];
-  #client: Promise<PassiveWorkflows> | undefined;
-  #host: ClientHost | undefined;
+  #client: Promise<ClientOnlyWorkflows> | undefined;
+  #clientHost: ClientHost | undefined;
 
   /** @throws ConfigurationError */
   constructor(workflows: PulseworkConfig['workflows'], codec?: PulseworkConfig['workflowCodec']) {
@@ -33,14 +33,14 @@ export class WorkflowHandlers {
     const ascending = this.declaredWorkflows.toSorted((a, b) => a.options.version - b.options.version);
     const newest = [...new Map(ascending.map(({ name, options }) => [name, options]))];
     const host = (): ClientHost => {
-      if (this.#host === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the workflow store is not open');
-      return this.#host;
+      if (this.#clientHost === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the workflow store is not open');
+      return this.#clientHost;
     };
     this.triggerHandlers = newest.flatMap(([name, { triggers = [] }]) =>
-      triggerHandlers(name, triggers, host, workflows?.redact),
+      createTriggerHandlers(name, triggers, host, workflows?.redact),
     );
     this.allHandlers = [
-      ...newest.map(([name]) => eventHandler(name, host, workflows?.redact, codec)),
+      ...newest.map(([name]) => createEventHandler(name, host, workflows?.redact, codec)),
       ...this.triggerHandlers,
     ];
   }
@@ -50,16 +50,16 @@ export class WorkflowHandlers {
   }
 
   /** Opens the store until the runtime closes. The handlers store events and wake the workers, as a client does. */
-  async connect(runtime: Runtime, resolve: PulseworkConfig['resolve']): Promise<PassiveWorkflows> {
+  async connect(runtime: Runtime, resolve: PulseworkConfig['resolve']): Promise<ClientOnlyWorkflows> {
     const options = this.#options;
     if (options === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the config has no workflows');
     try {
-      const client = await (this.#client ??= PassiveWorkflows.open({
+      const client = await (this.#client ??= ClientOnlyWorkflows.open({
         ...options,
         resolve: options.resolve ?? resolve,
         runtime,
       }));
-      this.#host = client.host;
+      this.#clientHost = client.host;
       return client;
     } catch (error) {
       this.#client = undefined;

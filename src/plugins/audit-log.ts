@@ -68,9 +68,9 @@ export interface AuditLog extends Plugin {
 /** A few megabytes, enough to absorb a writer outage without endangering the process. */
 const DEFAULT_MAX_QUEUED = 10_000;
 /** Less than the 30 s that a runtime gives its plugins for closing, all together. */
-const DEFAULT_FLUSH_MS = seconds(5);
+const DEFAULT_FLUSH_TIMEOUT_MS = seconds(5);
 /** Limits log output, because failures can occur by the thousand. */
-const LOG_EVERY_MS = seconds(10);
+const FAILURE_LOG_INTERVAL_MS = seconds(10);
 
 const OPTION_NAMES = ['write', 'maxQueued', 'flushMs', 'redact'] as const satisfies readonly (keyof AuditLogOptions)[];
 
@@ -98,15 +98,15 @@ class QueuedAuditLog implements AuditLog {
   readonly name = 'audit-log';
   readonly #write: AuditLogOptions['write'];
   readonly #maxQueued: number;
-  readonly #flushMs: number;
+  readonly #flushTimeoutMs: number;
   readonly #redact: Redact | undefined;
-  readonly #failures = new FailureCounter('audit records could not be written');
-  readonly #droppedRecords = new FailureCounter(
+  readonly #writeFailureCounter = new FailureCounter('audit records could not be written');
+  readonly #droppedRecordCounter = new FailureCounter(
     'audit records were dropped because the writer is too slow; speed it up or raise maxQueued',
   );
   #queue: AuditRecord[] = [];
   /** Index of the next record. Avoids the cost of `shift()`. */
-  #head = 0;
+  #queueHeadIndex = 0;
   #isWriting = false;
   /** The record being written. */
   #recordInFlight: AuditRecord | undefined;
@@ -117,17 +117,17 @@ class QueuedAuditLog implements AuditLog {
   constructor({ write, maxQueued, flushMs, redact }: AuditLogOptions) {
     this.#write = write;
     this.#maxQueued = maxQueued ?? DEFAULT_MAX_QUEUED;
-    this.#flushMs = flushMs ?? DEFAULT_FLUSH_MS;
+    this.#flushTimeoutMs = flushMs ?? DEFAULT_FLUSH_TIMEOUT_MS;
     this.#redact = redact;
   }
 
   get counts(): AuditCounts {
-    const [failed, lost] = [this.#failures.count, this.#droppedRecords.count];
+    const [failed, lost] = [this.#writeFailureCounter.count, this.#droppedRecordCounter.count];
     return { written: this.#writtenCount, failed, lost, queued: this.#unwrittenCount };
   }
 
   get #queuedCount(): number {
-    return this.#queue.length - this.#head;
+    return this.#queue.length - this.#queueHeadIndex;
   }
 
   get #unwrittenCount(): number {
@@ -142,7 +142,7 @@ class QueuedAuditLog implements AuditLog {
     const runtime = this.#runtime;
     if (runtime === undefined) return;
     if (this.#queuedCount >= this.#maxQueued) {
-      this.#droppedRecords.add(1, runtime);
+      this.#droppedRecordCounter.add(1, runtime);
       return;
     }
     this.#queue.push(this.#toAuditRecord(report, runtime.clock.now()));
@@ -154,26 +154,30 @@ class QueuedAuditLog implements AuditLog {
     if (runtime === undefined) return;
     this.#runtime = undefined;
     if (this.#isWriting) await this.#waitForFlush(runtime, signal);
-    this.#droppedRecords.add(this.#unwrittenCount, runtime);
-    this.#drop(this.#queuedCount);
+    this.#droppedRecordCounter.add(this.#unwrittenCount, runtime);
+    this.#removeFromQueueHead(this.#queuedCount);
     this.#recordInFlight = undefined;
-    this.#failures.flushLog(runtime);
-    this.#droppedRecords.flushLog(runtime);
+    this.#writeFailureCounter.flushLog(runtime);
+    this.#droppedRecordCounter.flushLog(runtime);
   }
 
   /** Empties the queue, synchronously if `write` is synchronous. Never rejects. */
   async #writeQueued(runtime: RuntimeControl): Promise<void> {
     this.#isWriting = true;
-    for (let record = this.#queue[this.#head]; record !== undefined; record = this.#queue[this.#head]) {
-      this.#drop(1);
+    for (
+      let record = this.#queue[this.#queueHeadIndex];
+      record !== undefined;
+      record = this.#queue[this.#queueHeadIndex]
+    ) {
+      this.#removeFromQueueHead(1);
       this.#recordInFlight = record;
       try {
         // An untyped writer may return anything. Only objects need awaiting.
         const writing: unknown = this.#write(record);
         if (typeof writing === 'object' && writing !== null) await (writing as PromiseLike<unknown>);
-        if (this.#finishWrite(record)) this.#writtenCount += 1;
+        if (this.#clearIfStillInFlight(record)) this.#writtenCount += 1;
       } catch (error) {
-        if (this.#finishWrite(record)) this.#failures.add(1, runtime, toError(error));
+        if (this.#clearIfStillInFlight(record)) this.#writeFailureCounter.add(1, runtime, toError(error));
       }
     }
     this.#isWriting = false;
@@ -181,17 +185,17 @@ class QueuedAuditLog implements AuditLog {
   }
 
   /** False when closing has counted it as lost. */
-  #finishWrite(record: AuditRecord): boolean {
+  #clearIfStillInFlight(record: AuditRecord): boolean {
     if (this.#recordInFlight !== record) return false;
     this.#recordInFlight = undefined;
     return true;
   }
 
-  #drop(count: number): void {
-    this.#head += count;
-    if (this.#head < this.#queue.length / 2) return;
-    this.#queue = this.#queue.slice(this.#head);
-    this.#head = 0;
+  #removeFromQueueHead(count: number): void {
+    this.#queueHeadIndex += count;
+    if (this.#queueHeadIndex < this.#queue.length / 2) return;
+    this.#queue = this.#queue.slice(this.#queueHeadIndex);
+    this.#queueHeadIndex = 0;
   }
 
   /** Resolves when everything is written, or closing can wait no longer. */
@@ -202,7 +206,7 @@ class QueuedAuditLog implements AuditLog {
         signal?.removeEventListener('abort', end);
         resolve();
       };
-      const timer = clock.setTimer(this.#flushMs, end);
+      const timer = clock.setTimer(this.#flushTimeoutMs, end);
       signal?.addEventListener('abort', end);
       this.#onEmpty = end;
     });
@@ -230,14 +234,14 @@ class QueuedAuditLog implements AuditLog {
 
 /** Counts failures and logs them at a limited rate. */
 class FailureCounter {
-  readonly #message: string;
+  readonly #logMessage: string;
   #count = 0;
   #countSinceLastLog = 0;
   #lastLoggedMs = -Infinity;
-  #error: Error | undefined;
+  #lastError: Error | undefined;
 
-  constructor(message: string) {
-    this.#message = message;
+  constructor(logMessage: string) {
+    this.#logMessage = logMessage;
   }
 
   get count(): number {
@@ -247,18 +251,18 @@ class FailureCounter {
   add(count: number, runtime: RuntimeControl, error?: Error): void {
     this.#count += count;
     this.#countSinceLastLog += count;
-    this.#error = error;
-    if (runtime.clock.now() - this.#lastLoggedMs >= LOG_EVERY_MS) this.flushLog(runtime);
+    this.#lastError = error;
+    if (runtime.clock.now() - this.#lastLoggedMs >= FAILURE_LOG_INTERVAL_MS) this.flushLog(runtime);
   }
 
   /** Logs the failures since the last line. */
   flushLog({ clock, logger }: RuntimeControl): void {
     if (this.#countSinceLastLog === 0) return;
-    logger.error(this.#message, {
+    logger.error(this.#logMessage, {
       plugin: 'audit-log',
       records: this.#countSinceLastLog,
       inAll: this.#count,
-      error: this.#error,
+      error: this.#lastError,
     });
     this.#countSinceLastLog = 0;
     this.#lastLoggedMs = clock.now();

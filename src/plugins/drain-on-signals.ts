@@ -19,7 +19,7 @@ export const DEFAULT_DRAIN_SIGNALS: readonly string[] = ['SIGTERM', 'SIGINT'];
 /** Launchers such as npm forward a Ctrl-C that the child already received. Repeats within this time count once. */
 const DUPLICATE_SIGNAL_WINDOW_MS = 500;
 /** Retry interval while the runtime is still starting. */
-const RETRY_MS = 100;
+const STOP_RETRY_DELAY_MS = 100;
 
 /**
  * @param systemSignals the default source of signals.
@@ -33,29 +33,29 @@ export function drainOnSignals(options: DrainOnSignalsOptions, systemSignals: Pr
 class DrainOnSignals implements Plugin {
   readonly name = 'drain-on-signals';
   readonly #signals: readonly string[];
-  readonly #source: ProcessSignals;
-  #listeners: (() => void)[] = [];
+  readonly #processSignals: ProcessSignals;
+  #listenerRemovers: (() => void)[] = [];
   #firstSignal: { readonly signal: string; readonly atMs: number } | undefined;
-  #retryTimer: Timer | undefined;
+  #stopRetryTimer: Timer | undefined;
 
-  constructor(signals: readonly string[], source: ProcessSignals) {
+  constructor(signals: readonly string[], processSignals: ProcessSignals) {
     this.#signals = signals;
-    this.#source = source;
+    this.#processSignals = processSignals;
   }
 
   onStart(runtime: RuntimeControl): void {
     this.#firstSignal = undefined;
     for (const signal of new Set(this.#signals))
-      this.#listeners.push(this.#source.on(signal, () => this.#onSignal(signal, runtime)));
+      this.#listenerRemovers.push(this.#processSignals.on(signal, () => this.#onSignal(signal, runtime)));
   }
 
   onClose(): void {
-    this.#retryTimer?.cancel();
+    this.#stopRetryTimer?.cancel();
     this.#removeListeners();
   }
 
   #removeListeners(): void {
-    for (const stop of this.#listeners.splice(0)) stop();
+    for (const stop of this.#listenerRemovers.splice(0)) stop();
   }
 
   #onSignal(signal: string, runtime: RuntimeControl): void {
@@ -76,7 +76,7 @@ class DrainOnSignals implements Plugin {
 
   /** Not awaited. `runtime.closed` reports the result. */
   #stop(how: 'drain' | 'close', runtime: RuntimeControl): void {
-    this.#retryTimer?.cancel();
+    this.#stopRetryTimer?.cancel();
     const failed = (error: unknown): void => this.#onStopFailed(how, runtime, toError(error));
     try {
       runtime[how]().catch(failed);
@@ -88,7 +88,7 @@ class DrainOnSignals implements Plugin {
   /** The runtime cannot stop while other plugins are starting, so retry instead of losing the signal. */
   #onStopFailed(how: 'drain' | 'close', runtime: RuntimeControl, error: Error): void {
     if (error instanceof PulseworkError && error.code === 'ILLEGAL_STATE')
-      this.#retryTimer = runtime.clock.setTimer(RETRY_MS, () => this.#stop(how, runtime));
+      this.#stopRetryTimer = runtime.clock.setTimer(STOP_RETRY_DELAY_MS, () => this.#stop(how, runtime));
     else runtime.logger.error(`the runtime failed to ${how}`, { plugin: this.name, error });
   }
 }

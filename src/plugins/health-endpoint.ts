@@ -25,7 +25,7 @@ export interface HealthEndpoint extends Plugin {
 /** Stops a hanging metrics source from using up the connections that probes need. */
 const MAX_CONCURRENT_SCRAPES = 4;
 /** Limits log output, because connections can be rejected by the thousand. */
-const LOG_EVERY_MS = seconds(10);
+const REJECTION_LOG_INTERVAL_MS = seconds(10);
 /** Each probe or scraper needs only one or two connections. */
 const MAX_CONNECTIONS = 32;
 const MAX_HEADER_BYTES = 8 * 1_024;
@@ -71,19 +71,19 @@ class HttpHealthEndpoint implements HealthEndpoint {
   readonly name = 'health-endpoint';
   readonly #port: number;
   readonly #host: string;
-  readonly #metrics: HealthEndpointOptions['metrics'];
+  readonly #renderMetrics: HealthEndpointOptions['metrics'];
   #server: Server | undefined;
   #runtime: RuntimeControl | undefined;
-  #draining = false;
+  #isDraining = false;
   /** Callbacks that cancel pending metrics requests. */
-  readonly #pendingScrapes = new Set<() => void>();
-  #rejectedConnections = 0;
-  #rejectionsLoggedMs = -Infinity;
+  readonly #scrapeCancelCallbacks = new Set<() => void>();
+  #rejectedConnectionCount = 0;
+  #lastRejectionLogAtMs = -Infinity;
 
   constructor({ port, host, metrics }: HealthEndpointOptions) {
     this.#port = port;
     this.#host = host ?? '127.0.0.1';
-    this.#metrics = metrics;
+    this.#renderMetrics = metrics;
   }
 
   get address(): HealthEndpoint['address'] {
@@ -98,7 +98,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
         'this health endpoint is used by another runtime; create one per runtime',
       );
     this.#runtime = runtime;
-    this.#draining = false;
+    this.#isDraining = false;
     const server = createLimitedServer((request, response) => void this.#serve(request, response));
     try {
       await this.#listen(server);
@@ -115,7 +115,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
   }
 
   onDrain(): void {
-    this.#draining = true;
+    this.#isDraining = true;
   }
 
   /** Does not wait for keep-alive connections or pending responses. */
@@ -128,17 +128,17 @@ class HttpHealthEndpoint implements HealthEndpoint {
       server.close(() => resolve());
       server.closeAllConnections();
     });
-    for (const end of this.#pendingScrapes) end();
+    for (const end of this.#scrapeCancelCallbacks) end();
   }
 
   /** Logs rejected connections, which would otherwise fail probes without explanation. */
   #countRejectedConnection({ clock, logger }: RuntimeControl): void {
-    this.#rejectedConnections += 1;
-    if (clock.now() - this.#rejectionsLoggedMs < LOG_EVERY_MS) return;
-    const facts = { open: MAX_CONNECTIONS, refused: this.#rejectedConnections };
+    this.#rejectedConnectionCount += 1;
+    if (clock.now() - this.#lastRejectionLogAtMs < REJECTION_LOG_INTERVAL_MS) return;
+    const facts = { open: MAX_CONNECTIONS, refused: this.#rejectedConnectionCount };
     logger.warn('the health endpoint is rejecting connections because too many are open; probes may fail', facts);
-    this.#rejectedConnections = 0;
-    this.#rejectionsLoggedMs = clock.now();
+    this.#rejectedConnectionCount = 0;
+    this.#lastRejectionLogAtMs = clock.now();
   }
 
   #listen(server: Server): Promise<void> {
@@ -164,7 +164,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     } catch (error) {
       if (request.socket.destroyed) return;
       this.#runtime?.logger.error('health endpoint request failed', { path: request.url, error: toError(error) });
-      answer = json(500, { status: 'error' });
+      answer = jsonReply(500, { status: 'error' });
     }
     // Request bodies are never read, so the connection cannot be reused after one.
     const hasBody = request.headers['content-length'] !== undefined || 'transfer-encoding' in request.headers;
@@ -172,33 +172,33 @@ class HttpHealthEndpoint implements HealthEndpoint {
       'content-type': 'application/json; charset=utf-8',
       'content-length': Buffer.byteLength(answer.body),
       'cache-control': 'no-store',
-      ...(hasBody || this.#draining ? { connection: 'close' } : {}),
+      ...(hasBody || this.#isDraining ? { connection: 'close' } : {}),
       ...answer.headers,
     });
     response.end(request.method === 'HEAD' ? undefined : answer.body);
   }
 
   #route({ method, url = '/' }: IncomingMessage): Reply | Promise<Reply> {
-    const paths = ['/livez', '/runningz', '/readyz', ...(this.#metrics === undefined ? [] : ['/metrics'])];
+    const paths = ['/livez', '/runningz', '/readyz', ...(this.#renderMetrics === undefined ? [] : ['/metrics'])];
     const path = url.split('?', 1)[0] ?? '';
-    if (!paths.includes(path)) return json(404, { status: 'not-found', paths });
+    if (!paths.includes(path)) return jsonReply(404, { status: 'not-found', paths });
     if (method !== 'GET' && method !== 'HEAD')
-      return { ...json(405, { status: 'method-not-allowed' }), headers: { allow: 'GET, HEAD' } };
-    if (path === '/livez') return json(200, { status: 'alive' });
+      return { ...jsonReply(405, { status: 'method-not-allowed' }), headers: { allow: 'GET, HEAD' } };
+    if (path === '/livez') return jsonReply(200, { status: 'alive' });
     if (path === '/runningz') {
       const phase = this.#phase();
-      return json(phase === 'running' ? 200 : 503, { status: phase });
+      return jsonReply(phase === 'running' ? 200 : 503, { status: phase });
     }
-    return path === '/readyz' ? this.#readiness() : this.#metricsText();
+    return path === '/readyz' ? this.#readinessReply() : this.#metricsReply();
   }
 
   #phase(): 'starting' | 'running' | 'shutting-down' {
     // Either this plugin or the subscriptions may learn of the shutdown first.
-    if (this.#draining || this.#runtime?.health().some(({ state }) => state === 'draining')) return 'shutting-down';
+    if (this.#isDraining || this.#runtime?.health().some(({ state }) => state === 'draining')) return 'shutting-down';
     return this.#runtime?.isStarting?.() === true ? 'starting' : 'running';
   }
 
-  #readiness(): Reply {
+  #readinessReply(): Reply {
     const subscriptions = this.#runtime?.health() ?? [];
     const stalls = this.#runtime?.stalls?.() ?? [];
     const otherCauses = new Set(stalls.map(({ reason }) => reason));
@@ -210,12 +210,12 @@ class HttpHealthEndpoint implements HealthEndpoint {
       ...otherCauses,
     ];
     const status = reasons.length === 0 ? 'ready' : 'not-ready';
-    return json(reasons.length === 0 ? 200 : 503, { status, reasons, subscriptions });
+    return jsonReply(reasons.length === 0 ? 200 : 503, { status, reasons, subscriptions });
   }
 
-  async #metricsText(): Promise<Reply> {
-    if (this.#pendingScrapes.size >= MAX_CONCURRENT_SCRAPES) return json(503, { status: 'busy' });
-    const body: unknown = await this.#withTimeout(this.#metrics?.());
+  async #metricsReply(): Promise<Reply> {
+    if (this.#scrapeCancelCallbacks.size >= MAX_CONCURRENT_SCRAPES) return jsonReply(503, { status: 'busy' });
+    const body: unknown = await this.#withTimeout(this.#renderMetrics?.());
     if (typeof body !== 'string') throw new Error(`"metrics" must return a string, got ${describeValue(body)}`);
     return { status: 200, body, headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' } };
   }
@@ -225,11 +225,11 @@ class HttpHealthEndpoint implements HealthEndpoint {
     const timeout = deferred<never>();
     const end = (): void => timeout.reject(new Error(`"metrics" timed out after ${METRICS_TIMEOUT_MS} ms`));
     const timer = this.#runtime?.clock.setTimer(METRICS_TIMEOUT_MS, end);
-    this.#pendingScrapes.add(end);
+    this.#scrapeCancelCallbacks.add(end);
     try {
       return await Promise.race([work, timeout.promise]);
     } finally {
-      this.#pendingScrapes.delete(end);
+      this.#scrapeCancelCallbacks.delete(end);
       timer?.cancel();
     }
   }
@@ -256,7 +256,7 @@ function unreadyReason({ state, handler, reason }: SubscriptionHealth): string |
     : undefined;
 }
 
-function json(status: number, body: unknown): Reply {
+function jsonReply(status: number, body: unknown): Reply {
   return { status, body: `${JSON.stringify(body)}\n` };
 }
 

@@ -51,22 +51,22 @@ export function rateLimit(options: RateLimitOptions): Plugin {
 class RateLimit implements Plugin {
   readonly name: string;
   readonly #rate: TokenRate;
-  readonly #perHandler: boolean;
-  readonly #handlers: ReadonlySet<string> | undefined;
+  readonly #isLimitPerHandler: boolean;
+  readonly #limitedHandlerNames: ReadonlySet<string> | undefined;
   readonly #queues = new Map<string, TokenQueue>();
   #clock: Clock | undefined;
 
   constructor({ perSecond, burst, by, handlers, name }: RateLimitOptions) {
     this.name = name ?? 'rate-limit';
     this.#rate = { perSecond, burst: burst ?? Math.max(1, Math.ceil(perSecond / 10)) };
-    this.#perHandler = by === 'handler';
-    this.#handlers = handlers === undefined ? undefined : new Set(handlers);
+    this.#isLimitPerHandler = by === 'handler';
+    this.#limitedHandlerNames = handlers === undefined ? undefined : new Set(handlers);
   }
 
   onStart(runtime: RuntimeControl): void {
     this.#clock = runtime.clock;
     const known = runtime.health().map(({ handler }) => handler);
-    const missing = [...(this.#handlers ?? [])].filter((handler) => !known.includes(handler));
+    const missing = [...(this.#limitedHandlerNames ?? [])].filter((handler) => !known.includes(handler));
     if (missing.length === 0) return;
     const check = new OptionChecker('rateLimit');
     check.problem(
@@ -76,9 +76,9 @@ class RateLimit implements Plugin {
   }
 
   aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome> {
-    if (this.#handlers?.has(delivery.handler) === false) return next();
+    if (this.#limitedHandlerNames?.has(delivery.handler) === false) return next();
     const queue = this.#queueFor(delivery.handler);
-    return queue.tryTake() ? next() : queue.take(delivery.signal, this.#abortError(delivery)).then(next);
+    return queue.tryTake() ? next() : queue.take(delivery.signal, this.#abortErrorFactory(delivery)).then(next);
   }
 
   onClose(): void {
@@ -87,7 +87,7 @@ class RateLimit implements Plugin {
   }
 
   /** Builds the error for an aborted wait. A timeout is attributed to the rate limit, not the handler. */
-  #abortError({ handler }: Delivery): (reason: unknown, waitedMs: number) => Error {
+  #abortErrorFactory({ handler }: Delivery): (reason: unknown, waitedMs: number) => Error {
     return (reason, waitedMs) => {
       if (!(reason instanceof PulseworkError) || reason.code !== 'HANDLER_TIMED_OUT') return toError(reason);
       const waited = `it timed out after waiting ${waitedMs} ms for the rate limit ${JSON.stringify(this.name)}; raise "timeoutMs" or lower "concurrency"`;
@@ -96,7 +96,7 @@ class RateLimit implements Plugin {
   }
 
   #queueFor(handler: string): TokenQueue {
-    const key = this.#perHandler ? handler : '';
+    const key = this.#isLimitPerHandler ? handler : '';
     const known = this.#queues.get(key);
     if (known !== undefined) return known;
     if (this.#clock === undefined)
@@ -118,7 +118,7 @@ class TokenQueue {
   readonly #clock: Clock;
   /** A Set preserves arrival order and allows removal from the middle. */
   readonly #waiters = new Set<Waiter>();
-  #timer: Timer | undefined;
+  #nextTokenTimer: Timer | undefined;
 
   constructor(rate: TokenRate, clock: Clock) {
     this.#bucket = new TokenBucket(rate, clock.now());
@@ -127,7 +127,7 @@ class TokenQueue {
 
   /** Takes a token if one is available and no earlier run is waiting. */
   tryTake(): boolean {
-    return this.#waiters.size === 0 && this.#takeOne();
+    return this.#waiters.size === 0 && this.#tryTakeFromBucket();
   }
 
   /** Waits for a token. If `signal` aborts, rejects with the error from `abortError`. */
@@ -152,37 +152,37 @@ class TokenQueue {
       if (signal.aborted) return abort();
       signal.addEventListener('abort', abort);
       this.#waiters.add(waiting);
-      this.#setTimer();
+      this.#scheduleNextTokenTimer();
     });
   }
 
   close(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#nextTokenTimer?.cancel();
+    this.#nextTokenTimer = undefined;
     const reason = new PulseworkError('ALREADY_CLOSED', 'the rateLimit plugin shut down while delaying a message');
     for (const { reject } of this.#waiters) reject(reason);
   }
 
   #releaseWaiting(): void {
     for (const { resolve } of this.#waiters) {
-      if (!this.#takeOne()) break;
+      if (!this.#tryTakeFromBucket()) break;
       resolve();
     }
-    this.#setTimer();
+    this.#scheduleNextTokenTimer();
   }
 
-  #takeOne(): boolean {
+  #tryTakeFromBucket(): boolean {
     const nowMs = this.#clock.now();
-    if (this.#bucket.available(nowMs) === 0) return false;
+    if (this.#bucket.availableTokens(nowMs) === 0) return false;
     this.#bucket.take(nowMs);
     return true;
   }
 
   /** Schedules one timer for the next token while runs are waiting. */
-  #setTimer(): void {
-    if (this.#waiters.size === 0 || this.#timer !== undefined) return;
-    this.#timer = this.#clock.setTimer(this.#bucket.msUntilNextToken(this.#clock.now()), () => {
-      this.#timer = undefined;
+  #scheduleNextTokenTimer(): void {
+    if (this.#waiters.size === 0 || this.#nextTokenTimer !== undefined) return;
+    this.#nextTokenTimer = this.#clock.setTimer(this.#bucket.msUntilNextToken(this.#clock.now()), () => {
+      this.#nextTokenTimer = undefined;
       this.#releaseWaiting();
     });
   }

@@ -45,24 +45,24 @@ interface WatchedRun {
   readonly context: AsyncResource;
   readonly delivery: Delivery;
   readonly startedMs: number;
-  dueMs: number;
+  warnAtMs: number;
   previous: WatchedRun | undefined;
   next: WatchedRun | undefined;
 }
 
 class SlowHandlerWarning implements Plugin {
   readonly name = 'slow-handler-warning';
-  readonly #afterMs: number;
-  readonly #repeat: boolean;
+  readonly #warnAfterMs: number;
+  readonly #repeatsWarning: boolean;
   /** Sorted by due time, because all runs have the same delay and are appended at the end. */
   #oldestRun: WatchedRun | undefined;
   #newestRun: WatchedRun | undefined;
   #runtime: RuntimeControl | undefined;
   #timer: Timer | undefined;
 
-  constructor(afterMs: number, repeat: boolean) {
-    this.#afterMs = afterMs;
-    this.#repeat = repeat;
+  constructor(warnAfterMs: number, repeatsWarning: boolean) {
+    this.#warnAfterMs = warnAfterMs;
+    this.#repeatsWarning = repeatsWarning;
   }
 
   onStart(runtime: RuntimeControl): void {
@@ -73,11 +73,11 @@ class SlowHandlerWarning implements Plugin {
     const runtime = this.#runtime;
     if (runtime === undefined) return next();
     const startedMs = runtime.clock.now();
-    const dueMs = startedMs + this.#afterMs;
+    const dueMs = startedMs + this.#warnAfterMs;
     const context = new AsyncResource('PulseworkSlowHandlerWarning');
-    const run: WatchedRun = { context, delivery, startedMs, dueMs, previous: undefined, next: undefined };
+    const run: WatchedRun = { context, delivery, startedMs, warnAtMs: dueMs, previous: undefined, next: undefined };
     this.#append(run);
-    if (this.#timer === undefined) this.#setTimer(runtime, this.#afterMs);
+    if (this.#timer === undefined) this.#setTimer(runtime, this.#warnAfterMs);
     try {
       return await next();
     } finally {
@@ -98,20 +98,20 @@ class SlowHandlerWarning implements Plugin {
       this.#timer = undefined;
       const now = runtime.clock.now();
       this.#warnOverdue(runtime, now);
-      if (this.#oldestRun !== undefined) this.#setTimer(runtime, Math.max(1, this.#oldestRun.dueMs - now));
+      if (this.#oldestRun !== undefined) this.#setTimer(runtime, Math.max(1, this.#oldestRun.warnAtMs - now));
     });
   }
 
   #warnOverdue({ logger }: RuntimeControl, now: number): void {
     let warned = 0;
-    for (let run = this.#oldestRun; run !== undefined && run.dueMs <= now; run = this.#oldestRun) {
+    for (let run = this.#oldestRun; run !== undefined && run.warnAtMs <= now; run = this.#oldestRun) {
       this.#remove(run);
-      if (this.#repeat) {
-        run.dueMs = now + this.#afterMs;
+      if (this.#repeatsWarning) {
+        run.warnAtMs = now + this.#warnAfterMs;
         this.#append(run);
       }
       warned += 1;
-      const warn = (): void => logger.warn('handler is slow and still running', fieldsOf(run, now));
+      const warn = (): void => logger.warn('handler is slow and still running', logFieldsOf(run, now));
       if (warned <= MAX_WARNINGS_AT_ONCE) run.context.runInAsyncScope(warn);
     }
     if (warned > MAX_WARNINGS_AT_ONCE) logger.warn('more handlers are slow', { runs: warned - MAX_WARNINGS_AT_ONCE });
@@ -135,7 +135,7 @@ class SlowHandlerWarning implements Plugin {
   }
 }
 
-function fieldsOf({ delivery, startedMs }: WatchedRun, now: number): LogFields {
+function logFieldsOf({ delivery, startedMs }: WatchedRun, now: number): LogFields {
   return {
     handler: delivery.handler,
     topic: delivery.topic,

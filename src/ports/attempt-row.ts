@@ -2,7 +2,7 @@
 import type { AttemptRecord } from './attempt-store.js';
 
 /** @param row with the columns `state`, `attempts`, `deaths` and `not_before_ms`. */
-export function attemptOfRow(row: Readonly<Record<string, unknown>>): AttemptRecord {
+export function rowToAttemptRecord(row: Readonly<Record<string, unknown>>): AttemptRecord {
   const notBeforeMs = row['not_before_ms'];
   return {
     attempts: Number(row['attempts']),

@@ -2,11 +2,11 @@
 
 export interface NondeterministicCall {
   /** E.g. `Date.now()`. */
-  readonly what: string;
+  readonly expression: string;
   /** The deterministic replacement, e.g. `flow.now()`. */
-  readonly instead: string;
+  readonly deterministicAlternative: string;
   /** File and line of the caller, where it is known: `order.ts:12`. */
-  readonly place: string | undefined;
+  readonly sourceLocation: string | undefined;
 }
 
 /** Follows the promises of one workflow execution. Their rejections never reach the process as unhandled. */
@@ -30,9 +30,9 @@ export interface PromiseScope {
   unhandled(includesRaceLosers?: boolean): readonly unknown[];
 }
 
-export interface GlobalGuard {
+export interface NondeterminismDetector {
   /** Works without `install`. */
-  readonly promiseScope: () => PromiseScope;
+  readonly createPromiseScope: () => PromiseScope;
   /**
    * Wraps the globals without changing their behaviour.
    * @returns an idempotent uninstall function. The globals are restored when the last user calls it.
@@ -42,5 +42,5 @@ export interface GlobalGuard {
    * Returns `run()`. While the guard is installed, each use of a global in that async context is reported and then
    * performed. Uses inside Node and installed packages are ignored, except for cryptographic random values.
    */
-  within<T>(report: (use: NondeterministicCall) => void, run: () => T): T;
+  runWithDetection<T>(report: (use: NondeterministicCall) => void, run: () => T): T;
 }

@@ -6,7 +6,7 @@
 // claims any waiting row.
 //
 // A row's number is its Pulsar sequence id. It is assigned at claim time, not derived from the id, because a
-// deduplicating broker drops lower sequence ids. Numbers increase and are never reused (`nextOutboxNumber`).
+// deduplicating broker drops lower sequence ids. Numbers increase and are never reused (`nextOutboxSequenceId`).
 //
 // Only the leader relays, and calls from a former leader change nothing. Each call is atomic and may be retried. A
 // rejected call may have taken effect.
@@ -32,7 +32,7 @@ export interface RefusedRow extends OutboxRow {
 
 /** @advanced */
 export interface OutboxSummary {
-  /** Rows that are waiting or claimed, counted up to `MAX_WAITING_COUNTED` (100,000). */
+  /** Rows that are waiting or claimed, counted up to `PENDING_ROW_COUNT_LIMIT` (100,000). */
   readonly waiting: number;
   /** When the oldest row that is not refused was appended, epoch milliseconds; undefined when there is none. */
   readonly oldestMs: number | undefined;

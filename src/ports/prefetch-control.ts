@@ -5,8 +5,8 @@ import type { MessageId } from '../core/message/message-id.js';
 import type { ReceivedMessage } from '../core/message/message.js';
 
 export interface PrefetchControl {
-  /** Whether `returnEntries` leaves redelivery counts unchanged and preserves key order. */
-  readonly canReturnWithoutSideEffects: boolean;
+  /** Whether `returnEntriesToBroker` leaves redelivery counts unchanged and preserves key order. */
+  readonly returnKeepsCountsAndOrder: boolean;
   /** Call once, before the first `receive`. */
   attach(worker: PrefetchWorker): void;
   /** The messages that have arrived and that `receive` has not returned yet. */
@@ -14,7 +14,7 @@ export interface PrefetchControl {
   /** The topics whose consumer has granted the broker far more permits than `prefetch`. */
   overRequestedTopics?(): readonly string[];
   /** Returns whole entries to the broker and drops their queued messages. Shared and Key_Shared only. Never throws. */
-  returnEntries(ids: readonly MessageId[]): void;
+  returnEntriesToBroker(ids: readonly MessageId[]): void;
   /**
    * Returns all unacknowledged messages and unused permits of a topic, without raising redelivery counts. `onState`
    * reports it as a reconnect. Shared and Key_Shared only. Never rejects.

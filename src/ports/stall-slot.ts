@@ -17,20 +17,20 @@ export interface StallReporter<S = Stall> {
   stalled(stall: S): () => void;
 }
 
-export class StallSlot {
+export class OperationStallTracker {
   readonly #reporter: StallReporter;
-  readonly #scope: Omit<Stall, 'error'>;
+  readonly #stallFields: Omit<Stall, 'error'>;
   #currentStall: { readonly stall: { error: Error }; readonly end: () => void } | undefined;
 
-  constructor(reporter: StallReporter, scope: Omit<Stall, 'error'>) {
+  constructor(reporter: StallReporter, stallFields: Omit<Stall, 'error'>) {
     this.#reporter = reporter;
-    this.#scope = scope;
+    this.#stallFields = stallFields;
   }
 
   /** Starts the stall, or updates its cause without restarting it. */
   set(error: Error): void {
     if (this.#currentStall === undefined) {
-      const stall = { ...this.#scope, error };
+      const stall = { ...this.#stallFields, error };
       this.#currentStall = { stall, end: this.#reporter.stalled(stall) };
     } else {
       this.#currentStall.stall.error = error;

@@ -1,7 +1,7 @@
 // Gives `pulsework migrate` and `pulsework doctor` access to the database server behind a store.
 
 /** A store that uses a database server has a `StoreDatabase` under this key. */
-export const STORE_DATABASE: unique symbol = Symbol.for('pulsework.store-database');
+export const STORE_DATABASE_KEY: unique symbol = Symbol.for('pulsework.store-database');
 
 export interface StoreDatabase {
   /** The name of the store, such as `postgres pulsework`. */
@@ -34,7 +34,7 @@ export interface DatabaseInspection {
   readonly lacksTables: boolean;
   readonly lacksIndexes: boolean;
   /** How far the local clock is ahead of the server's. Zero within the tolerance. */
-  readonly skewMs: number;
+  readonly clockSkewMs: number;
   /** Whether the pool connects through a pooler in transaction mode. */
   readonly sharesSessions: boolean;
   /** Undefined for a driver other than `pg`. */
@@ -44,5 +44,5 @@ export interface DatabaseInspection {
 
 /** Returns undefined for a store without a database server, and for a user's own store. */
 export function databaseOf(store: object): StoreDatabase | undefined {
-  return (store as { readonly [STORE_DATABASE]?: StoreDatabase })[STORE_DATABASE];
+  return (store as { readonly [STORE_DATABASE_KEY]?: StoreDatabase })[STORE_DATABASE_KEY];
 }

@@ -16,11 +16,11 @@ export type WorkflowState = Omit<WorkflowRecord, 'wakeMs'>;
 /** Consumed event ids kept across a `continued` write. Bounds the storage of a workflow that never ends. */
 export const MAX_CONSUMED_EVENT_IDS = 1_000;
 
-export function newState({ name, id }: WorkflowKey, workflow: NewWorkflow, nowMs: number): WorkflowState {
+export function createInitialState({ name, id }: WorkflowKey, workflow: NewWorkflow, nowMs: number): WorkflowState {
   return { name, id, ...workflow, status: 'running', run: 1, createdMs: nowMs, runStartedMs: nowMs, waits: [] };
 }
 
-export function changedState(state: WorkflowState, change: WorkflowChange, nowMs: number): WorkflowState {
+export function applyStateChange(state: WorkflowState, change: WorkflowChange, nowMs: number): WorkflowState {
   if (change.status === 'continued') {
     const { input, seed, version } = change;
     const next = { run: state.run + 1, runStartedMs: nowMs, status: 'running', waits: [] } as const;
@@ -32,7 +32,7 @@ export function changedState(state: WorkflowState, change: WorkflowChange, nowMs
 }
 
 /** A write ends the lease if the workflow has ended, or if it asks for release and no unseen event has arrived. */
-export function endsLease(
+export function writeEndsLease(
   { status }: WorkflowState,
   release: { readonly seen: number } | undefined,
   hasEventBehind: (seq: number) => boolean,
@@ -41,7 +41,7 @@ export function endsLease(
 }
 
 /** The condition of `WorkflowWrite.unlessNewEvent`. @param newestSeq reads the `seq` of the newest unconsumed event */
-export function isWriteRejected({ unlessNewEvent, release }: WorkflowWrite, newestSeq: () => number): boolean {
+export function isRejectedByNewEvent({ unlessNewEvent, release }: WorkflowWrite, newestSeq: () => number): boolean {
   return unlessNewEvent === true && newestSeq() > (release?.seen ?? 0);
 }
 
@@ -51,7 +51,7 @@ export function mayRestore(existing: WorkflowState | undefined, replacesSeed: st
 }
 
 /** Applies the `versions` filter of a request. */
-export function hasVersion(
+export function matchesVersionFilter(
   { name, version }: WorkflowVersion,
   versions: readonly WorkflowVersion[] | undefined,
 ): boolean {

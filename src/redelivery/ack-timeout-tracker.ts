@@ -4,7 +4,11 @@ import { toError } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import { OptionChecker, seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
-import { REQUEST_OPTIONS, checkRequestOptions, type NegativeAckTrackerOptions } from './negative-ack-options.js';
+import {
+  REDELIVERY_OPTION_NAMES,
+  checkRequestOptions,
+  type NegativeAckTrackerOptions,
+} from './negative-ack-options.js';
 import { NegativeAckTracker, dueTimeAfter, type NackedMessage } from './negative-ack-tracker.js';
 
 /** @advanced */
@@ -30,7 +34,7 @@ export const MIN_ACK_TIMEOUT_MS = seconds(1);
  * @advanced
  */
 export class AckTimeoutTracker {
-  readonly #deadlines: NegativeAckTracker;
+  readonly #redeliveryScheduler: NegativeAckTracker;
   readonly #now: () => number;
   readonly #timeoutMs: number;
   readonly #backoff: Backoff | undefined;
@@ -40,7 +44,7 @@ export class AckTimeoutTracker {
   /** @throws ConfigurationError naming every option that is wrong. */
   constructor(options: AckTimeoutTrackerOptions) {
     const check = new OptionChecker('AckTimeoutTracker');
-    check.unknownOptions(options, [...REQUEST_OPTIONS, 'timeoutMs']);
+    check.unknownOptions(options, [...REDELIVERY_OPTION_NAMES, 'timeoutMs']);
     checkRequestOptions(options, check);
     check.required(options, { timeoutMs: 'a duration in milliseconds' });
     check.durationMs('timeoutMs', options.timeoutMs, { minMs: MIN_ACK_TIMEOUT_MS });
@@ -49,7 +53,7 @@ export class AckTimeoutTracker {
     // Use monotonic time, so that an ack timeout cannot fire before the handler timeout.
     const now = (): number => clock.elapsedMs();
     const monotonicClock = { now, setTimer: clock.setTimer.bind(clock) };
-    this.#deadlines = new NegativeAckTracker({
+    this.#redeliveryScheduler = new NegativeAckTracker({
       clock: monotonicClock,
       redeliver,
       maxIdsPerRequest,
@@ -65,12 +69,12 @@ export class AckTimeoutTracker {
 
   /** Tracked entries, including those with a redelivery request in flight. */
   get size(): number {
-    return this.#deadlines.size;
+    return this.#redeliveryScheduler.size;
   }
 
   /** Whether this message is tracked; without a batch index: any message of the entry. */
   has(id: MessageId): boolean {
-    return this.#deadlines.has(id);
+    return this.#redeliveryScheduler.has(id);
   }
 
   /**
@@ -78,8 +82,8 @@ export class AckTimeoutTracker {
    * running timeout. Does nothing after `close()`.
    */
   add(message: NackedMessage): void {
-    if (this.#deadlines.isPending(message.id)) return;
-    this.#deadlines.add(message.id, this.#dueMs(message.redeliveryCount));
+    if (this.#redeliveryScheduler.isPending(message.id)) return;
+    this.#redeliveryScheduler.add(message.id, this.#computeDeadlineMs(message.redeliveryCount));
   }
 
   /**
@@ -87,25 +91,25 @@ export class AckTimeoutTracker {
    * batch stay; without a batch index the whole entry goes.
    */
   remove(id: MessageId): void {
-    this.#deadlines.acknowledge(id);
+    this.#redeliveryScheduler.acknowledge(id);
   }
 
   /** Removes all messages up to `id` on its partition. O(size). */
   removeThrough(id: MessageId): void {
-    this.#deadlines.acknowledgeCumulative(id);
+    this.#redeliveryScheduler.acknowledgeCumulative(id);
   }
 
   /** Clears one topic or all topics. Use it when the broker will redeliver everything anyway. */
   clear(topic?: string): void {
-    this.#deadlines.clear(topic);
+    this.#redeliveryScheduler.clear(topic);
   }
 
   /** Clears the tracker and ignores further messages. */
   close(): void {
-    this.#deadlines.close();
+    this.#redeliveryScheduler.close();
   }
 
-  #dueMs(redeliveryCount: number | undefined): number {
+  #computeDeadlineMs(redeliveryCount: number | undefined): number {
     const timeoutAtMs = this.#now() + this.#timeoutMs;
     if (this.#backoff === undefined || redeliveryCount === undefined) return timeoutAtMs;
     try {

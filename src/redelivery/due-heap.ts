@@ -3,13 +3,13 @@ import { copyInto } from '../core/client/entry-index.js';
 
 const NOT_IN_HEAP = -1;
 
-export class DueHeap {
+export class DueTimeMinHeap {
   /** By slot: when it is due. Meaningful while the slot is in the heap. */
-  #dueTimes = new Float64Array(0);
+  #dueMsBySlot = new Float64Array(0);
   /** By slot: its place in the heap, or ABSENT. */
   #heapPositionBySlot = new Int32Array(0);
   /** Slots in heap order: none is due before its parent. */
-  #slots = new Int32Array(0);
+  #slotsInHeapOrder = new Int32Array(0);
   #size = 0;
 
   get size(): number {
@@ -17,13 +17,13 @@ export class DueHeap {
   }
 
   /** The slot that is due first; undefined when the heap is empty. */
-  get first(): number | undefined {
-    return this.#size === 0 ? undefined : this.#slots[0];
+  get earliestSlot(): number | undefined {
+    return this.#size === 0 ? undefined : this.#slotsInHeapOrder[0];
   }
 
-  /** When `first` is due. */
-  get firstDueMs(): number | undefined {
-    return this.#size === 0 ? undefined : this.#dueTimes[this.#slots[0] as number];
+  /** When `earliestSlot` is due. */
+  get earliestDueMs(): number | undefined {
+    return this.#size === 0 ? undefined : this.#dueMsBySlot[this.#slotsInHeapOrder[0] as number];
   }
 
   has(slot: number): boolean {
@@ -39,21 +39,21 @@ export class DueHeap {
   reserve(capacity: number): void {
     const before = this.#heapPositionBySlot.length;
     if (capacity <= before) return;
-    this.#dueTimes = copyInto(this.#dueTimes, new Float64Array(capacity));
+    this.#dueMsBySlot = copyInto(this.#dueMsBySlot, new Float64Array(capacity));
     this.#heapPositionBySlot = copyInto(this.#heapPositionBySlot, new Int32Array(capacity)).fill(NOT_IN_HEAP, before);
-    this.#slots = copyInto(this.#slots, new Int32Array(capacity));
+    this.#slotsInHeapOrder = copyInto(this.#slotsInHeapOrder, new Int32Array(capacity));
   }
 
   /** The slot must not be in the heap. */
   add(slot: number, dueMs: number): void {
-    this.#dueTimes[slot] = dueMs;
+    this.#dueMsBySlot[slot] = dueMs;
     this.#siftUp(slot, this.#size++);
   }
 
   /** A slot that is in the heap becomes due earlier; a later time changes nothing. */
   moveEarlier(slot: number, dueMs: number): void {
     if (dueMs >= this.#dueMsOfSlot(slot)) return;
-    this.#dueTimes[slot] = dueMs;
+    this.#dueMsBySlot[slot] = dueMs;
     this.#siftUp(slot, this.#heapPositionBySlot[slot] as number);
   }
 
@@ -61,7 +61,7 @@ export class DueHeap {
   remove(slot: number): void {
     const gap = this.#heapPositionBySlot[slot] as number;
     this.#heapPositionBySlot[slot] = NOT_IN_HEAP;
-    const last = this.#slots[--this.#size] as number;
+    const last = this.#slotsInHeapOrder[--this.#size] as number;
     if (last === slot) return;
     if (this.#dueMsOfSlot(last) < this.#dueMsOfSlot(slot)) this.#siftUp(last, gap);
     else this.#siftDown(last, gap);
@@ -72,7 +72,7 @@ export class DueHeap {
     const dueMs = this.#dueMsOfSlot(slot);
     while (position > 0) {
       const parentPosition = (position - 1) >> 1;
-      const parent = this.#slots[parentPosition] as number;
+      const parent = this.#slotsInHeapOrder[parentPosition] as number;
       if (this.#dueMsOfSlot(parent) <= dueMs) break;
       this.#setSlotAt(parent, position);
       position = parentPosition;
@@ -92,22 +92,22 @@ export class DueHeap {
       )
         childPosition++;
       if (this.#dueMsAtPosition(childPosition) >= dueMs) break;
-      this.#setSlotAt(this.#slots[childPosition] as number, position);
+      this.#setSlotAt(this.#slotsInHeapOrder[childPosition] as number, position);
       position = childPosition;
     }
     this.#setSlotAt(slot, position);
   }
 
   #setSlotAt(slot: number, position: number): void {
-    this.#slots[position] = slot;
+    this.#slotsInHeapOrder[position] = slot;
     this.#heapPositionBySlot[slot] = position;
   }
 
   #dueMsAtPosition(position: number): number {
-    return this.#dueMsOfSlot(this.#slots[position] as number);
+    return this.#dueMsOfSlot(this.#slotsInHeapOrder[position] as number);
   }
 
   #dueMsOfSlot(slot: number): number {
-    return this.#dueTimes[slot] as number;
+    return this.#dueMsBySlot[slot] as number;
   }
 }

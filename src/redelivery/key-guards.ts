@@ -4,13 +4,13 @@ import { EntryMap } from '../core/client/entry-map.js';
 import { comparePositions } from '../core/client/entry-order.js';
 import type { ReceivedMessage } from '../core/message/message.js';
 import type { EntryPosition, MessageId } from '../core/message/message-id.js';
-import { orderKeyOf } from '../core/message/message-key.js';
+import { effectiveOrderingKey } from '../core/message/message-key.js';
 import { seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
 import { WHOLE_ENTRY, hasIndex, indexSetOf, withIndex, withoutIndex, type BatchIndexSet } from './batch-scope.js';
 
 /** How long a guard outlasts the retry delay. Another consumer may handle the retry unnoticed. */
-const GUARD_GRACE_MS = seconds(60);
+const GUARD_TTL_AFTER_RETRY_MS = seconds(60);
 
 /** @advanced */
 export type KeyedMessage = Pick<ReceivedMessage, 'id' | 'key' | 'orderingKey'>;
@@ -19,16 +19,16 @@ export type KeyedMessage = Pick<ReceivedMessage, 'id' | 'key' | 'orderingKey'>;
 interface NackedEntry {
   readonly position: EntryPosition;
   readonly guard: KeyGuard;
-  unacknowledged: BatchIndexSet;
+  unackedBatchIndexes: BatchIndexSet;
 }
 
 interface KeyGuard {
   readonly topic: string;
   readonly key: string;
   /** Sorted by position. May be empty while some returned messages are still outstanding. */
-  readonly nacked: NackedEntry[];
+  readonly nackedEntries: NackedEntry[];
   /** Messages returned under this guard and not yet redelivered. */
-  readonly returned: EntryMap<BatchIndexSet>;
+  readonly awaitedRedeliveries: EntryMap<BatchIndexSet>;
   /** Epoch milliseconds. */
   expiresMs: number;
 }
@@ -61,13 +61,13 @@ export class KeyGuards {
    */
   add(message: KeyedMessage, delayMs: number): boolean {
     const { id } = message;
-    const key = guardKeyOf(message);
+    const key = orderKeyUnlessChunked(message);
     if (key === undefined) return false;
-    const guard = this.#guardOf(id.topic, key);
-    guard.expiresMs = Math.max(guard.expiresMs, this.#clock.now() + delayMs + GUARD_GRACE_MS);
+    const guard = this.#getOrCreateGuard(id.topic, key);
+    guard.expiresMs = Math.max(guard.expiresMs, this.#clock.now() + delayMs + GUARD_TTL_AFTER_RETRY_MS);
     const known = this.#nackedEntries.get(id);
-    if (known === undefined) this.#insert(guard, id);
-    else known.unacknowledged = withIndex(known.unacknowledged, id.batchIndex);
+    if (known === undefined) this.#addNackedEntry(guard, id);
+    else known.unackedBatchIndexes = withIndex(known.unackedBatchIndexes, id.batchIndex);
     return true;
   }
 
@@ -78,15 +78,15 @@ export class KeyGuards {
   turnsBack(message: KeyedMessage): boolean {
     if (this.#guardsByTopic.size === 0) return false;
     const { id } = message;
-    const key = orderKeyOf(message);
+    const key = effectiveOrderingKey(message);
     const guard = key === undefined ? undefined : this.#guardsByTopic.get(id.topic)?.get(key);
     if (guard === undefined) return false;
-    const returned = guard.returned.get(id);
+    const returned = guard.awaitedRedeliveries.get(id);
     if (returned !== undefined && hasIndex(returned, id.batchIndex)) {
-      this.#returnedMessageRedelivered(guard, id);
+      this.#onAwaitedRedelivery(guard, id);
       return false;
     }
-    const earliest = guard.nacked[0]?.position ?? earliestOf(guard.returned);
+    const earliest = guard.nackedEntries[0]?.position ?? earliestOf(guard.awaitedRedeliveries);
     if (earliest === undefined || !isLater(id, earliest)) return false;
     if (guard.expiresMs <= this.#clock.now()) {
       this.#removeGuard(guard);
@@ -98,7 +98,7 @@ export class KeyGuards {
 
   /** Records a returned message. Later messages of its key must wait for its redelivery. */
   wentBack(message: KeyedMessage): void {
-    const key = orderKeyOf(message);
+    const key = effectiveOrderingKey(message);
     const guard = key === undefined ? undefined : this.#guardsByTopic.get(message.id.topic)?.get(key);
     if (guard !== undefined) trackAwaitedRedelivery(guard, message.id);
   }
@@ -107,19 +107,19 @@ export class KeyGuards {
   acknowledged(id: MessageId): void {
     const nacked = this.#nackedEntries.get(id);
     if (nacked === undefined) return;
-    const remaining = id.batchIndex < 0 ? undefined : withoutIndex(nacked.unacknowledged, id.batchIndex);
+    const remaining = id.batchIndex < 0 ? undefined : withoutIndex(nacked.unackedBatchIndexes, id.batchIndex);
     if (remaining === undefined) this.#removeNackedEntry(nacked);
-    else nacked.unacknowledged = remaining;
+    else nacked.unackedBatchIndexes = remaining;
   }
 
   /** Records a redelivered entry. Messages missing from it have been acknowledged. */
   cameAgain(entry: EntryPosition, unacknowledged: readonly number[]): void {
     const nacked = this.#nackedEntries.get(entry);
-    if (nacked === undefined || nacked.unacknowledged === WHOLE_ENTRY) return;
-    const remaining = unacknowledged.filter((index) => hasIndex(nacked.unacknowledged, index));
+    if (nacked === undefined || nacked.unackedBatchIndexes === WHOLE_ENTRY) return;
+    const remaining = unacknowledged.filter((index) => hasIndex(nacked.unackedBatchIndexes, index));
     if (remaining.length === 0) this.#removeNackedEntry(nacked);
     else
-      nacked.unacknowledged = remaining.reduce<BatchIndexSet>(
+      nacked.unackedBatchIndexes = remaining.reduce<BatchIndexSet>(
         (scope, index) => withIndex(scope, index),
         remaining[0] ?? WHOLE_ENTRY,
       );
@@ -135,56 +135,68 @@ export class KeyGuards {
     this.#nackedEntries.clear();
   }
 
-  #guardOf(topic: string, key: string): KeyGuard {
+  #getOrCreateGuard(topic: string, key: string): KeyGuard {
     const guards = this.#guardsByTopic.get(topic) ?? new Map<string, KeyGuard>();
     this.#guardsByTopic.set(topic, guards);
     const known = guards.get(key);
     if (known !== undefined) return known;
-    const created = { topic, key, nacked: [], returned: new EntryMap<BatchIndexSet>(), expiresMs: 0 };
+    const created: KeyGuard = {
+      topic,
+      key,
+      nackedEntries: [],
+      awaitedRedeliveries: new EntryMap<BatchIndexSet>(),
+      expiresMs: 0,
+    };
     guards.set(key, created);
     return created;
   }
 
-  #insert(guard: KeyGuard, { ledgerId, entryId, partition, batchIndex }: MessageId): void {
-    const nacked = { position: { ledgerId, entryId, partition }, guard, unacknowledged: indexSetOf(batchIndex) };
-    const later = guard.nacked.findIndex(({ position }) => isLater(position, nacked.position));
-    guard.nacked.splice(later < 0 ? guard.nacked.length : later, 0, nacked);
+  #addNackedEntry(guard: KeyGuard, { ledgerId, entryId, partition, batchIndex }: MessageId): void {
+    const nacked: NackedEntry = {
+      position: { ledgerId, entryId, partition },
+      guard,
+      unackedBatchIndexes: indexSetOf(batchIndex),
+    };
+    const later = guard.nackedEntries.findIndex(({ position }) => isLater(position, nacked.position));
+    guard.nackedEntries.splice(later < 0 ? guard.nackedEntries.length : later, 0, nacked);
     // Messages returned before this failure may already be in transit, so their arrival proves nothing.
-    for (const [at] of guard.returned.entries()) if (isLater(at, nacked.position)) guard.returned.delete(at);
+    for (const [at] of guard.awaitedRedeliveries.entries())
+      if (isLater(at, nacked.position)) guard.awaitedRedeliveries.delete(at);
     this.#nackedEntries.set(nacked.position, nacked);
   }
 
   #removeNackedEntry(nacked: NackedEntry): void {
     const { guard } = nacked;
     this.#nackedEntries.delete(nacked.position);
-    guard.nacked.splice(guard.nacked.indexOf(nacked), 1);
+    guard.nackedEntries.splice(guard.nackedEntries.indexOf(nacked), 1);
     // Keep the guard while returned messages are outstanding, or queued later messages would overtake them.
-    if (guard.nacked.length === 0 && guard.returned.size === 0) this.#removeGuard(guard);
+    if (guard.nackedEntries.length === 0 && guard.awaitedRedeliveries.size === 0) this.#removeGuard(guard);
   }
 
   /**
    * The broker resent a returned message, so earlier failures no longer block the key. Other returned messages are
    * still in transit and must not be overtaken.
    */
-  #returnedMessageRedelivered(guard: KeyGuard, entry: EntryPosition): void {
-    const before = guard.nacked.filter(({ position }) => isLater(entry, position));
+  #onAwaitedRedelivery(guard: KeyGuard, entry: EntryPosition): void {
+    const before = guard.nackedEntries.filter(({ position }) => isLater(entry, position));
     for (const { position } of before) this.#nackedEntries.delete(position);
-    guard.nacked.splice(0, before.length);
-    for (const [at] of guard.returned.entries()) if (!isLater(at, entry)) guard.returned.delete(at);
-    if (guard.nacked.length === 0 && guard.returned.size === 0) this.#removeGuard(guard);
+    guard.nackedEntries.splice(0, before.length);
+    for (const [at] of guard.awaitedRedeliveries.entries())
+      if (!isLater(at, entry)) guard.awaitedRedeliveries.delete(at);
+    if (guard.nackedEntries.length === 0 && guard.awaitedRedeliveries.size === 0) this.#removeGuard(guard);
   }
 
-  #removeGuard({ topic, key, nacked }: KeyGuard): void {
-    for (const { position } of nacked) this.#nackedEntries.delete(position);
+  #removeGuard({ topic, key, nackedEntries }: KeyGuard): void {
+    for (const { position } of nackedEntries) this.#nackedEntries.delete(position);
     const guards = this.#guardsByTopic.get(topic);
     guards?.delete(key);
     if (guards?.size === 0) this.#guardsByTopic.delete(topic);
   }
 }
 
-function trackAwaitedRedelivery({ returned }: KeyGuard, id: MessageId): void {
-  const known = returned.get(id);
-  returned.set(id, known === undefined ? indexSetOf(id.batchIndex) : withIndex(known, id.batchIndex));
+function trackAwaitedRedelivery({ awaitedRedeliveries }: KeyGuard, id: MessageId): void {
+  const known = awaitedRedeliveries.get(id);
+  awaitedRedeliveries.set(id, known === undefined ? indexSetOf(id.batchIndex) : withIndex(known, id.batchIndex));
 }
 
 function earliestOf(entries: EntryMap<BatchIndexSet>): EntryPosition | undefined {
@@ -193,8 +205,8 @@ function earliestOf(entries: EntryMap<BatchIndexSet>): EntryPosition | undefined
 }
 
 /** The key to guard if the message fails. Undefined for a keyless or chunked message. */
-export function guardKeyOf(message: KeyedMessage): string | undefined {
-  return message.id.firstChunk === undefined ? orderKeyOf(message) : undefined;
+export function orderKeyUnlessChunked(message: KeyedMessage): string | undefined {
+  return message.id.firstChunk === undefined ? effectiveOrderingKey(message) : undefined;
 }
 
 /** Compares by entry, because the messages of an entry are delivered together. */

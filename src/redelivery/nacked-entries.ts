@@ -11,18 +11,18 @@ import {
   withoutIndexesUpTo,
   type BatchIndexSet,
 } from './batch-scope.js';
-import { DueHeap } from './due-heap.js';
+import { DueTimeMinHeap } from './due-heap.js';
 
 /** Marks an entry that is not in flight. */
-const NO_REQUEST = 0;
+const NO_REQUEST_ID = 0;
 
 export class NackedEntries {
-  readonly #index = new EntryIndex();
-  readonly #heap = new DueHeap();
+  readonly #slotIndex = new EntryIndex();
+  readonly #dueTimeHeap = new DueTimeMinHeap();
   /** The columns: scope, topic, batch size, and the number of the request an entry in flight belongs to. */
-  readonly #batchIndexSets: BatchIndexSet[] = [];
-  readonly #topics: string[] = [];
-  #batchSizes = new Float64Array(0);
+  readonly #batchIndexesBySlot: BatchIndexSet[] = [];
+  readonly #topicBySlot: string[] = [];
+  #batchSizeBySlot = new Float64Array(0);
   #requestIdBySlot = new Float64Array(0);
   /** Interns topic names. */
   readonly #internedTopics = new Map<string, string>();
@@ -33,52 +33,52 @@ export class NackedEntries {
 
   /** Pending and in flight. */
   get size(): number {
-    return this.#index.size;
+    return this.#slotIndex.size;
   }
 
   /** When the first pending entry is due; undefined when none is pending. */
   get nextDueMs(): number | undefined {
-    return this.#heap.firstDueMs;
+    return this.#dueTimeHeap.earliestDueMs;
   }
 
   /** Allocated capacity, in entries. */
   get capacity(): number {
-    return this.#index.capacity;
+    return this.#slotIndex.capacity;
   }
 
   /** Whether the message is pending or in flight. Without a batch index, matches any message of the entry. */
   has(id: MessageId): boolean {
-    const slot = this.#index.find(id);
+    const slot = this.#slotIndex.find(id);
     if (slot === NO_SLOT) return false;
     return id.batchIndex < 0 || hasIndex(this.#batchIndexesOf(slot), id.batchIndex);
   }
 
-  isInFlight(id: MessageId): boolean {
-    const slot = this.#index.find(id);
-    return slot !== NO_SLOT && !this.#heap.has(slot);
+  hasRequestInFlight(id: MessageId): boolean {
+    const slot = this.#slotIndex.find(id);
+    return slot !== NO_SLOT && !this.#dueTimeHeap.has(slot);
   }
 
   /** Holds `id` until `dueMs`. A pending entry keeps the earlier time (N-23); one in flight leaves its request. */
   schedule(id: MessageId, dueMs: number): void {
-    const slot = this.#index.find(id);
+    const slot = this.#slotIndex.find(id);
     if (slot === NO_SLOT) {
       this.#insert(id, dueMs);
       return;
     }
-    this.#batchIndexSets[slot] = withIndex(this.#batchIndexesOf(slot), id.batchIndex);
-    if (this.#heap.has(slot)) this.#heap.moveEarlier(slot, dueMs);
-    else this.#makePending(slot, dueMs);
+    this.#batchIndexesBySlot[slot] = withIndex(this.#batchIndexesOf(slot), id.batchIndex);
+    if (this.#dueTimeHeap.has(slot)) this.#dueTimeHeap.moveEarlier(slot, dueMs);
+    else this.#scheduleSlot(slot, dueMs);
   }
 
   /** Adds `id` to the scope of an entry that is already held. */
   addBatchIndex(id: MessageId): void {
-    const slot = this.#index.find(id);
-    this.#batchIndexSets[slot] = withIndex(this.#batchIndexesOf(slot), id.batchIndex);
+    const slot = this.#slotIndex.find(id);
+    this.#batchIndexesBySlot[slot] = withIndex(this.#batchIndexesOf(slot), id.batchIndex);
   }
 
   /** Cancels what an acknowledgement of `id` covers: its own index, or the whole entry without one (N-27). */
   acknowledge(id: MessageId): void {
-    const slot = this.#index.find(id);
+    const slot = this.#slotIndex.find(id);
     if (slot === NO_SLOT) return;
     this.#setBatchIndexes(
       slot,
@@ -88,8 +88,8 @@ export class NackedEntries {
 
   /** Cancels all messages up to `id` on its partition (N-28). O(size). */
   acknowledgeCumulative(id: MessageId): void {
-    for (const slot of this.#index.slots()) {
-      const { ledgerId, entryId, partition } = this.#index.position(slot);
+    for (const slot of this.#slotIndex.slots()) {
+      const { ledgerId, entryId, partition } = this.#slotIndex.positionAt(slot);
       if (partition !== id.partition || !this.#isOfTopic(slot, id.topic)) continue;
       const order = ledgerId - id.ledgerId || entryId - id.entryId;
       if (order < 0) this.#drop(slot);
@@ -99,16 +99,16 @@ export class NackedEntries {
 
   /** Cancels all entries of a topic. O(size). */
   removeTopic(topic: string): void {
-    for (const slot of this.#index.slots()) if (this.#isOfTopic(slot, topic)) this.#drop(slot);
+    for (const slot of this.#slotIndex.slots()) if (this.#isOfTopic(slot, topic)) this.#drop(slot);
   }
 
   /** Assigns up to `limit` due entries to `request`, earliest first. Returns their slots. */
   takeDue(nowMs: number, limit: number, request: number): number[] {
     const taken: number[] = [];
     while (taken.length < limit) {
-      const slot = this.#heap.first;
-      if (slot === undefined || (this.#heap.firstDueMs as number) > nowMs) break;
-      this.#heap.remove(slot);
+      const slot = this.#dueTimeHeap.earliestSlot;
+      if (slot === undefined || (this.#dueTimeHeap.earliestDueMs as number) > nowMs) break;
+      this.#dueTimeHeap.remove(slot);
       this.#requestIdBySlot[slot] = request;
       taken.push(slot);
     }
@@ -116,44 +116,44 @@ export class NackedEntries {
   }
 
   /** Drops the entries that still belong to a successful request. */
-  release(slots: readonly number[], request: number): void {
+  removeAfterRequestSucceeded(slots: readonly number[], request: number): void {
     for (const slot of slots) if (this.#requestIdBySlot[slot] === request) this.#drop(slot);
   }
 
   /** The request failed: entries that are still part of it are pending again. */
   reschedule(slots: readonly number[], request: number, dueMs: number): void {
-    for (const slot of slots) if (this.#requestIdBySlot[slot] === request) this.#makePending(slot, dueMs);
+    for (const slot of slots) if (this.#requestIdBySlot[slot] === request) this.#scheduleSlot(slot, dueMs);
   }
 
   /** All pending entries, in no particular order. */
   pending(): { readonly id: MessageId; readonly dueMs: number }[] {
-    const slots = this.#index.slots().filter((slot) => this.#heap.has(slot));
-    return slots.map((slot) => ({ id: this.idOf(slot), dueMs: this.#heap.dueMs(slot) }));
+    const slots = this.#slotIndex.slots().filter((slot) => this.#dueTimeHeap.has(slot));
+    return slots.map((slot) => ({ id: this.idOf(slot), dueMs: this.#dueTimeHeap.dueMs(slot) }));
   }
 
   /** The id of the one message held of an entry, or of the whole entry. */
   idOf(slot: number): MessageId {
     const scope = this.#batchIndexesOf(slot);
     return {
-      ...this.#index.position(slot),
+      ...this.#slotIndex.positionAt(slot),
       batchIndex: typeof scope === 'number' ? scope : WHOLE_ENTRY,
-      batchSize: this.#batchSizes[slot] as number,
-      topic: this.#topics[slot] as string,
+      batchSize: this.#batchSizeBySlot[slot] as number,
+      topic: this.#topicBySlot[slot] as string,
     };
   }
 
   #insert(id: MessageId, dueMs: number): void {
-    const slot = this.#index.add(id);
+    const slot = this.#slotIndex.add(id);
     this.#ensureCapacity();
-    this.#batchIndexSets[slot] = indexSetOf(id.batchIndex);
-    this.#topics[slot] = this.#internTopic(id.topic);
-    this.#batchSizes[slot] = id.batchSize;
-    this.#heap.add(slot, dueMs);
+    this.#batchIndexesBySlot[slot] = indexSetOf(id.batchIndex);
+    this.#topicBySlot[slot] = this.#internTopic(id.topic);
+    this.#batchSizeBySlot[slot] = id.batchSize;
+    this.#dueTimeHeap.add(slot, dueMs);
   }
 
-  #makePending(slot: number, dueMs: number): void {
-    this.#requestIdBySlot[slot] = NO_REQUEST;
-    this.#heap.add(slot, dueMs);
+  #scheduleSlot(slot: number, dueMs: number): void {
+    this.#requestIdBySlot[slot] = NO_REQUEST_ID;
+    this.#dueTimeHeap.add(slot, dueMs);
   }
 
   #acknowledgeUpTo(slot: number, batchIndex: number): void {
@@ -165,23 +165,23 @@ export class NackedEntries {
 
   #setBatchIndexes(slot: number, scope: BatchIndexSet | undefined): void {
     if (scope === undefined) this.#drop(slot);
-    else this.#batchIndexSets[slot] = scope;
+    else this.#batchIndexesBySlot[slot] = scope;
   }
 
   #drop(slot: number): void {
-    if (this.#heap.has(slot)) this.#heap.remove(slot);
-    this.#requestIdBySlot[slot] = NO_REQUEST;
-    this.#batchIndexSets[slot] = WHOLE_ENTRY;
-    this.#index.remove(slot);
+    if (this.#dueTimeHeap.has(slot)) this.#dueTimeHeap.remove(slot);
+    this.#requestIdBySlot[slot] = NO_REQUEST_ID;
+    this.#batchIndexesBySlot[slot] = WHOLE_ENTRY;
+    this.#slotIndex.remove(slot);
   }
 
   #batchIndexesOf(slot: number): BatchIndexSet {
-    return this.#batchIndexSets[slot] as BatchIndexSet;
+    return this.#batchIndexesBySlot[slot] as BatchIndexSet;
   }
 
   /** An unknown topic matches any topic. */
   #isOfTopic(slot: number, topic: string): boolean {
-    const entryTopic = this.#topics[slot];
+    const entryTopic = this.#topicBySlot[slot];
     return entryTopic === topic || entryTopic === '' || topic === '';
   }
 
@@ -193,10 +193,10 @@ export class NackedEntries {
   }
 
   #ensureCapacity(): void {
-    const { capacity } = this.#index;
+    const { capacity } = this.#slotIndex;
     if (capacity === this.#requestIdBySlot.length) return;
-    this.#batchSizes = copyInto(this.#batchSizes, new Float64Array(capacity));
+    this.#batchSizeBySlot = copyInto(this.#batchSizeBySlot, new Float64Array(capacity));
     this.#requestIdBySlot = copyInto(this.#requestIdBySlot, new Float64Array(capacity));
-    this.#heap.reserve(capacity);
+    this.#dueTimeHeap.reserve(capacity);
   }
 }

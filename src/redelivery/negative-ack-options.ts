@@ -36,7 +36,7 @@ export interface NegativeAckTrackerOptions {
   readonly onBackoffFailed?: ((error: Error) => void) | undefined;
 }
 
-export const DEFAULT_NEGATIVE_ACK_TRACKER = {
+export const NEGATIVE_ACK_TRACKER_DEFAULTS = {
   delayMs: minutes(1),
   maxIdsPerRequest: 1_000,
   retryRequestMs: 500,
@@ -48,7 +48,7 @@ export const MAX_IDS_PER_TICK = 1_000;
 /** @throws ConfigurationError naming every option that is wrong. */
 export function checkOptions(options: NegativeAckTrackerOptions): void {
   const check = new OptionChecker('NegativeAckTracker');
-  check.unknownOptions(options, [...REQUEST_OPTIONS, 'delayMs', 'onReleased']);
+  check.unknownOptions(options, [...REDELIVERY_OPTION_NAMES, 'delayMs', 'onReleased']);
   checkRequestOptions(options, check);
   check.durationMs('delayMs', options.delayMs);
   check.function('onReleased', options.onReleased);
@@ -56,7 +56,7 @@ export function checkOptions(options: NegativeAckTrackerOptions): void {
 }
 
 /** Options shared by the nack and ack timeout trackers. */
-export const REQUEST_OPTIONS = [
+export const REDELIVERY_OPTION_NAMES = [
   'clock',
   'redeliver',
   'backoff',
@@ -67,11 +67,14 @@ export const REQUEST_OPTIONS = [
   'onBackoffFailed',
 ] as const satisfies readonly (keyof NegativeAckTrackerOptions)[];
 
-type RequestOptions = Omit<Pick<NegativeAckTrackerOptions, (typeof REQUEST_OPTIONS)[number]>, 'clock'> & {
+type RedeliveryRequestOptions = Omit<
+  Pick<NegativeAckTrackerOptions, (typeof REDELIVERY_OPTION_NAMES)[number]>,
+  'clock'
+> & {
   readonly clock: Pick<Clock, 'setTimer'>;
 };
 
-export function checkRequestOptions(options: RequestOptions, check: OptionChecker): void {
+export function checkRequestOptions(options: RedeliveryRequestOptions, check: OptionChecker): void {
   check.required(options, { clock: 'a Clock', redeliver: 'a function that asks the broker for redelivery' });
   const clock = options.clock as Partial<Clock> | null | undefined;
   if (clock !== undefined && typeof clock?.setTimer !== 'function') {

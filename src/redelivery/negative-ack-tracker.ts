@@ -5,7 +5,7 @@ import type { MessageId } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import { NackedEntries } from './nacked-entries.js';
 import {
-  DEFAULT_NEGATIVE_ACK_TRACKER,
+  NEGATIVE_ACK_TRACKER_DEFAULTS,
   MAX_IDS_PER_TICK,
   checkOptions,
   type NegativeAckTrackerOptions,
@@ -24,7 +24,7 @@ export interface HeldMessage {
 }
 
 /** An empty tracker frees its arrays if their capacity exceeds this. */
-const MAX_IDLE_CAPACITY = 1_024;
+const MAX_CAPACITY_WHEN_EMPTY = 1_024;
 
 /**
  * Delays redelivery by id. Each entry is pending until due, in flight while its request is made, then gone. All
@@ -38,10 +38,10 @@ export class NegativeAckTracker {
   readonly #backoff: Backoff | undefined;
   readonly #random: () => number;
   readonly #maxIdsPerRequest: number;
-  readonly #retryRequestMs: number;
+  readonly #requestRetryDelayMs: number;
   readonly #onRequestFailed: ((error: Error, ids: readonly MessageId[]) => void) | undefined;
   readonly #onBackoffFailed: ((error: Error) => void) | undefined;
-  readonly #onReleased: (() => void) | undefined;
+  readonly #onRequestSucceeded: (() => void) | undefined;
   #entries = new NackedEntries();
   #timer: Timer | undefined;
   /** When the timer wakes; never later than the first due time. */
@@ -53,15 +53,15 @@ export class NegativeAckTracker {
   /** @throws ConfigurationError naming every option that is wrong. */
   constructor(options: NegativeAckTrackerOptions) {
     checkOptions(options);
-    const defaults = DEFAULT_NEGATIVE_ACK_TRACKER;
+    const defaults = NEGATIVE_ACK_TRACKER_DEFAULTS;
     this.#clock = options.clock;
     this.#redeliver = options.redeliver;
     this.#delayMs = options.delayMs ?? defaults.delayMs;
     this.#backoff = options.backoff;
     this.#random = options.random ?? (() => 0);
     this.#maxIdsPerRequest = options.maxIdsPerRequest ?? defaults.maxIdsPerRequest;
-    this.#retryRequestMs = options.retryRequestMs ?? defaults.retryRequestMs;
-    this.#onReleased = options.onReleased;
+    this.#requestRetryDelayMs = options.retryRequestMs ?? defaults.retryRequestMs;
+    this.#onRequestSucceeded = options.onReleased;
     this.#onRequestFailed = options.onRequestFailed;
     this.#onBackoffFailed = options.onBackoffFailed;
   }
@@ -83,7 +83,7 @@ export class NegativeAckTracker {
 
   /** Whether the message is waiting for its due time, with no request in flight. */
   isPending(id: MessageId): boolean {
-    return this.#entries.has(id) && !this.#entries.isInFlight(id);
+    return this.#entries.has(id) && !this.#entries.hasRequestInFlight(id);
   }
 
   /** Returns the pending entries, unordered. O(size). */
@@ -177,7 +177,7 @@ export class NegativeAckTracker {
   }
 
   #nack(id: MessageId, dueMs: number): void {
-    if (!this.#entries.isInFlight(id)) this.add(id, dueMs);
+    if (!this.#entries.hasRequestInFlight(id)) this.add(id, dueMs);
     else this.#entries.addBatchIndex(id);
   }
 
@@ -214,12 +214,12 @@ export class NegativeAckTracker {
     const ids = slots.map((slot) => this.#entries.idOf(slot));
     this.#sendRequest(ids).then(
       () => {
-        this.#entries.release(slots, request);
+        this.#entries.removeAfterRequestSucceeded(slots, request);
         this.#afterRemoval();
-        this.#onReleased?.();
+        this.#onRequestSucceeded?.();
       },
       (error: unknown) => {
-        this.#entries.reschedule(slots, request, this.#clock.now() + this.#retryRequestMs);
+        this.#entries.reschedule(slots, request, this.#clock.now() + this.#requestRetryDelayMs);
         this.#setTimer();
         if (!this.#closed) this.#onRequestFailed?.(toError(error), ids);
       },
@@ -233,7 +233,8 @@ export class NegativeAckTracker {
   }
 
   #afterRemoval(): void {
-    if (this.#entries.size === 0 && this.#entries.capacity > MAX_IDLE_CAPACITY) this.#entries = new NackedEntries();
+    if (this.#entries.size === 0 && this.#entries.capacity > MAX_CAPACITY_WHEN_EMPTY)
+      this.#entries = new NackedEntries();
     if (this.#entries.nextDueMs === undefined) this.#setTimer();
   }
 }

@@ -3,7 +3,7 @@
 import { EntryMap } from '../core/client/entry-map.js';
 import type { ReceivedMessage } from '../core/message/message.js';
 import { compareMessageIds, type MessageId } from '../core/message/message-id.js';
-import { orderKeyOf } from '../core/message/message-key.js';
+import { effectiveOrderingKey } from '../core/message/message-key.js';
 
 /**
  * Why a message was returned. This is for logging; discard the message in every case.
@@ -38,36 +38,36 @@ export interface OrderedAdmissionOptions {
 /** An unacknowledged message's position in its key's order, kept even while the broker has the message. */
 interface TrackedMessage {
   readonly id: MessageId;
-  readonly keyOrder: KeyOrder;
+  readonly keyState: KeyOrderingState;
   /** Undefined while this consumer has no copy. */
-  localCopy: LocalCopy | undefined;
+  localCopy: ReceivedCopy | undefined;
   awaitsRetry: boolean;
   /** Whether this message keeps the key's state alive. */
   retainsKeyState: boolean;
   /** Sequence number of the nack or return. `Infinity` until the broker is notified. */
-  nackSequence: number;
+  nackSequenceNumber: number;
 }
 
 /** One arrival of a message. */
-interface LocalCopy {
-  readonly tracked: TrackedMessage;
+interface ReceivedCopy {
+  readonly trackedMessage: TrackedMessage;
   decision: Admission | undefined;
 }
 
-interface KeyOrder {
+interface KeyOrderingState {
   readonly key: string;
   readonly topicState: TopicState;
   /** By position. */
   readonly messagesInOrder: TrackedMessage[];
   /** Number of places with `retainsKeyState` set. */
-  retainCount: number;
+  retainingMessageCount: number;
 }
 
 /** A topic's state on its current connection. */
 interface TopicState {
   readonly connectionGeneration: number;
-  readonly keepsOrder: boolean;
-  readonly keys: Map<string, KeyOrder>;
+  readonly brokerKeepsKeyOrder: boolean;
+  readonly stateByKey: Map<string, KeyOrderingState>;
 }
 
 const ADMITTED: Admission = { outcome: 'admitted' };
@@ -87,11 +87,11 @@ const EARLIER_MESSAGE_UNRESOLVED: Admission = { outcome: 'returned', reason: 'ea
  */
 export class OrderedAdmission {
   readonly #returnToBroker: OrderedAdmissionOptions['giveBack'];
-  readonly #topics = new Map<string, TopicState>();
+  readonly #stateByTopic = new Map<string, TopicState>();
   /** Places by entry, in arrival order, which is usually also the order of removal. */
-  readonly #entries = new EntryMap<TrackedMessage[]>();
+  readonly #trackedMessagesByEntry = new EntryMap<TrackedMessage[]>();
   /** Distinguishes deliveries of the same message by object identity. */
-  readonly #localCopies = new WeakMap<object, LocalCopy>();
+  readonly #copyByMessage = new WeakMap<object, ReceivedCopy>();
   #lastNackSequence = 0;
 
   constructor(options: OrderedAdmissionOptions) {
@@ -100,12 +100,12 @@ export class OrderedAdmission {
 
   /** Number of tracked messages. */
   get size(): number {
-    return this.#entries.values().reduce((size, messagesInOrder) => size + messagesInOrder.length, 0);
+    return this.#trackedMessagesByEntry.values().reduce((size, messagesInOrder) => size + messagesInOrder.length, 0);
   }
 
   /** Whether nothing is tracked. */
   get isEmpty(): boolean {
-    return this.#entries.size === 0;
+    return this.#trackedMessagesByEntry.size === 0;
   }
 
   /**
@@ -114,27 +114,31 @@ export class OrderedAdmission {
    * @param keepsOrder whether the broker preserves key order after a failure.
    */
   connected(topic: string, connection: number, keepsOrder: boolean): void {
-    if (this.#topics.get(topic)?.connectionGeneration === connection) return;
+    if (this.#stateByTopic.get(topic)?.connectionGeneration === connection) return;
     this.connectionLost(topic);
-    this.#topics.set(topic, { connectionGeneration: connection, keepsOrder, keys: new Map() });
+    this.#stateByTopic.set(topic, {
+      connectionGeneration: connection,
+      brokerKeepsKeyOrder: keepsOrder,
+      stateByKey: new Map(),
+    });
   }
 
   /** Supersedes the topic's local copies, because the broker resends everything in order. */
   connectionLost(topic: string): void {
-    for (const order of this.#topics.get(topic)?.keys.values() ?? []) this.#stopTracking(order);
-    this.#topics.delete(topic);
+    for (const order of this.#stateByTopic.get(topic)?.stateByKey.values() ?? []) this.#stopTrackingKey(order);
+    this.#stateByTopic.delete(topic);
   }
 
   /** Records the messages of one entry. Known messages missing from it were acknowledged elsewhere. */
   arrived(messages: readonly ReceivedMessage[]): void {
     const [first] = messages;
     if (first === undefined) return;
-    const topicState = this.#topics.get(first.id.topic);
-    if (topicState?.keepsOrder !== true || topicState.connectionGeneration !== first.connection) return;
+    const topicState = this.#stateByTopic.get(first.id.topic);
+    if (topicState?.brokerKeepsKeyOrder !== true || topicState.connectionGeneration !== first.connection) return;
     const arrivedIndexes = new Set(messages.map(({ id }) => id.batchIndex));
     const resolved = this.#trackedInEntry(first.id).filter((tracked) => !arrivedIndexes.has(tracked.id.batchIndex));
-    for (const tracked of resolved) this.#markResolved(tracked);
-    for (const message of messages) this.#track(message, topicState);
+    for (const tracked of resolved) this.#forgetAcknowledged(tracked);
+    for (const message of messages) this.#trackArrival(message, topicState);
   }
 
   /**
@@ -142,14 +146,15 @@ export class OrderedAdmission {
    * returned to the broker only once.
    */
   acquire(message: ReceivedMessage): Admission {
-    const topicState = this.#topics.get(message.id.topic);
+    const topicState = this.#stateByTopic.get(message.id.topic);
     if (topicState === undefined || topicState.connectionGeneration !== message.connection)
       return SUPERSEDED_CONNECTION;
-    if (!topicState.keepsOrder || orderKeyOf(message) === undefined) return ADMITTED_WITHOUT_GUARANTEE;
-    const copy = this.#localCopies.get(message) ?? this.#findTracked(message.id)?.localCopy;
+    if (!topicState.brokerKeepsKeyOrder || effectiveOrderingKey(message) === undefined)
+      return ADMITTED_WITHOUT_GUARANTEE;
+    const copy = this.#copyByMessage.get(message) ?? this.#findTracked(message.id)?.localCopy;
     // The message was returned or acknowledged.
     if (copy === undefined) return KEY_AWAITING_RETRY;
-    copy.decision ??= this.#decide(copy.tracked, message);
+    copy.decision ??= this.#decideAdmission(copy.trackedMessage, message);
     return copy.decision;
   }
 
@@ -160,7 +165,7 @@ export class OrderedAdmission {
 
   /** The only thing that resolves a message. An id without a batch index acknowledges its whole entry. */
   acknowledged(id: MessageId): void {
-    for (const tracked of this.#messagesCoveredBy(id)) this.#markResolved(tracked);
+    for (const tracked of this.#messagesCoveredBy(id)) this.#forgetAcknowledged(tracked);
   }
 
   /** Records a nack. @param isBrokerTold whether the broker knows, and withholds the key's later messages. */
@@ -172,7 +177,7 @@ export class OrderedAdmission {
   askedBack(id: MessageId): void {
     for (const tracked of this.#messagesCoveredBy(id)) {
       this.#markFailed(tracked, false);
-      if (tracked.nackSequence === Infinity) tracked.nackSequence = this.#nextNackSequence();
+      if (tracked.nackSequenceNumber === Infinity) tracked.nackSequenceNumber = this.#nextNackSequence();
     }
   }
 
@@ -182,36 +187,36 @@ export class OrderedAdmission {
       ({ localCopy }) => localCopy !== undefined && localCopy.decision === undefined,
     );
     for (const tracked of messagesInOrder)
-      this.#markReturnedToBroker(tracked, reasonToReturn(tracked) ?? KEY_AWAITING_RETRY);
+      this.#markReturnedToBroker(tracked, reasonToReturnToBroker(tracked) ?? KEY_AWAITING_RETRY);
   }
 
   clear(): void {
-    this.#topics.clear();
-    this.#entries.clear();
+    this.#stateByTopic.clear();
+    this.#trackedMessagesByEntry.clear();
   }
 
-  #track(message: ReceivedMessage, topicState: TopicState): void {
-    const key = orderKeyOf(message);
+  #trackArrival(message: ReceivedMessage, topicState: TopicState): void {
+    const key = effectiveOrderingKey(message);
     if (key === undefined) return;
     const tracked = this.#findTracked(message.id) ?? this.#startTracking(message.id, topicState, key);
-    const { localCopy: before, keyOrder } = tracked;
-    const copy: LocalCopy = { tracked, decision: undefined };
-    this.#localCopies.set(message, copy);
+    const { localCopy: before, keyState } = tracked;
+    const copy: ReceivedCopy = { trackedMessage: tracked, decision: undefined };
+    this.#copyByMessage.set(message, copy);
     if (before?.decision === ADMITTED) {
       copy.decision = EARLIER_MESSAGE_UNRESOLVED; // An earlier copy is still being handled.
       return;
     }
-    if (before === undefined) this.#resolveEarlierNacks(tracked);
+    if (before === undefined) this.#forgetEarlierNacked(tracked);
     else before.decision = KEY_AWAITING_RETRY;
-    if (!tracked.retainsKeyState) keyOrder.retainCount += 1;
+    if (!tracked.retainsKeyState) keyState.retainingMessageCount += 1;
     tracked.retainsKeyState = true;
     tracked.localCopy = copy;
     tracked.awaitsRetry = false;
-    tracked.nackSequence = 0;
+    tracked.nackSequenceNumber = 0;
   }
 
-  #decide(tracked: TrackedMessage, message: ReceivedMessage): Admission {
-    const reason = reasonToReturn(tracked);
+  #decideAdmission(tracked: TrackedMessage, message: ReceivedMessage): Admission {
+    const reason = reasonToReturnToBroker(tracked);
     if (reason === undefined) return ADMITTED;
     const isRedeliveredWithRetry = this.#trackedInEntry(message.id).some(({ awaitsRetry }) => awaitsRetry);
     this.#markReturnedToBroker(tracked, reason);
@@ -225,12 +230,12 @@ export class OrderedAdmission {
   /**
    * If the broker resends a message, earlier messages that were nacked or returned before it no longer block the key.
    */
-  #resolveEarlierNacks({ keyOrder, id, nackSequence }: TrackedMessage): void {
-    if (nackSequence === 0 || nackSequence === Infinity) return;
-    const resolved = keyOrder.messagesInOrder.filter(
+  #forgetEarlierNacked({ keyState, id, nackSequenceNumber }: TrackedMessage): void {
+    if (nackSequenceNumber === 0 || nackSequenceNumber === Infinity) return;
+    const resolved = keyState.messagesInOrder.filter(
       (one) => one.localCopy === undefined && compareMessageIds(one.id, id) < 0,
     );
-    for (const one of resolved) if (one.nackSequence < nackSequence) this.#markResolved(one);
+    for (const one of resolved) if (one.nackSequenceNumber < nackSequenceNumber) this.#forgetAcknowledged(one);
   }
 
   #markFailed(tracked: TrackedMessage, isBrokerTold: boolean): void {
@@ -238,71 +243,71 @@ export class OrderedAdmission {
     tracked.localCopy.decision = KEY_AWAITING_RETRY;
     tracked.localCopy = undefined;
     tracked.awaitsRetry = true;
-    tracked.nackSequence = isBrokerTold ? this.#nextNackSequence() : Infinity;
+    tracked.nackSequenceNumber = isBrokerTold ? this.#nextNackSequence() : Infinity;
     // If the broker was notified, keep the state to catch later messages already in transit.
-    if (!isBrokerTold) this.#releaseKey(tracked);
+    if (!isBrokerTold) this.#releaseKeyState(tracked);
   }
 
   #markReturnedToBroker(tracked: TrackedMessage, decision: Admission): void {
     if (tracked.localCopy === undefined) return;
     tracked.localCopy.decision = decision;
     tracked.localCopy = undefined;
-    tracked.nackSequence = this.#nextNackSequence();
-    this.#releaseKey(tracked);
+    tracked.nackSequenceNumber = this.#nextNackSequence();
+    this.#releaseKeyState(tracked);
   }
 
-  #markResolved(tracked: TrackedMessage): void {
-    const { keyOrder, localCopy } = tracked;
-    remove(keyOrder.messagesInOrder, tracked);
+  #forgetAcknowledged(tracked: TrackedMessage): void {
+    const { keyState, localCopy } = tracked;
+    remove(keyState.messagesInOrder, tracked);
     this.#removeFromEntry(tracked);
     // It is acknowledged: there is nothing to handle.
     if (localCopy !== undefined) localCopy.decision ??= KEY_AWAITING_RETRY;
-    this.#releaseKey(tracked);
+    this.#releaseKeyState(tracked);
   }
 
-  #releaseKey(tracked: TrackedMessage): void {
+  #releaseKeyState(tracked: TrackedMessage): void {
     if (!tracked.retainsKeyState) return;
     tracked.retainsKeyState = false;
-    tracked.keyOrder.retainCount -= 1;
-    if (tracked.keyOrder.retainCount === 0) this.#stopTracking(tracked.keyOrder);
+    tracked.keyState.retainingMessageCount -= 1;
+    if (tracked.keyState.retainingMessageCount === 0) this.#stopTrackingKey(tracked.keyState);
   }
 
-  #stopTracking({ topicState, key, messagesInOrder }: KeyOrder): void {
+  #stopTrackingKey({ topicState, key, messagesInOrder }: KeyOrderingState): void {
     for (const tracked of messagesInOrder) this.#removeFromEntry(tracked);
-    topicState.keys.delete(key);
+    topicState.stateByKey.delete(key);
   }
 
   #startTracking(id: MessageId, topicState: TopicState, key: string): TrackedMessage {
-    const order = topicState.keys.get(key) ?? { key, topicState, messagesInOrder: [], retainCount: 0 };
-    topicState.keys.set(key, order);
+    const order = topicState.stateByKey.get(key) ?? { key, topicState, messagesInOrder: [], retainingMessageCount: 0 };
+    topicState.stateByKey.set(key, order);
     const tracked: TrackedMessage = {
       id,
-      keyOrder: order,
+      keyState: order,
       localCopy: undefined,
       awaitsRetry: false,
       retainsKeyState: false,
-      nackSequence: 0,
+      nackSequenceNumber: 0,
     };
     order.messagesInOrder.splice(
       order.messagesInOrder.findLastIndex((one) => compareMessageIds(one.id, id) < 0) + 1,
       0,
       tracked,
     );
-    const entry = this.#entries.get(id);
-    if (entry === undefined) this.#entries.set(id, [tracked]);
+    const entry = this.#trackedMessagesByEntry.get(id);
+    if (entry === undefined) this.#trackedMessagesByEntry.set(id, [tracked]);
     else entry.push(tracked);
     return tracked;
   }
 
   #removeFromEntry(tracked: TrackedMessage): void {
-    const entry = this.#entries.get(tracked.id);
+    const entry = this.#trackedMessagesByEntry.get(tracked.id);
     if (entry === undefined) return;
     remove(entry, tracked);
-    if (entry.length === 0) this.#entries.delete(tracked.id);
+    if (entry.length === 0) this.#trackedMessagesByEntry.delete(tracked.id);
   }
 
   #trackedInEntry(id: MessageId): readonly TrackedMessage[] {
-    return this.#entries.get(id) ?? [];
+    return this.#trackedMessagesByEntry.get(id) ?? [];
   }
 
   /** Without a batch index `id` means all of its entry. */
@@ -323,8 +328,8 @@ export class OrderedAdmission {
 }
 
 /** Undefined for the earliest of its key. */
-function reasonToReturn(tracked: TrackedMessage): Admission | undefined {
-  const { messagesInOrder } = tracked.keyOrder;
+function reasonToReturnToBroker(tracked: TrackedMessage): Admission | undefined {
+  const { messagesInOrder } = tracked.keyState;
   if (messagesInOrder[0] === tracked) return undefined;
   const isRetryAwaited = messagesInOrder
     .slice(0, messagesInOrder.indexOf(tracked))

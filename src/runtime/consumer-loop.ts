@@ -2,9 +2,9 @@
 // coordinator. When a timer or a broker event gives them new work, they call `wake`.
 import type { PrefetchLimiter } from './prefetch-limiter.js';
 import type { MessageKey } from '../core/message/message.js';
-import type { BatchDrain } from './batch-drain.js';
-import type { RunMeter } from './hooks/run-meter.js';
-import type { AttemptDecision, AttemptRecorder } from './invoke/attempt-recorder.js';
+import type { ProducerBatchDrain } from './batch-drain.js';
+import type { OutcomeCounter } from './hooks/run-meter.js';
+import type { AttemptStartDecision, AttemptRecorder } from './invoke/attempt-recorder.js';
 import type { InvokeHandler } from './invoke/handler-invoker.js';
 import type { Receiver } from './receive/receiver.js';
 import type { Scheduler } from './schedule/scheduler.js';
@@ -12,39 +12,39 @@ import type { AckReceipt } from './settle/ack-groups.js';
 import { SentAcknowledgement } from './settle/sent-acknowledgement.js';
 import type { Settler } from './settle/settler.js';
 import { DeliveryRecord } from './state/delivery-record.js';
-import { POSTPONED, type Disposition, type RunResult } from './state/disposition.js';
+import { POSTPONED_DISPOSITION, type Disposition, type RunResult } from './state/disposition.js';
 
 export interface ConsumerLoopOptions {
   readonly receiver: Receiver;
   readonly scheduler: Scheduler;
   readonly invoke: InvokeHandler;
   readonly settler: Settler;
-  readonly meter: RunMeter;
+  readonly meter: OutcomeCounter;
   /** Undefined without an AttemptStore. */
-  readonly attempts: AttemptRecorder | undefined;
+  readonly attemptRecorder: AttemptRecorder | undefined;
   /** Undefined if the transport cannot return prefetched messages. */
   readonly limiter: PrefetchLimiter | undefined;
-  readonly drainBatches: (deadlineMs: number) => BatchDrain;
+  readonly startProducerBatchDrain: (deadlineMs: number) => ProducerBatchDrain;
   /** Called when a handler returns `fatal`. */
   readonly onFatal: (error: Error) => void;
 }
 
-interface AcknowledgingDelivery {
-  readonly sent: SentAcknowledgement;
-  readonly attempt: AttemptDecision | undefined;
+interface DeliveryAwaitingAckReceipt {
+  readonly sentAck: SentAcknowledgement;
+  readonly attempt: AttemptStartDecision | undefined;
 }
 
 export class ConsumerLoop {
   readonly #options: ConsumerLoopOptions;
   #isStarted = false;
   #isProcessing = false;
-  #hasWork = false;
+  #isWakeRequested = false;
   /** Settlements in progress that no handler run started, such as retries. They hold no slot. */
-  #backgroundSettlements = 0;
+  #backgroundSettlementCount = 0;
   /** The latest deliveries that wait for the same acknowledgement receipt. */
-  #ackGroup: AcknowledgingDelivery[] = [];
+  #deliveriesSharingReceipt: DeliveryAwaitingAckReceipt[] = [];
   /** Set during the first phase of a shutdown. */
-  #batchDrain: BatchDrain | undefined;
+  #batchDrain: ProducerBatchDrain | undefined;
   #onDrained: (() => void) | undefined;
 
   constructor(options: ConsumerLoopOptions) {
@@ -59,12 +59,12 @@ export class ConsumerLoop {
 
   /** Does all work that is possible now. A nested call is handled by the outer one. */
   wake(): void {
-    this.#hasWork = true;
+    this.#isWakeRequested = true;
     if (this.#isProcessing) return;
     this.#isProcessing = true;
     try {
-      while (this.#hasWork) {
-        this.#hasWork = false;
+      while (this.#isWakeRequested) {
+        this.#isWakeRequested = false;
         this.#receiveAndSchedule();
       }
     } finally {
@@ -72,21 +72,21 @@ export class ConsumerLoop {
     }
     if (this.#onDrained === undefined) return;
     if (this.#batchDrain?.shouldContinue() === false) this.stopReceiving();
-    else if (this.#batchDrain === undefined && this.#backgroundSettlements === 0 && this.#options.scheduler.isIdle)
+    else if (this.#batchDrain === undefined && this.#backgroundSettlementCount === 0 && this.#options.scheduler.isIdle)
       this.#onDrained();
   }
 
   #receiveAndSchedule(): void {
     const { receiver, scheduler, settler } = this.#options;
-    if (receiver.arrivedId !== undefined) this.#batchDrain?.onReceived(receiver.arrivedId);
-    const arrival = receiver.take();
+    if (receiver.bufferedMessageId !== undefined) this.#batchDrain?.onReceived(receiver.bufferedMessageId);
+    const arrival = receiver.admitBufferedMessage();
     if (arrival instanceof DeliveryRecord) scheduler.add(arrival);
     else if (arrival !== undefined) settler.acknowledgeDuplicate(arrival.duplicateId);
 
-    for (let due = scheduler.nextSettlement(); due !== undefined; due = scheduler.nextSettlement())
-      void this.#settleInBackground(due, settler.resume(due));
-    for (let record = scheduler.next(); record !== undefined; record = scheduler.next()) {
-      if (this.#batchDrain?.includes(record.message.id) === false) this.#leaveUnstarted(record);
+    for (let due = scheduler.takeDueSettlementRetry(); due !== undefined; due = scheduler.takeDueSettlementRetry())
+      void this.#settleInBackground(due, settler.resumeFailedSettlement(due));
+    for (let record = scheduler.startNextDelivery(); record !== undefined; record = scheduler.startNextDelivery()) {
+      if (this.#batchDrain?.mayRunMessage(record.message.id) === false) this.#leaveUnackedWithoutRunning(record);
       else void this.#deliver(record);
     }
 
@@ -95,29 +95,32 @@ export class ConsumerLoop {
 
   #requestMessage(): void {
     const { receiver, scheduler, limiter } = this.#options;
-    const wantsMessage = receiver.isReady && scheduler.wantsMessage() && this.#batchDrain?.wantsMessage() !== false;
+    const wantsMessage =
+      receiver.canRequestMessage &&
+      scheduler.shouldReceiveMessage() &&
+      this.#batchDrain?.expectsMoreMessages() !== false;
     if (wantsMessage && limiter?.mayReceive !== false) receiver.requestMessage();
-    else limiter?.onActivity();
+    else limiter?.ensureCheckScheduled();
   }
 
   /** Invokes the handler and settles its outcome. A step is awaited only if it is asynchronous. Never rejects. */
   async #deliver(record: DeliveryRecord): Promise<void> {
-    const { invoke, settler, attempts, meter } = this.#options;
-    let attempt: AttemptDecision | undefined;
+    const { invoke, settler, attemptRecorder, meter } = this.#options;
+    let attempt: AttemptStartDecision | undefined;
     let disposition: Disposition | undefined;
     try {
-      if (attempts !== undefined) attempt = await attempts.begin(record);
-      disposition = attempt?.postponed;
+      if (attemptRecorder !== undefined) attempt = await attemptRecorder.begin(record);
+      disposition = attempt?.postponement;
       if (disposition === undefined) {
         const { listener } = meter;
-        const startedMs = listener === undefined ? 0 : listener.started();
-        const invoked = attempt?.outcome ?? invoke(record);
+        const startedMs = listener === undefined ? 0 : listener.onRunStarted();
+        const invoked = attempt?.outcomeInsteadOfRun ?? invoke(record);
         const result = this.#onHandlerFinished(record, invoked instanceof Promise ? await invoked : invoked);
-        listener?.ended(startedMs);
+        listener?.onRunEnded(startedMs);
 
         const settled = settler.settle(record, result);
         if (settled instanceof SentAcknowledgement) {
-          this.#finishWithGroup({ sent: settled, attempt });
+          this.#finishAfterAckReceipt({ sentAck: settled, attempt });
           return;
         }
         disposition = settled instanceof Promise ? await settled : settled;
@@ -125,43 +128,47 @@ export class ConsumerLoop {
     } catch (error) {
       disposition = settler.retryAfterInternalError(record, error);
     }
-    this.#finish(record, attempt, disposition);
+    this.#recordAttemptEndAndRelease(record, attempt, disposition);
   }
 
   /** One promise callback finishes all consecutive deliveries that share a receipt. */
-  #finishWithGroup(delivery: AcknowledgingDelivery): void {
-    const { receipt } = delivery.sent;
-    if (this.#ackGroup[0]?.sent.receipt === receipt) {
-      this.#ackGroup.push(delivery);
+  #finishAfterAckReceipt(delivery: DeliveryAwaitingAckReceipt): void {
+    const { receipt } = delivery.sentAck;
+    if (this.#deliveriesSharingReceipt[0]?.sentAck.receipt === receipt) {
+      this.#deliveriesSharingReceipt.push(delivery);
       return;
     }
-    const group = (this.#ackGroup = [delivery]);
+    const group = (this.#deliveriesSharingReceipt = [delivery]);
     void receipt.then((answer) => {
-      for (const member of group.splice(0)) this.#acknowledged(member, answer);
+      for (const member of group.splice(0)) this.#onAckReceipt(member, answer);
     });
   }
 
-  #acknowledged({ sent, attempt }: AcknowledgingDelivery, receipt: AckReceipt): void {
+  #onAckReceipt({ sentAck, attempt }: DeliveryAwaitingAckReceipt, receipt: AckReceipt): void {
     const { settler } = this.#options;
     let disposition: Disposition;
     try {
-      disposition = settler.onAckReceipt(sent, receipt);
+      disposition = settler.onAckReceipt(sentAck, receipt);
     } catch (error) {
-      disposition = settler.retryAfterInternalError(sent.record, error);
+      disposition = settler.retryAfterInternalError(sentAck.record, error);
     }
-    this.#finish(sent.record, attempt, disposition);
+    this.#recordAttemptEndAndRelease(sentAck.record, attempt, disposition);
   }
 
   /** Frees the delivery's slot once the attempt store, if there is one, has recorded the end of the attempt. */
-  #finish(record: DeliveryRecord, attempt: AttemptDecision | undefined, disposition: Disposition): void {
-    const recorded = attempt?.end?.(disposition);
-    if (recorded === undefined) this.#release(record, disposition);
-    else void recorded.then(() => this.#release(record, disposition));
+  #recordAttemptEndAndRelease(
+    record: DeliveryRecord,
+    attempt: AttemptStartDecision | undefined,
+    disposition: Disposition,
+  ): void {
+    const recorded = attempt?.recordAttemptEnd?.(disposition);
+    if (recorded === undefined) this.#releaseSlotAndComplete(record, disposition);
+    else void recorded.then(() => this.#releaseSlotAndComplete(record, disposition));
   }
 
-  #release(record: DeliveryRecord, disposition: Disposition): void {
+  #releaseSlotAndComplete(record: DeliveryRecord, disposition: Disposition): void {
     this.#options.scheduler.releaseSlot(record);
-    this.#complete(record, disposition);
+    this.#applyDisposition(record, disposition);
   }
 
   #onHandlerFinished(record: DeliveryRecord, result: RunResult): RunResult {
@@ -175,7 +182,7 @@ export class ConsumerLoop {
     const drained = new Promise<void>((resolve) => (this.#onDrained = resolve));
     this.#options.settler.drain();
     this.#options.limiter?.drain(deadlineMs);
-    this.#batchDrain = this.#options.drainBatches(deadlineMs);
+    this.#batchDrain = this.#options.startProducerBatchDrain(deadlineMs);
     if (!this.#batchDrain.shouldContinue()) this.stopReceiving();
     return drained;
   }
@@ -195,7 +202,7 @@ export class ConsumerLoop {
   /** Retries the message that blocks `key` with a reset attempt count. @returns false if the key is not blocked. */
   releaseBlockedKey(key: MessageKey): boolean {
     const { blockedKeys } = this.#options.scheduler;
-    const wasRunning = blockedKeys.ignoreAbandonedRun(key);
+    const wasRunning = blockedKeys.stopWaitingForAbandonedRun(key);
     const record = blockedKeys.takeBlockingRecord(key);
     if (record !== undefined) void this.#resetAttempts(record);
     return wasRunning || record !== undefined;
@@ -206,47 +213,47 @@ export class ConsumerLoop {
     const { scheduler, settler } = this.#options;
     const record = scheduler.blockedKeys.takeBlockingRecord(key);
     if (record?.blockedBy === undefined) return false;
-    void this.#settleInBackground(record, settler.skipBlocked(record, record.blockedBy));
+    void this.#settleInBackground(record, settler.skipBlockedMessage(record, record.blockedBy));
     return true;
   }
 
   async #settleInBackground(record: DeliveryRecord, settling: Promise<Disposition>): Promise<void> {
-    const { settler, attempts } = this.#options;
-    this.#backgroundSettlements++;
+    const { settler, attemptRecorder } = this.#options;
+    this.#backgroundSettlementCount++;
     const disposition = await settling.catch((error: unknown) => settler.retryAfterInternalError(record, error));
-    this.#backgroundSettlements--;
-    void attempts?.recordEnd(record, disposition);
-    this.#complete(record, disposition);
+    this.#backgroundSettlementCount--;
+    void attemptRecorder?.recordEnd(record, disposition);
+    this.#applyDisposition(record, disposition);
   }
 
   async #resetAttempts(record: DeliveryRecord): Promise<void> {
-    this.#backgroundSettlements++;
+    this.#backgroundSettlementCount++;
     record.resetAttempts();
-    await this.#options.attempts?.resetAttempts(record);
-    this.#backgroundSettlements--;
-    this.#complete(record, POSTPONED);
+    await this.#options.attemptRecorder?.resetAttempts(record);
+    this.#backgroundSettlementCount--;
+    this.#applyDisposition(record, POSTPONED_DISPOSITION);
   }
 
   async #moveToRetryTopic(record: DeliveryRecord): Promise<void> {
-    this.#backgroundSettlements++;
+    this.#backgroundSettlementCount++;
     await this.#options.settler.moveToRetryTopic(record);
-    this.#backgroundSettlements--;
+    this.#backgroundSettlementCount--;
     this.wake();
   }
 
   /** Leaves a scheduled delivery for the next worker. Its key stays blocked. */
-  #leaveUnstarted(record: DeliveryRecord): void {
+  #leaveUnackedWithoutRunning(record: DeliveryRecord): void {
     this.#options.scheduler.releaseSlot(record);
-    this.#complete(record, this.#options.settler.leaveUnacked(record));
+    this.#applyDisposition(record, this.#options.settler.leaveUnacked(record));
   }
 
-  #complete(record: DeliveryRecord, disposition: Disposition): void {
+  #applyDisposition(record: DeliveryRecord, disposition: Disposition): void {
     const { scheduler, settler, onFatal } = this.#options;
     try {
-      scheduler.complete(record, disposition);
+      scheduler.completeDelivery(record, disposition);
     } catch (error) {
       // A transport threw from an ordered nack.
-      scheduler.complete(record, settler.retryAfterInternalError(record, error));
+      scheduler.completeDelivery(record, settler.retryAfterInternalError(record, error));
     }
     this.#batchDrain?.onCompleted(record, disposition);
     if (disposition.kind === 'left-unacked' && disposition.fatal !== undefined) {

@@ -6,13 +6,13 @@ import { checkRedeliveryPolicy, type RedeliveryPolicyOptions } from '../core/out
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../core/message/topic-name.js';
 import type { AttemptStore } from '../ports/attempt-store.js';
 import type { Capability } from '../ports/transport.js';
-import type { OptionSupport } from './base/client-options.js';
+import type { TransportOptionSupport } from './base/client-options.js';
 import type { HandlerExplanation } from './explain/explanation-types.js';
 import { explainHandler, type PlannedHandlers } from './explain/explanation.js';
-import { explanationText } from './explain/explanation-text.js';
-import { topicResolver } from './plan/handler-plan.js';
+import { formatExplanation } from './explain/explanation-text.js';
+import { createTopicNameResolver } from './plan/handler-plan.js';
 import { internalsOf, type Runtime } from './runtime.js';
-import { planHandlers, type HandlersContext } from './plan/start-checks.js';
+import { planHandlers, type HandlerPlanningContext } from './plan/start-checks.js';
 
 export interface ExplainOptions {
   /** As for `Runtime.start`. @default 'public/default' */
@@ -61,13 +61,13 @@ function formatReport(handlers: readonly HandlerExplanation[]): string {
     const crashes = JSON.stringify(explained.crashes);
     const same = firstHandlers.get(crashes);
     if (same === undefined) firstHandlers.set(crashes, explained.handler);
-    return same === undefined ? explained.text : explanationText(explained, same);
+    return same === undefined ? explained.text : formatExplanation(explained, same);
   });
   return texts.join('\n\n');
 }
 
 /** The transport is unknown, so assume that it supports every handler option. */
-export const ANY_TRANSPORT: HandlersContext['transport'] & OptionSupport = {
+export const ALL_CAPABILITIES_TRANSPORT: HandlerPlanningContext['transport'] & TransportOptionSupport = {
   name: 'any',
   unsupportedOptions: () => [],
   capabilities: new Set<Capability>([
@@ -83,10 +83,10 @@ function planHandlersToExplain(handlers: unknown, options: ExplainOptions): Plan
   if (problems.length > 0) throw new ConfigurationError(problems);
   const { namespace = DEFAULT_NAMESPACE, topics = (name: string) => name, redelivery } = options;
   const planned = planHandlers(handlers as readonly HandlerDefinition[], {
-    fullName: topicResolver(topics, namespace),
+    fullName: createTopicNameResolver(topics, namespace),
     namespace,
     redelivery,
-    transport: ANY_TRANSPORT,
+    transport: ALL_CAPABILITIES_TRANSPORT,
     consumerName: (handler) => handler,
     hasResolver: true, // no instance is made
   });

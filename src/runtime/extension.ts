@@ -1,11 +1,11 @@
 // Lets an internal layer add handlers to a running runtime and take part in its shutdown.
-import type { GlobalGuard } from '../ports/global-guard.js';
+import type { NondeterminismDetector } from '../ports/global-guard.js';
 import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
 import type { ResolvedRuntimeOptions, RuntimeOptions } from './plan/runtime-options.js';
 import type { Publishers } from './publish/publishers.js';
 import type { PluginHost } from './hooks/plugin-host.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
-import { resolverOf, type HandlerResolver } from './plan/handler-classes.js';
+import { normalizeResolver, type HandlerResolver } from './plan/handler-classes.js';
 
 export interface RuntimeExtension {
   readonly handlers: RuntimeOptions['handlers'];
@@ -28,19 +28,19 @@ export interface ExtensionContext {
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
   readonly stalls: StallReporter<RuntimeStall>;
-  readonly globalGuard: GlobalGuard;
+  readonly globalGuard: NondeterminismDetector;
   readonly fullName: (name: string) => string;
 }
 
-export type SharedResolver = ReturnType<typeof resolverOf>;
+export type RefCountedResolver = ReturnType<typeof normalizeResolver>;
 
 /** A runtime and its extensions may be given the same resolver. It closes when the last of them closes its share. */
-export class SharedResolvers {
-  readonly #openResolvers: Map<SharedResolver, HandlerResolver | undefined> = new Map();
+export class RefCountedResolvers {
+  readonly #openResolvers: Map<RefCountedResolver, HandlerResolver | undefined> = new Map();
 
-  share(given: HandlerResolver | undefined): SharedResolver {
-    const resolver = resolverOf(given);
-    const share: SharedResolver = {
+  acquire(given: HandlerResolver | undefined): RefCountedResolver {
+    const resolver = normalizeResolver(given);
+    const share: RefCountedResolver = {
       ...resolver,
       close: async () => {
         if (this.#openResolvers.delete(share) && ![...this.#openResolvers.values()].includes(given))

@@ -8,11 +8,11 @@ import { isScalableTopic } from '../core/message/topic-name.js';
 import type { Subscription, Transport } from '../ports/transport.js';
 import type { StallRegistry } from '../system/stall-registry.js';
 import type { TimedCalls } from './base/port-calls.js';
-import { BatchDrain } from './batch-drain.js';
+import { ProducerBatchDrain } from './batch-drain.js';
 import { ConsumerLoop } from './consumer-loop.js';
 import { HandlerLog } from './hooks/handler-log.js';
 import type { PluginHost } from './hooks/plugin-host.js';
-import { RunMeter } from './hooks/run-meter.js';
+import { OutcomeCounter } from './hooks/run-meter.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
 import { AckTimeouts } from './invoke/ack-timeouts.js';
 import { AttemptRecorder } from './invoke/attempt-recorder.js';
@@ -24,12 +24,12 @@ import type { ResolvedRuntimeOptions } from './plan/runtime-options.js';
 import type { Publishers } from './publish/publishers.js';
 import { Receiver } from './receive/receiver.js';
 import { DeliveryPause } from './schedule/delivery-pause.js';
-import type { Dependencies } from './schedule/dependencies.js';
-import { Outage } from './schedule/outage.js';
-import { Pauses } from './schedule/pauses.js';
+import type { DependencyOutages } from './schedule/dependencies.js';
+import { OutageController } from './schedule/outage.js';
+import { SubscriptionPauses } from './schedule/pauses.js';
 import { Scheduler } from './schedule/scheduler.js';
 import { StalledDeliveries } from './schedule/stalled-deliveries.js';
-import { StartGate } from './schedule/start-gate.js';
+import { DeliveryStartGate } from './schedule/start-gate.js';
 import { DeadLetterPublisher } from './settle/dead-letter-publisher.js';
 import { OutgoingMessagePublisher } from './settle/follow-ups.js';
 import { RetryLetterPublisher } from './settle/retry-letter-publisher.js';
@@ -38,7 +38,7 @@ import { Settler } from './settle/settler.js';
 import { TransactionalSettlement } from './settle/transactional-settlement.js';
 import { DeliveryRegistry } from './state/delivery-registry.js';
 import { OrderedNegativeAcks } from './state/ordered-negative-acks.js';
-import { Slots } from './state/slots.js';
+import { ConcurrencySlots } from './state/slots.js';
 import { TopicConnections } from './state/topic-connections.js';
 import { SubscriptionStalls } from './subscription-stalls.js';
 import { withWriterSchemas } from './receive/schema-source.js';
@@ -51,15 +51,15 @@ export interface RunnerContext {
   readonly publishers: Publishers;
   readonly calls: TimedCalls;
   readonly stalls: StallRegistry;
-  readonly dependencies: Dependencies;
+  readonly dependencies: DependencyOutages;
   readonly fullName: (name: string) => string;
   readonly onFatal: (error: Error) => void;
   /** Whether the handler belongs to an extension, so that users cannot set its options. */
-  readonly isInternal: boolean;
+  readonly isExtensionHandler: boolean;
 }
 
 /** The stages, and the shared state that the runner reports on or closes. */
-export interface Pipeline extends SharedState {
+export interface Pipeline extends PipelineSharedState {
   readonly receiver: Receiver;
   readonly scheduler: Scheduler;
   readonly invoker: HandlerInvoker;
@@ -68,32 +68,32 @@ export interface Pipeline extends SharedState {
   readonly loop: ConsumerLoop;
 }
 
-interface SharedState {
+interface PipelineSharedState {
   readonly plan: HandlerPlan;
   readonly subscription: Subscription;
   readonly calls: TimedCalls;
   readonly clock: Clock;
   readonly logger: HandlerLog;
   readonly stalls: SubscriptionStalls;
-  readonly meter: RunMeter;
+  readonly meter: OutcomeCounter;
   readonly wake: () => void;
   readonly connections: TopicConnections;
   readonly registry: DeliveryRegistry;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
-  readonly slots: Slots;
-  readonly pauses: Pauses;
-  readonly outage: Outage;
-  readonly stalled: StalledDeliveries;
-  readonly gate: StartGate;
+  readonly slots: ConcurrencySlots;
+  readonly pauses: SubscriptionPauses;
+  readonly outage: OutageController;
+  readonly stalledDeliveries: StalledDeliveries;
+  readonly gate: DeliveryStartGate;
   readonly deliveryPause: DeliveryPause | undefined;
-  readonly followUps: OutgoingMessagePublisher;
+  readonly outgoingPublisher: OutgoingMessagePublisher;
   readonly deadLetters: DeadLetterPublisher;
 }
 
 export function createPipeline(plan: HandlerPlan, subscription: Subscription, context: RunnerContext): Pipeline {
   const state = createSharedState(plan, subscription, context, () => loop.wake());
   const { calls, clock, logger, stalls, meter, wake, connections, registry, orderedNegativeAcks } = state;
-  const { slots, pauses, outage, stalled, gate, deliveryPause } = state;
+  const { slots, pauses, outage, stalledDeliveries, gate, deliveryPause } = state;
   const { telemetry, publishers, onFatal } = context;
   const { attemptStore: store } = context.options;
   const source = withWriterSchemas(subscription, plan, publishers.registry);
@@ -118,7 +118,7 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
     outage,
     gate,
     deliveryPause,
-    stalled,
+    stalled: stalledDeliveries,
     stalls,
     telemetry,
     clock,
@@ -150,10 +150,10 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
     invoke: invoker.invoke,
     settler,
     meter,
-    attempts:
+    attemptRecorder:
       store && new AttemptRecorder({ store, plan, calls, stalls: stalls.attemptStoreStalls, clock, logger, gate }),
-    drainBatches: (deadlineMs) =>
-      new BatchDrain({ plan, registry, receiver, scheduler, slots, pauses, clock, logger, wake }, deadlineMs),
+    startProducerBatchDrain: (deadlineMs) =>
+      new ProducerBatchDrain({ plan, registry, receiver, scheduler, slots, pauses, clock, logger, wake }, deadlineMs),
     onFatal,
   });
   return { ...state, receiver, scheduler, invoker, settler, limiter, loop };
@@ -164,24 +164,30 @@ function createSharedState(
   subscription: Subscription,
   context: RunnerContext,
   wake: () => void,
-): SharedState {
+): PipelineSharedState {
   const { options, calls, publishers, telemetry, dependencies, fullName } = context;
   const { clock, environment, transport, duplicateWindowMs, maxLogRepeats: maxRepeats } = options;
-  const logger = new HandlerLog({ logger: options.logger, handler: plan.name, redact: plan.redact, maxRepeats, clock });
+  const logger = new HandlerLog({
+    logger: options.logger,
+    handler: plan.name,
+    redact: plan.redact,
+    maxRepeatedLines: maxRepeats,
+    clock,
+  });
   const stalls = new SubscriptionStalls(plan, context.stalls, clock);
   const connections = new TopicConnections();
-  const pauses = new Pauses(plan.name, logger, {
+  const pauses = new SubscriptionPauses(plan.name, logger, {
     pause: () => subscription.pause(),
     resume: () => subscription.resume(),
-    onReasonChanged: (reason, on) => stalls.pauseChanged(reason, on, outage.downDependencies),
+    onReasonChanged: (reason, on) => stalls.onPauseChanged(reason, on, outage.downDependencies),
   });
   const names = plan.outage.map(({ dependency }) => dependency);
   const detected = plan.outage.filter(({ errors }) => errors.length > 0).map(({ dependency }) => dependency);
-  const outage: Outage = new Outage({
+  const outage: OutageController = new OutageController({
     pauses,
     dependencies,
     dependencyNames: names,
-    detectableDependencies: detected,
+    dependenciesWithKnownErrors: detected,
     maxInFlight: plan.maxInFlight,
     wake,
   });
@@ -190,15 +196,16 @@ function createSharedState(
   const registry = new DeliveryRegistry({
     clock,
     duplicateWindowMs,
-    confirmsAcks: transport.capabilities.has('ack-receipts'),
+    hasAckReceipts: transport.capabilities.has('ack-receipts'),
     isTransactional: plan.transactional !== undefined,
-    usesBrokerCount: plan.transactional === undefined,
+    trustsBrokerRedeliveryCount: plan.transactional === undefined,
     isConnected: (message) => connections.isConnected(message),
     hasReconnected: (message) => connections.hasReconnected(message),
-    canResumeNack: (message) => plan.ordering === 'none' || orderedNegativeAcks?.reportEarlierFailure(message) === true,
+    canResumeNackAfterReconnect: (message) =>
+      plan.ordering === 'none' || orderedNegativeAcks?.repeatNackAfterReconnect(message) === true,
     redeliver: (ids) => requestRedelivery(calls, subscription, ids),
-    onReleased: wake,
-    onRequestFailed: (error, { length: deliveries }) =>
+    onDelayedNackRemoved: wake,
+    onRedeliveryRequestFailed: (error, { length: deliveries }) =>
       logger.warn('redelivery request failed; retrying', { handler: plan.name, deliveries, error }),
   });
   const { maxMessageBytes } = transport;
@@ -209,18 +216,18 @@ function createSharedState(
     clock,
     logger,
     stalls,
-    meter: new RunMeter(),
+    meter: new OutcomeCounter(),
     wake,
     connections,
     registry,
     orderedNegativeAcks,
     pauses,
     outage,
-    stalled: new StalledDeliveries({ plan, reporter: calls.stalls, clock, wake }),
-    slots: new Slots(plan, wake),
-    gate: new StartGate(pauses, outage, connections),
+    stalledDeliveries: new StalledDeliveries({ plan, reporter: calls.stalls, clock, wake }),
+    slots: new ConcurrencySlots(plan, wake),
+    gate: new DeliveryStartGate(pauses, outage, connections),
     deliveryPause: plan.deliveryPause && new DeliveryPause({ policy: plan.deliveryPause, pauses, clock, wake }),
-    followUps: new OutgoingMessagePublisher(plan, { publishers, fullName, clock, calls }),
+    outgoingPublisher: new OutgoingMessagePublisher(plan, { publishers, fullName, clock, calls }),
     deadLetters: new DeadLetterPublisher({
       plan,
       publishers,
@@ -236,18 +243,18 @@ function createSharedState(
 }
 
 function createInvoker(
-  state: SharedState,
-  { options, plugins, telemetry, publishers, isInternal }: RunnerContext,
+  state: PipelineSharedState,
+  { options, plugins, telemetry, publishers, isExtensionHandler }: RunnerContext,
   { orderedBatches }: Scheduler,
 ): HandlerInvoker {
-  const { plan, followUps, registry, pauses, outage, gate, clock, calls, logger, stalls, wake } = state;
+  const { plan, outgoingPublisher, registry, pauses, outage, gate, clock, calls, logger, stalls, wake } = state;
   const { currentDelivery, environment } = options;
   const { random, host, processId } = environment;
   const { timeoutMs, ackTimeoutMs } = plan;
   const services = {
     clock,
     calls,
-    storeStalls: stalls.handlerStoreStalls,
+    storeStalls: stalls.idempotencyOrEffectStoreStalls,
     logger,
     processName: `${host}:${processId}`,
     random,
@@ -259,7 +266,7 @@ function createInvoker(
     wake();
   };
   // Both kinds of timeout report hanging runs themselves.
-  const warnsOfBusySlots = !isInternal && timeoutMs === undefined && ackTimeoutMs === undefined;
+  const warnsOfBusySlots = !isExtensionHandler && timeoutMs === undefined && ackTimeoutMs === undefined;
   const limit = (): number => outage.maxInFlight / (plan.batch?.maxMessages ?? 1);
   return new HandlerInvoker({
     orderedBatches,
@@ -269,9 +276,11 @@ function createInvoker(
     gate,
     clock,
     logger,
-    currentDelivery,
+    isCurrentDeliveryEnabled: currentDelivery,
     timeouts:
-      timeoutMs === undefined ? undefined : new RunTimeouts({ plan, timeoutMs, telemetry, clock, logger, onAbandoned }),
+      timeoutMs === undefined
+        ? undefined
+        : new RunTimeouts({ plan, timeoutMs, telemetry, clock, logger, onAbandonedCountChanged: onAbandoned }),
     ackTimeouts:
       ackTimeoutMs === undefined
         ? undefined
@@ -279,18 +288,27 @@ function createInvoker(
     stuckSlotDetector: warnsOfBusySlots
       ? new StuckSlotDetector({ handler: plan.name, concurrencyLimit: limit, clock, logger })
       : undefined,
-    idempotency: (record) => ({
+    idempotencyContextOf: (record) => ({
       ...services,
       redact: plan.redact,
       audience: publishers.audience,
-      prepare: (message, index) => followUps.prepare(record, message, index),
-      provenanceOf: (message, index) => followUps.provenanceOf(record, message, index),
+      prepare: (message, index) => outgoingPublisher.encodeAsPreparedMessage(record, message, index),
+      provenanceOf: (message, index) => outgoingPublisher.provenanceOf(record, message, index),
     }),
   });
 }
 
-function createSettler(state: SharedState, context: RunnerContext, { limits }: Scheduler): Settler {
-  const { plan, subscription, registry, orderedNegativeAcks, slots, followUps, deadLetters, stalled } = state;
+function createSettler(state: PipelineSharedState, context: RunnerContext, { limits }: Scheduler): Settler {
+  const {
+    plan,
+    subscription,
+    registry,
+    orderedNegativeAcks,
+    slots,
+    outgoingPublisher,
+    deadLetters,
+    stalledDeliveries,
+  } = state;
   const { calls, clock, logger, meter, deliveryPause } = state;
   const { plugins, telemetry, publishers } = context;
   const { transport, environment } = context.options;
@@ -300,12 +318,12 @@ function createSettler(state: SharedState, context: RunnerContext, { limits }: S
     registry,
     orderedNegativeAcks,
     slots,
-    followUps,
+    followUps: outgoingPublisher,
     deadLetters,
     calls,
     telemetry,
     clock,
-    stalledOutput: stalled,
+    stalledOutput: stalledDeliveries,
     limits,
     random: environment.random,
     reporter: new SettlementReporter({ plan, plugins, telemetry, meter, logger, clock, deliveryPause }),
@@ -314,11 +332,11 @@ function createSettler(state: SharedState, context: RunnerContext, { limits }: S
       new TransactionalSettlement({
         plan,
         transactional: plan.transactional,
-        transport: transactionsFor(plan, transport),
+        transport: transactionFactoryFor(plan, transport),
         subscription,
         registry,
         orderedNegativeAcks,
-        followUps,
+        followUps: outgoingPublisher,
         calls,
         telemetry,
         clock,
@@ -328,7 +346,7 @@ function createSettler(state: SharedState, context: RunnerContext, { limits }: S
 }
 
 /** The input of a handler decides whether its transactions are scalable. */
-function transactionsFor({ spec }: HandlerPlan, transport: Transport): Pick<Transport, 'newTransaction'> {
+function transactionFactoryFor({ spec }: HandlerPlan, transport: Transport): Pick<Transport, 'newTransaction'> {
   const begin = transport.newTransaction?.bind(transport);
   if (begin === undefined || !spec.topics.some(isScalableTopic)) return transport;
   return { newTransaction: (options) => begin({ ...options, scalable: true }) };

@@ -12,7 +12,7 @@ import type { PrefetchControl } from '../ports/prefetch-control.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
 import type { Receiver } from './receive/receiver.js';
 import type { Scheduler } from './schedule/scheduler.js';
-import type { StartGate } from './schedule/start-gate.js';
+import type { DeliveryStartGate } from './schedule/start-gate.js';
 import type { DeliveryRecord } from './state/delivery-record.js';
 import type { DeliveryRegistry, TopicUsage } from './state/delivery-registry.js';
 import { isNonPersistent } from './state/non-persistent-messages.js';
@@ -21,14 +21,14 @@ import type { TopicConnections } from './state/topic-connections.js';
 const CHECK_INTERVAL_MS = 1_000;
 const QUIESCE_CHECK_INTERVAL_MS = 100;
 /** Messages that start within this time are not worth returning. */
-const START_HORIZON_MS = 5_000;
+const MAX_EXPECTED_QUEUE_WAIT_MS = 5_000;
 /** A round trip per message costs such a handler little, so it does not prefetch. */
-const SLOW_RUN_MS = 1_000;
+const SLOW_RUN_THRESHOLD_MS = 1_000;
 /** A fast handler has only this many runs timed per check. */
-const SAMPLES_PER_CHECK = 32;
-const RUN_TIME_SMOOTHING = 1 / 8;
+const MAX_TIMED_RUNS_PER_CHECK = 32;
+const RUN_TIME_EWMA_WEIGHT = 1 / 8;
 /** Waiting for all runs to end leaves slots unused, which pays only for this many queued messages per slot. */
-const QUIESCE_THRESHOLD = 2;
+const QUEUED_PER_SLOT_TO_QUIESCE = 2;
 /** After a wait that was in vain, the worker runs at least this many times as long before it waits again. */
 const QUIESCE_BACKOFF_FACTOR = 10;
 
@@ -41,7 +41,7 @@ export interface PrefetchLimiterOptions {
   readonly registry: DeliveryRegistry;
   readonly connections: TopicConnections;
   readonly pauses: { readonly stopsReceiving: boolean };
-  readonly gate: StartGate;
+  readonly gate: DeliveryStartGate;
   readonly clock: Clock;
   readonly wake: () => void;
 }
@@ -54,16 +54,16 @@ export class PrefetchLimiter implements PrefetchWorker {
   #isSlowHandler: boolean;
   /** A moving average. Undefined until a run has finished or has taken long. */
   #averageRunMs: number | undefined;
-  #finishedSinceCheck = 0;
+  #runsFinishedSinceCheck = 0;
   #lastActivityMs = 0;
-  #timer: Timer | undefined;
+  #checkTimer: Timer | undefined;
   /** The last check found the worker stopped, so later arrivals go back at once. */
-  #nacksOnArrival = false;
+  #shouldReturnOnArrival = false;
   /** Counts arrivals, because some may occur during a check. */
   #arrivalCount = 0;
   /** When the first slot became free while the worker was quiescing. */
-  #underusedSinceMs: number | undefined;
-  #nextQuiesceMs = 0;
+  #slotsIdleSinceMs: number | undefined;
+  #earliestNextQuiesceAtMs = 0;
   #shutdown: { readonly startedMs: number; readonly deadlineAtMs: number } | undefined;
   #isClosed = false;
 
@@ -75,41 +75,43 @@ export class PrefetchLimiter implements PrefetchWorker {
     options.control.attach(this);
   }
 
-  freeSlots(): number | undefined {
+  freeHandlerSlotCount(): number | undefined {
     if (!this.#isSlowHandler) return undefined;
     return this.#options.gate.isDraining ? 0 : Math.max(1, this.#freeSlots);
   }
 
-  messagesQueued(): void {
+  onMessagesQueued(): void {
     this.#arrivalCount++;
-    if (this.#nacksOnArrival) this.#scheduleCheck(0);
-    else if (this.#timer === undefined) this.onActivity();
+    if (this.#shouldReturnOnArrival) this.#scheduleCheck(0);
+    else if (this.#checkTimer === undefined) this.ensureCheckScheduled();
   }
 
   /** Call when the worker stops receiving, or when something may have unpinned a topic. */
-  onActivity(): void {
-    if (this.#timer !== undefined) return;
+  ensureCheckScheduled(): void {
+    if (this.#checkTimer !== undefined) return;
     this.#lastActivityMs = this.#options.clock.now();
     this.#scheduleCheck(CHECK_INTERVAL_MS);
   }
 
   /** Call when a handler has returned. */
   onRunFinished({ startedMs }: DeliveryRecord): void {
-    if (++this.#finishedSinceCheck > SAMPLES_PER_CHECK && !this.#isSlowHandler) return;
+    if (++this.#runsFinishedSinceCheck > MAX_TIMED_RUNS_PER_CHECK && !this.#isSlowHandler) return;
     const { plan, clock } = this.#options;
     this.#lastActivityMs = clock.now();
     const runMs = this.#lastActivityMs - startedMs;
     this.#averageRunMs =
-      this.#averageRunMs === undefined ? runMs : this.#averageRunMs + (runMs - this.#averageRunMs) * RUN_TIME_SMOOTHING;
+      this.#averageRunMs === undefined
+        ? runMs
+        : this.#averageRunMs + (runMs - this.#averageRunMs) * RUN_TIME_EWMA_WEIGHT;
     if (this.#shutdown !== undefined || !this.#hasSharedSubscription) return;
     this.#isSlowHandler =
-      this.#averageRunMs >= SLOW_RUN_MS && (this.#isSlowHandler || plan.spec.adaptivePrefetch === true);
+      this.#averageRunMs >= SLOW_RUN_THRESHOLD_MS && (this.#isSlowHandler || plan.spec.adaptivePrefetch === true);
   }
 
   /** Whether the consumer loop may ask the transport for a message. */
   get mayReceive(): boolean {
     const { gate, invoker } = this.#options;
-    if (gate.mode !== 'open') return gate.mode === 'running-leftovers' && this.#hasUnreturnableMessages();
+    if (gate.mode !== 'open') return gate.mode === 'running-leftovers' && this.#canRunQueuedBeforeDeadline();
     // A shutdown receives only the rest of its producer batches.
     return !this.#isSlowHandler || invoker.roomInBatches > 0 || this.#shutdown !== undefined;
   }
@@ -126,42 +128,42 @@ export class PrefetchLimiter implements PrefetchWorker {
     const { plan, scheduler, registry, control } = this.#options;
     if (plan.ordering !== 'none') return;
     const isUnstarted = ({ message: { id } }: DeliveryRecord): boolean =>
-      this.#canNackIndividually(id) && !registry.isEntryStarted(id);
-    const ids = scheduler.removeReady(isUnstarted).map(({ message }) => message.id);
-    if (ids.length > 0) control.returnEntries(ids);
+      this.#canNackIndividually(id) && !registry.hasEntryStartedProcessing(id);
+    const ids = scheduler.removeReadyDeliveries(isUnstarted).map(({ message }) => message.id);
+    if (ids.length > 0) control.returnEntriesToBroker(ids);
   }
 
   close(): void {
     const { gate, receiver } = this.#options;
     this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#checkTimer?.cancel();
     if (gate.mode !== 'running-leftovers') return;
     gate.drain();
     receiver.stop();
   }
 
   #scheduleCheck(delayMs: number): void {
-    this.#timer?.cancel();
-    if (!this.#isClosed) this.#timer = this.#options.clock.setTimer(delayMs, () => void this.#checkPrefetch());
+    this.#checkTimer?.cancel();
+    if (!this.#isClosed) this.#checkTimer = this.#options.clock.setTimer(delayMs, () => void this.#checkPrefetch());
   }
 
   async #checkPrefetch(): Promise<void> {
     const { gate, pauses, wake } = this.#options;
-    const [timer, arrivals] = [this.#timer, this.#arrivalCount];
-    const finished = this.#finishedSinceCheck;
-    this.#finishedSinceCheck = 0;
-    this.#nacksOnArrival = false;
+    const [timer, arrivals] = [this.#checkTimer, this.#arrivalCount];
+    const finished = this.#runsFinishedSinceCheck;
+    this.#runsFinishedSinceCheck = 0;
+    this.#shouldReturnOnArrival = false;
     const isStopped = this.#shutdown !== undefined || pauses.stopsReceiving;
     if (isStopped) await this.#returnAllToBroker();
     else if (this.#hasSharedSubscription) await this.#returnSurplusToBroker(finished);
     if (this.#isClosed) return;
-    this.#nacksOnArrival = isStopped;
+    this.#shouldReturnOnArrival = isStopped;
     wake();
-    if (this.#timer !== timer) return;
-    this.#timer = undefined;
+    if (this.#checkTimer !== timer) return;
+    this.#checkTimer = undefined;
 
     if (gate.mode === 'quiescing') this.#scheduleCheck(QUIESCE_CHECK_INTERVAL_MS);
-    else if (arrivals !== this.#arrivalCount) this.messagesQueued();
+    else if (arrivals !== this.#arrivalCount) this.onMessagesQueued();
     else if (this.#needsAnotherCheck()) this.#scheduleCheck(CHECK_INTERVAL_MS);
   }
 
@@ -169,28 +171,28 @@ export class PrefetchLimiter implements PrefetchWorker {
     const { control, registry, clock } = this.#options;
     if (control.queuedMessages().length === 0 && (control.overRequestedTopics?.().length ?? 0) === 0) return false;
     // Once nothing has happened for this long, only a new event can change the result of a check.
-    const sinceMs = clock.now() - START_HORIZON_MS - CHECK_INTERVAL_MS;
-    return this.#lastActivityMs >= sinceMs || (registry.newestRunMs ?? -Infinity) >= sinceMs;
+    const sinceMs = clock.now() - MAX_EXPECTED_QUEUE_WAIT_MS - CHECK_INTERVAL_MS;
+    return this.#lastActivityMs >= sinceMs || (registry.newestRunStartMs ?? -Infinity) >= sinceMs;
   }
 
   /** A batch handler can have room for more messages although it cannot start another batch. */
   get #freeSlots(): number {
     const { scheduler, invoker } = this.#options;
-    return Math.min(scheduler.freeSlots, invoker.roomInBatches);
+    return Math.min(scheduler.freeSlotCount, invoker.roomInBatches);
   }
 
   /** The worker is paused or shutting down. */
   async #returnAllToBroker(): Promise<void> {
     const { plan, gate, control } = this.#options;
     gate.setQuiescing(false);
-    if (gate.isDraining) this.#closeIdleTopics();
+    if (gate.isDraining) this.#closeIdleConsumers();
     if (!this.#hasSharedSubscription) return;
     if (gate.stopsNewRuns) this.returnQueuedToBroker();
     const remaining = this.#nackIndividually(control.queuedMessages());
     // A Key_Shared consumer keeps its keys until it closes.
     if (plan.spec.type !== 'shared') return;
-    const readyTopics = gate.stopsNewRuns ? this.#options.scheduler.readyTopics : [];
-    if (gate.isDraining) this.#startUnreturnable(remaining);
+    const readyTopics = gate.stopsNewRuns ? this.#options.scheduler.readyDeliveryTopics : [];
+    if (gate.isDraining) this.#runMessagesThatCannotBeReturned(remaining);
     else await this.#replaceIdleConsumers([...topicsOf(remaining), ...readyTopics]);
   }
 
@@ -198,27 +200,39 @@ export class PrefetchLimiter implements PrefetchWorker {
   async #returnSurplusToBroker(finished: number): Promise<void> {
     const { plan, gate, control, clock } = this.#options;
     const queued = control.queuedMessages();
-    if (queued.length === 0 || (gate.mode !== 'quiescing' && queued.length <= this.#countStartingSoon(finished))) {
+    if (
+      queued.length === 0 ||
+      (gate.mode !== 'quiescing' && queued.length <= this.#estimateMessagesStartingSoon(finished))
+    ) {
       gate.setQuiescing(false);
       // Permits from a fast phase would let this worker take the whole of a later backlog.
-      if (queued.length === 0 && plan.spec.type === 'shared' && clock.now() - this.#lastActivityMs >= START_HORIZON_MS)
+      if (
+        queued.length === 0 &&
+        plan.spec.type === 'shared' &&
+        clock.now() - this.#lastActivityMs >= MAX_EXPECTED_QUEUE_WAIT_MS
+      )
         await this.#replaceIdleConsumers(control.overRequestedTopics?.() ?? []);
       return;
     }
     const topics = topicsOf(this.#nackIndividually(queued));
     const isReplaced = await this.#replaceIdleConsumers(topics);
-    if (this.#shutdown === undefined) this.#quiesceIfWorthwhile(isReplaced);
+    if (this.#shutdown === undefined) this.#pauseRunsToReturnSurplus(isReplaced);
   }
 
-  /** Estimates how many queued messages start within `START_HORIZON_MS`. An explicit `prefetch` is the minimum. */
-  #countStartingSoon(finished: number): number {
+  /** Estimates how many queued messages start within `MAX_EXPECTED_QUEUE_WAIT_MS`. An explicit `prefetch` is the minimum. */
+  #estimateMessagesStartingSoon(finished: number): number {
     const { plan, scheduler, registry, clock } = this.#options;
     if (finished === 0 && this.#freeSlots === 0)
-      this.#averageRunMs = Math.max(this.#averageRunMs ?? 0, clock.now() - (registry.newestRunMs ?? Infinity));
+      this.#averageRunMs = Math.max(this.#averageRunMs ?? 0, clock.now() - (registry.newestRunStartMs ?? Infinity));
     const runMs = this.#averageRunMs ?? 0;
-    const expected = runMs >= START_HORIZON_MS ? 0 : (scheduler.slotCount * START_HORIZON_MS) / runMs;
+    const expected =
+      runMs >= MAX_EXPECTED_QUEUE_WAIT_MS ? 0 : (scheduler.concurrencyLimit * MAX_EXPECTED_QUEUE_WAIT_MS) / runMs;
     const minimum = plan.spec.adaptivePrefetch === true ? 0 : plan.spec.prefetch;
-    return Math.max(minimum, expected, runMs >= SLOW_RUN_MS ? 0 : (finished * START_HORIZON_MS) / CHECK_INTERVAL_MS);
+    return Math.max(
+      minimum,
+      expected,
+      runMs >= SLOW_RUN_THRESHOLD_MS ? 0 : (finished * MAX_EXPECTED_QUEUE_WAIT_MS) / CHECK_INTERVAL_MS,
+    );
   }
 
   #canNackIndividually(id: MessageId): boolean {
@@ -226,7 +240,7 @@ export class PrefetchLimiter implements PrefetchWorker {
     if (!this.#hasSharedSubscription || isNonPersistent(id)) return false;
     // Attempts ignore the broker's count for producer batches and transactional handlers.
     const isCountUnused = id.batchSize > 1 || plan.transactional !== undefined;
-    return control.canReturnWithoutSideEffects || (isCountUnused && plan.spec.type === 'shared');
+    return control.returnKeepsCountsAndOrder || (isCountUnused && plan.spec.type === 'shared');
   }
 
   /** @returns the messages that stay. */
@@ -235,21 +249,21 @@ export class PrefetchLimiter implements PrefetchWorker {
     const ids: MessageId[] = [];
     const remaining: ReceivedMessage[] = [];
     for (const message of queued) {
-      if (this.#canNackIndividually(message.id) && !registry.holdsEntry(message.id)) ids.push(message.id);
+      if (this.#canNackIndividually(message.id) && !registry.isEntryQueuedOrStarted(message.id)) ids.push(message.id);
       else remaining.push(message);
     }
     if (ids.length === 0) return remaining;
     this.#isSlowHandler = true;
-    control.returnEntries(ids);
+    control.returnEntriesToBroker(ids);
     return remaining;
   }
 
   #topicsInUse(): ReadonlyMap<string, TopicUsage> {
     const { registry, control, gate, clock } = this.#options;
-    const pins = registry.topicsInUse(clock.now() + START_HORIZON_MS, gate.stopsNewRuns);
+    const pins = registry.topicsInUse(clock.now() + MAX_EXPECTED_QUEUE_WAIT_MS, gate.stopsNewRuns);
     if (!gate.isDraining)
       for (const { id } of control.queuedMessages())
-        if (id.batchSize > 1 && registry.isEntryStarted(id)) pins.set(id.topic, 'lasting');
+        if (id.batchSize > 1 && registry.hasEntryStartedProcessing(id)) pins.set(id.topic, 'lasting');
     return pins;
   }
 
@@ -270,7 +284,7 @@ export class PrefetchLimiter implements PrefetchWorker {
   }
 
   /** Starts no new run until the current ones have ended, because a busy worker would always pin its topic. */
-  #quiesceIfWorthwhile(canReplace: boolean): void {
+  #pauseRunsToReturnSurplus(canReplace: boolean): void {
     const { control, gate, scheduler, clock } = this.#options;
     if (control.replaceConsumer === undefined) return;
     const nowMs = clock.now();
@@ -278,18 +292,20 @@ export class PrefetchLimiter implements PrefetchWorker {
     const returnable = control
       .queuedMessages()
       .filter(({ id }) => pins.get(id.topic) !== 'lasting' && !isNonPersistent(id));
-    if (gate.mode !== 'quiescing') this.#underusedSinceMs = undefined;
-    else if (this.#freeSlots > 0) this.#underusedSinceMs ??= nowMs;
-    const underusedMs = nowMs - (this.#underusedSinceMs ?? nowMs);
-    const isInVain = !canReplace || underusedMs > Math.max(START_HORIZON_MS, this.#averageRunMs ?? 0);
-    const isWorthwhile = returnable.length > QUIESCE_THRESHOLD * scheduler.slotCount && nowMs >= this.#nextQuiesceMs;
+    if (gate.mode !== 'quiescing') this.#slotsIdleSinceMs = undefined;
+    else if (this.#freeSlots > 0) this.#slotsIdleSinceMs ??= nowMs;
+    const underusedMs = nowMs - (this.#slotsIdleSinceMs ?? nowMs);
+    const isInVain = !canReplace || underusedMs > Math.max(MAX_EXPECTED_QUEUE_WAIT_MS, this.#averageRunMs ?? 0);
+    const isWorthwhile =
+      returnable.length > QUEUED_PER_SLOT_TO_QUIESCE * scheduler.concurrencyLimit &&
+      nowMs >= this.#earliestNextQuiesceAtMs;
     if (isInVain || (gate.mode === 'quiescing' && !isWorthwhile))
-      this.#nextQuiesceMs =
-        nowMs + QUIESCE_BACKOFF_FACTOR * (isInVain ? Math.max(START_HORIZON_MS, underusedMs) : underusedMs);
+      this.#earliestNextQuiesceAtMs =
+        nowMs + QUIESCE_BACKOFF_FACTOR * (isInVain ? Math.max(MAX_EXPECTED_QUEUE_WAIT_MS, underusedMs) : underusedMs);
     gate.setQuiescing(isWorthwhile && !isInVain);
   }
 
-  #closeIdleTopics(): void {
+  #closeIdleConsumers(): void {
     const { plan, control, connections } = this.#options;
     this.#isSlowHandler = true;
     if (plan.spec.type === 'exclusive') return;
@@ -302,25 +318,26 @@ export class PrefetchLimiter implements PrefetchWorker {
   }
 
   /** Messages that cannot go back would wait for the longest run. If runs are usually short, this worker runs them. */
-  #startUnreturnable(remaining: readonly ReceivedMessage[]): void {
+  #runMessagesThatCannotBeReturned(remaining: readonly ReceivedMessage[]): void {
     const { gate, receiver, control } = this.#options;
-    if (remaining.length === 0 || control.canReturnWithoutSideEffects || !this.#hasUnreturnableMessages()) return;
+    if (remaining.length === 0 || control.returnKeepsCountsAndOrder || !this.#canRunQueuedBeforeDeadline()) return;
     if (gate.mode === 'running-leftovers') return;
-    gate.allowUnreturnableRuns();
+    gate.allowPrefetchedRunsInDrain();
     receiver.resume();
   }
 
-  #hasUnreturnableMessages(): boolean {
+  #canRunQueuedBeforeDeadline(): boolean {
     const { control, registry, clock } = this.#options;
     const { startedMs = 0, deadlineAtMs = 0 } = this.#shutdown ?? {};
     const runMs = this.#averageRunMs ?? Infinity;
-    if (runMs >= START_HORIZON_MS || clock.now() + runMs + START_HORIZON_MS > deadlineAtMs) return false;
+    if (runMs >= MAX_EXPECTED_QUEUE_WAIT_MS || clock.now() + runMs + MAX_EXPECTED_QUEUE_WAIT_MS > deadlineAtMs)
+      return false;
     const queued = control.queuedMessages();
     // Leftovers must neither prolong the shutdown nor begin a producer batch.
     return (
       queued.length > 0 &&
       queued.every(({ id }) => id.batchSize <= 1) &&
-      (registry.oldestRunMs ?? Infinity) <= startedMs
+      (registry.oldestRunStartMs ?? Infinity) <= startedMs
     );
   }
 }

@@ -11,13 +11,18 @@ import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } fr
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { StallRegistry } from '../system/stall-registry.js';
-import { SharedResolvers, type ExtensionContext, type SharedResolver, type RuntimeExtension } from './extension.js';
+import {
+  RefCountedResolvers,
+  type ExtensionContext,
+  type RefCountedResolver,
+  type RuntimeExtension,
+} from './extension.js';
 import { startupLogFields } from './explain/explanation-text.js';
 import type { HandlerResolver } from './plan/handler-classes.js';
 import { openSubscription } from './receive/joined-subscription.js';
-import { Dependencies } from './schedule/dependencies.js';
+import { DependencyOutages } from './schedule/dependencies.js';
 import { warnAboutDestinations } from './plan/destination-warnings.js';
-import { Lifecycle, startFailed, type RuntimeState } from './base/lifecycle.js';
+import { Lifecycle, startFailedError, type RuntimeState } from './base/lifecycle.js';
 import { PluginHost } from './hooks/plugin-host.js';
 import { OutboxRelay } from './publish/outbox-relay.js';
 import { TimedCalls } from './base/port-calls.js';
@@ -35,7 +40,7 @@ import { WorkerActivity } from './status/worker-activity.js';
 import type { SubscriptionHandle } from './subscription-handle.js';
 import { SubscriptionRunner } from './subscription-runner.js';
 import { TelemetryHost } from './hooks/telemetry-host.js';
-import { topicPublisher, type TopicPublisher } from './publish/topic-publisher.js';
+import { createTopicPublisher, type TopicPublisher } from './publish/topic-publisher.js';
 import { topologyOf, type TopologyEntry } from './explain/topology.js';
 import { explainHandler } from './explain/explanation.js';
 import type { ExplanationSettings } from './explain/explanation-types.js';
@@ -43,7 +48,7 @@ import { createEncodingContext } from './plan/audience.js';
 
 /** A handler that succeeds within this time after its signal aborts is still settled. */
 const ABORT_GRACE_MS = 1_000;
-const EXTENSION_START_DESCRIPTION = 'starting an extension such as workflows';
+const START_EXTENSION_OPERATION_NAME = 'starting an extension such as workflows';
 
 export interface DrainReport {
   /** False if the deadline passed. Interrupted messages are redelivered without using an attempt. */
@@ -63,16 +68,16 @@ export interface RuntimeInternals {
   readonly activity: () => WorkerActivity;
   /** Undefined without the `status` option. */
   readonly statusReporter: () => StatusReporter | undefined;
-  readonly resolvers: SharedResolvers;
+  readonly resolvers: RefCountedResolvers;
   /** Objects that higher layers register, so that they can find them by runtime. */
-  readonly services: Set<object>;
+  readonly registeredServices: Set<object>;
   /**
    * Once the extension is created, the runtime closes it, even if it fails to start.
    * @throws ConfigurationError, PulseworkError START_FAILED, ILLEGAL_STATE
    */
-  readonly extend: (create: (context: ExtensionContext) => RuntimeExtension) => Promise<void>;
+  readonly addExtension: (create: (context: ExtensionContext) => RuntimeExtension) => Promise<void>;
   /** Reports the runtime as starting until `work` ends. */
-  readonly whileStarting: <T>(work: () => Promise<T>) => Promise<T>;
+  readonly reportAsStartingDuring: <T>(work: () => Promise<T>) => Promise<T>;
 }
 
 /** The steps that an application adds to the life of its runtime. */
@@ -80,7 +85,7 @@ export interface ApplicationLifecycleHooks {
   /** Runs after validation, before anything is opened. */
   readonly beforeOpen?: () => Promise<void>;
   /** Runs once the runtime can publish. The handlers receive no message until it resolves. */
-  readonly beforeDeliveries?: (runtime: Runtime) => Promise<void>;
+  readonly beforeHandlersStart?: (runtime: Runtime) => Promise<void>;
   /** Runs after everything is closed, also if startup fails. */
   readonly afterClose?: () => Promise<void>;
 }
@@ -105,13 +110,13 @@ export class Runtime {
    * await runtime.drain();
    */
   static start(options: RuntimeOptions): Promise<Runtime> {
-    return Runtime.startWith(options, {});
+    return Runtime.startWithHooks(options, {});
   }
 
   /** For `startApplication`. @internal */
-  static async startWith(options: RuntimeOptions, steps: ApplicationLifecycleHooks): Promise<Runtime> {
+  static async startWithHooks(options: RuntimeOptions, steps: ApplicationLifecycleHooks): Promise<Runtime> {
     const runtime = new Runtime(planStart(options), options.resolve, steps);
-    await runtime.#whileStarting(() => runtime.#start());
+    await runtime.#reportAsStartingDuring(() => runtime.#start());
     return runtime;
   }
 
@@ -119,9 +124,9 @@ export class Runtime {
   readonly closed: Promise<void>;
   /** @internal */
   readonly [INTERNALS]: RuntimeInternals;
-  #plan: StartPlan;
+  #startPlan: StartPlan;
   readonly #lifecycleHooks: ApplicationLifecycleHooks;
-  readonly #resolver: SharedResolver;
+  readonly #handlerResolver: RefCountedResolver;
   readonly #lifecycle = new Lifecycle();
   readonly #stalls: StallRegistry;
   readonly #calls: TimedCalls;
@@ -129,45 +134,45 @@ export class Runtime {
   readonly #telemetry: TelemetryHost;
   readonly #publishers: Publishers;
   readonly #transactions: RuntimeTransactions;
-  readonly #dependencies = new Dependencies();
+  readonly #dependencyOutages = new DependencyOutages();
   readonly #runners: SubscriptionRunner[] = [];
   readonly #extensions: RuntimeExtension[] = [];
-  readonly #startingExtensions = new Map<RuntimeExtension, Promise<void>>();
-  readonly #relay: OutboxRelay | undefined;
+  readonly #startPromiseByExtension = new Map<RuntimeExtension, Promise<void>>();
+  readonly #outboxRelay: OutboxRelay | undefined;
   readonly #closedDeferred: Deferred = deferred();
   #activity: WorkerActivity | undefined;
-  #status: StatusReporter | undefined;
+  #statusReporter: StatusReporter | undefined;
   #drainResult: Promise<DrainReport> | undefined;
   #shutdown: Shutdown | undefined;
   /** Stops waiting for the subscription that is being opened. They open one at a time. */
-  #cancelOpen: ((reason: Error) => void) | undefined;
+  #cancelPendingSubscribe: ((reason: Error) => void) | undefined;
   #fatalError: Error | undefined;
-  #pendingStarts = 0;
+  #pendingStartCount = 0;
 
   private constructor(plan: StartPlan, resolver: HandlerResolver | undefined, steps: ApplicationLifecycleHooks) {
     const { clock, callTimeoutMs, logger, transport } = plan.options;
-    this.#plan = plan;
+    this.#startPlan = plan;
     this.#lifecycleHooks = steps;
     this[INTERNALS] = {
       runtime: this,
       explanationSettings: { recordsAttempts: plan.options.attemptStore !== undefined },
-      startPlan: () => this.#plan,
+      startPlan: () => this.#startPlan,
       runners: () => this.#runners,
       activity: () => (this.#activity ??= new WorkerActivity(() => this.#runners, clock, plan.fullName)),
-      statusReporter: () => this.#status,
-      resolvers: new SharedResolvers(),
-      services: new Set(),
-      extend: (create) => this.#extend(create),
-      whileStarting: (work) => this.#whileStarting(work),
+      statusReporter: () => this.#statusReporter,
+      resolvers: new RefCountedResolvers(),
+      registeredServices: new Set(),
+      addExtension: (create) => this.#addExtension(create),
+      reportAsStartingDuring: (work) => this.#reportAsStartingDuring(work),
     };
-    this.#resolver = this[INTERNALS].resolvers.share(resolver);
+    this.#handlerResolver = this[INTERNALS].resolvers.acquire(resolver);
     this.#stalls = new StallRegistry(clock, logger);
     this.#calls = new TimedCalls(clock, callTimeoutMs, this.#stalls);
     this.#plugins = new PluginHost(plan.plugins, { logger, clock, closeLimitMs: callTimeoutMs });
     this.#telemetry = new TelemetryHost(plan.options.telemetry, logger);
     const parts = { calls: this.#calls, plugins: this.#plugins, telemetry: this.#telemetry };
     const extensionConsumes = (topic: string): boolean =>
-      this.#plan.plans.slice(plan.plans.length).some(({ spec }) => subscribesTo(spec, topic));
+      this.#startPlan.plans.slice(plan.plans.length).some(({ spec }) => subscribesTo(spec, topic));
     const audience = Object.assign(createEncodingContext(plan), { extensionConsumes });
     this.#publishers = new Publishers(transport, { ...parts, audience });
     const { outbox, environment } = plan.options;
@@ -176,7 +181,15 @@ export class Runtime {
     this.#transactions = new RuntimeTransactions({ ...shared, fullName: plan.fullName });
     if (outbox !== undefined) {
       const { fullName } = plan;
-      this.#relay = new OutboxRelay({ ...parts, store: outbox.store, transport, clock, logger, random, fullName });
+      this.#outboxRelay = new OutboxRelay({
+        ...parts,
+        store: outbox.store,
+        transport,
+        clock,
+        logger,
+        random,
+        fullName,
+      });
     }
     this.closed = this.#closedDeferred.promise;
     // Awaiting `closed` is optional. The failure is also logged.
@@ -189,7 +202,7 @@ export class Runtime {
 
   /** The topics that each handler consumes from and publishes to. */
   get topology(): readonly TopologyEntry[] {
-    return topologyOf(this.#plan.plans);
+    return topologyOf(this.#startPlan.plans);
   }
 
   health(): readonly SubscriptionHealth[] {
@@ -203,7 +216,7 @@ export class Runtime {
 
   /** The state of the outbox relay. Undefined without the `outbox` option. */
   outboxHealth(): OutboxHealth | undefined {
-    return this.#relay?.health();
+    return this.#outboxRelay?.health();
   }
 
   /**
@@ -214,7 +227,7 @@ export class Runtime {
     const find = (name: string): SubscriptionHandle | undefined =>
       this.#runners.find(({ plan }) => plan.spec.subscription === subscription && subscribesTo(plan.spec, name));
     // The full names in `health()` have already passed through the `topics` function.
-    const name = find(topic) === undefined ? this.#plan.fullName(topic) : topic;
+    const name = find(topic) === undefined ? this.#startPlan.fullName(topic) : topic;
     const runner = find(name);
     if (runner !== undefined) return runner;
     throw new PulseworkError(
@@ -225,10 +238,10 @@ export class Runtime {
 
   /** Publishes outside handlers. The runtime keeps one producer per topic. */
   publisher<In>(topic: Topic<In>): TopicPublisher<In> {
-    return topicPublisher(topic, {
+    return createTopicPublisher(topic, {
       publishers: this.#publishers,
-      clock: this.#plan.options.clock,
-      fullName: this.#plan.fullName,
+      clock: this.#startPlan.options.clock,
+      fullName: this.#startPlan.fullName,
       requireOpen: () => this.#lifecycle.requireState('publish()', 'running', 'draining'),
     });
   }
@@ -269,7 +282,7 @@ export class Runtime {
     // Set the promise first, in case a plugin calls `drain()` from `onDrain`.
     const report = deferred<DrainReport>();
     this.#drainResult = report.promise;
-    this.#drain(options.deadlineMs ?? this.#plan.options.drainDeadlineMs).then(report.resolve, report.reject);
+    this.#drain(options.deadlineMs ?? this.#startPlan.options.drainDeadlineMs).then(report.resolve, report.reject);
     return this.#drainResult;
   }
 
@@ -283,23 +296,26 @@ export class Runtime {
   async #start(): Promise<void> {
     this.#lifecycle.transitionTo('starting');
     try {
-      const { transport, logger } = this.#plan.options;
+      const { transport, logger } = this.#startPlan.options;
       await this.#lifecycleHooks.beforeOpen?.();
-      transport.observe?.({ logger, stalled: (stall) => this.#status?.stalled(stall) ?? this.#stalls.stalled(stall) });
-      this.#openStatusChannel();
-      await this.#bindClasses();
+      transport.observe?.({
+        logger,
+        stalled: (stall) => this.#statusReporter?.interceptStatusTopicStall(stall) ?? this.#stalls.stalled(stall),
+      });
+      this.#createStatusReporter();
+      await this.#resolveHandlerClasses();
       await this.#openAttemptStore();
-      await this.#openTables();
-      await this.#checkTransactions();
-      for (const plan of this.#plan.plans)
+      await this.#openOutboxAndEffectStores();
+      await this.#checkTransactionSupport();
+      for (const plan of this.#startPlan.plans)
         this.#runners.push(await this.#openSubscriptionRunner(plan, { isInternal: false }));
-      if (this.#status !== undefined) await this.#status.commands.ready;
-      this.#observeNewRunners();
+      if (this.#statusReporter !== undefined) await this.#statusReporter.commandListener.pausesLoadedPromise;
+      this.#addNewRunnersToStatus();
       const control = this.#createRuntimeControl();
       this.#telemetry.start(control);
       await this.#plugins.start(control);
     } catch (error) {
-      const { clock, logger, drainDeadlineMs } = this.#plan.options;
+      const { clock, logger, drainDeadlineMs } = this.#startPlan.options;
       await this.#closeAll(new Shutdown(clock, logger, drainDeadlineMs));
       this.#lifecycle.transitionTo('failed');
       this.#closedDeferred.reject(toError(error));
@@ -307,14 +323,14 @@ export class Runtime {
     }
     this.#lifecycle.transitionTo('running');
     const runners = [...this.#runners];
-    const { beforeDeliveries } = this.#lifecycleHooks;
-    if (beforeDeliveries === undefined) for (const runner of runners) runner.start();
-    this.#relay?.start();
-    this.#status?.enter('running');
+    const { beforeHandlersStart } = this.#lifecycleHooks;
+    if (beforeHandlersStart === undefined) for (const runner of runners) runner.start();
+    this.#outboxRelay?.start();
+    this.#statusReporter?.setWorkerState('running');
     this.#logStart();
-    if (beforeDeliveries === undefined) return;
+    if (beforeHandlersStart === undefined) return;
     try {
-      await beforeDeliveries(this);
+      await beforeHandlersStart(this);
     } catch (error) {
       await this.drain();
       throw error;
@@ -323,39 +339,39 @@ export class Runtime {
   }
 
   #logStart(): void {
-    const { options, plans } = this.#plan;
+    const { options, plans } = this.#startPlan;
     const { logger, transport } = options;
     logger.info('runtime started', { transport: transport.name, handlers: plans.map(({ name }) => name) });
     for (const plan of plans)
       logger.info('handler started', startupLogFields(explainHandler(plan, this[INTERNALS].explanationSettings)));
   }
 
-  #openStatusChannel(): void {
-    if (this.#plan.options.status === false) return;
+  #createStatusReporter(): void {
+    if (this.#startPlan.options.status === false) return;
     const { runners, activity } = this[INTERNALS];
     const health = { stalls: () => this.stalls(), outboxHealth: () => this.outboxHealth() };
-    this.#status = new StatusReporter(this.#plan, { runners, activity: activity(), ...health });
+    this.#statusReporter = new StatusReporter(this.#startPlan, { runners, activity: activity(), ...health });
   }
 
-  #observeNewRunners(): void {
+  #addNewRunnersToStatus(): void {
     this.#activity?.watchNewRunners();
-    this.#status?.commands.applyPauses();
-    this.#status?.publish();
+    this.#statusReporter?.commandListener.applyPauses();
+    this.#statusReporter?.publishReport();
   }
 
-  async #whileStarting<T>(work: () => Promise<T>): Promise<T> {
-    this.#pendingStarts += 1;
+  async #reportAsStartingDuring<T>(work: () => Promise<T>): Promise<T> {
+    this.#pendingStartCount += 1;
     try {
       return await work();
     } finally {
-      this.#pendingStarts -= 1;
+      this.#pendingStartCount -= 1;
     }
   }
 
   /** Starts extensions one at a time, so that each is validated against the handlers of the earlier ones. */
-  #extend(create: (context: ExtensionContext) => RuntimeExtension): Promise<void> {
-    this.#lifecycle.requireState(EXTENSION_START_DESCRIPTION, 'running');
-    const { options, fullName } = this.#plan;
+  #addExtension(create: (context: ExtensionContext) => RuntimeExtension): Promise<void> {
+    this.#lifecycle.requireState(START_EXTENSION_OPERATION_NAME, 'running');
+    const { options, fullName } = this.#startPlan;
     const context = { options, publishers: this.#publishers, telemetry: this.#telemetry, fullName };
     const extension = create({
       ...context,
@@ -363,10 +379,10 @@ export class Runtime {
       stalls: this.#stalls,
       globalGuard: systemGlobalGuard,
     });
-    const starting = Promise.allSettled(this.#startingExtensions.values())
+    const starting = Promise.allSettled(this.#startPromiseByExtension.values())
       .then(() => this.#startExtension(extension))
-      .finally(() => this.#startingExtensions.delete(extension));
-    this.#startingExtensions.set(extension, starting);
+      .finally(() => this.#startPromiseByExtension.delete(extension));
+    this.#startPromiseByExtension.set(extension, starting);
     return starting;
   }
 
@@ -374,35 +390,35 @@ export class Runtime {
   async #startExtension(extension: RuntimeExtension): Promise<void> {
     const runners: SubscriptionRunner[] = [];
     try {
-      this.#lifecycle.requireState(EXTENSION_START_DESCRIPTION, 'running');
-      const { plan, added } = planAdditionalHandlers(this.#plan, extension.handlers);
+      this.#lifecycle.requireState(START_EXTENSION_OPERATION_NAME, 'running');
+      const { plan, added } = planAdditionalHandlers(this.#startPlan, extension.handlers);
       for (const each of added) {
         runners.push(await this.#openSubscriptionRunner(each, { isInternal: true }));
-        this.#lifecycle.requireState(EXTENSION_START_DESCRIPTION, 'running');
+        this.#lifecycle.requireState(START_EXTENSION_OPERATION_NAME, 'running');
       }
-      this.#plan = plan;
+      this.#startPlan = plan;
     } catch (error) {
-      const { clock, logger } = this.#plan.options;
+      const { clock, logger } = this.#startPlan.options;
       await closeHandlers(new Shutdown(clock, logger, Infinity), runners, [extension]);
-      this.#lifecycle.requireState(EXTENSION_START_DESCRIPTION, 'running');
+      this.#lifecycle.requireState(START_EXTENSION_OPERATION_NAME, 'running');
       throw error;
     }
     // No await from the last state check on: a drain sees either all of the extension or none of it.
     this.#runners.push(...runners);
     this.#extensions.push(extension);
-    this.#observeNewRunners();
+    this.#addNewRunnersToStatus();
     for (const runner of runners) runner.start();
     extension.start();
   }
 
-  async #bindClasses(): Promise<void> {
+  async #resolveHandlerClasses(): Promise<void> {
     const problems: string[] = [];
-    for (const handlers of this.#plan.classes) {
+    for (const handlers of this.#startPlan.classes) {
       try {
-        await handlers.resolve(this.#resolver, this.#plan.options.logger);
+        await handlers.resolve(this.#handlerResolver, this.#startPlan.options.logger);
       } catch (error) {
         if (error instanceof ConfigurationError) problems.push(...error.problems);
-        else throw startFailed(`class ${handlers.handlerClass.name} could not be resolved`, error);
+        else throw startFailedError(`class ${handlers.handlerClass.name} could not be resolved`, error);
       }
     }
     if (problems.length > 0) throw new ConfigurationError(problems);
@@ -410,17 +426,17 @@ export class Runtime {
 
   /** Must precede subscribing, so that earlier attempts are known when messages arrive. */
   /** Classic and scalable topics have separate transaction coordinators. */
-  async #checkTransactions(): Promise<void> {
+  async #checkTransactionSupport(): Promise<void> {
     for (const scalable of [false, true]) {
-      const first = this.#plan.plans.find(
+      const first = this.#startPlan.plans.find(
         ({ transactional, spec }) => transactional !== undefined && spec.topics.some(isScalableTopic) === scalable,
       );
-      if (first !== undefined) await this.#transactions.checkSupport(first.name, scalable);
+      if (first !== undefined) await this.#transactions.checkBrokerSupport(first.name, scalable);
     }
   }
 
   async #openAttemptStore(): Promise<void> {
-    const { attemptStore: store, logger } = this.#plan.options;
+    const { attemptStore: store, logger } = this.#startPlan.options;
     if (store === undefined) return;
     try {
       const { records, suspects } = await this.#calls.run(
@@ -430,14 +446,14 @@ export class Runtime {
       );
       logger.info('attempt store opened', { store: store.name, records, suspects });
     } catch (error) {
-      throw startFailed(`attempt store ${store.name}`, error);
+      throw startFailedError(`attempt store ${store.name}`, error);
     }
   }
 
   /** The relay and the handlers need their tables as soon as they start. */
-  async #openTables(): Promise<void> {
-    const { outbox } = this.#plan.options;
-    const stores = this.#plan.plans.flatMap(({ effects }) => effects?.store ?? []);
+  async #openOutboxAndEffectStores(): Promise<void> {
+    const { outbox } = this.#startPlan.options;
+    const stores = this.#startPlan.plans.flatMap(({ effects }) => effects?.store ?? []);
     const places = [
       ...(outbox === undefined ? [] : [['outbox', outbox.store] as const]),
       ...[...new Set(stores)].map((store) => ['effect store', store] as const),
@@ -453,7 +469,7 @@ export class Runtime {
           `the ${kind} ${store.name}`,
         );
       } catch (error) {
-        throw startFailed(`${kind} ${store.name}`, error);
+        throw startFailedError(`${kind} ${store.name}`, error);
       }
   }
 
@@ -461,7 +477,7 @@ export class Runtime {
     plan: StartPlan['plans'][number],
     { isInternal }: { isInternal: boolean },
   ): Promise<SubscriptionRunner> {
-    const { options, fullName } = this.#plan;
+    const { options, fullName } = this.#startPlan;
     const what = `subscription ${JSON.stringify(plan.spec.subscription)} on ${describeTopics(plan.spec)}`;
     let opening: Promise<Subscription> | undefined;
     try {
@@ -469,7 +485,7 @@ export class Runtime {
       for (const topic of [...(plan.publishes ?? [])].filter(isScalableTopic))
         await options.transport.hasScalableTopic?.(topic);
       const subscription = await new Promise<Subscription>((resolve, reject) => {
-        this.#cancelOpen = reject;
+        this.#cancelPendingSubscribe = reject;
         this.#calls.run(`opening ${what}`, () => (opening = openSubscription(plan, options))).then(resolve, reject);
       });
       const parts = {
@@ -479,7 +495,13 @@ export class Runtime {
         calls: this.#calls,
         stalls: this.#stalls,
       };
-      const shared = { options, ...parts, dependencies: this.#dependencies, fullName, isInternal };
+      const shared = {
+        options,
+        ...parts,
+        dependencies: this.#dependencyOutages,
+        fullName,
+        isExtensionHandler: isInternal,
+      };
       warnAboutDestinations(plan, options);
       return new SubscriptionRunner(plan, subscription, {
         ...shared,
@@ -488,13 +510,13 @@ export class Runtime {
     } catch (error) {
       // Close a subscription that opens after a timeout or cancellation.
       void opening?.then((late) => late.close()).catch(() => undefined);
-      throw startFailed(`handler ${JSON.stringify(plan.name)} cannot start: ${what}`, error);
+      throw startFailedError(`handler ${JSON.stringify(plan.name)} cannot start: ${what}`, error);
     }
   }
 
   /** The view of the runtime for plugins and telemetry. */
   #createRuntimeControl(): RuntimeControl & Pick<Runtime, typeof INTERNALS> {
-    const { clock, logger, transport } = this.#plan.options;
+    const { clock, logger, transport } = this.#startPlan.options;
     return {
       [INTERNALS]: this[INTERNALS],
       clock,
@@ -503,7 +525,7 @@ export class Runtime {
       health: () => this.health(),
       outboxHealth: () => this.outboxHealth(),
       stalls: () => this.stalls(),
-      isStarting: () => this.#pendingStarts > 0,
+      isStarting: () => this.#pendingStartCount > 0,
       drain: async () => this.drain(),
       close: async () => this.close(),
     };
@@ -512,25 +534,25 @@ export class Runtime {
   #stopOnFatalError(handler: string, error: Error): void {
     const message = `handler ${JSON.stringify(handler)} asked to stop: ${error.message}`;
     this.#fatalError ??= new PulseworkError('HANDLER_REQUESTED_STOP', message, { cause: error });
-    this.#plan.options.logger.error('runtime stopping because a handler returned fatal()', { handler, error });
+    this.#startPlan.options.logger.error('runtime stopping because a handler returned fatal()', { handler, error });
     if (this.#lifecycle.state === 'running') void this.drain();
   }
 
   async #drain(deadlineMs: number): Promise<DrainReport> {
-    const { clock, logger } = this.#plan.options;
+    const { clock, logger } = this.#startPlan.options;
     logger.info('runtime draining', { deadlineMs });
     const shutdown = new Shutdown(clock, logger, deadlineMs);
     this.#shutdown = shutdown;
-    this.#cancelOpen?.(new Error('the runtime is shutting down'));
+    this.#cancelPendingSubscribe?.(new Error('the runtime is shutting down'));
     this.#telemetry.drain();
-    this.#status?.enter('draining');
+    this.#statusReporter?.setWorkerState('draining');
     const handled = Promise.all([
       this.#plugins.drain(),
       ...this.#runners.map((runner) => runner.drain(deadlineMs)),
       ...this.#extensions.map((extension) => extension.drain()),
     ]);
     // Drain the relay last, so that it can still publish messages from the final handlers.
-    const quiet = handled.then(() => Promise.all([this.#transactions.whenIdle(), this.#relay?.drain()]));
+    const quiet = handled.then(() => Promise.all([this.#transactions.whenIdle(), this.#outboxRelay?.drain()]));
     const complete = await endsWithin(clock, quiet, Infinity, shutdown.deadline);
     if (!complete) {
       const reason = new PulseworkError(
@@ -545,46 +567,47 @@ export class Runtime {
     if (stillRunning.length > 0)
       logger.warn('handlers were still running when the runtime closed', { handlers: stillRunning });
     await this.#closeAll(shutdown);
-    this.#finish();
+    this.#markClosedOrFailed();
     return { complete, stillRunning };
   }
 
-  #finish(): void {
+  #markClosedOrFailed(): void {
     this.#lifecycle.transitionTo(this.#fatalError === undefined ? 'closed' : 'failed');
-    this.#plan.options.logger.info('runtime closed', { state: this.#lifecycle.state });
+    this.#startPlan.options.logger.info('runtime closed', { state: this.#lifecycle.state });
     if (this.#fatalError === undefined) this.#closedDeferred.resolve();
     else this.#closedDeferred.reject(this.#fatalError);
   }
 
   /** Closes resources in reverse order of opening. Failures are logged and skipped. */
   async #closeAll(shutdown: Shutdown): Promise<void> {
-    const { transport, attemptStore, clock } = this.#plan.options;
+    const { transport, attemptStore, clock } = this.#startPlan.options;
     const closePort = (port: string, close: () => Promise<void>): Promise<boolean> =>
       shutdown.close(port, () => this.#calls.run(`closing the ${port}`, close, `the ${port}`));
     this.#stalls.close();
     this.#activity?.close();
-    const lastReport = this.#status?.close();
+    const lastReport = this.#statusReporter?.close();
     await closeHandlers(shutdown, this.#runners, this.#extensions);
-    await shutdown.close('extension', () => Promise.allSettled(this.#startingExtensions.values()));
+    await shutdown.close('extension', () => Promise.allSettled(this.#startPromiseByExtension.values()));
     // Do not wait for publishes past the deadline. The next leader repeats them.
-    if (this.#relay !== undefined) await endsWithin(clock, this.#relay.drain(), ABORT_GRACE_MS, shutdown.forced);
+    if (this.#outboxRelay !== undefined)
+      await endsWithin(clock, this.#outboxRelay.drain(), ABORT_GRACE_MS, shutdown.forced);
     await shutdown.close('publishers', () => this.#publishers.close());
     if (lastReport !== undefined) await shutdown.close('status channel', () => lastReport);
     if (!(await closePort('transport', () => transport.close())))
       await shutdown.close('transport', () => this.#destroyTransport());
     if (attemptStore !== undefined) await closePort('attempt store', () => attemptStore.close());
-    await closePort('resolver', () => this.#resolver.close());
+    await closePort('resolver', () => this.#handlerResolver.close());
     await this.#plugins.close(shutdown);
     const { afterClose } = this.#lifecycleHooks;
     if (afterClose !== undefined) await closePort('application', afterClose);
     await shutdown.end();
-    for (const extension of [...this.#extensions, ...this.#startingExtensions.keys()]) extension.destroy();
+    for (const extension of [...this.#extensions, ...this.#startPromiseByExtension.keys()]) extension.destroy();
     this.#telemetry.close();
     this.#calls.close();
   }
 
   #destroyTransport(): undefined {
-    const { transport, logger } = this.#plan.options;
+    const { transport, logger } = this.#startPlan.options;
     if (transport.destroy === undefined) return;
     logger.warn('closing the transport by force; unacknowledged messages will be redelivered');
     transport.destroy();

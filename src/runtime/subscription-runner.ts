@@ -3,7 +3,7 @@ import { toError } from '../core/base/errors.js';
 import type { MessageKey } from '../core/message/message.js';
 import type { BlockedKey, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
-import type { RunMeter } from './hooks/run-meter.js';
+import type { OutcomeCounter } from './hooks/run-meter.js';
 import { createPipeline, type Pipeline, type RunnerContext } from './pipeline.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
 import { JoinedSubscription } from './receive/joined-subscription.js';
@@ -13,8 +13,8 @@ export class SubscriptionRunner {
   readonly plan: HandlerPlan;
   readonly #pipeline: Pipeline;
   #drainPromise: Promise<void> | undefined;
-  #hasLocalPause = false;
-  #hasSharedPause = false;
+  #isPausedLocally = false;
+  #isPausedOnAllWorkers = false;
 
   constructor(plan: HandlerPlan, subscription: Subscription, context: RunnerContext) {
     this.plan = plan;
@@ -24,7 +24,7 @@ export class SubscriptionRunner {
   start(): void {
     const { subscription, stalls, connections, scheduler, loop } = this.#pipeline;
     subscription.onState((change) => {
-      stalls.stateChanged(change);
+      stalls.onSubscriptionStateChanged(change);
       // The broker sends the messages of a standby consumer to the new active consumer.
       if (change.state !== 'lost' && change.state !== 'standby') connections.set(change);
       else if (connections.markDisconnected(change.topic)) scheduler.connectionLost(change.topic);
@@ -33,19 +33,19 @@ export class SubscriptionRunner {
   }
 
   pause(): void {
-    this.#hasLocalPause = true;
+    this.#isPausedLocally = true;
     this.#updatePause();
   }
 
   resume(): void {
-    this.#hasLocalPause = false;
+    this.#isPausedLocally = false;
     this.#updatePause();
   }
 
   /** The pause of all workers. It is separate, so that a `resume()` in the application cannot lift it. */
-  setSharedPause(isPaused: boolean): void {
-    if (isPaused === this.#hasSharedPause) return;
-    this.#hasSharedPause = isPaused;
+  setAllWorkersPause(isPaused: boolean): void {
+    if (isPaused === this.#isPausedOnAllWorkers) return;
+    this.#isPausedOnAllWorkers = isPaused;
     this.#updatePause();
   }
 
@@ -65,7 +65,7 @@ export class SubscriptionRunner {
     return this.#pipeline.registry.waitingRetries();
   }
 
-  get meter(): RunMeter {
+  get meter(): OutcomeCounter {
     return this.#pipeline.meter;
   }
 
@@ -77,7 +77,7 @@ export class SubscriptionRunner {
 
   /** Number of deliveries whose handler or settlement is in progress. */
   get runningCount(): number {
-    return this.#pipeline.slots.inProgress;
+    return this.#pipeline.slots.inProgressCount;
   }
 
   health(): SubscriptionHealth {
@@ -90,23 +90,23 @@ export class SubscriptionRunner {
       subscription: plan.spec.subscription,
       topics: plan.spec.pattern === undefined ? plan.spec.topics : connections.connectedTopics,
       state: this.#drainPromise === undefined ? working : 'draining',
-      reason: degradedBy ?? this.#endReason(),
+      reason: degradedBy ?? this.#terminatedTopicsReason(),
       pausedBy: pauses.reasons,
       dependenciesDown: outage.downDependencies,
       ...counts,
-      oldestRunMs: this.#ageMs(registry.oldestRunMs),
-      lastDeliveryMs: invoker.lastRunMs,
+      oldestRunMs: this.#ageMs(registry.oldestRunStartMs),
+      lastDeliveryMs: invoker.lastRunStartedMs,
       held: registry.delayedNackCount,
-      oldestFailureMs: this.#ageMs(registry.oldestFailureMs),
+      oldestFailureMs: this.#ageMs(registry.oldestFailureAtMs),
       deliveryPause: this.#pipeline.deliveryPause?.health,
-      backlog: this.#readStatus('backlog', () => subscription.backlog?.()),
+      backlog: this.#tryReadTransportStatus('backlog', () => subscription.backlog?.()),
     };
   }
 
   /** Finishes started producer batches and stops receiving. Resolves when all runs and settlements have finished. */
   drain(deadlineMs: number): Promise<void> {
     this.#drainPromise ??= this.#pipeline.loop.drain(deadlineMs);
-    this.#pipeline.invoker.flush();
+    this.#pipeline.invoker.flushBatches();
     return this.#drainPromise;
   }
 
@@ -130,31 +130,31 @@ export class SubscriptionRunner {
 
   #updatePause(): void {
     const { pauses, outage, limiter, loop } = this.#pipeline;
-    if (this.#hasLocalPause || this.#hasSharedPause) {
+    if (this.#isPausedLocally || this.#isPausedOnAllWorkers) {
       if (pauses.set('operator', true)) outage.releaseProbes();
-      limiter?.onActivity();
+      limiter?.ensureCheckScheduled();
     } else if (pauses.set('operator', false)) loop.wake();
   }
 
   #degradedReason(blocked: number): string | undefined {
     const { receiver, pauses, connections, deadLetters, stalls } = this.#pipeline;
-    if (receiver.hasEnded)
+    if (receiver.hasSubscriptionEnded)
       return 'the transport closed the subscription unexpectedly; restart the worker to resume consuming';
     if (pauses.has('abandoned-runs')) return 'too many timed-out handlers are still running (more than "concurrency")';
     if (connections.suspendedPartitions.length > 0)
       return `the broker of ${connections.suspendedPartitions.join(', ')} does not support ordered nacks ("orderedNegativeAck: required"), so consumption is suspended; use "best-effort"`;
     if (blocked > 0) return `failed messages that need manual intervention: ${blocked}`;
-    return deadLetters.degradedReason ?? stalls.reason;
+    return deadLetters.degradedReason ?? stalls.stallReason;
   }
 
   /** Terminated topics are healthy, but no more messages will arrive. */
-  #endReason(): string | undefined {
-    const hasEnded = this.#readStatus('end', () => this.#pipeline.subscription.hasReachedEnd?.());
+  #terminatedTopicsReason(): string | undefined {
+    const hasEnded = this.#tryReadTransportStatus('end', () => this.#pipeline.subscription.hasReachedEnd?.());
     return hasEnded === true ? 'all of its topics were terminated, and everything on them is acknowledged' : undefined;
   }
 
   /** A transport error must not fail the whole health report. */
-  #readStatus<T>(name: string, read: () => T): T | undefined {
+  #tryReadTransportStatus<T>(name: string, read: () => T): T | undefined {
     try {
       return read();
     } catch (error) {

@@ -7,20 +7,20 @@ import type { RuntimeStall } from '../ports/stall-slot.js';
 import type { SubscriptionState } from '../ports/transport.js';
 import type { StallRegistry } from '../system/stall-registry.js';
 import { OperationStalls } from './base/operation-stalls.js';
-import { STORE_RETRY_MS } from './invoke/attempt-recorder.js';
+import { STORE_RETRY_DELAY_MS } from './invoke/attempt-recorder.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
 import { RECEIVE_RETRY_MS } from './receive/receive-retry.js';
 
 /** A failure that has not recurred within this many retry intervals is over. */
-const RETRY_INTERVALS_UNTIL_EXPIRY = 3;
+const STALL_TTL_IN_RETRY_INTERVALS = 3;
 /** Calls to an idempotency or effect store are retried with their message, at no fixed interval. */
-const HANDLER_STORE_RETRY_MS = 30_000;
+const ASSUMED_STORE_RETRY_INTERVAL_MS = 30_000;
 
 /** Full queues pause a healthy worker too. Its runs may be long, so only this long without progress is a stall. */
-const BACKPRESSURE_GRACE_MS = 60_000;
+const BACKPRESSURE_STALL_THRESHOLD_MS = 60_000;
 const BACKPRESSURE_REASONS: readonly PauseReason[] = ['held-full', 'lane-full'];
 
-const PAUSE_CAUSES: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> = {
+const DESCRIPTION_BY_PAUSE_REASON: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> = {
   outage: 'a dependency is down',
   'held-full': 'the messages waiting for a retry have reached "maxHeld" or "maxHeldBytes"',
   'lane-full': 'too many messages of one key are waiting; see "fullKey" in health',
@@ -31,65 +31,71 @@ const PAUSE_CAUSES: Readonly<Record<Exclude<PauseReason, 'operator'>, string>> =
 export class SubscriptionStalls {
   readonly attemptStoreStalls: OperationStalls;
   /** The handler's idempotency or effect store. */
-  readonly handlerStoreStalls: OperationStalls;
+  readonly idempotencyOrEffectStoreStalls: OperationStalls;
   readonly #receiveStalls: OperationStalls;
   readonly #plan: HandlerPlan;
   readonly #registry: StallRegistry;
-  readonly #scope: Pick<RuntimeStall, 'handler' | 'subscription'>;
+  readonly #handlerAndSubscription: Pick<RuntimeStall, 'handler' | 'subscription'>;
   /** Ends the stall of a topic name or a pause reason. */
-  readonly #clearCallbacks = new Map<string, () => void>();
+  readonly #clearStallCallbackByKey = new Map<string, () => void>();
 
-  #hasDelayed = false;
+  #hasDelayedDeliveries = false;
 
   constructor(plan: HandlerPlan, stalls: StallRegistry, clock: Clock) {
     this.#plan = plan;
     this.#registry = stalls;
-    this.#scope = { handler: plan.name, subscription: plan.spec.subscription };
+    this.#handlerAndSubscription = { handler: plan.name, subscription: plan.spec.subscription };
     const retried = (kind: RuntimeStall['kind'], intervalMs: number): OperationStalls =>
       new OperationStalls({
         clock,
         stalls,
-        scope: { ...this.#scope, kind },
-        expiryMs: RETRY_INTERVALS_UNTIL_EXPIRY * intervalMs,
+        scope: { ...this.#handlerAndSubscription, kind },
+        expiryMs: STALL_TTL_IN_RETRY_INTERVALS * intervalMs,
       });
-    this.attemptStoreStalls = retried('storage', STORE_RETRY_MS);
-    this.handlerStoreStalls = retried('storage', HANDLER_STORE_RETRY_MS);
+    this.attemptStoreStalls = retried('storage', STORE_RETRY_DELAY_MS);
+    this.idempotencyOrEffectStoreStalls = retried('storage', ASSUMED_STORE_RETRY_INTERVAL_MS);
     this.#receiveStalls = retried('connection', RECEIVE_RETRY_MS);
   }
 
   /** Why the handler is stalled. A pause or a slow call is often the symptom of another stall, which takes precedence. */
-  get reason(): string | undefined {
+  get stallReason(): string | undefined {
     const stalls = this.#registry.list().filter((stall) => this.#isAffectedBy(stall));
     return (stalls.find(({ kind }) => kind !== 'paused' && kind !== 'slow-call') ?? stalls[0])?.reason;
   }
 
-  stateChanged({ topic, state, isFinished = false }: SubscriptionState): void {
+  onSubscriptionStateChanged({ topic, state, isFinished = false }: SubscriptionState): void {
     // Under a pattern, `lost` also means that the topic was deleted. Only the transport can tell the difference.
     if (this.#plan.spec.pattern !== undefined) return;
     if (state !== 'lost' || isFinished) return this.#clearStall(topic);
-    if (this.#clearCallbacks.has(topic)) return;
+    if (this.#clearStallCallbackByKey.has(topic)) return;
     const error = new Error(`the consumer of ${topic} is disconnected; check the broker and the network`);
-    this.#clearCallbacks.set(
+    this.#clearStallCallbackByKey.set(
       topic,
-      this.#registry.stalled({ ...this.#scope, kind: 'connection', topic, error, fallback: true }),
+      this.#registry.stalled({ ...this.#handlerAndSubscription, kind: 'connection', topic, error, fallback: true }),
     );
   }
 
-  pauseChanged(reason: PauseReason, paused: boolean, dependenciesDown: readonly string[]): void {
+  onPauseChanged(reason: PauseReason, paused: boolean, dependenciesDown: readonly string[]): void {
     this.#clearStall(reason);
     if (!paused || reason === 'operator') return;
     const names = reason === 'outage' ? ` (${dependenciesDown.join(', ') || 'the broker or an output topic'})` : '';
-    const error = new Error(`the subscription is paused: ${PAUSE_CAUSES[reason]}${names}`);
-    const graceMs = BACKPRESSURE_REASONS.includes(reason) && !this.#hasDelayed ? BACKPRESSURE_GRACE_MS : undefined;
-    this.#clearCallbacks.set(reason, this.#registry.stalled({ ...this.#scope, kind: 'paused', error, graceMs }));
+    const error = new Error(`the subscription is paused: ${DESCRIPTION_BY_PAUSE_REASON[reason]}${names}`);
+    const graceMs =
+      BACKPRESSURE_REASONS.includes(reason) && !this.#hasDelayedDeliveries
+        ? BACKPRESSURE_STALL_THRESHOLD_MS
+        : undefined;
+    this.#clearStallCallbackByKey.set(
+      reason,
+      this.#registry.stalled({ ...this.#handlerAndSubscription, kind: 'paused', error, graceMs }),
+    );
   }
 
   /** Restarts the stall of a full queue after progress, or with the usual grace period once a message is delayed. */
   updateBackpressure(hasProgressed: boolean, hasDelayed: boolean): void {
-    if (!hasProgressed && (!hasDelayed || this.#hasDelayed)) return;
-    this.#hasDelayed = hasDelayed;
+    if (!hasProgressed && (!hasDelayed || this.#hasDelayedDeliveries)) return;
+    this.#hasDelayedDeliveries = hasDelayed;
     for (const reason of BACKPRESSURE_REASONS)
-      if (this.#clearCallbacks.has(reason)) this.pauseChanged(reason, true, []);
+      if (this.#clearStallCallbackByKey.has(reason)) this.onPauseChanged(reason, true, []);
   }
 
   receiveFailed(error: Error): void {
@@ -97,15 +103,15 @@ export class SubscriptionStalls {
   }
 
   close(): void {
-    for (const key of this.#clearCallbacks.keys()) this.#clearStall(key);
+    for (const key of this.#clearStallCallbackByKey.keys()) this.#clearStall(key);
     this.attemptStoreStalls.close();
-    this.handlerStoreStalls.close();
+    this.idempotencyOrEffectStoreStalls.close();
     this.#receiveStalls.close();
   }
 
   #clearStall(key: string): void {
-    this.#clearCallbacks.get(key)?.();
-    this.#clearCallbacks.delete(key);
+    this.#clearStallCallbackByKey.get(key)?.();
+    this.#clearStallCallbackByKey.delete(key);
   }
 
   #isAffectedBy({ kind, handler, subscription, topic }: StallHealth): boolean {

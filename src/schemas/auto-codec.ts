@@ -7,7 +7,7 @@ import { jsonFormat } from './json-schema-codec.js';
 import { createKeyValueCodec } from './key-value-codec.js';
 import { losslessJsonCodec } from './lossless-json-codec.js';
 import { PRIMITIVE_CODECS } from './primitive-codecs.js';
-import { memoizePerSchema, schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
+import { memoizePerSchema, createSchemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 import { TIME_CODECS } from './time-codecs.js';
 
 export interface AutoCodec extends Codec {
@@ -19,7 +19,7 @@ export interface AutoCodec extends Codec {
   codecFor(schema: SchemaInfo): SchemaCodec;
 }
 
-const OPTIONAL_FORMATS: Readonly<Record<string, string>> = {
+const IMPORT_HINT_BY_SCHEMA_TYPE: Readonly<Record<string, string>> = {
   avro: 'avroFormat from pulsework/avro',
   'protobuf-native': 'protobufFormat from pulsework/protobuf',
 };
@@ -40,10 +40,11 @@ export function autoCodec(...formats: readonly SchemaFormat[]): AutoCodec {
       const { key, value } = splitKeyValueSchema(schema);
       return createKeyValueCodec(schema, codecFor(key), codecFor(value));
     }
-    const missing = OPTIONAL_FORMATS[schema.type];
+    const missing = IMPORT_HINT_BY_SCHEMA_TYPE[schema.type];
     if (missing !== undefined) throw new PulseworkError('NOT_SUPPORTED', `pass ${missing} to autoCodec()`);
     return (
-      [...PRIMITIVE_CODECS, ...TIME_CODECS].find(({ name }) => name === schema.type) ?? schemaCodec(schema, bytesCodec)
+      [...PRIMITIVE_CODECS, ...TIME_CODECS].find(({ name }) => name === schema.type) ??
+      createSchemaCodec(schema, bytesCodec)
     );
   });
   return {

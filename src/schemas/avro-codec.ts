@@ -1,16 +1,16 @@
 // The codec for Pulsar's AVRO schema.
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
-import { AvroBinary } from './avro-binary.js';
+import { AvroBinarySerializer } from './avro-binary.js';
 import { editAvro } from './avro-edit.js';
-import { avroReader } from './avro-reader.js';
+import { createAvroReader } from './avro-reader.js';
 import {
-  declaredSchema,
-  registeredSchema,
+  buildRecordSchema,
+  parseRegisteredSchema,
   type AvroDefinition,
   type DeriveOptions,
   type RecordSchema,
 } from './record-schema.js';
-import { loadedFormats, schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
+import { loadedFormatBySchemaType, createSchemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 
 /**
  * Creates a codec for Pulsar's AVRO schema from a validator or an Avro definition.
@@ -24,21 +24,22 @@ export function avroCodec<S extends StandardJSONSchemaV1>(
 ): SchemaCodec<StandardJSONSchemaV1.InferInput<S>>;
 export function avroCodec<T = unknown>(definition: AvroDefinition): SchemaCodec<T>;
 export function avroCodec(source: unknown, options?: DeriveOptions): SchemaCodec {
-  return codecOf(declaredSchema('avro', source, options));
+  return createAvroCodec(buildRecordSchema('avro', source, options));
 }
 
 /** Adds Avro to `autoCodec`. */
 export const avroFormat: SchemaFormat = (schema) =>
-  schema.type === 'avro' ? codecOf(registeredSchema(schema)) : undefined;
+  schema.type === 'avro' ? createAvroCodec(parseRegisteredSchema(schema)) : undefined;
 
-function codecOf({ schema, root }: RecordSchema): SchemaCodec {
-  const binary = new AvroBinary({ schema, root });
-  return schemaCodec(schema, {
+function createAvroCodec({ schema, rootType }: RecordSchema): SchemaCodec {
+  const binary = new AvroBinarySerializer({ schema, rootType });
+  return createSchemaCodec(schema, {
     encode: (value) => binary.encode(value),
-    decode: avroReader(binary, root),
-    resolve: (writer) => avroReader(new AvroBinary(registeredSchema(writer)), root),
+    decode: createAvroReader(binary, rootType),
+    decoderForWriterSchema: (writer) =>
+      createAvroReader(new AvroBinarySerializer(parseRegisteredSchema(writer)), rootType),
     edit: (bytes, shown, edited) => editAvro(binary, bytes, shown, edited),
   });
 }
 
-loadedFormats.set('avro', avroFormat);
+loadedFormatBySchemaType.set('avro', avroFormat);

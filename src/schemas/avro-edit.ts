@@ -1,91 +1,125 @@
 // Applies an edit to Avro data. Decoded values do not tell a union's branch, so unchanged parts are copied as stored.
 import { toError } from '../core/base/errors.js';
 import type { AvroType } from '../core/message/avro-schema.js';
-import { memberName, type AvroBinary, type BinaryItem, type BinaryMap } from './avro-binary.js';
+import {
+  generatedMemberName,
+  type AvroBinarySerializer,
+  type AvscCollectionItem,
+  type AvscMap,
+} from './avro-binary.js';
 import {
   UnknownFieldError,
   definedEntries,
   withFieldNameInErrors,
   isUnchanged,
-  matchItems,
-  unwrapBytes,
+  findOriginalItemIndexes,
+  unwrapBase64Object,
 } from './edits.js';
-import { withoutNumberTexts } from './lossless-json-codec.js';
-import { convert, fieldValue, isPlainObject, mapValues, rankBranches, type Fields } from './record-values.js';
+import { unwrapRawJsonNumbers } from './lossless-json-codec.js';
+import {
+  convertValue,
+  fieldValueOrDefault,
+  isPlainObject,
+  mapValues,
+  rankUnionBranches,
+  type Fields,
+} from './record-values.js';
 
 /** A part of the original, in avsc's representation and as it was shown. */
-interface OriginalValue {
-  readonly stored: unknown;
-  readonly shown: unknown;
+interface ValueBeforeEdit {
+  readonly avscValue: unknown;
+  readonly displayedValue: unknown;
 }
 
-export function editAvro(binary: AvroBinary, bytes: Uint8Array, shown: unknown, edited: unknown): Uint8Array {
-  const original = { stored: binary.decode(bytes), shown };
-  return binary.write(apply(binary, original, withoutNumberTexts(edited), binary.root), bytes);
+export function editAvro(binary: AvroBinarySerializer, bytes: Uint8Array, shown: unknown, edited: unknown): Uint8Array {
+  const original: ValueBeforeEdit = { avscValue: binary.decode(bytes), displayedValue: shown };
+  return binary.encodeAvscValue(applyEdit(binary, original, unwrapRawJsonNumbers(edited), binary.rootType), bytes);
 }
 
 /** @param original undefined for a part that was added. */
-function apply(binary: AvroBinary, original: OriginalValue | undefined, edited: unknown, type: AvroType): unknown {
-  if (original !== undefined && isUnchanged(original.shown, edited)) return original.stored;
-  if (type.type === 'union' && edited !== null) return applyToUnion(binary, original, edited, type.branches);
-  const container = applyToContainer(binary, original ?? { stored: undefined, shown: {} }, edited, type);
+function applyEdit(
+  binary: AvroBinarySerializer,
+  original: ValueBeforeEdit | undefined,
+  edited: unknown,
+  type: AvroType,
+): unknown {
+  if (original !== undefined && isUnchanged(original.displayedValue, edited)) return original.avscValue;
+  if (type.type === 'union' && edited !== null) return applyEditToUnion(binary, original, edited, type.branches);
+  const container = applyEditToContainer(
+    binary,
+    original ?? { avscValue: undefined, displayedValue: {} },
+    edited,
+    type,
+  );
   return (
     container ??
-    convert(type.type === 'bytes' || type.type === 'fixed' ? unwrapBytes(edited) : edited, type, binary.builder)
+    convertValue(
+      type.type === 'bytes' || type.type === 'fixed' ? unwrapBase64Object(edited) : edited,
+      type,
+      binary.avscValueBuilder,
+    )
   );
 }
 
 /** Undefined unless the type is a record, map or array and the value is one too. */
-function applyToContainer(binary: AvroBinary, original: OriginalValue, edited: unknown, type: AvroType): unknown {
-  const shown = original.shown as Fields;
-  const applyToPart = (name: string | number, part: OriginalValue, value: unknown, partType: AvroType): unknown =>
+function applyEditToContainer(
+  binary: AvroBinarySerializer,
+  original: ValueBeforeEdit,
+  edited: unknown,
+  type: AvroType,
+): unknown {
+  const shown = original.displayedValue as Fields;
+  const applyToPart = (name: string | number, part: ValueBeforeEdit, value: unknown, partType: AvroType): unknown =>
     withFieldNameInErrors(name, () =>
-      apply(binary, part.stored === undefined ? undefined : part, value ?? null, partType),
+      applyEdit(binary, part.avscValue === undefined ? undefined : part, value ?? null, partType),
     );
   if (type.type === 'record' && isPlainObject(edited)) {
     const unknown = definedEntries(edited).find(([key]) => !type.fields.some(({ name }) => name === key));
     if (unknown !== undefined) throw new UnknownFieldError(unknown[0]);
-    const stored = (original.stored ?? {}) as Fields;
+    const stored = (original.avscValue ?? {}) as Fields;
     const values = type.fields.map((field, index) => {
-      const part = { stored: stored[memberName(index)], shown: shown[field.name] };
-      return applyToPart(field.name, part, fieldValue(edited, field), field.type);
+      const part: ValueBeforeEdit = {
+        avscValue: stored[generatedMemberName(index)],
+        displayedValue: shown[field.name],
+      };
+      return applyToPart(field.name, part, fieldValueOrDefault(edited, field), field.type);
     });
-    return binary.builder.record(values, type, edited);
+    return binary.avscValueBuilder.buildRecord(values, type, edited);
   }
   if (type.type === 'map' && isPlainObject(edited)) {
-    const stored = new Map((original.stored as BinaryMap | undefined)?.entries.map(({ key, item }) => [key, item]));
-    return binary.builder.map?.(
+    const stored = new Map((original.avscValue as AvscMap | undefined)?.entries.map(({ key, item }) => [key, item]));
+    return binary.avscValueBuilder.buildMap?.(
       mapValues(edited, (item, key) =>
-        applyToPart(key, { stored: stored.get(key), shown: shown[key] }, item, type.items),
+        applyToPart(key, { avscValue: stored.get(key), displayedValue: shown[key] }, item, type.items),
       ),
     );
   }
   if (type.type !== 'array' || !Array.isArray(edited)) return undefined;
-  const stored = (original.stored ?? []) as BinaryItem[];
-  return binary.builder.array?.(
-    matchItems(Object.values(shown), edited).map((from, to) =>
-      applyToPart(to, { stored: stored[from]?.item, shown: shown[from] }, edited[to], type.items),
+  const stored = (original.avscValue ?? []) as AvscCollectionItem[];
+  return binary.avscValueBuilder.buildArray?.(
+    findOriginalItemIndexes(Object.values(shown), edited).map((from, to) =>
+      applyToPart(to, { avscValue: stored[from]?.item, displayedValue: shown[from] }, edited[to], type.items),
     ),
   );
 }
 
 /** Keeps the stored branch if the edited value fits it. */
-function applyToUnion(
-  binary: AvroBinary,
-  original: OriginalValue | undefined,
+function applyEditToUnion(
+  binary: AvroBinarySerializer,
+  original: ValueBeforeEdit | undefined,
   edited: unknown,
   branches: readonly AvroType[],
 ): unknown {
-  const stored = (original?.stored ?? {}) as Fields;
-  const isStored = (branch: AvroType): boolean => binary.branchName(branch) in stored;
+  const stored = (original?.avscValue ?? {}) as Fields;
+  const isStored = (branch: AvroType): boolean => binary.unionBranchName(branch) in stored;
   let failure: unknown;
-  for (const branch of rankBranches(edited, branches).sort((a, b) => Number(isStored(b)) - Number(isStored(a)))) {
-    const name = binary.branchName(branch);
+  for (const branch of rankUnionBranches(edited, branches).sort((a, b) => Number(isStored(b)) - Number(isStored(a)))) {
+    const name = binary.unionBranchName(branch);
     try {
       return {
-        [name]: apply(
+        [name]: applyEdit(
           binary,
-          isStored(branch) ? { stored: stored[name], shown: original?.shown } : undefined,
+          isStored(branch) ? { avscValue: stored[name], displayedValue: original?.displayedValue } : undefined,
           edited,
           branch,
         ),

@@ -7,54 +7,62 @@ import {
   type AvroRecord,
   type AvroType,
 } from '../core/message/avro-schema.js';
-import { memberName, type AvroBinary, type BinaryItem, type BinaryMap } from './avro-binary.js';
-import { FieldError, defaultValue, type Fields } from './record-values.js';
-import { scalarOf } from './scalar-values.js';
+import {
+  generatedMemberName,
+  type AvroBinarySerializer,
+  type AvscCollectionItem,
+  type AvscMap,
+} from './avro-binary.js';
+import { FieldError, parseAvroDefault, type Fields } from './record-values.js';
+import { scalarConverterFor } from './scalar-values.js';
 
 type ValueReader = (value: unknown) => unknown;
 
 interface FieldReader {
   readonly field: AvroField;
-  readonly member: string;
+  readonly writerFieldKey: string;
   readonly read: ValueReader;
 }
 
 const identityReader: ValueReader = (value) => value;
 
 /** @throws TypeError if no value of the writer's schema can be read. */
-export function avroReader(writer: AvroBinary, reader: AvroType): (bytes: Uint8Array) => unknown {
-  const read = new SchemaResolver(writer).resolve(writer.root, reader);
+export function createAvroReader(writer: AvroBinarySerializer, reader: AvroType): (bytes: Uint8Array) => unknown {
+  const read = new SchemaResolver(writer).resolve(writer.rootType, reader);
   return (bytes) => read(writer.decode(bytes));
 }
 
 class SchemaResolver {
-  readonly #writer: AvroBinary;
-  readonly #records: Map<string, ValueReader> = new Map();
+  readonly #writer: AvroBinarySerializer;
+  readonly #recordReaderCache: Map<string, ValueReader> = new Map();
 
-  constructor(writer: AvroBinary) {
+  constructor(writer: AvroBinarySerializer) {
     this.#writer = writer;
   }
 
   resolve(from: AvroType, wanted: AvroType): ValueReader {
-    if (from.type === 'union') return this.#union(from.branches, wanted);
+    if (from.type === 'union') return this.#resolveUnion(from.branches, wanted);
     const to = matchingReaderType(from, wanted);
     if (to === undefined) throw new TypeError(`is written as ${from.name}, which cannot be read as ${wanted.name}`);
-    if ('fields' in from && 'fields' in to) return this.#record(from, to);
-    if (from.type === 'enum' && to.type === 'enum') return enumReader(from.symbols, to.symbols, to.default);
-    if (!('items' in from && 'items' in to)) return scalarReader(from, to);
-    const read = this.#lazyReader(from.items, to.items);
-    if (from.type === 'array') return (array) => (array as BinaryItem[]).map(({ item }) => read(item));
-    return (map) => Object.fromEntries((map as BinaryMap).entries.map(({ key = '', item }) => [key, read(item)]));
+    if ('fields' in from && 'fields' in to) return this.#resolveRecord(from, to);
+    if (from.type === 'enum' && to.type === 'enum') return createEnumReader(from.symbols, to.symbols, to.default);
+    if (!('items' in from && 'items' in to)) return createScalarReader(from, to);
+    const read = this.#resolveLazily(from.items, to.items);
+    if (from.type === 'array') return (array) => (array as AvscCollectionItem[]).map(({ item }) => read(item));
+    return (map) => Object.fromEntries((map as AvscMap).entries.map(({ key = '', item }) => [key, read(item)]));
   }
 
   /** Also ends the recursion of a recursive type. */
-  #lazyReader(from: AvroType, to: AvroType): ValueReader {
+  #resolveLazily(from: AvroType, to: AvroType): ValueReader {
     let read: ValueReader | undefined;
     return (value) => (read ??= this.resolve(from, to))(value);
   }
 
-  #union(branches: readonly AvroType[], to: AvroType): ValueReader {
-    const readers = branches.map((from) => ({ name: this.#writer.branchName(from), read: this.#lazyReader(from, to) }));
+  #resolveUnion(branches: readonly AvroType[], to: AvroType): ValueReader {
+    const readers = branches.map((from) => ({
+      name: this.#writer.unionBranchName(from),
+      read: this.#resolveLazily(from, to),
+    }));
     return (value) => {
       for (const { name, read } of readers) {
         if (value === null ? name === 'null' : name in (value as Fields))
@@ -64,32 +72,34 @@ class SchemaResolver {
     };
   }
 
-  #record(from: AvroRecord, to: AvroRecord): ValueReader {
+  #resolveRecord(from: AvroRecord, to: AvroRecord): ValueReader {
     const pair = `${from.name} ${to.name}`;
-    const read = this.#records.get(pair) ?? recordReader(to.fields.map((field) => this.#field(from, field)));
-    this.#records.set(pair, read);
+    const read =
+      this.#recordReaderCache.get(pair) ??
+      createRecordReader(to.fields.map((field) => this.#resolveField(from, field)));
+    this.#recordReaderCache.set(pair, read);
     return read;
   }
 
-  #field(from: AvroRecord, field: AvroField): FieldReader {
+  #resolveField(from: AvroRecord, field: AvroField): FieldReader {
     const index = writerFieldIndex(from, field);
-    const [written, member] = [from.fields[index], memberName(index)];
+    const [written, member] = [from.fields[index], generatedMemberName(index)];
     try {
-      if (written !== undefined) return { field, member, read: this.resolve(written.type, field.type) };
+      if (written !== undefined) return { field, writerFieldKey: member, read: this.resolve(written.type, field.type) };
       if (field.default === undefined) throw new TypeError("is missing from the writer's schema and has no default");
-      return { field, member, read: () => defaultValue(field.default, field.type) };
+      return { field, writerFieldKey: member, read: () => parseAvroDefault(field.default, field.type) };
     } catch (error) {
       throw new FieldError(field.name, error);
     }
   }
 }
 
-function recordReader(readers: readonly FieldReader[]): ValueReader {
+function createRecordReader(readers: readonly FieldReader[]): ValueReader {
   return (written) => {
     const record: Fields = {};
-    for (const { field, member, read } of readers) {
+    for (const { field, writerFieldKey, read } of readers) {
       try {
-        const value = read((written as Fields)[member]);
+        const value = read((written as Fields)[writerFieldKey]);
         if (value !== null || !field.omitNull) record[field.name] = value;
       } catch (error) {
         throw new FieldError(field.name, error);
@@ -99,8 +109,12 @@ function recordReader(readers: readonly FieldReader[]): ValueReader {
   };
 }
 
-function enumReader(written: readonly string[], known: readonly string[], fallback: string | undefined): ValueReader {
-  const symbols = new Map<unknown, string>(written.map((symbol, index) => [memberName(index), symbol]));
+function createEnumReader(
+  written: readonly string[],
+  known: readonly string[],
+  fallback: string | undefined,
+): ValueReader {
+  const symbols = new Map<unknown, string>(written.map((symbol, index) => [generatedMemberName(index), symbol]));
   const readable = new Set<unknown>(known);
   return (member) => {
     const symbol = symbols.get(member);
@@ -110,14 +124,14 @@ function enumReader(written: readonly string[], known: readonly string[], fallba
   };
 }
 
-function scalarReader(from: AvroType, to: AvroType): ValueReader {
+function createScalarReader(from: AvroType, to: AvroType): ValueReader {
   const { logicalType: written = to.logicalType } = from;
   // Brokers ignore logical types, but microseconds that are read as milliseconds are wrong.
   if (to.logicalType !== undefined && written !== to.logicalType)
     throw new TypeError(`is written as ${written}, which cannot be read as ${to.logicalType}`);
   if ('size' in from && 'size' in to && from.size !== to.size) throw new TypeError('is written with a different size');
   if (from.type === 'string' && to.type === 'bytes') return (value) => Buffer.from(value as string);
-  const { fromAvro } = scalarOf(to);
+  const { fromAvro } = scalarConverterFor(to);
   // The writer's scale determines the value of a decimal.
   const scaled = from.logicalType === 'decimal' ? from : to;
   if (fromAvro !== undefined) return (value) => fromAvro(value, scaled);

@@ -30,22 +30,22 @@ interface FieldLocation {
   /** For errors. */
   readonly path: string;
   /** The full name of a record or enum that is declared here without a title. */
-  readonly name: string;
+  readonly defaultTypeName: string;
 }
 
-const SIMPLE_TYPES: Readonly<Record<string, string>> = {
+const AVRO_TYPE_BY_JSON_TYPE: Readonly<Record<string, string>> = {
   null: 'null',
   boolean: 'boolean',
   string: 'string',
   number: 'double',
 };
-const ZOD_TYPES: Readonly<Record<string, DerivedAvroType>> = {
+const AVRO_TYPE_BY_ZOD_TYPE: Readonly<Record<string, DerivedAvroType>> = {
   bigint: 'long',
   date: { type: 'long', logicalType: 'timestamp-millis' },
 };
 
 /** JSON Schema has no dates or bigints. Other unsupported types become `{}`, which is rejected with the field's name. */
-const ZOD_OPTIONS = {
+const ZOD_JSON_SCHEMA_OPTIONS = {
   unrepresentable: 'any',
   override({
     zodSchema,
@@ -54,7 +54,7 @@ const ZOD_OPTIONS = {
     zodSchema: { _zod: { def: { type: string } } };
     jsonSchema: JsonSchemaNode;
   }): void {
-    const avro = ZOD_TYPES[zodSchema._zod.def.type];
+    const avro = AVRO_TYPE_BY_ZOD_TYPE[zodSchema._zod.def.type];
     if (avro !== undefined) jsonSchema.avro ??= avro;
   },
 };
@@ -68,10 +68,13 @@ export function deriveAvro(validator: unknown, name: string): unknown {
     throw new TypeError('this validator does not implement Standard JSON Schema; pass an Avro definition instead');
   const root: JsonSchemaNode = jsonSchema.input({
     target: 'draft-2020-12',
-    libraryOptions: vendor === 'zod' ? ZOD_OPTIONS : {},
+    libraryOptions: vendor === 'zod' ? ZOD_JSON_SCHEMA_OPTIONS : {},
   });
-  const [record, ...others] = new AvroSchemaDeriver(root, name).branches(root, { path: 'payload', name });
-  if (others.length > 0 || kindOf(record ?? '') !== 'record')
+  const [record, ...others] = new AvroSchemaDeriver(root, name).deriveUnionBranches(root, {
+    path: 'payload',
+    defaultTypeName: name,
+  });
+  if (others.length > 0 || avroTypeNameOf(record ?? '') !== 'record')
     throw new TypeError('the validator must describe an object');
   return record;
 }
@@ -81,7 +84,7 @@ class AvroSchemaDeriver {
   readonly #rootName: string;
   /** The JSON Schema of each named type. */
   readonly #jsonSchemaByTypeName: Map<string, string> = new Map();
-  readonly #names: Map<JsonSchemaNode, string> = new Map();
+  readonly #typeNameByNode: Map<JsonSchemaNode, string> = new Map();
 
   constructor(root: JsonSchemaNode, rootName: string) {
     this.#root = root;
@@ -89,20 +92,24 @@ class AvroSchemaDeriver {
   }
 
   /** Returns several types for a union. */
-  branches(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType[] {
+  deriveUnionBranches(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType[] {
     const { $ref, type, avro } = shape;
     if (avro !== undefined) return [avro];
-    if ($ref === '#') return this.branches(this.#root, location);
-    if ($ref !== undefined) return this.branches(this.#root.$defs?.[$ref.replace('#/$defs/', '')] ?? {}, location);
+    if ($ref === '#') return this.deriveUnionBranches(this.#root, location);
+    if ($ref !== undefined)
+      return this.deriveUnionBranches(this.#root.$defs?.[$ref.replace('#/$defs/', '')] ?? {}, location);
     const options =
       typeof type === 'object' ? type.map((one) => ({ ...shape, type: one })) : (shape.anyOf ?? shape.oneOf);
-    return options === undefined ? [this.#deriveSingleType(shape, location)] : this.#union(options, location);
+    return options === undefined ? [this.#deriveSingleType(shape, location)] : this.#deriveUnion(options, location);
   }
 
-  #union(options: readonly JsonSchemaNode[], location: FieldLocation): DerivedAvroType[] {
+  #deriveUnion(options: readonly JsonSchemaNode[], location: FieldLocation): DerivedAvroType[] {
     const isNullable = options.filter(({ type }) => type !== 'null').length === 1;
     const all = options.flatMap((option, index) =>
-      this.branches(option, isNullable ? location : { ...location, name: `${location.name}${index + 1}` }),
+      this.deriveUnionBranches(
+        option,
+        isNullable ? location : { ...location, defaultTypeName: `${location.defaultTypeName}${index + 1}` },
+      ),
     );
     const distinct = [...new Map(all.map((branch) => [JSON.stringify(branch), branch])).values()];
     const kinds = distinct.map((branch) => (typeof branch === 'string' ? branch : (branch.name ?? branch.type)));
@@ -117,38 +124,41 @@ class AvroSchemaDeriver {
       return this.#declareNamedType(shape, location, (name) => ({ type: 'enum', name, symbols }));
     if (type === 'integer')
       return minimum >= -(2 ** 31) && maximum < 2 ** 31 ? 'int' : { type: 'long', asNumber: true };
-    if (type === 'object') return this.#object(shape, location);
+    if (type === 'object') return this.#deriveRecordOrMap(shape, location);
     if (shape.prefixItems !== undefined) throw unsupportedTypeError(location, 'is a tuple');
-    if (type === 'array') return { type, items: unionOf(this.branches(items ?? {}, location)) };
-    const simple = SIMPLE_TYPES[String(type)];
+    if (type === 'array') return { type, items: toUnionOrSingleType(this.deriveUnionBranches(items ?? {}, location)) };
+    const simple = AVRO_TYPE_BY_JSON_TYPE[String(type)];
     if (simple === undefined) throw unsupportedTypeError(location, 'has no single JSON type');
     return simple;
   }
 
-  #object(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType {
+  #deriveRecordOrMap(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType {
     const { properties, required = [], additionalProperties: rest = false } = shape;
     if (properties === undefined)
-      return { type: 'map', values: unionOf(this.branches(typeof rest === 'object' ? rest : {}, location)) };
+      return {
+        type: 'map',
+        values: toUnionOrSingleType(this.deriveUnionBranches(typeof rest === 'object' ? rest : {}, location)),
+      };
     if (rest !== false) throw unsupportedTypeError(location, 'allows undeclared properties');
     return this.#declareNamedType(shape, location, (name) => ({
       type: 'record',
       name,
       fields: Object.entries(properties).map(([field, inner]) =>
-        this.#field(field, inner, required.includes(field), {
+        this.#deriveField(field, inner, required.includes(field), {
           path: `${location.path}.${field}`,
-          name: `${name}_${field}`,
+          defaultTypeName: `${name}_${field}`,
         }),
       ),
     }));
   }
 
-  #field(name: string, shape: JsonSchemaNode, isRequired: boolean, location: FieldLocation): object {
+  #deriveField(name: string, shape: JsonSchemaNode, isRequired: boolean, location: FieldLocation): object {
     if (!isAvroName(name))
       throw unsupportedTypeError(location, 'has a name with characters other than letters, digits and _');
-    const branches = this.branches(shape, location);
+    const branches = this.deriveUnionBranches(shape, location);
     const others = branches.filter((branch) => branch !== 'null');
     const isNullable = others.length < branches.length;
-    if (isRequired && !isNullable) return { name, type: unionOf(branches) };
+    if (isRequired && !isNullable) return { name, type: toUnionOrSingleType(branches) };
     // Null cannot stand for a missing value here, so the schema needs the default itself.
     if (isNullable && (shape.default ?? null) !== null) {
       if (
@@ -171,23 +181,23 @@ class AvroSchemaDeriver {
   ): DerivedAvroType {
     const { title = '' } = shape;
     const titled = title.includes('.') ? title : this.#rootName.replace(/[^.]*$/, () => title);
-    const hasTitle = location.name !== this.#rootName && title.split('.').every(isAvroName);
-    const name = this.#names.get(shape) ?? (hasTitle ? titled : location.name);
+    const hasTitle = location.defaultTypeName !== this.#rootName && title.split('.').every(isAvroName);
+    const name = this.#typeNameByNode.get(shape) ?? (hasTitle ? titled : location.defaultTypeName);
     const content = JSON.stringify([shape.properties, shape.required, shape.enum]);
     if (this.#jsonSchemaByTypeName.get(name) === content) return name;
     if (this.#jsonSchemaByTypeName.has(name))
       throw unsupportedTypeError(location, `shares the name ${name} with a different type`);
     this.#jsonSchemaByTypeName.set(name, content);
-    this.#names.set(shape, name);
+    this.#typeNameByNode.set(shape, name);
     return declare(name);
   }
 }
 
-function unionOf(branches: readonly DerivedAvroType[]): unknown {
+function toUnionOrSingleType(branches: readonly DerivedAvroType[]): unknown {
   return branches.length === 1 ? branches[0] : branches;
 }
 
-function kindOf(type: DerivedAvroType): string {
+function avroTypeNameOf(type: DerivedAvroType): string {
   return typeof type === 'string' ? type : type.type;
 }
 

@@ -1,5 +1,5 @@
 // Compares an edited value with the value that was shown, so that codecs can keep the stored form of all other parts.
-import { NumberText, withoutNumberTexts } from './lossless-json-codec.js';
+import { RawJsonNumber, unwrapRawJsonNumbers } from './lossless-json-codec.js';
 import { FieldError, isPlainObject, type Fields } from './record-values.js';
 
 /** Ignores the order of keys and the changes of a round trip through JSON, such as a Date that became a string. */
@@ -8,7 +8,7 @@ export function isUnchanged(shown: unknown, edited: unknown): boolean {
 }
 
 function canonicalJson(given: unknown): string {
-  const value = given instanceof NumberText ? withoutNumberTexts(given) : unwrapBytes(given);
+  const value = given instanceof RawJsonNumber ? unwrapRawJsonNumbers(given) : unwrapBase64Object(given);
   if (typeof value === 'bigint' || Number.isFinite(value)) return String(value);
   if (typeof value === 'number') return JSON.stringify(String(value));
   if (value instanceof Uint8Array) return JSON.stringify(Buffer.from(value).toString('base64'));
@@ -19,7 +19,7 @@ function canonicalJson(given: unknown): string {
 }
 
 /** The commands print bytes as `{ base64 }`. */
-export function unwrapBytes(value: unknown): unknown {
+export function unwrapBase64Object(value: unknown): unknown {
   const isWrapped = isPlainObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1;
   return isWrapped ? value['base64'] : value;
 }
@@ -29,7 +29,7 @@ export function definedEntries(fields: Fields): [string, unknown][] {
 }
 
 /** For each edited item, the index of an equal shown item, or else of one that it may have been edited from. */
-export function matchItems(shown: readonly unknown[], edited: readonly unknown[]): number[] {
+export function findOriginalItemIndexes(shown: readonly unknown[], edited: readonly unknown[]): number[] {
   const unused = new Map<string, number[]>();
   for (const [index, key] of shown.map(canonicalJson).entries()) {
     if (unused.get(key)?.push(index) === undefined) unused.set(key, [index]);

@@ -4,11 +4,17 @@ import type { AvroType } from '../core/message/avro-schema.js';
 import { textCodec } from '../core/message/codec.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import { editJson } from './json-edit.js';
-import { JSON_READER, JSON_WRITER, VERBATIM_JSON_WRITER, readAsWritten, type Conversions } from './json-values.js';
+import {
+  JSON_READER,
+  JSON_WRITER,
+  JSON_WRITER_WITHOUT_ADDED_NULLS,
+  readJsonLeniently,
+  type ConversionScope,
+} from './json-values.js';
 import { decodeJson, stringifyLossless } from './lossless-json-codec.js';
-import { declaredSchema, registeredSchema, type AvroDefinition, type DeriveOptions } from './record-schema.js';
-import { convert, type ValueBuilder } from './record-values.js';
-import { schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
+import { buildRecordSchema, parseRegisteredSchema, type AvroDefinition, type DeriveOptions } from './record-schema.js';
+import { convertValue, type ValueBuilder } from './record-values.js';
+import { createSchemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 
 /**
  * Creates a codec for Pulsar's JSON schema from a validator or an Avro definition.
@@ -22,29 +28,29 @@ export function jsonSchemaCodec<S extends StandardJSONSchemaV1>(
 ): SchemaCodec<StandardJSONSchemaV1.InferInput<S>>;
 export function jsonSchemaCodec<T = unknown>(definition: AvroDefinition): SchemaCodec<T>;
 export function jsonSchemaCodec(source: unknown, options?: DeriveOptions): SchemaCodec {
-  const { schema, root } = declaredSchema('json', source, options);
+  const { schema, rootType } = buildRecordSchema('json', source, options);
   const keepsFractions = needsLosslessNumbers(schema);
-  return schemaCodec(schema, {
-    encode: (value) => encodeJson(value, root, JSON_WRITER),
-    decode: (bytes) => convert(decodeJson(bytes, keepsFractions), root, JSON_READER),
-    edit: (bytes, shown, edited) => editJson(bytes, shown, edited, { type: root, addsDefaults: true }),
+  return createSchemaCodec(schema, {
+    encode: (value) => encodeJson(value, rootType, JSON_WRITER),
+    decode: (bytes) => convertValue(decodeJson(bytes, keepsFractions), rootType, JSON_READER),
+    edit: (bytes, shown, edited) => editJson(bytes, shown, edited, { type: rootType, fillsMissingFields: true }),
   });
 }
 
 /** Reads the JSON of a registered schema, and converts each value that fits the definition. */
-export const jsonFormat: SchemaFormat = (schema) => registeredCodec(schema, 'all');
+export const jsonFormat: SchemaFormat = (schema) => codecForRegisteredSchema(schema, 'all');
 
 /** Like `jsonFormat`, but converts only logical types and adds no defaults, so that tools show the stored fields. */
-export const storedJsonFormat: SchemaFormat = (schema) => registeredCodec(schema, 'logical-types');
+export const jsonFormatWithoutDefaults: SchemaFormat = (schema) => codecForRegisteredSchema(schema, 'logical-types');
 
-function registeredCodec(schema: SchemaInfo, conversions: Conversions): SchemaCodec | undefined {
+function codecForRegisteredSchema(schema: SchemaInfo, conversions: ConversionScope): SchemaCodec | undefined {
   if (schema.type !== 'json') return undefined;
-  const { root } = registeredSchema(schema);
+  const { rootType } = parseRegisteredSchema(schema);
   const keepsFractions = needsLosslessNumbers(schema) || 'long';
-  return schemaCodec(schema, {
-    encode: (value) => encodeJson(value, root, VERBATIM_JSON_WRITER),
-    decode: (bytes) => readAsWritten(decodeJson(bytes, keepsFractions), root, conversions),
-    edit: (bytes, shown, edited) => editJson(bytes, shown, edited, { type: root, addsDefaults: false }),
+  return createSchemaCodec(schema, {
+    encode: (value) => encodeJson(value, rootType, JSON_WRITER_WITHOUT_ADDED_NULLS),
+    decode: (bytes) => readJsonLeniently(decodeJson(bytes, keepsFractions), rootType, conversions),
+    edit: (bytes, shown, edited) => editJson(bytes, shown, edited, { type: rootType, fillsMissingFields: false }),
   });
 }
 
@@ -53,5 +59,5 @@ function needsLosslessNumbers({ definition }: SchemaInfo): boolean {
 }
 
 function encodeJson(value: unknown, root: AvroType, writing: ValueBuilder): Uint8Array {
-  return textCodec.encode(stringifyLossless(convert(value, root, writing)));
+  return textCodec.encode(stringifyLossless(convertValue(value, root, writing)));
 }

@@ -1,59 +1,59 @@
 // Converts between JavaScript values and the JSON that Jackson and Kafka Connect write for an Avro type.
-import { branchesOf, type AvroType } from '../core/message/avro-schema.js';
-import { NumberText, parseLossless, stringifyLossless, withoutNumberTexts } from './lossless-json-codec.js';
+import { unionBranchesOf, type AvroType } from '../core/message/avro-schema.js';
+import { RawJsonNumber, parseLossless, stringifyLossless, unwrapRawJsonNumbers } from './lossless-json-codec.js';
 import {
-  defaultValue,
+  parseAvroDefault,
   fromAvro,
   isPlainObject,
-  plainRecord,
-  rankBranches,
+  toPlainRecord,
+  rankUnionBranches,
   toAvro,
   type Fields,
   type ValueBuilder,
 } from './record-values.js';
-import { fromDays, scalarOf } from './scalar-values.js';
+import { epochDaysToIsoDate, scalarConverterFor } from './scalar-values.js';
 
 /** Java describes `Object`, `Date` and times of day in one way and writes them in another, so they stay plain JSON. */
-export function isOpaque(type: AvroType): boolean {
+export function isPassedThroughAsJson(type: AvroType): boolean {
   if (type.type === 'record') return type.fields.length === 0 || type.name.startsWith('java.');
   return type.logicalType !== undefined && /^(time-|local-timestamp-|timestamp-(?!millis))/.test(type.logicalType);
 }
 
 export const JSON_WRITER: ValueBuilder = {
-  isOpaque,
-  record: plainRecord,
-  scalar(value, type) {
-    if (isOpaque(type)) return value;
+  skipsConversion: isPassedThroughAsJson,
+  buildRecord: toPlainRecord,
+  buildScalar(value, type) {
+    if (isPassedThroughAsJson(type)) return value;
     const stored = toAvro(value, type);
     // Kafka Connect writes the underlying value of a logical type.
     const checked = type.isConnect === true ? stored : fromAvro(stored, type);
     if (Buffer.isBuffer(checked)) return checked.toString('base64');
-    if (type.logicalType === 'decimal' && type.type !== 'string') return new NumberText(String(checked));
+    if (type.logicalType === 'decimal' && type.type !== 'string') return new RawJsonNumber(String(checked));
     return typeof checked === 'number' && !Number.isFinite(checked) ? String(checked) : checked;
   },
 };
 
 /** A registered schema declares an optional field as nullable, but its consumers may reject null. */
-export const VERBATIM_JSON_WRITER: ValueBuilder = {
+export const JSON_WRITER_WITHOUT_ADDED_NULLS: ValueBuilder = {
   ...JSON_WRITER,
-  record(values, type, given) {
-    const fields = Object.entries(plainRecord(values, type));
+  buildRecord(values, type, given) {
+    const fields = Object.entries(toPlainRecord(values, type));
     return Object.fromEntries(fields.filter(([name, value]) => value !== null || given[name] === null));
   },
 };
 
 export const JSON_READER: ValueBuilder = {
-  isOpaque,
-  record: plainRecord,
-  scalar(value, type) {
-    return isOpaque(type)
+  skipsConversion: isPassedThroughAsJson,
+  buildRecord: toPlainRecord,
+  buildScalar(value, type) {
+    return isPassedThroughAsJson(type)
       ? parseLossless(stringifyLossless(value))
-      : fromAvro(toAvro(fromJava(value, type), type), type);
+      : fromAvro(toAvro(fromJavaJsonValue(value, type), type), type);
   },
 };
 
 /** Converts the forms that Jackson and Kafka Connect write. */
-function fromJava(value: unknown, type: AvroType): unknown {
+function fromJavaJsonValue(value: unknown, type: AvroType): unknown {
   if (type.type === 'enum') return type.symbols.includes(value as string) ? value : type.default;
   if (type.logicalType === 'date') return fromJavaDate(value);
   if (type.logicalType === 'decimal' && type.isConnect === true && typeof value === 'string') {
@@ -65,64 +65,71 @@ function fromJava(value: unknown, type: AvroType): unknown {
 
 /** Jackson writes `[2025,3,1]`, and Kafka Connect the days since 1970. */
 function fromJavaDate(value: unknown): unknown {
-  if (!Array.isArray(value)) return Number.isInteger(value) ? fromDays(value) : value;
+  if (!Array.isArray(value)) return Number.isInteger(value) ? epochDaysToIsoDate(value) : value;
   return value.map((part, index) => String(part).padStart(index === 0 ? 4 : 2, '0')).join('-');
 }
 
 function fromJavaNumber(value: unknown, type: AvroType): unknown {
   // A BigDecimal is declared as a string and written as a number.
   const wantsText = type.type === 'string' || type.logicalType === 'decimal';
-  if (!(value instanceof NumberText))
+  if (!(value instanceof RawJsonNumber))
     return wantsText && (typeof value === 'number' || typeof value === 'bigint') ? String(value) : value;
   if (wantsText) return value.text;
   // An Instant is written as seconds with a fraction.
-  return type.logicalType === 'timestamp-millis' ? millisecondsOf(value.text) : Number(value.text);
+  return type.logicalType === 'timestamp-millis' ? secondsTextToMs(value.text) : Number(value.text);
 }
 
-function millisecondsOf(seconds: string): number {
+function secondsTextToMs(seconds: string): number {
   return Math.round(Number(seconds.replace(/(\.\d{3})\d+$/, '$1')) * 1_000);
 }
 
-export type Conversions = 'all' | 'logical-types';
+export type ConversionScope = 'all' | 'logical-types';
 
 /**
  * Reads JSON without trusting its definition. Java derives the definition from a class's fields, but Jackson follows getters
  * and annotations. Undeclared fields and values that do not fit are returned as written.
  */
-export function readAsWritten(value: unknown, declared: AvroType | undefined, conversions: Conversions): unknown {
-  if (value === null || declared === undefined) return withoutNumberTexts(value);
-  const type = containerType(value, declared);
+export function readJsonLeniently(
+  value: unknown,
+  declared: AvroType | undefined,
+  conversions: ConversionScope,
+): unknown {
+  if (value === null || declared === undefined) return unwrapRawJsonNumbers(value);
+  const type = findContainerType(value, declared);
   if (type === undefined) {
     const scalar = firstMatchingScalar(value, declared);
     const isConverted = scalar !== undefined && (conversions === 'all' || scalar.type.logicalType !== undefined);
-    return isConverted ? scalar.value : withoutNumberTexts(value);
+    return isConverted ? scalar.value : unwrapRawJsonNumbers(value);
   }
-  if (Array.isArray(value)) return value.map((item) => readAsWritten(item, memberType(type, ''), conversions));
-  return readObject(value as Fields, type, conversions);
+  if (Array.isArray(value)) return value.map((item) => readJsonLeniently(item, fieldOrItemType(type, ''), conversions));
+  return readObjectLeniently(value as Fields, type, conversions);
 }
 
-function readObject(value: Fields, type: AvroType, conversions: Conversions): Fields {
+function readObjectLeniently(value: Fields, type: AvroType, conversions: ConversionScope): Fields {
   const written = new Map(Object.entries(value));
   const fields: [string, unknown][] = [];
   for (const field of conversions === 'all' && type.type === 'record' ? type.fields : []) {
     const key = [field.name, ...field.aliases].find((name) => written.has(name));
-    if (key !== undefined) fields.push([field.name, readAsWritten(written.get(key), field.type, conversions)]);
-    else if (field.default !== undefined || branchesOf(field.type).some((branch) => branch.type === 'null'))
-      fields.push([field.name, defaultValue(field.default ?? null, field.type)]);
+    if (key !== undefined) fields.push([field.name, readJsonLeniently(written.get(key), field.type, conversions)]);
+    else if (field.default !== undefined || unionBranchesOf(field.type).some((branch) => branch.type === 'null'))
+      fields.push([field.name, parseAvroDefault(field.default ?? null, field.type)]);
     written.delete(key ?? field.name);
   }
-  for (const [key, part] of written) fields.push([key, readAsWritten(part, memberType(type, key), conversions)]);
+  for (const [key, part] of written)
+    fields.push([key, readJsonLeniently(part, fieldOrItemType(type, key), conversions)]);
   return Object.fromEntries(fields);
 }
 
 /** The record, map or array type that describes the value, if any. */
-export function containerType(value: unknown, declared: AvroType): AvroType | undefined {
+export function findContainerType(value: unknown, declared: AvroType): AvroType | undefined {
   if (!Array.isArray(value) && !isPlainObject(value)) return undefined;
   const kinds = Array.isArray(value) ? ['array'] : ['record', 'map'];
-  return rankBranches(value, branchesOf(declared)).find((type) => kinds.includes(type.type) && !isOpaque(type));
+  return rankUnionBranches(value, unionBranchesOf(declared)).find(
+    (type) => kinds.includes(type.type) && !isPassedThroughAsJson(type),
+  );
 }
 
-export function memberType(container: AvroType | undefined, key: string): AvroType | undefined {
+export function fieldOrItemType(container: AvroType | undefined, key: string): AvroType | undefined {
   if (container?.type === 'record') return container.fields.find(({ name }) => name === key)?.type;
   return container !== undefined && 'items' in container ? container.items : undefined;
 }
@@ -132,9 +139,9 @@ export function firstMatchingScalar(
   value: unknown,
   declared: AvroType,
 ): { type: AvroType; value: unknown } | undefined {
-  for (const type of rankBranches(value, branchesOf(declared))) {
-    if ('fields' in type || 'items' in type || isOpaque(type) || wouldCoerce(value, type)) continue;
-    const converted = scalarOf(type).toAvro(fromJava(value, type), type);
+  for (const type of rankUnionBranches(value, unionBranchesOf(declared))) {
+    if ('fields' in type || 'items' in type || isPassedThroughAsJson(type) || wouldCoerce(value, type)) continue;
+    const converted = scalarConverterFor(type).toAvro(fromJavaJsonValue(value, type), type);
     if (converted !== undefined) return { type, value: fromAvro(converted, type) };
   }
   return undefined;

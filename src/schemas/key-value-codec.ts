@@ -11,7 +11,7 @@ import type { MessageKey } from '../core/message/message.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import { UnknownFieldError, withFieldNameInErrors, isUnchanged } from './edits.js';
 import { isPlainObject } from './record-values.js';
-import { memoizePerSchema, requireType, type SchemaCodec } from './schema-codec.js';
+import { memoizePerSchema, requireWriterSchemaType, type SchemaCodec } from './schema-codec.js';
 
 /** Pulsar allows null on both sides. A null value usually marks a deleted row. */
 export interface KeyValue<K, V> {
@@ -52,7 +52,7 @@ export function createKeyValueCodec<K, V>(
   value: Codec<V>,
 ): SchemaCodec<KeyValue<K, V>> {
   const decoderFor = memoizePerSchema((writer): SchemaDecoder<KeyValue<K, V>> => {
-    requireType(writer, 'key-value');
+    requireWriterSchemaType(writer, 'key-value');
     const parts = splitKeyValueSchema(writer);
     const [readKey, readValue] = [decoderOf(key, parts.key), decoderOf(value, parts.value)];
     return (payload, messageKey) => {
@@ -64,15 +64,15 @@ export function createKeyValueCodec<K, V>(
   });
   const { isSeparated } = splitKeyValueSchema(schema);
   const encodeWithKey = (pair: KeyValue<K, V>) => ({
-    key: encodePart(key, pair.key) ?? undefined,
-    payload: encodePart(value, pair.value),
+    key: encodeKeyOrValue(key, pair.key) ?? undefined,
+    payload: encodeKeyOrValue(value, pair.value),
   });
   return {
     name: 'key-value',
     encode: (pair) =>
       isSeparated
         ? value.encode(pair.value as V)
-        : encodeKeyValuePair(encodePart(key, pair.key), encodePart(value, pair.value)),
+        : encodeKeyValuePair(encodeKeyOrValue(key, pair.key), encodeKeyOrValue(value, pair.value)),
     decode: (bytes) => decoderFor(schema)(bytes) as KeyValue<K, V>,
     edit({ payload, key: messageKey }, shown, edited) {
       if (!isPlainObject(edited)) throw new TypeError('must be an object with a key and a value');
@@ -80,8 +80,10 @@ export function createKeyValueCodec<K, V>(
       const before = (shown ?? {}) as Partial<KeyValue<K, V>>;
       const [keyBytes, valueBytes] =
         isSeparated || payload === null ? [keyBytesOf(messageKey), payload] : decodeKeyValuePair(payload);
-      const newKey = withFieldNameInErrors('key', () => editPart(key, keyBytes, before.key, edited['key']));
-      const newValue = withFieldNameInErrors('value', () => editPart(value, valueBytes, before.value, edited['value']));
+      const newKey = withFieldNameInErrors('key', () => editKeyOrValue(key, keyBytes, before.key, edited['key']));
+      const newValue = withFieldNameInErrors('value', () =>
+        editKeyOrValue(value, valueBytes, before.value, edited['value']),
+      );
       if (!isSeparated) return { payload: encodeKeyValuePair(newKey, newValue) };
       return { key: newKey === keyBytes ? messageKey : (newKey ?? undefined), payload: newValue };
     },
@@ -98,7 +100,7 @@ function schemaOf({ pulsar }: Codec): SchemaInfo {
   return pulsar?.schema ?? { type: 'bytes', definition: '' };
 }
 
-function encodePart<T>(codec: Codec<T>, part: T | null): Uint8Array | null {
+function encodeKeyOrValue<T>(codec: Codec<T>, part: T | null): Uint8Array | null {
   return part === null ? null : codec.encode(part);
 }
 
@@ -106,7 +108,12 @@ function keyBytesOf(key: MessageKey | undefined): Uint8Array | null {
   return key === undefined ? null : Buffer.from(key);
 }
 
-function editPart<T>(codec: Codec<T>, payload: Uint8Array | null, shown: unknown, edited: unknown): Uint8Array | null {
+function editKeyOrValue<T>(
+  codec: Codec<T>,
+  payload: Uint8Array | null,
+  shown: unknown,
+  edited: unknown,
+): Uint8Array | null {
   if (isUnchanged(shown, edited)) return payload;
   const { edit } = codec as Partial<SchemaCodec>;
   if (edited === null || edited === undefined) return null;

@@ -11,7 +11,7 @@ export const losslessJsonCodec: Codec = {
 };
 
 /** A JSON number as it is written. */
-export class NumberText {
+export class RawJsonNumber {
   readonly text: string;
 
   constructor(text: string) {
@@ -37,7 +37,7 @@ export function decodeJson(bytes: Uint8Array, keepsFractions: boolean | 'long'):
 
 export function parseLossless(text: string, keepsFractions = false): unknown {
   const parseNumber = (digits: string): unknown => {
-    if (!/^-?\d+$/.test(digits)) return keepsFractions ? new NumberText(digits) : Number(digits);
+    if (!/^-?\d+$/.test(digits)) return keepsFractions ? new RawJsonNumber(digits) : Number(digits);
     return Number.isSafeInteger(Number(digits)) ? Number(digits) : BigInt(digits);
   };
   const options = { parseNumber, onDuplicateKey: ({ newValue }: { newValue: unknown }) => newValue };
@@ -54,12 +54,12 @@ export function parseLossless(text: string, keepsFractions = false): unknown {
 }
 
 /** Replaces each NumberText with a number, or with a string if a double would round it. */
-export function withoutNumberTexts(value: unknown): unknown {
-  return mapJson(value, (part) => (part instanceof NumberText ? numberOrDigits(part.text) : part));
+export function unwrapRawJsonNumbers(value: unknown): unknown {
+  return mapJson(value, (part) => (part instanceof RawJsonNumber ? toNumberIfLossless(part.text) : part));
 }
 
 /** Java sometimes writes a double with an exponent and up to 17 digits, although fewer would identify it. */
-function numberOrDigits(text: string): number | string {
+function toNumberIfLossless(text: string): number | string {
   return fitsDouble(text) || /^-?\d\.\d{1,16}E-?\d+$/.test(text) ? Number(text) : text;
 }
 
@@ -90,7 +90,7 @@ export function quoteLongFractions(text: string): string {
 export function stringifyLossless(value: unknown, mark = '~#'): string {
   let marked = 0;
   const text = JSON.stringify(value, (_, part: unknown) => {
-    if (typeof part !== 'bigint' && !(part instanceof NumberText)) return part;
+    if (typeof part !== 'bigint' && !(part instanceof RawJsonNumber)) return part;
     marked += 1;
     return mark + (typeof part === 'bigint' ? String(part) : part.text);
   }) as string | undefined;

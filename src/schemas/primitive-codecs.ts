@@ -1,6 +1,6 @@
 // Codecs for Pulsar's primitive schemas. Numbers are big-endian.
 import { textCodec } from '../core/message/codec.js';
-import { schemaCodec, type SchemaCodec } from './schema-codec.js';
+import { createSchemaCodec, type SchemaCodec } from './schema-codec.js';
 import { asBuffer, toLong } from './scalar-values.js';
 
 function fixedSizeCodec<T>(
@@ -9,7 +9,7 @@ function fixedSizeCodec<T>(
   read: (bytes: Buffer) => T,
   write: (bytes: Buffer, value: unknown) => number | false,
 ): SchemaCodec<T> {
-  return schemaCodec(
+  return createSchemaCodec(
     { type, definition: '' },
     {
       encode(value) {
@@ -35,7 +35,7 @@ function integerCodec(size: number): SchemaCodec<number> {
 }
 
 /** UTF-8 text with Pulsar's STRING schema. `textCodec` writes the same bytes without a schema. */
-export const stringCodec: SchemaCodec<string> = schemaCodec({ type: 'string', definition: '' }, textCodec);
+export const stringCodec: SchemaCodec<string> = createSchemaCodec({ type: 'string', definition: '' }, textCodec);
 /** Java's `Schema.BOOL`. */
 export const booleanCodec: SchemaCodec<boolean> = fixedSizeCodec(
   'boolean',

@@ -13,10 +13,10 @@ import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { ConfigurationError } from '../core/base/errors.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import { addJsonNames, editMessage, messageToJson, parseMessage } from './protobuf-json.js';
-import { protobufSchema } from './protobuf-schema.js';
-import { loadedFormats, schemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
+import { buildProtobufSchemaInfo } from './protobuf-schema.js';
+import { loadedFormatBySchemaType, createSchemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 
-interface NativeDefinition {
+interface ProtobufNativeDefinition {
   /** In base64. */
   readonly fileDescriptorSet: string;
   readonly rootMessageTypeName: string;
@@ -30,7 +30,7 @@ interface NativeDefinition {
  * const orders = topic('orders', { codec: protobufCodec(OrderSchema) });
  */
 export function protobufCodec<D extends DescMessage>(message: D): SchemaCodec<MessageShape<D>> {
-  return codecOf(message, protobufSchema);
+  return createProtobufCodec(message, buildProtobufSchemaInfo);
 }
 
 /**
@@ -40,7 +40,7 @@ export function protobufCodec<D extends DescMessage>(message: D): SchemaCodec<Me
  * const orders = topic('orders', { codec: protobufNativeCodec(OrderSchema) });
  */
 export function protobufNativeCodec<D extends DescMessage>(message: D): SchemaCodec<MessageShape<D>> {
-  return codecOf(message, nativeSchema);
+  return createProtobufCodec(message, buildProtobufNativeSchema);
 }
 
 /** Adds PROTOBUF_NATIVE to `autoCodec`. Payloads use Protobuf's JSON mapping. */
@@ -48,7 +48,7 @@ export const protobufFormat: SchemaFormat = (schema) => {
   if (schema.type !== 'protobuf-native') return undefined;
   const { fileDescriptorSet, rootMessageTypeName, rootFileDescriptorName } = JSON.parse(
     schema.definition,
-  ) as NativeDefinition;
+  ) as ProtobufNativeDefinition;
   const { file: files } = fromBinary(FileDescriptorSetSchema, Buffer.from(fileDescriptorSet, 'base64'));
   // Java lists the files in any order, but a registry needs dependencies first.
   const ordered = new Set<(typeof files)[number]>();
@@ -63,7 +63,7 @@ export const protobufFormat: SchemaFormat = (schema) => {
   const registry = createFileRegistry(create(FileDescriptorSetSchema, { file: [...ordered] }));
   const message = registry.getMessage(rootMessageTypeName);
   if (message === undefined) throw new TypeError(`the schema does not define the message ${rootMessageTypeName}`);
-  return schemaCodec<unknown>(schema, {
+  return createSchemaCodec<unknown>(schema, {
     encode: (value) => toBinary(message, parseMessage(message, value, registry)),
     decode: (bytes) => messageToJson(message, fromBinary(message, bytes), registry),
     edit: (bytes, shown, edited) =>
@@ -71,13 +71,13 @@ export const protobufFormat: SchemaFormat = (schema) => {
   });
 };
 
-function codecOf<D extends DescMessage>(
+function createProtobufCodec<D extends DescMessage>(
   message: D,
   describe: (message: D) => SchemaInfo,
 ): SchemaCodec<MessageShape<D>> {
   if ((message as { kind?: unknown } | undefined)?.kind !== 'message')
     throw new ConfigurationError(['a Protobuf codec needs a message schema from protoc-gen-es 2, such as OrderSchema']);
-  return schemaCodec<MessageShape<D>>(describe(message), {
+  return createSchemaCodec<MessageShape<D>>(describe(message), {
     encode(value: unknown) {
       // `create` would turn anything else into an empty message.
       const isObject = typeof value === 'object' && value !== null;
@@ -89,11 +89,11 @@ function codecOf<D extends DescMessage>(
   });
 }
 
-function nativeSchema({ file: root, typeName }: DescMessage): SchemaInfo {
+function buildProtobufNativeSchema({ file: root, typeName }: DescMessage): SchemaInfo {
   const files = new Set<DescFile>([root]);
   for (const { dependencies } of files) for (const dependency of dependencies) files.add(dependency);
   const set = create(FileDescriptorSetSchema, { file: [...files].map(({ proto }) => proto) });
-  const definition: NativeDefinition = {
+  const definition: ProtobufNativeDefinition = {
     fileDescriptorSet: Buffer.from(toBinary(FileDescriptorSetSchema, set)).toString('base64'),
     rootMessageTypeName: typeName,
     rootFileDescriptorName: root.proto.name,
@@ -101,4 +101,4 @@ function nativeSchema({ file: root, typeName }: DescMessage): SchemaInfo {
   return { type: 'protobuf-native', definition: JSON.stringify(definition) };
 }
 
-loadedFormats.set('protobuf-native', protobufFormat);
+loadedFormatBySchemaType.set('protobuf-native', protobufFormat);

@@ -10,8 +10,8 @@ import {
 } from '@bufbuild/protobuf';
 import { isReflectList, isReflectMap, isReflectMessage, reflect } from '@bufbuild/protobuf/reflect';
 import { FeatureSet_FieldPresence, type DescriptorProto, type FieldDescriptorProto } from '@bufbuild/protobuf/wkt';
-import { withFieldNameInErrors, isUnchanged, matchItems } from './edits.js';
-import { withoutNumberTexts } from './lossless-json-codec.js';
+import { withFieldNameInErrors, isUnchanged, findOriginalItemIndexes } from './edits.js';
+import { unwrapRawJsonNumbers } from './lossless-json-codec.js';
 import { isPlainObject } from './record-values.js';
 
 /** The descriptors in generated Java, Python and C++ code omit every JSON name that follows from the field's name. */
@@ -22,7 +22,7 @@ export function addJsonNames(fields: readonly FieldDescriptorProto[], messages: 
 }
 
 export function parseMessage(type: DescMessage, value: unknown, registry: Registry): Message {
-  const text = JSON.stringify(withoutNumberTexts(value), (_, part: unknown) =>
+  const text = JSON.stringify(unwrapRawJsonNumbers(value), (_, part: unknown) =>
     typeof part === 'bigint' ? String(part) : part,
   );
   return fromJson(type, JSON.parse(text) as JsonValue, { registry });
@@ -93,7 +93,7 @@ export function editMessage(
       else if (field.fieldKind !== 'list' || !isReflectList(value)) after.set(field, edit(value, was, is));
       else {
         const [shownItems, items] = [was as unknown[], is as unknown[]];
-        for (const [to, from] of matchItems(shownItems, items).entries())
+        for (const [to, from] of findOriginalItemIndexes(shownItems, items).entries())
           after.get(field).add(edit(value.get(from), shownItems[from], items[to]));
       }
     });

@@ -4,12 +4,12 @@ import { ScalarType, type DescEnum, type DescField, type DescFile, type DescMess
 import { FieldDescriptorProto_Label as Label, FieldDescriptorProto_Type as FieldType } from '@bufbuild/protobuf/wkt';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 
-interface FieldSchema {
+interface AvroFieldSchema {
   readonly type: unknown;
   readonly default?: unknown;
 }
 
-export function protobufSchema(message: DescMessage): SchemaInfo {
+export function buildProtobufSchemaInfo(message: DescMessage): SchemaInfo {
   const fields = message.proto.field.map(({ number, name, type, label }) => ({
     number,
     name,
@@ -19,44 +19,45 @@ export function protobufSchema(message: DescMessage): SchemaInfo {
   }));
   return {
     type: 'protobuf',
-    definition: JSON.stringify(namedType(message, new Set())),
+    definition: JSON.stringify(toAvroNamedType(message, new Set())),
     properties: { __PARSING_INFO__: JSON.stringify(fields) },
   };
 }
 
-function namedType(type: DescMessage | DescEnum, declared: Set<string>): unknown {
-  const name = javaName(type);
+function toAvroNamedType(type: DescMessage | DescEnum, declared: Set<string>): unknown {
+  const name = javaClassNameOf(type);
   if (declared.has(name)) return name;
   declared.add(name);
   if (type.kind === 'enum') return { type: 'enum', name, symbols: type.values.map((value) => value.name) };
   return {
     type: 'record',
     name,
-    fields: type.fields.map((field) => ({ name: field.name, ...fieldSchema(field, declared) })),
+    fields: type.fields.map((field) => ({ name: field.name, ...toAvroFieldSchema(field, declared) })),
   };
 }
 
-function fieldSchema(field: DescField, declared: Set<string>): FieldSchema {
-  const element = elementSchema(field, declared);
+function toAvroFieldSchema(field: DescField, declared: Set<string>): AvroFieldSchema {
+  const element = toAvroElementSchema(field, declared);
   if (field.fieldKind === 'list') return { type: { type: 'array', items: element.type }, default: [] };
   if (field.proto.label === Label.REQUIRED) return { type: element.type };
   const optional = field.message === undefined ? element : { type: ['null', element.type], default: null };
   if (field.fieldKind !== 'map') return optional;
-  const name = `${javaName(field.parent)}.${pascalCase(field.name)}Entry`;
+  const name = `${javaClassNameOf(field.parent)}.${pascalCase(field.name)}Entry`;
   const fields = [
-    { name: 'key', ...scalarSchema(field.mapKey) },
+    { name: 'key', ...toAvroScalarSchema(field.mapKey) },
     { name: 'value', ...optional },
   ];
   return { type: { type: 'array', items: { type: 'record', name, fields } }, default: [] };
 }
 
-function elementSchema(field: DescField, declared: Set<string>): FieldSchema {
-  if (field.message !== undefined) return { type: namedType(field.message, declared) };
-  if (field.enum !== undefined) return { type: namedType(field.enum, declared), default: field.enum.values[0]?.name };
-  return scalarSchema(field.scalar);
+function toAvroElementSchema(field: DescField, declared: Set<string>): AvroFieldSchema {
+  if (field.message !== undefined) return { type: toAvroNamedType(field.message, declared) };
+  if (field.enum !== undefined)
+    return { type: toAvroNamedType(field.enum, declared), default: field.enum.values[0]?.name };
+  return toAvroScalarSchema(field.scalar);
 }
 
-function scalarSchema(scalar: ScalarType): FieldSchema {
+function toAvroScalarSchema(scalar: ScalarType): AvroFieldSchema {
   const name = ScalarType[scalar].toLowerCase();
   if (name === 'string') return { type: { type: 'string', 'avro.java.string': 'String' }, default: '' };
   if (name === 'bytes') return { type: 'bytes', default: '' };
@@ -65,13 +66,13 @@ function scalarSchema(scalar: ScalarType): FieldSchema {
   return { type: name.endsWith('64') ? 'long' : name, default: 0 };
 }
 
-function javaName({ name, parent, file }: DescMessage | DescEnum): string {
-  return [...(parent === undefined ? javaScope(file) : [javaName(parent)]), name]
+function javaClassNameOf({ name, parent, file }: DescMessage | DescEnum): string {
+  return [...(parent === undefined ? javaPackageAndOuterClass(file) : [javaClassNameOf(parent)]), name]
     .filter((part) => part !== '')
     .join('.');
 }
 
-function javaScope({ name, proto }: DescFile): string[] {
+function javaPackageAndOuterClass({ name, proto }: DescFile): string[] {
   const { javaPackage = '', javaOuterClassname = '', javaMultipleFiles = false } = proto.options ?? {};
   const outerClass = javaOuterClassname === '' ? pascalCase(name.replace(/.*\//, '')) : javaOuterClassname;
   return [javaPackage === '' ? proto.package : javaPackage, javaMultipleFiles ? '' : outerClass];

@@ -15,22 +15,22 @@ export interface DeriveOptions {
 
 export interface RecordSchema {
   readonly schema: SchemaInfo;
-  readonly root: AvroType;
+  readonly rootType: AvroType;
 }
 
 /** Makes Java's generic readers use `java.time` types. */
-const PROPERTIES = { __jsr310ConversionEnabled: 'true' };
+const JAVA_TIME_SCHEMA_PROPERTIES = { __jsr310ConversionEnabled: 'true' };
 
-export function registeredSchema(schema: SchemaInfo): RecordSchema {
-  return { schema, root: parseAvro(parseLossless(schema.definition)) };
+export function parseRegisteredSchema(schema: SchemaInfo): RecordSchema {
+  return { schema, rootType: parseAvro(parseLossless(schema.definition)) };
 }
 
 /** @throws ConfigurationError */
-export function declaredSchema(type: 'avro' | 'json', source: unknown, options?: DeriveOptions): RecordSchema {
+export function buildRecordSchema(type: 'avro' | 'json', source: unknown, options?: DeriveOptions): RecordSchema {
   try {
     if (!('~standard' in Object(source))) {
       const definition = typeof source === 'string' ? source : stringifyLossless(source);
-      return registeredSchema({ type, definition, properties: PROPERTIES });
+      return parseRegisteredSchema({ type, definition, properties: JAVA_TIME_SCHEMA_PROPERTIES });
     }
     if (typeof options?.name !== 'string')
       throw new TypeError("pass the record's name, as in { name: 'com.acme.Order' }");
@@ -39,7 +39,7 @@ export function declaredSchema(type: 'avro' | 'json', source: unknown, options?:
     const definition = JSON.stringify(derived, (key, value: unknown) =>
       key === 'asNumber' || key === 'omitNull' ? undefined : value,
     );
-    return { schema: { type, definition, properties: PROPERTIES }, root: parseAvro(derived) };
+    return { schema: { type, definition, properties: JAVA_TIME_SCHEMA_PROPERTIES }, rootType: parseAvro(derived) };
   } catch (error) {
     throw new ConfigurationError([`${type} schema: ${toError(error).message}`]);
   }

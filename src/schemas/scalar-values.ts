@@ -1,9 +1,9 @@
 // Converts between JavaScript values and Avro's scalar types, including logical types.
 import type { AvroType } from '../core/message/avro-schema.js';
 
-interface Scalar {
+interface ScalarConverter {
   /** Completes "must be ...". */
-  readonly expected: string;
+  readonly expectedValueDescription: string;
   /** Accepts the JavaScript value or its JSON form. Returns undefined for anything else. */
   readonly toAvro: (value: unknown, type: AvroType) => unknown;
   /** Omitted if the Avro value is also the JavaScript value. */
@@ -12,52 +12,55 @@ interface Scalar {
 
 const DAY_MS = 86_400_000;
 
-const FLOAT: Scalar = { expected: 'a number', toAvro: toFloat };
-const SCALARS: Readonly<Record<string, Scalar>> = {
-  null: { expected: 'null', toAvro: (value) => (value === null ? null : undefined) },
-  boolean: { expected: 'a boolean', toAvro: (value) => (typeof value === 'boolean' ? value : undefined) },
-  string: { expected: 'a string', toAvro: (value) => (typeof value === 'string' ? value : undefined) },
+const FLOAT_CONVERTER: ScalarConverter = { expectedValueDescription: 'a number', toAvro: toFloat };
+const CONVERTER_BY_AVRO_TYPE: Readonly<Record<string, ScalarConverter>> = {
+  null: { expectedValueDescription: 'null', toAvro: (value) => (value === null ? null : undefined) },
+  boolean: {
+    expectedValueDescription: 'a boolean',
+    toAvro: (value) => (typeof value === 'boolean' ? value : undefined),
+  },
+  string: { expectedValueDescription: 'a string', toAvro: (value) => (typeof value === 'string' ? value : undefined) },
   int: {
-    expected: 'a 32-bit integer',
+    expectedValueDescription: 'a 32-bit integer',
     toAvro: (value) => (typeof value === 'number' && (value | 0) === value ? value : undefined),
   },
-  long: { expected: 'a 64-bit bigint or a safe integer', toAvro: toLong, fromAvro: fromLong },
-  float: FLOAT,
-  double: FLOAT,
-  bytes: { expected: 'a Uint8Array', toAvro: toBytes },
-  fixed: { expected: 'a Uint8Array of the declared size', toAvro: toBytes },
+  long: { expectedValueDescription: 'a 64-bit bigint or a safe integer', toAvro: toLong, fromAvro: fromLong },
+  float: FLOAT_CONVERTER,
+  double: FLOAT_CONVERTER,
+  bytes: { expectedValueDescription: 'a Uint8Array', toAvro: toBytes },
+  fixed: { expectedValueDescription: 'a Uint8Array of the declared size', toAvro: toBytes },
   enum: {
-    expected: 'a symbol of the enum',
+    expectedValueDescription: 'a symbol of the enum',
     toAvro: (value, type) => ('symbols' in type ? type.symbols.find((symbol) => symbol === value) : undefined),
   },
 };
 /** A value that a Date cannot hold, such as Java's `Long.MAX_VALUE` for "never", stays an integer. So does such a date. */
-const TIMESTAMP: Scalar = {
-  expected: 'a valid Date',
+const TIMESTAMP_CONVERTER: ScalarConverter = {
+  expectedValueDescription: 'a valid Date',
   toAvro: toTimestamp,
-  fromAvro: (ms) => (fitsDate(Number(ms)) ? new Date(Number(ms)) : BigInt(ms as bigint | number)),
+  fromAvro: (ms) => (isInDateRange(Number(ms)) ? new Date(Number(ms)) : BigInt(ms as bigint | number)),
 };
-const DATE: Scalar = {
-  expected: 'a date such as "2024-12-31"',
+const DATE_CONVERTER: ScalarConverter = {
+  expectedValueDescription: 'a date such as "2024-12-31"',
   toAvro(value) {
-    if (typeof value === 'number') return (value | 0) === value && !fitsDate(value * DAY_MS) ? value : undefined;
+    if (typeof value === 'number') return (value | 0) === value && !isInDateRange(value * DAY_MS) ? value : undefined;
     const days = typeof value === 'string' ? Date.parse(value) / DAY_MS : NaN;
-    return Number.isInteger(days) && fromDays(days) === value ? days : undefined;
+    return Number.isInteger(days) && epochDaysToIsoDate(days) === value ? days : undefined;
   },
-  fromAvro: fromDays,
+  fromAvro: epochDaysToIsoDate,
 };
-const DECIMAL: Scalar = {
-  expected: 'a decimal string within the declared precision and scale',
+const DECIMAL_CONVERTER: ScalarConverter = {
+  expectedValueDescription: 'a decimal string within the declared precision and scale',
   toAvro: toDecimal,
   fromAvro: fromDecimal,
 };
 
 /** Other logical types keep their underlying value. A Date would drop the microseconds of `timestamp-micros`. */
-export function scalarOf({ type, logicalType }: AvroType): Scalar {
-  if (logicalType === 'timestamp-millis' && type === 'long') return TIMESTAMP;
-  if (logicalType === 'date' && type === 'int') return DATE;
-  if (logicalType === 'decimal' && (type === 'bytes' || type === 'fixed')) return DECIMAL;
-  return SCALARS[type] as Scalar;
+export function scalarConverterFor({ type, logicalType }: AvroType): ScalarConverter {
+  if (logicalType === 'timestamp-millis' && type === 'long') return TIMESTAMP_CONVERTER;
+  if (logicalType === 'date' && type === 'int') return DATE_CONVERTER;
+  if (logicalType === 'decimal' && (type === 'bytes' || type === 'fixed')) return DECIMAL_CONVERTER;
+  return CONVERTER_BY_AVRO_TYPE[type] as ScalarConverter;
 }
 
 export function toLong(value: unknown): bigint | undefined {
@@ -90,13 +93,13 @@ export function toTimestamp(value: unknown): bigint | undefined {
   return toLong(Object.prototype.toString.call(value) === '[object Date]' ? Number(value) : value);
 }
 
-export function fitsDate(epochMs: number): boolean {
+export function isInDateRange(epochMs: number): boolean {
   return Math.abs(epochMs) <= 100_000_000 * DAY_MS;
 }
 
-export function fromDays(days: unknown): string | number {
+export function epochDaysToIsoDate(days: unknown): string | number {
   const epochMs = Number(days) * DAY_MS;
-  return fitsDate(epochMs) ? new Date(epochMs).toISOString().replace(/T.*/, '') : Number(days);
+  return isInDateRange(epochMs) ? new Date(epochMs).toISOString().replace(/T.*/, '') : Number(days);
 }
 
 /** The unscaled value in two's complement, big-endian. */

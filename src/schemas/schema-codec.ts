@@ -1,8 +1,8 @@
 // The parts that all codecs with a Pulsar schema share.
 import type { Codec, EncodedPayload, SchemaBinding, SchemaDecoder } from '../core/message/codec.js';
 import { schemaIdentity, type SchemaInfo } from '../core/message/schema-info.js';
-import { unwrapBytes } from './edits.js';
-import { withoutNumberTexts } from './lossless-json-codec.js';
+import { unwrapBase64Object } from './edits.js';
+import { unwrapRawJsonNumbers } from './lossless-json-codec.js';
 
 /** A codec that declares a schema to the broker. */
 export interface SchemaCodec<T = unknown> extends Codec<T> {
@@ -19,17 +19,20 @@ export type SchemaFormat = (schema: SchemaInfo) => SchemaCodec | undefined;
 
 interface Serializer<T> extends Pick<Codec<T>, 'encode' | 'decode'> {
   /** Creates a decoder for another version of the schema. Without it, `decode` reads every version. */
-  readonly resolve?: (writer: SchemaInfo) => (bytes: Uint8Array) => T;
+  readonly decoderForWriterSchema?: (writer: SchemaInfo) => (bytes: Uint8Array) => T;
   /** See `SchemaCodec.edit`. */
   readonly edit?: (bytes: Uint8Array, shown: unknown, edited: unknown) => Uint8Array;
 }
 
 const MAX_CACHED_SCHEMAS = 1_000;
 
-export function schemaCodec<T>(schema: SchemaInfo, { encode, decode, resolve, edit }: Serializer<T>): SchemaCodec<T> {
+export function createSchemaCodec<T>(
+  schema: SchemaInfo,
+  { encode, decode, decoderForWriterSchema, edit }: Serializer<T>,
+): SchemaCodec<T> {
   const decoderFor = memoizePerSchema((writer): SchemaDecoder<T> => {
-    requireType(writer, schema.type);
-    const read = resolve?.(writer) ?? decode;
+    requireWriterSchemaType(writer, schema.type);
+    const read = decoderForWriterSchema?.(writer) ?? decode;
     return (payload) => (payload === null ? null : read(payload));
   });
   return {
@@ -37,13 +40,18 @@ export function schemaCodec<T>(schema: SchemaInfo, { encode, decode, resolve, ed
     encode,
     decode,
     edit: ({ payload }, shown, edited) => ({
-      payload: edit && payload ? edit(payload, shown, edited) : encode(withoutNumberTexts(unwrapBytes(edited)) as T),
+      payload:
+        edit && payload ? edit(payload, shown, edited) : encode(unwrapRawJsonNumbers(unwrapBase64Object(edited)) as T),
     }),
-    pulsar: { schema, needsWriterSchema: resolve !== undefined, decoderFor: (writer) => decoderFor(writer ?? schema) },
+    pulsar: {
+      schema,
+      needsWriterSchema: decoderForWriterSchema !== undefined,
+      decoderFor: (writer) => decoderFor(writer ?? schema),
+    },
   };
 }
 
-export function requireType(writer: SchemaInfo, type: string): void {
+export function requireWriterSchemaType(writer: SchemaInfo, type: string): void {
   if (writer.type !== type) throw new TypeError(`the writer's schema type is ${writer.type}, not ${type}`);
 }
 
@@ -64,4 +72,4 @@ export function memoizePerSchema<T>(create: (schema: SchemaInfo) => T): (schema:
 }
 
 /** The formats that need an optional package, by schema type. Each adds itself when its module loads. */
-export const loadedFormats = new Map<string, SchemaFormat>();
+export const loadedFormatBySchemaType = new Map<string, SchemaFormat>();

@@ -26,7 +26,7 @@ const BASE64_KEY_PATTERN = /^[\w+/-]{43}=?$/;
  * const workflowCodec = aesGcmCodec({ keys: { k1: process.env.WORKFLOW_KEY }, encryptWith: 'k1' });
  */
 export function aesGcmCodec(options: AesGcmCodecOptions): WorkflowCodec {
-  const keys = checkedKeys(options);
+  const keys = validateAndImportKeys(options);
   const current = keys.get(options.encryptWith) as KeyObject;
   const header = Buffer.from([FORMAT_VERSION, options.encryptWith.length, ...Buffer.from(options.encryptWith)]);
   return {
@@ -57,7 +57,7 @@ function decrypt(bytes: Buffer, keys: ReadonlyMap<string, KeyObject>): Uint8Arra
 }
 
 /** The messages show no given value, because it may be a key. */
-function checkedKeys(options: AesGcmCodecOptions): ReadonlyMap<string, KeyObject> {
+function validateAndImportKeys(options: AesGcmCodecOptions): ReadonlyMap<string, KeyObject> {
   const check = new OptionChecker('aesGcmCodec');
   const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
   if (!isObject(options) || !isObject(options.keys) || options.keys instanceof Uint8Array)

@@ -4,7 +4,7 @@ import { errorLogFields } from '../core/outcome/failure-report.js';
 import { OptionChecker } from '../core/base/options.js';
 import type { LogFields, Logger } from '../ports/logger.js';
 import { systemEnvironment } from './environment.js';
-import { UNREADABLE_VALUE_TEXT, readFields } from './log-fields.js';
+import { UNREADABLE_VALUE_TEXT, copyFieldsSafely } from './log-fields.js';
 import { systemClock } from './system-clock.js';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
@@ -50,12 +50,12 @@ function checkOptions(options: ConsoleLoggerOptions): void {
     check.oneOf('level', options.level, LOG_LEVELS);
     check.function('write', options.write);
   }
-  check.oneOf('PULSEWORK_LOG_LEVEL', systemEnvironment.variable('PULSEWORK_LOG_LEVEL'), LOG_LEVELS);
+  check.oneOf('PULSEWORK_LOG_LEVEL', systemEnvironment.getVariable('PULSEWORK_LOG_LEVEL'), LOG_LEVELS);
   check.throwIfAny();
 }
 
 function defaultLevel(): LogLevel {
-  return (systemEnvironment.variable('PULSEWORK_LOG_LEVEL') as LogLevel | undefined) ?? 'info';
+  return (systemEnvironment.getVariable('PULSEWORK_LOG_LEVEL') as LogLevel | undefined) ?? 'info';
 }
 
 function writeToConsole(line: string, level: LogLevel): void {
@@ -64,30 +64,33 @@ function writeToConsole(line: string, level: LogLevel): void {
 }
 
 /** Reserved field names. */
-const RESERVED_NAMES: ReadonlySet<string> = new Set(['level', 'message', 'timestamp']);
+const RESERVED_FIELD_NAMES: ReadonlySet<string> = new Set(['level', 'message', 'timestamp']);
 
 function formatLine(level: LogLevel, message: string, fields: LogFields | undefined): string {
   const timestamp = new Date(systemClock.now()).toISOString();
-  const parts = Object.entries({ level, message, ...readFields(fields, RESERVED_NAMES), timestamp }).flatMap(
-    ([name, value]) => {
-      const text = jsonOf(value);
-      return text === undefined ? [] : [`${JSON.stringify(name)}:${text}`];
-    },
-  );
+  const parts = Object.entries({
+    level,
+    message,
+    ...copyFieldsSafely(fields, RESERVED_FIELD_NAMES),
+    timestamp,
+  }).flatMap(([name, value]) => {
+    const text = safeStringify(value);
+    return text === undefined ? [] : [`${JSON.stringify(name)}:${text}`];
+  });
   return `{${parts.join(',')}}`;
 }
 
 /** Undefined for what JSON leaves out, such as a function. */
-function jsonOf(value: unknown): string | undefined {
+function safeStringify(value: unknown): string | undefined {
   try {
-    return JSON.stringify(value, withoutCycles());
+    return JSON.stringify(value, createCycleSafeReplacer());
   } catch {
     return JSON.stringify(UNREADABLE_VALUE_TEXT);
   }
 }
 
 /** Replaces only true cycles, not repeated references. */
-function withoutCycles(): (this: unknown, key: string, value: unknown) => unknown {
+function createCycleSafeReplacer(): (this: unknown, key: string, value: unknown) => unknown {
   const path: unknown[] = [];
   return function shown(this: unknown, _key: string, value: unknown): unknown {
     if (isError(value)) return errorLogFields(value);

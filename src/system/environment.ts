@@ -7,24 +7,24 @@ export interface Environment {
   /** A number in [0, 1). */
   readonly random: () => number;
   /** Like `random`, but never constant. */
-  readonly idRandom: () => number;
+  readonly randomForIds: () => number;
   /** The value of an environment variable; undefined when it is absent or empty. */
-  variable(name: string): string | undefined;
+  getVariable(name: string): string | undefined;
 }
 
 export const systemEnvironment: Environment = {
   host: hostname(),
   processId: process.pid,
   random: () => Math.random(),
-  idRandom: () => Math.random(),
-  variable: (name) => {
+  randomForIds: () => Math.random(),
+  getVariable: (name) => {
     const value = process.env[name];
     return value === '' ? undefined : value;
   },
 };
 
 /** A constant `random` turns off jitter, but must not make all ids equal. Ids therefore skip a repeated value. */
-export function environmentWith(random: () => number): Environment {
+export function environmentWithRandom(random: () => number): Environment {
   let previous: number | undefined;
   const idRandom = (): number => {
     const value = random();
@@ -32,5 +32,5 @@ export function environmentWith(random: () => number): Environment {
     previous = value;
     return value;
   };
-  return { ...systemEnvironment, random, idRandom };
+  return { ...systemEnvironment, random, randomForIds: idRandom };
 }

@@ -4,16 +4,16 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { performance } from 'node:perf_hooks';
-import type { GlobalGuard, NondeterministicCall } from '../ports/global-guard.js';
+import type { NondeterminismDetector, NondeterministicCall } from '../ports/global-guard.js';
 import { SystemPromiseScope } from './promise-scope.js';
 
-type ReportCall = (use: NondeterministicCall) => void;
+type NondeterminismReporter = (use: NondeterministicCall) => void;
 
 interface GuardedGlobal {
   readonly owner: object;
-  readonly name: string;
-  readonly what: string;
-  readonly instead: string;
+  readonly propertyName: string;
+  readonly expression: string;
+  readonly deterministicAlternative: string;
   /** Also report calls from installed packages. */
   readonly always?: true | undefined;
 }
@@ -22,39 +22,52 @@ const USE_STEP_HINT = 'flow.step() for external calls';
 const USE_RANDOM_HINT = 'flow.random() or flow.uuid()';
 
 const GUARDED_GLOBALS: readonly GuardedGlobal[] = [
-  { owner: Date, name: 'now', what: 'Date.now()', instead: 'flow.now()' },
-  { owner: performance, name: 'now', what: 'performance.now()', instead: 'flow.now()' },
-  { owner: Math, name: 'random', what: 'Math.random()', instead: 'flow.random()' },
-  { owner: globalThis.crypto, name: 'randomUUID', what: 'crypto.randomUUID()', instead: 'flow.uuid()', always: true },
+  { owner: Date, propertyName: 'now', expression: 'Date.now()', deterministicAlternative: 'flow.now()' },
+  { owner: performance, propertyName: 'now', expression: 'performance.now()', deterministicAlternative: 'flow.now()' },
+  { owner: Math, propertyName: 'random', expression: 'Math.random()', deterministicAlternative: 'flow.random()' },
   {
     owner: globalThis.crypto,
-    name: 'getRandomValues',
-    what: 'crypto.getRandomValues()',
-    instead: USE_RANDOM_HINT,
+    propertyName: 'randomUUID',
+    expression: 'crypto.randomUUID()',
+    deterministicAlternative: 'flow.uuid()',
+    always: true,
+  },
+  {
+    owner: globalThis.crypto,
+    propertyName: 'getRandomValues',
+    expression: 'crypto.getRandomValues()',
+    deterministicAlternative: USE_RANDOM_HINT,
     always: true,
   },
   ...['randomUUID', 'randomBytes', 'randomInt'].map(
-    (name) => ({ owner: nodeCrypto, name, what: `crypto.${name}()`, instead: USE_RANDOM_HINT, always: true }) as const,
+    (name) =>
+      ({
+        owner: nodeCrypto,
+        propertyName: name,
+        expression: `crypto.${name}()`,
+        deterministicAlternative: USE_RANDOM_HINT,
+        always: true,
+      }) as const,
   ),
   ...['setTimeout', 'setInterval', 'setImmediate'].map((name) => ({
     owner: globalThis,
-    name,
-    what: `${name}()`,
-    instead: 'flow.sleep()',
+    propertyName: name,
+    expression: `${name}()`,
+    deterministicAlternative: 'flow.sleep()',
   })),
-  { owner: globalThis, name: 'fetch', what: 'fetch()', instead: USE_STEP_HINT },
+  { owner: globalThis, propertyName: 'fetch', expression: 'fetch()', deterministicAlternative: USE_STEP_HINT },
 ];
 
 /** The wrapped functions do not call each other, so each use is reported once. */
-const storage = new AsyncLocalStorage<ReportCall | undefined>();
+const reporterStorage = new AsyncLocalStorage<NondeterminismReporter | undefined>();
 let installCount = 0;
-let restorers: readonly (() => void)[] = [];
+let restoreCallbacks: readonly (() => void)[] = [];
 
-export const systemGlobalGuard: GlobalGuard = {
-  promiseScope: () => new SystemPromiseScope(),
+export const systemGlobalGuard: NondeterminismDetector = {
+  createPromiseScope: () => new SystemPromiseScope(),
   install: () => {
     if (installCount++ === 0) {
-      restorers = [...GUARDED_GLOBALS.map(watch), watchDate()];
+      restoreCallbacks = [...GUARDED_GLOBALS.map(wrapGlobal), wrapDateConstructor()];
       syncBuiltinESMExports();
     }
     let isInstalled = true;
@@ -62,42 +75,42 @@ export const systemGlobalGuard: GlobalGuard = {
       if (!isInstalled) return;
       isInstalled = false;
       if (--installCount > 0) return;
-      for (const undo of restorers) undo();
+      for (const undo of restoreCallbacks) undo();
       syncBuiltinESMExports();
     };
   },
-  within: (report, run) => storage.run(report, run),
+  runWithDetection: (report, run) => reporterStorage.run(report, run),
 };
 
 /** Returns a function that restores the original, unless other code has replaced the wrapper. */
-function watch(watched: GuardedGlobal): () => void {
-  const { owner, name } = watched;
-  const own = Object.getOwnPropertyDescriptor(owner, name);
-  const original = Reflect.get(owner, name) as (...args: unknown[]) => unknown;
+function wrapGlobal(watched: GuardedGlobal): () => void {
+  const { owner, propertyName } = watched;
+  const own = Object.getOwnPropertyDescriptor(owner, propertyName);
+  const original = Reflect.get(owner, propertyName) as (...args: unknown[]) => unknown;
   const replacement = function (this: unknown, ...args: unknown[]): unknown {
-    reportUse(watched, replacement);
+    reportGlobalUse(watched, replacement);
     return Reflect.apply(original, this, args);
   };
   // Preserve properties such as the name and the `util.promisify` hook.
   Object.defineProperties(replacement, Object.getOwnPropertyDescriptors(original));
   const given = { configurable: true, writable: true, enumerable: own?.enumerable ?? true };
-  Object.defineProperty(owner, name, { ...given, value: replacement });
+  Object.defineProperty(owner, propertyName, { ...given, value: replacement });
   return () => {
-    if (Reflect.get(owner, name) !== replacement) return;
-    if (own === undefined) Reflect.deleteProperty(owner, name);
-    else Object.defineProperty(owner, name, own);
+    if (Reflect.get(owner, propertyName) !== replacement) return;
+    if (own === undefined) Reflect.deleteProperty(owner, propertyName);
+    else Object.defineProperty(owner, propertyName, own);
   };
 }
 
-function watchDate(): () => void {
+function wrapDateConstructor(): () => void {
   const Original = Date;
-  const now = { what: 'new Date()', instead: 'new Date(flow.now())' };
+  const now = { expression: 'new Date()', deterministicAlternative: 'new Date(flow.now())' };
   const construct: ProxyHandler<DateConstructor>['construct'] = (target, args: unknown[], newTarget) => {
-    if (args.length === 0) reportUse(now, construct);
+    if (args.length === 0) reportGlobalUse(now, construct);
     return Reflect.construct(target, args, newTarget) as object;
   };
   const apply = (target: DateConstructor): string => {
-    reportUse({ what: 'Date()', instead: now.instead }, apply);
+    reportGlobalUse({ expression: 'Date()', deterministicAlternative: now.deterministicAlternative }, apply);
     return target();
   };
   const watched = new Proxy(Original, { construct, apply });
@@ -109,20 +122,26 @@ function watchDate(): () => void {
   };
 }
 
-function reportUse(
-  { what, instead, always }: Pick<GuardedGlobal, 'what' | 'instead' | 'always'>,
+function reportGlobalUse(
+  {
+    expression,
+    deterministicAlternative,
+    always,
+  }: Pick<GuardedGlobal, 'expression' | 'deterministicAlternative' | 'always'>,
   replacement: ((...args: never[]) => unknown) | undefined,
 ): void {
-  const report = storage.getStore();
+  const report = reporterStorage.getStore();
   if (report === undefined) return;
-  const caller = callerOf(replacement);
+  const caller = callerStackFrameOf(replacement);
   if (always !== true && isLibraryCode(caller)) return;
   // Do not report globals used by the reporter itself.
-  storage.run(undefined, () => report({ what, instead, place: sourceLocation(caller) }));
+  reporterStorage.run(undefined, () =>
+    report({ expression, deterministicAlternative, sourceLocation: sourceLocation(caller) }),
+  );
 }
 
 /** The line of the stack that called `replacement`. */
-function callerOf(replacement: ((...args: never[]) => unknown) | undefined): string | undefined {
+function callerStackFrameOf(replacement: ((...args: never[]) => unknown) | undefined): string | undefined {
   const limit = Error.stackTraceLimit;
   Error.stackTraceLimit = 1;
   const holder: { stack?: string } = {};

@@ -1,12 +1,12 @@
 // Trades more frequent garbage collection for less resident memory.
 import { setFlagsFromString } from 'node:v8';
 
-const GROWTH_PERCENT = 50;
+const V8_HEAP_GROWING_PERCENT = 50;
 
 /**
  * By default V8 lets the heap reach up to four times its live size between full collections.
  * This setting affects the whole process, so only commands may call it. It does not cap the heap.
  */
 export function limitHeapGrowth(): void {
-  setFlagsFromString(`--heap-growing-percent=${GROWTH_PERCENT}`);
+  setFlagsFromString(`--heap-growing-percent=${V8_HEAP_GROWING_PERCENT}`);
 }

@@ -5,11 +5,11 @@ import { errorName } from '../core/outcome/failure-report.js';
 import { seconds } from '../core/base/options.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { LogLineLevel, LogFields, Logger } from '../ports/logger.js';
-import { outageWarningCause } from './outage-logger.js';
+import { outageCodeOfWarning } from './outage-logger.js';
 
 const DEFAULT_WINDOW_MS = seconds(10);
 /** Bounds memory if error names are generated dynamically. The oldest kind is evicted. */
-const MAX_MESSAGE_KINDS = 1_000;
+const MAX_TRACKED_MESSAGE_KINDS = 1_000;
 
 export interface LimitedLoggerOptions {
   readonly logger: Logger;
@@ -28,10 +28,10 @@ export interface LimitedLoggerOptions {
 interface RepeatWindow {
   readonly startMs: number;
   /** The first line, which stands for the others in the summary. */
-  readonly example: string;
-  written: number;
+  readonly firstLine: string;
+  writtenCount: number;
   notWritten: number;
-  timer: Timer | undefined;
+  summaryTimer: Timer | undefined;
 }
 
 export class LimitedLogger implements Logger {
@@ -60,7 +60,7 @@ export class LimitedLogger implements Logger {
 
   warn(message: string, fields?: LogFields): void {
     // The `OutageLogger` behind this one limits these warnings, across all handlers.
-    if (outageWarningCause(fields) !== undefined) this.#options.logger.warn(message, fields);
+    if (outageCodeOfWarning(fields) !== undefined) this.#options.logger.warn(message, fields);
     else this.#write('warn', message, fields);
   }
 
@@ -87,22 +87,29 @@ export class LimitedLogger implements Logger {
   #shouldWrite(kind: string, line: string): boolean {
     const { clock, maxRepeats } = this.#options;
     let repeats = this.#windowsByKind.get(kind);
-    if (repeats === undefined || clock.now() >= repeats.startMs + this.#windowMs) repeats = this.#newWindow(kind, line);
-    if (repeats.written < maxRepeats) {
-      repeats.written++;
+    if (repeats === undefined || clock.now() >= repeats.startMs + this.#windowMs)
+      repeats = this.#startWindow(kind, line);
+    if (repeats.writtenCount < maxRepeats) {
+      repeats.writtenCount++;
       return true;
     }
     repeats.notWritten++;
     const endsInMs = repeats.startMs + this.#windowMs - clock.now();
-    repeats.timer ??= clock.setTimer(endsInMs, () => this.#endWindow(kind));
+    repeats.summaryTimer ??= clock.setTimer(endsInMs, () => this.#endWindow(kind));
     return false;
   }
 
-  #newWindow(kind: string, example: string): RepeatWindow {
+  #startWindow(kind: string, example: string): RepeatWindow {
     this.#endWindow(kind);
-    const repeats = { startMs: this.#options.clock.now(), example, written: 0, notWritten: 0, timer: undefined };
+    const repeats: RepeatWindow = {
+      startMs: this.#options.clock.now(),
+      firstLine: example,
+      writtenCount: 0,
+      notWritten: 0,
+      summaryTimer: undefined,
+    };
     this.#windowsByKind.set(kind, repeats);
-    evictOldest(this.#windowsByKind, MAX_MESSAGE_KINDS, (oldest) => this.#endWindow(oldest));
+    evictOldest(this.#windowsByKind, MAX_TRACKED_MESSAGE_KINDS, (oldest) => this.#endWindow(oldest));
     return repeats;
   }
 
@@ -110,11 +117,11 @@ export class LimitedLogger implements Logger {
     const repeats = this.#windowsByKind.get(kind);
     this.#windowsByKind.delete(kind);
     if (repeats === undefined) return;
-    repeats.timer?.cancel();
+    repeats.summaryTimer?.cancel();
     if (repeats.notWritten === 0) return;
     const { logger, fields } = this.#options;
-    const { example, notWritten } = repeats;
-    logger.warn('suppressed repeated log lines', { ...fields, line: example.trim(), notWritten });
+    const { firstLine, notWritten } = repeats;
+    logger.warn('suppressed repeated log lines', { ...fields, line: firstLine.trim(), notWritten });
   }
 }
 

@@ -4,13 +4,17 @@ import type { LogFields } from '../ports/logger.js';
 export const UNREADABLE_VALUE_TEXT = '[could not be shown]';
 
 /** @param reserved a field with such a name gets a `_` suffix. */
-export function readFields(fields: LogFields | undefined, reserved: ReadonlySet<string>): Record<string, unknown> {
+export function copyFieldsSafely(
+  fields: LogFields | undefined,
+  reserved: ReadonlySet<string>,
+): Record<string, unknown> {
   const read = Object.create(null) as Record<string, unknown>;
-  for (const name of namesOf(fields)) read[reserved.has(name) ? `${name}_` : name] = valueOf(fields, name);
+  for (const name of readFieldNamesSafely(fields))
+    read[reserved.has(name) ? `${name}_` : name] = readFieldValueSafely(fields, name);
   return read;
 }
 
-function namesOf(fields: LogFields | undefined): readonly string[] {
+function readFieldNamesSafely(fields: LogFields | undefined): readonly string[] {
   try {
     return Object.keys(fields ?? {});
   } catch {
@@ -18,7 +22,7 @@ function namesOf(fields: LogFields | undefined): readonly string[] {
   }
 }
 
-function valueOf(fields: LogFields | undefined, name: string): unknown {
+function readFieldValueSafely(fields: LogFields | undefined, name: string): unknown {
   try {
     return fields?.[name];
   } catch {

@@ -8,9 +8,9 @@ import type { LogLineLevel, LogFields, Logger } from '../ports/logger.js';
 
 export const SUMMARY_INTERVAL_MS = minutes(1);
 /** Retries are at most a minute apart, so a cause that stays away for longer has ended. */
-const OUTAGE_END_AFTER_MS = minutes(2);
-const MAX_MESSAGES = 100;
-const OUTAGE_CODES: readonly unknown[] = [
+const OUTAGE_END_QUIET_PERIOD_MS = minutes(2);
+const MAX_SUMMARY_MESSAGE_KINDS = 100;
+const OUTAGE_ERROR_CODES: readonly unknown[] = [
   'CONNECTION_LOST',
   'CALL_TIMED_OUT',
   'BROKER_ERROR',
@@ -25,9 +25,9 @@ export class OutageLogger implements Logger {
   readonly #logger: Logger;
   readonly #clock: Clock;
   /** When each cause last occurred. */
-  readonly #lastSeenByCause: Map<string, number> = new Map();
+  readonly #lastSeenMsByErrorCode: Map<string, number> = new Map();
   /** The repeats since the last summary, by kind of message, each with its latest message as an example. */
-  readonly #repeats: Map<string, readonly [example: string, count: number]> = new Map();
+  readonly #repeatsByMessageKind: Map<string, readonly [example: string, count: number]> = new Map();
   #summaryDueMs = 0;
 
   constructor(logger: Logger, clock: Clock) {
@@ -49,27 +49,30 @@ export class OutageLogger implements Logger {
 
   /** The summary is written by the first repeat after it is due, so there is no timer to close. */
   warn(message: string, fields?: LogFields): void {
-    const cause = outageWarningCause(fields);
+    const cause = outageCodeOfWarning(fields);
     if (cause === undefined) return this.#logger.warn(message, fields);
     const nowMs = this.#clock.elapsedMs();
-    for (const [known, lastMs] of this.#lastSeenByCause)
-      if (nowMs - lastMs >= OUTAGE_END_AFTER_MS) this.#lastSeenByCause.delete(known);
-    if (this.#lastSeenByCause.size === 0) {
-      this.#repeats.clear();
+    for (const [known, lastMs] of this.#lastSeenMsByErrorCode)
+      if (nowMs - lastMs >= OUTAGE_END_QUIET_PERIOD_MS) this.#lastSeenMsByErrorCode.delete(known);
+    if (this.#lastSeenMsByErrorCode.size === 0) {
+      this.#repeatsByMessageKind.clear();
       this.#summaryDueMs = nowMs + SUMMARY_INTERVAL_MS;
     }
-    const isRepeat = this.#lastSeenByCause.has(cause);
-    this.#lastSeenByCause.set(cause, nowMs);
+    const isRepeat = this.#lastSeenMsByErrorCode.has(cause);
+    this.#lastSeenMsByErrorCode.set(cause, nowMs);
     if (!isRepeat) return this.#logger.warn(message, fields);
 
     this.#logger.debug(message, fields);
     const kind = maskVariableText(message);
-    this.#repeats.set(kind, [message, (this.#repeats.get(kind)?.[1] ?? 0) + 1]);
-    evictOldest(this.#repeats, MAX_MESSAGES);
+    this.#repeatsByMessageKind.set(kind, [message, (this.#repeatsByMessageKind.get(kind)?.[1] ?? 0) + 1]);
+    evictOldest(this.#repeatsByMessageKind, MAX_SUMMARY_MESSAGE_KINDS);
     if (nowMs < this.#summaryDueMs) return;
     const reason = (fields?.['error'] as Error | undefined)?.message;
-    this.#logger.warn('calls are still failing', { failures: Object.fromEntries(this.#repeats.values()), reason });
-    this.#repeats.clear();
+    this.#logger.warn('calls are still failing', {
+      failures: Object.fromEntries(this.#repeatsByMessageKind.values()),
+      reason,
+    });
+    this.#repeatsByMessageKind.clear();
     this.#summaryDueMs = nowMs + SUMMARY_INTERVAL_MS;
   }
 
@@ -82,15 +85,15 @@ export class OutageLogger implements Logger {
  * The cause of a warning that `OutageLogger` limits. Stall warnings are already grouped by their cause, and a warning
  * that names a transaction asks the operator to check that transaction.
  */
-export function outageWarningCause(fields: LogFields | undefined): string | undefined {
-  return (fields?.['stallId'] ?? fields?.['transaction']) === undefined ? outageCause(fields?.['error']) : undefined;
+export function outageCodeOfWarning(fields: LogFields | undefined): string | undefined {
+  return (fields?.['stallId'] ?? fields?.['transaction']) === undefined ? outageCodeOf(fields?.['error']) : undefined;
 }
 
 /** The error's code, if an outage causes such errors. Also reads the plain object that redaction returns. */
-export function outageCause(error: unknown): string | undefined {
+export function outageCodeOf(error: unknown): string | undefined {
   try {
     const code = (error as { readonly code?: unknown } | undefined)?.code;
-    return OUTAGE_CODES.includes(code) ? String(code) : undefined;
+    return OUTAGE_ERROR_CODES.includes(code) ? String(code) : undefined;
   } catch {
     // An error from user code can have getters that throw.
     return undefined;

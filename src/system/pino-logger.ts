@@ -2,17 +2,17 @@
 import { ConfigurationError, describeValue, isError } from '../core/base/errors.js';
 import { errorLogFields } from '../core/outcome/failure-report.js';
 import type { LogLineLevel, LogFields, Logger } from '../ports/logger.js';
-import { readFields } from './log-fields.js';
+import { copyFieldsSafely } from './log-fields.js';
 
-type Write = (fields: object, message: string) => void;
+type PinoLogMethod = (fields: object, message: string) => void;
 
 /** The required subset of pino 7 or newer. */
 export interface PinoLike {
   isLevelEnabled?(level: string): boolean;
-  debug: Write;
-  info: Write;
-  warn: Write;
-  error: Write;
+  debug: PinoLogMethod;
+  info: PinoLogMethod;
+  warn: PinoLogMethod;
+  error: PinoLogMethod;
 }
 
 /**
@@ -25,7 +25,8 @@ export function pinoLogger(pino: PinoLike): Logger {
   const given: unknown = pino;
   if (!isPinoLike(given))
     throw new ConfigurationError([`pinoLogger expects a pino logger such as pino(), got ${describeValue(given)}`]);
-  const at = (level: LogLineLevel) => (message: string, fields?: LogFields) => pino[level](withErr(fields), message);
+  const at = (level: LogLineLevel) => (message: string, fields?: LogFields) =>
+    pino[level](toPinoFields(fields), message);
   return {
     isEnabled: (level) => pino.isLevelEnabled?.(level) ?? true,
     debug: at('debug'),
@@ -42,10 +43,10 @@ function isPinoLike(value: unknown): value is PinoLike {
 }
 
 /** Field names reserved by pino. */
-const RESERVED_NAMES: ReadonlySet<string> = new Set(['level', 'time', 'msg']);
+const RESERVED_FIELD_NAMES: ReadonlySet<string> = new Set(['level', 'time', 'msg']);
 
-function withErr(fields: LogFields | undefined): object {
-  const { error, ...rest } = readFields(fields, RESERVED_NAMES);
+function toPinoFields(fields: LogFields | undefined): object {
+  const { error, ...rest } = copyFieldsSafely(fields, RESERVED_FIELD_NAMES);
   if (error === undefined) return rest;
   const shown: unknown = isError(error) ? errorLogFields(error) : error;
   // Without a prototype, pino reads the error type from `name` instead of reporting "Object".

@@ -1,7 +1,7 @@
 // Counts open resources and process listeners, to detect leaks.
 
 /** Counts by kind, e.g. `resource Timeout` or `listener SIGTERM`. Only what keeps the process alive is a resource here. */
-export function processActivity(): ReadonlyMap<string, number> {
+export function countResourcesAndListeners(): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   for (const resource of process.getActiveResourcesInfo()) {
     const kind = `resource ${resource}`;

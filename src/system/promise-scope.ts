@@ -7,23 +7,23 @@ import { PromiseGraph, PromiseNode, hasLostRace } from './promise-graph.js';
 
 const COMBINATORS = ['race', 'any', 'all', 'allSettled'] as const;
 /** Enough to see past Node's hook dispatcher to the `Promise` constructor. */
-const ORIGIN_FRAMES = 2;
+const ROOT_PROMISE_STACK_DEPTH = 2;
 /** A subscription also has frames for `then` and for the executor. */
-const SUBSCRIPTION_FRAMES = 5;
+const CHAINED_PROMISE_STACK_DEPTH = 5;
 
 const trackedPromises = new WeakMap<object, { readonly scope: SystemPromiseScope; readonly node: PromiseNode }>();
 /** The scope whose code is running. */
 let currentScope: SystemPromiseScope | undefined;
-let isInstalled = false;
+let arePromiseHooksInstalled = false;
 
 export class SystemPromiseScope implements PromiseScope {
   readonly graph = new PromiseGraph();
   context: unknown;
-  readonly #rejections = new Map<PromiseNode, { readonly reason: unknown; readonly subscribers: number }>();
+  readonly #rejectionsByNode = new Map<PromiseNode, { readonly reason: unknown; readonly subscribers: number }>();
 
   run(code: () => void): void {
-    install();
-    this.graph.enter(undefined);
+    installPromiseHooks();
+    this.graph.enterMicrotask(undefined);
     this.context = undefined;
     runInScope(this, code);
   }
@@ -45,36 +45,36 @@ export class SystemPromiseScope implements PromiseScope {
   }
 
   race<T>(entries: readonly unknown[], create: () => Promise<T>): Promise<T> {
-    return this.combine(entries, create, true);
+    return this.trackCombinator(entries, create, true);
   }
 
   hasLostRace(promise: Promise<unknown>): boolean {
-    return nodesOf([promise]).some(hasLostRace);
+    return trackedNodesOf([promise]).some(hasLostRace);
   }
 
   unhandled(includesRaceLosers = false): readonly unknown[] {
-    return [...this.#rejections]
-      .filter(([node, { subscribers }]) => node.subscribers.length === (includesRaceLosers ? subscribers : 0))
+    return [...this.#rejectionsByNode]
+      .filter(([node, { subscribers }]) => node.dependentPromises.length === (includesRaceLosers ? subscribers : 0))
       .map(([, { reason }]) => reason);
   }
 
-  combine<T>(entries: readonly unknown[], create: () => Promise<T>, isRace: boolean): Promise<T> {
+  trackCombinator<T>(entries: readonly unknown[], create: () => Promise<T>, isRace: boolean): Promise<T> {
     const promise = runInScope(undefined, create);
     const node = this.track(promise);
     node.isRace = isRace;
-    this.graph.onSubscribed(node, nodesOf(entries));
+    this.graph.onChainedPromiseCreated(node, trackedNodesOf(entries));
     return promise;
   }
 
   /** Handles the promise's rejection, which Node would otherwise report to the whole process. */
   track(promise: Promise<unknown>): PromiseNode {
     const node = new PromiseNode();
-    node.context = this.context;
+    node.inheritedAsyncContext = this.context;
     trackedPromises.set(promise, { scope: this, node });
     const onRejected = (reason: unknown): void => {
-      const { subscribers } = node;
-      if (subscribers.every(({ isSettled }) => isSettled))
-        this.#rejections.set(node, { reason, subscribers: subscribers.length });
+      const { dependentPromises } = node;
+      if (dependentPromises.every(({ isSettled }) => isSettled))
+        this.#rejectionsByNode.set(node, { reason, subscribers: dependentPromises.length });
     };
     try {
       void runInScope(undefined, () => Promise.prototype.then.call(promise, undefined, onRejected));
@@ -95,13 +95,13 @@ function runInScope<T>(scope: SystemPromiseScope | undefined, code: () => T): T 
   }
 }
 
-function nodesOf(values: readonly unknown[]): PromiseNode[] {
+function trackedNodesOf(values: readonly unknown[]): PromiseNode[] {
   return values.flatMap((value) => trackedPromises.get(value as object)?.node ?? []);
 }
 
-function install(): void {
-  if (isInstalled) return;
-  isInstalled = true;
+function installPromiseHooks(): void {
+  if (arePromiseHooksInstalled) return;
+  arePromiseHooksInstalled = true;
   const stop = promiseHooks.createHook({
     init: onPromiseInit,
     before: onBeforeCallback,
@@ -110,7 +110,7 @@ function install(): void {
   }) as () => void;
   const restorers = COMBINATORS.map(wrapCombinator);
   afterMicrotasks(() => {
-    isInstalled = false;
+    arePromiseHooksInstalled = false;
     stop();
     for (const restore of restorers) restore();
   });
@@ -119,12 +119,12 @@ function install(): void {
 function onPromiseInit(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
   if (currentScope === undefined) return;
   const node = currentScope.track(promise);
-  if (parent === undefined) currentScope.graph.onStarted(node);
-  else currentScope.graph.onSubscribed(node, nodesOf([parent]));
-  if (parent !== undefined && node.enclosingPromise === undefined) return;
+  if (parent === undefined) currentScope.graph.onRootPromiseCreated(node);
+  else currentScope.graph.onChainedPromiseCreated(node, trackedNodesOf([parent]));
+  if (parent !== undefined && node.enclosingExecutorPromise === undefined) return;
   const limit = Error.stackTraceLimit;
-  Reflect.set(Error, 'stackTraceLimit', parent === undefined ? ORIGIN_FRAMES : SUBSCRIPTION_FRAMES);
-  Error.captureStackTrace(node.origin, onPromiseInit);
+  Reflect.set(Error, 'stackTraceLimit', parent === undefined ? ROOT_PROMISE_STACK_DEPTH : CHAINED_PROMISE_STACK_DEPTH);
+  Error.captureStackTrace(node.creationStack, onPromiseInit);
   Reflect.set(Error, 'stackTraceLimit', limit);
 }
 
@@ -132,8 +132,8 @@ function onBeforeCallback(promise: Promise<unknown>): void {
   const known = trackedPromises.get(promise);
   currentScope = known?.scope;
   if (known === undefined) return;
-  known.scope.context = known.node.context;
-  known.scope.graph.enter(known.node);
+  known.scope.context = known.node.inheritedAsyncContext;
+  known.scope.graph.enterMicrotask(known.node);
 }
 
 function onAfterCallback(): void {
@@ -151,7 +151,7 @@ function wrapCombinator(name: (typeof COMBINATORS)[number]): () => void {
   function wrapper(this: unknown, values: Iterable<unknown>): Promise<unknown> {
     if (currentScope === undefined || !(Symbol.iterator in Object(values))) return original.call(this, values);
     const entries = [...values];
-    return currentScope.combine(entries, () => original.call(this, entries), name === 'race' || name === 'any');
+    return currentScope.trackCombinator(entries, () => original.call(this, entries), name === 'race' || name === 'any');
   }
   Reflect.set(Promise, name, wrapper);
   return () => {

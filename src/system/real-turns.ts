@@ -5,11 +5,11 @@ import { scheduler } from 'node:timers/promises';
 const originalScheduler = Object.getPrototypeOf(scheduler) as typeof scheduler;
 
 /** Resolves when a `setImmediate` callback would run. */
-export function realTurn(): Promise<void> {
+export function waitForRealEventLoopTurn(): Promise<void> {
   return originalScheduler.yield.call(scheduler);
 }
 
 /** Lets pending I/O make progress. */
-export function realMillisecond(): Promise<void> {
+export function sleepOneRealMs(): Promise<void> {
   return originalScheduler.wait.call(scheduler, 1);
 }

@@ -1,6 +1,6 @@
 // Protects callers from failures in a user-supplied logger.
 import { catchIfPromise } from '../core/base/errors.js';
-import { truncateText } from '../core/outcome/failure-report.js';
+import { truncateErrorText } from '../core/outcome/failure-report.js';
 import type { LogLineLevel, LogFields, Logger } from '../ports/logger.js';
 
 /** Swallows logger errors and rejections, so that they cannot affect a message, a connection or the process. */
@@ -9,7 +9,7 @@ export function safeLogger(logger: Logger): Logger {
     return (message, fields) => {
       try {
         const write: (text: string, fields?: LogFields) => unknown = logger[level].bind(logger);
-        catchIfPromise(write(message, withShortReason(fields)));
+        catchIfPromise(write(message, truncateReasonField(fields)));
       } catch {
         // The logger failed, so there is nowhere to report this.
       }
@@ -31,7 +31,7 @@ export function safeLogger(logger: Logger): Logger {
 }
 
 /** A reason comes from user code and can have any length. */
-function withShortReason(fields: LogFields | undefined): LogFields | undefined {
+function truncateReasonField(fields: LogFields | undefined): LogFields | undefined {
   const reason = fields?.['reason'];
-  return typeof reason === 'string' ? { ...fields, reason: truncateText(reason) } : fields;
+  return typeof reason === 'string' ? { ...fields, reason: truncateErrorText(reason) } : fields;
 }

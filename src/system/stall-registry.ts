@@ -4,25 +4,25 @@ import type { Clock, Timer } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { StallHealth } from '../ports/runtime-view.js';
 import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
-import { SUMMARY_INTERVAL_MS, outageCause, maskVariableText } from './outage-logger.js';
+import { SUMMARY_INTERVAL_MS, outageCodeOf, maskVariableText } from './outage-logger.js';
 
 /** Longer than a topic unload, and short enough to report a stall within 10 s, detection included. */
 export const STALL_GRACE_MS = 5_000;
-const MAX_SUMMARY_TOPICS = 10;
+const MAX_TOPICS_IN_SUMMARY_LOG = 10;
 
 interface StallEntry {
   readonly stall: RuntimeStall;
   readonly startedMs: number;
   graceTimer: Timer;
-  incident?: Incident;
+  group?: StallGroup;
 }
 
 /** The reported stalls that share a cause. */
-interface Incident {
+interface StallGroup {
   readonly stallId: number;
   readonly cause: string;
   readonly firstStall: StallEntry;
-  readonly entries: Set<StallEntry>;
+  readonly activeStalls: Set<StallEntry>;
 }
 
 export class StallRegistry implements StallReporter<RuntimeStall> {
@@ -30,7 +30,7 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
   readonly #logger: Logger;
   readonly #stallsInGracePeriod = new Set<StallEntry>();
   readonly #reportedStalls = new Set<StallEntry>();
-  readonly #incidents: Map<string, Incident> = new Map();
+  readonly #stallGroupsByCause: Map<string, StallGroup> = new Map();
   #lastStallId = 0;
   #summaryTimer: Timer | undefined;
   #closed = false;
@@ -43,16 +43,20 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
   /** @returns the function that ends the stall. Calling it twice is allowed. */
   stalled(stall: RuntimeStall): () => void {
     if (this.#closed) return () => undefined;
-    const grace = this.#clock.setTimer(stall.graceMs ?? STALL_GRACE_MS, () => this.#report(entry));
+    const grace = this.#clock.setTimer(stall.graceMs ?? STALL_GRACE_MS, () => this.#reportStall(entry));
     const entry: StallEntry = { stall, startedMs: this.#clock.elapsedMs(), graceTimer: grace };
     this.#stallsInGracePeriod.add(entry);
-    return () => this.#end(entry);
+    return () => this.#endStall(entry);
   }
 
   /** The stalls that have outlasted the grace period, oldest first. */
   list(): readonly StallHealth[] {
     return [...this.#reportedStalls].map((entry) => {
-      return { ...scopeOf(entry.stall), reason: entry.stall.error.message, durationMs: this.#durationMs(entry) };
+      return {
+        ...identifyingFieldsOf(entry.stall),
+        reason: entry.stall.error.message,
+        durationMs: this.#durationMs(entry),
+      };
     });
   }
 
@@ -62,71 +66,76 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
     for (const { graceTimer } of this.#stallsInGracePeriod) graceTimer.cancel();
     this.#stallsInGracePeriod.clear();
     this.#reportedStalls.clear();
-    this.#incidents.clear();
+    this.#stallGroupsByCause.clear();
     this.#summaryTimer?.cancel();
   }
 
-  #isReportedElsewhere({ kind, topic, subscription }: RuntimeStall): boolean {
+  #hasMatchingNonFallbackStall({ kind, topic, subscription }: RuntimeStall): boolean {
     return [...this.#reportedStalls, ...this.#stallsInGracePeriod].some(
       ({ stall }) =>
         stall.fallback !== true && stall.kind === kind && stall.topic === topic && stall.subscription === subscription,
     );
   }
 
-  #report(entry: StallEntry): void {
+  #reportStall(entry: StallEntry): void {
     const { stall } = entry;
-    if (stall.fallback === true && this.#isReportedElsewhere(stall)) {
-      entry.graceTimer = this.#clock.setTimer(STALL_GRACE_MS, () => this.#report(entry));
+    if (stall.fallback === true && this.#hasMatchingNonFallbackStall(stall)) {
+      entry.graceTimer = this.#clock.setTimer(STALL_GRACE_MS, () => this.#reportStall(entry));
       return;
     }
     this.#stallsInGracePeriod.delete(entry);
     this.#reportedStalls.add(entry);
-    const cause = causeOf(stall);
-    const known = this.#incidents.get(cause);
+    const cause = causeKeyOf(stall);
+    const known = this.#stallGroupsByCause.get(cause);
     const incident = known ?? {
       stallId: ++this.#lastStallId,
       cause,
       firstStall: entry,
-      entries: new Set<StallEntry>(),
+      activeStalls: new Set<StallEntry>(),
     };
-    if (this.#incidents.size === 0) this.#scheduleSummary();
-    this.#incidents.set(cause, incident);
-    incident.entries.add(entry);
-    entry.incident = incident;
-    const fields = { stallId: incident.stallId, ...scopeOf(stall), dependency: stall.dependency, error: stall.error };
+    if (this.#stallGroupsByCause.size === 0) this.#scheduleSummaryLog();
+    this.#stallGroupsByCause.set(cause, incident);
+    incident.activeStalls.add(entry);
+    entry.group = incident;
+    const fields = {
+      stallId: incident.stallId,
+      ...identifyingFieldsOf(stall),
+      dependency: stall.dependency,
+      error: stall.error,
+    };
     this.#logger[known === undefined ? 'warn' : 'debug']('progress stalled', fields);
   }
 
-  #end(entry: StallEntry): void {
-    const { graceTimer, incident } = entry;
+  #endStall(entry: StallEntry): void {
+    const { graceTimer, group } = entry;
     graceTimer.cancel();
     this.#stallsInGracePeriod.delete(entry);
-    if (!this.#reportedStalls.delete(entry) || incident === undefined) return;
-    const { stallId, cause, firstStall, entries } = incident;
-    entries.delete(entry);
-    if (entries.size > 0) return;
-    this.#incidents.delete(cause);
-    if (this.#incidents.size === 0) this.#summaryTimer?.cancel();
+    if (!this.#reportedStalls.delete(entry) || group === undefined) return;
+    const { stallId, cause, firstStall, activeStalls } = group;
+    activeStalls.delete(entry);
+    if (activeStalls.size > 0) return;
+    this.#stallGroupsByCause.delete(cause);
+    if (this.#stallGroupsByCause.size === 0) this.#summaryTimer?.cancel();
     this.#logger.info('stall ended', {
       stallId,
-      ...scopeOf(firstStall.stall),
+      ...identifyingFieldsOf(firstStall.stall),
       durationMs: this.#durationMs(firstStall),
     });
   }
 
-  #scheduleSummary(): void {
+  #scheduleSummaryLog(): void {
     this.#summaryTimer = this.#clock.setTimer(SUMMARY_INTERVAL_MS, () => {
-      this.#scheduleSummary();
-      const stalls = [...this.#incidents.values()].map(({ stallId, firstStall, entries }) => {
-        const current = [...entries].map(({ stall }) => stall);
-        const topics = [...new Set(current.flatMap(({ topic }) => topic ?? []))].slice(0, MAX_SUMMARY_TOPICS);
+      this.#scheduleSummaryLog();
+      const stalls = [...this.#stallGroupsByCause.values()].map(({ stallId, firstStall, activeStalls }) => {
+        const current = [...activeStalls].map(({ stall }) => stall);
+        const topics = [...new Set(current.flatMap(({ topic }) => topic ?? []))].slice(0, MAX_TOPICS_IN_SUMMARY_LOG);
         const reason = current[0]?.error.message;
         return {
           stallId,
           kind: firstStall.stall.kind,
           reason,
           durationMs: this.#durationMs(firstStall),
-          count: entries.size,
+          count: activeStalls.size,
           topics,
         };
       });
@@ -140,11 +149,16 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
 }
 
 /** A broker outage shows as several errors in turn, which all count as one cause. */
-function causeOf({ kind, dependency, error }: RuntimeStall): string {
-  const isBrokerOutage = (kind === 'connection' || kind === 'publish') && outageCause(error) !== undefined;
+function causeKeyOf({ kind, dependency, error }: RuntimeStall): string {
+  const isBrokerOutage = (kind === 'connection' || kind === 'publish') && outageCodeOf(error) !== undefined;
   return `${kind} ${dependency ?? (isBrokerOutage ? '' : maskVariableText(error.message))}`;
 }
 
-function scopeOf({ kind, handler, topic, subscription }: RuntimeStall): Omit<StallHealth, 'reason' | 'durationMs'> {
+function identifyingFieldsOf({
+  kind,
+  handler,
+  topic,
+  subscription,
+}: RuntimeStall): Omit<StallHealth, 'reason' | 'durationMs'> {
   return { kind, handler, topic, subscription };
 }

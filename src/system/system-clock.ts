@@ -6,7 +6,7 @@ import type { Clock, Timer } from '../ports/clock.js';
 const MAX_NODE_DELAY_MS = 2 ** 31 - 1;
 
 /** Time runs at half speed while it is ahead of the wall clock. */
-const CATCH_UP_SPEED = 0.5;
+const SPEED_WHEN_AHEAD_OF_WALL_CLOCK = 0.5;
 
 /**
  * Wall-clock time that never decreases. Forward jumps apply immediately, to stay in step with brokers and other
@@ -20,7 +20,7 @@ export function monotonicWallClock(wallMs: () => number, elapsedMs: () => number
     const wall = wallMs();
     const passedMs = elapsedMs() - elapsed;
     elapsed += passedMs;
-    lastReadingMs = Math.max(wall, lastReadingMs + passedMs * CATCH_UP_SPEED);
+    lastReadingMs = Math.max(wall, lastReadingMs + passedMs * SPEED_WHEN_AHEAD_OF_WALL_CLOCK);
     return Math.floor(lastReadingMs);
   };
 }
@@ -38,27 +38,27 @@ export const systemClock: Clock = {
 
 class SystemTimer implements Timer {
   readonly #dueMs: number;
-  readonly #run: () => void;
+  readonly #callback: () => void;
   #handle: NodeJS.Timeout;
 
-  constructor(delayMs: number, run: () => void) {
+  constructor(delayMs: number, callback: () => void) {
     this.#dueMs = performance.now() + delayMs;
-    this.#run = run;
-    this.#handle = this.#arm(delayMs);
+    this.#callback = callback;
+    this.#handle = this.#startNodeTimeout(delayMs);
   }
 
   cancel(): void {
     clearTimeout(this.#handle);
   }
 
-  #arm(delayMs: number): NodeJS.Timeout {
+  #startNodeTimeout(delayMs: number): NodeJS.Timeout {
     return setTimeout(() => this.#onFired(), Math.min(Math.ceil(delayMs), MAX_NODE_DELAY_MS));
   }
 
   /** Node may fire up to a millisecond early, and long delays come in pieces: never run before the due time. */
   #onFired(): void {
     const remainingMs = this.#dueMs - performance.now();
-    if (remainingMs > 0) this.#handle = this.#arm(remainingMs);
-    else this.#run();
+    if (remainingMs > 0) this.#handle = this.#startNodeTimeout(remainingMs);
+    else this.#callback();
   }
 }

@@ -4,7 +4,7 @@ import type { Logger } from '../ports/logger.js';
 import type { Stall, TransportObserver } from '../ports/transport.js';
 import { StallRegistry } from './stall-registry.js';
 
-export class TransportReports implements TransportObserver {
+export class TransportReporter implements TransportObserver {
   /** Writes to the transport's own logger if it has one, otherwise to the runtime's. */
   readonly logger: Logger = {
     isEnabled: (level) => this.#targetLogger !== undefined && (this.#targetLogger.isEnabled?.(level) ?? true),
@@ -14,13 +14,13 @@ export class TransportReports implements TransportObserver {
     error: (message, fields) => this.#targetLogger?.error(message, fields),
   };
   readonly #ownLogger: Logger | undefined;
-  readonly #ownStalls: StallRegistry | undefined;
+  readonly #fallbackStallRegistry: StallRegistry | undefined;
   #observer: TransportObserver | undefined;
 
   /** @param ownLogger the logger that the user gave the transport. It must not throw. */
   constructor(clock: Clock, ownLogger: Logger | undefined) {
     this.#ownLogger = ownLogger;
-    this.#ownStalls = ownLogger && new StallRegistry(clock, ownLogger);
+    this.#fallbackStallRegistry = ownLogger && new StallRegistry(clock, ownLogger);
   }
 
   observe(observer: TransportObserver): void {
@@ -28,12 +28,12 @@ export class TransportReports implements TransportObserver {
   }
 
   stalled(stall: Stall): () => void {
-    return (this.#observer ?? this.#ownStalls)?.stalled(stall) ?? (() => undefined);
+    return (this.#observer ?? this.#fallbackStallRegistry)?.stalled(stall) ?? (() => undefined);
   }
 
   /** Call this before closing consumers and producers, so that closing them is not logged as a recovery. */
   close(): void {
-    this.#ownStalls?.close();
+    this.#fallbackStallRegistry?.close();
   }
 
   get #targetLogger(): Logger | undefined {

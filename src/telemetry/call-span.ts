@@ -2,21 +2,21 @@
 import { SpanStatusCode, context as contextApi, type Attributes, type Context, type Span } from '@opentelemetry/api';
 import { errorMessage } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
-import { exceptionOf, redactAndTruncate, typeOfError } from './failure-facts.js';
+import { toSpanException, redactAndTruncate, errorCodeOrName } from './failure-facts.js';
 import type { OpenSpans, TrackedSpan } from './open-spans.js';
 import * as names from './semconv.js';
 
 export class CallSpan {
   readonly #span: Span;
   readonly #context: Context;
-  readonly #tracked: TrackedSpan;
+  readonly #trackedSpan: TrackedSpan;
   readonly #redact: Redact | undefined;
 
   /** @param context the context that contains the span. */
   constructor(span: Span, context: Context, openSpans: OpenSpans, redact: Redact | undefined) {
     this.#span = span;
     this.#context = context;
-    this.#tracked = openSpans.track(span);
+    this.#trackedSpan = openSpans.track(span);
     this.#redact = redact;
   }
 
@@ -26,16 +26,16 @@ export class CallSpan {
 
   /** @param attributes called only if the span is recording. */
   end(attributes?: () => Attributes): void {
-    if (attributes !== undefined && this.#tracked.isOpen) this.#span.setAttributes(attributes());
-    this.#tracked.end();
+    if (attributes !== undefined && this.#trackedSpan.isOpen) this.#span.setAttributes(attributes());
+    this.#trackedSpan.end();
   }
 
   endWithError(error: Error): void {
-    if (!this.#tracked.isOpen) return;
-    this.#span.setAttribute(names.ERROR_TYPE, typeOfError(error));
+    if (!this.#trackedSpan.isOpen) return;
+    this.#span.setAttribute(names.ERROR_TYPE, errorCodeOrName(error));
     const message = redactAndTruncate(errorMessage(error), this.#redact, error);
     this.#span.setStatus({ code: SpanStatusCode.ERROR, message });
-    this.#span.recordException(exceptionOf(error, this.#redact));
+    this.#span.recordException(toSpanException(error, this.#redact));
     this.end();
   }
 }

@@ -9,12 +9,12 @@ export interface HealthSource {
   readonly runtime: RuntimeView;
   /** Attributes of the gauges that describe the whole runtime. */
   readonly attributes: Attributes;
-  readonly attributesOf: (handler: string, subscription: string) => Attributes;
+  readonly subscriptionAttributesOf: (handler: string, subscription: string) => Attributes;
   /** Attributes of the outbox gauges. */
   readonly outboxAttributesOf: (store: string) => Attributes;
 }
 
-const PAUSE_REASONS: Readonly<Record<PauseReason, true>> = {
+const PAUSE_REASON_SET: Readonly<Record<PauseReason, true>> = {
   operator: true,
   outage: true,
   'held-full': true,
@@ -22,9 +22,9 @@ const PAUSE_REASONS: Readonly<Record<PauseReason, true>> = {
   'abandoned-runs': true,
   'broad-failure': true,
 };
-const PAUSE_REASON_NAMES = Object.keys(PAUSE_REASONS) as readonly PauseReason[];
+const PAUSE_REASON_NAMES = Object.keys(PAUSE_REASON_SET) as readonly PauseReason[];
 
-const NO_STALLS: Readonly<Record<StallHealth['kind'], number>> = {
+const ZERO_STALL_COUNTS: Readonly<Record<StallHealth['kind'], number>> = {
   connection: 0,
   publish: 0,
   'unacked-limit': 0,
@@ -34,27 +34,27 @@ const NO_STALLS: Readonly<Record<StallHealth['kind'], number>> = {
   'slow-call': 0,
 };
 
-type Observe = (gauge: GaugeName, value: number, more?: Attributes) => void;
+type ObserveGauge = (gauge: GaugeName, value: number, more?: Attributes) => void;
 
 export class HealthGauges {
-  readonly #gauges: ReadonlyMap<GaugeName, Observable>;
+  readonly #gaugesByName: ReadonlyMap<GaugeName, Observable>;
   readonly #sources = new Set<HealthSource>();
   /** Every series so far, and whether it has reported a backlog. */
-  readonly #subscriptionSeries = new Map<Attributes, boolean>();
+  readonly #hasReportedBacklogBySeries = new Map<Attributes, boolean>();
   /** Every outbox series so far. */
-  readonly #outboxSeries = new Set<Attributes>();
+  readonly #outboxAttributeSets = new Set<Attributes>();
   /** The series of every runtime so far. */
-  readonly #runtimeSeries = new Set<Attributes>();
+  readonly #runtimeAttributeSets = new Set<Attributes>();
 
-  constructor(gauges: ReadonlyMap<GaugeName, Observable>) {
-    this.#gauges = gauges;
+  constructor(gaugesByName: ReadonlyMap<GaugeName, Observable>) {
+    this.#gaugesByName = gaugesByName;
   }
 
-  open(source: HealthSource): void {
+  addSource(source: HealthSource): void {
     this.#sources.add(source);
   }
 
-  close(source: HealthSource): void {
+  removeSource(source: HealthSource): void {
     this.#sources.delete(source);
   }
 
@@ -66,12 +66,12 @@ export class HealthGauges {
 
   /** Every kind is reported, so that an alert ends with a 0. */
   #observeStalls(result: BatchObservableResult): void {
-    const instrument = this.#gauges.get('stalls');
+    const instrument = this.#gaugesByName.get('stalls');
     if (instrument === undefined) return;
     for (const { runtime, attributes } of this.#sources)
-      if (runtime.stalls !== undefined) this.#runtimeSeries.add(attributes);
-    for (const attributes of this.#runtimeSeries) {
-      const counts = { ...NO_STALLS };
+      if (runtime.stalls !== undefined) this.#runtimeAttributeSets.add(attributes);
+    for (const attributes of this.#runtimeAttributeSets) {
+      const counts = { ...ZERO_STALL_COUNTS };
       const sources = [...this.#sources].filter((source) => source.attributes === attributes);
       for (const { kind } of sources.flatMap(({ runtime }) => runtime.stalls?.() ?? [])) counts[kind] += 1;
       for (const [kind, count] of Object.entries(counts))
@@ -84,14 +84,14 @@ export class HealthGauges {
    * reports 0, because the SDK would otherwise export its last value forever.
    */
   #observeSubscriptions(result: BatchObservableResult): void {
-    const bySeries = this.#healthBySeries();
-    for (const [attributes, hadBacklog] of this.#subscriptionSeries) {
-      const observe: Observe = (gauge, value, more) => {
-        const instrument = this.#gauges.get(gauge);
+    const bySeries = this.#groupHealthByAttributes();
+    for (const [attributes, hadBacklog] of this.#hasReportedBacklogBySeries) {
+      const observe: ObserveGauge = (gauge, value, more) => {
+        const instrument = this.#gaugesByName.get(gauge);
         if (instrument !== undefined) result.observe(instrument, value, more ? { ...attributes, ...more } : attributes);
       };
       const healths = bySeries.get(attributes) ?? [];
-      observeSeries(observe, healths);
+      observeSubscriptionGauges(observe, healths);
       if (hadBacklog) observe('backlog', sum(healths.map(({ backlog = 0 }) => backlog)));
     }
   }
@@ -103,33 +103,33 @@ export class HealthGauges {
       const health = runtime.outboxHealth?.();
       if (health === undefined) continue;
       const attributes = outboxAttributesOf(health.store);
-      this.#outboxSeries.add(attributes);
+      this.#outboxAttributeSets.add(attributes);
       bySeries.set(attributes, [...(bySeries.get(attributes) ?? []), health]);
     }
-    for (const attributes of this.#outboxSeries) {
+    for (const attributes of this.#outboxAttributeSets) {
       const healths = bySeries.get(attributes) ?? [];
-      const observe: Observe = (gauge, value) => {
-        const instrument = this.#gauges.get(gauge);
+      const observe: ObserveGauge = (gauge, value) => {
+        const instrument = this.#gaugesByName.get(gauge);
         if (instrument !== undefined) result.observe(instrument, value, attributes);
       };
       observe('outboxLeading', healths.filter(({ role }) => role === 'leading').length);
       observe('outboxWaiting', sum(healths.map(({ waiting }) => waiting)));
       observe('outboxRefused', sum(healths.map(({ refused }) => refused)));
-      observe('outboxOldest', oldestSeconds(healths.map(({ oldestMs }) => oldestMs)));
+      observe('outboxOldest', maxAgeSeconds(healths.map(({ oldestMs }) => oldestMs)));
     }
   }
 
-  #healthBySeries(): ReadonlyMap<Attributes, readonly SubscriptionHealth[]> {
+  #groupHealthByAttributes(): ReadonlyMap<Attributes, readonly SubscriptionHealth[]> {
     const bySeries = new Map<Attributes, SubscriptionHealth[]>();
-    for (const { runtime, attributesOf } of this.#sources) {
+    for (const { runtime, subscriptionAttributesOf } of this.#sources) {
       for (const health of runtime.health()) {
-        const attributes = attributesOf(health.handler, health.subscription);
+        const attributes = subscriptionAttributesOf(health.handler, health.subscription);
         const others = bySeries.get(attributes);
         if (others === undefined) bySeries.set(attributes, [health]);
         else others.push(health);
-        this.#subscriptionSeries.set(
+        this.#hasReportedBacklogBySeries.set(
           attributes,
-          (this.#subscriptionSeries.get(attributes) ?? false) || health.backlog !== undefined,
+          (this.#hasReportedBacklogBySeries.get(attributes) ?? false) || health.backlog !== undefined,
         );
       }
     }
@@ -137,12 +137,12 @@ export class HealthGauges {
   }
 }
 
-function observeSeries(observe: Observe, healths: readonly SubscriptionHealth[]): void {
+function observeSubscriptionGauges(observe: ObserveGauge, healths: readonly SubscriptionHealth[]): void {
   for (const name of ['running', 'held', 'kept', 'blocked', 'waitingKeys'] as const)
     observe(name, sum(healths.map((health) => health[name])));
   observe('dependenciesDown', sum(healths.map(({ dependenciesDown }) => dependenciesDown.length)));
-  observe('oldestRun', oldestSeconds(healths.map(({ oldestRunMs }) => oldestRunMs)));
-  observe('oldestFailure', oldestSeconds(healths.map(({ oldestFailureMs }) => oldestFailureMs)));
+  observe('oldestRun', maxAgeSeconds(healths.map(({ oldestRunMs }) => oldestRunMs)));
+  observe('oldestFailure', maxAgeSeconds(healths.map(({ oldestFailureMs }) => oldestFailureMs)));
   observe('degraded', Number(healths.some(({ state }) => state === 'degraded')));
   // Report inactive reasons too, so that an alert ends with a 0.
   for (const reason of PAUSE_REASON_NAMES) {
@@ -155,6 +155,6 @@ function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
 }
 
-function oldestSeconds(agesMs: readonly (number | undefined)[]): number {
+function maxAgeSeconds(agesMs: readonly (number | undefined)[]): number {
   return Math.max(0, ...agesMs.map((ageMs) => ageMs ?? 0)) / 1_000;
 }

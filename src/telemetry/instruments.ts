@@ -1,6 +1,6 @@
 // Metric names, units and descriptions. A test compares them with docs/reference/telemetry.md.
 import type { Histogram, Meter, MetricOptions, Observable } from '@opentelemetry/api';
-import { DURATION_BOUNDARIES } from './semconv.js';
+import { MESSAGING_DURATION_BUCKETS } from './semconv.js';
 
 interface MetricDescriptor {
   readonly name: string;
@@ -136,7 +136,7 @@ const NON_ADDITIVE_GAUGES: ReadonlySet<GaugeName> = new Set([
 ]);
 
 /** A drain is seconds to minutes, not milliseconds. */
-const DRAIN_BOUNDARIES: readonly number[] = [0.1, 0.5, 1, 2.5, 5, 10, 20, 30, 60, 120, 300, 600];
+const DRAIN_DURATION_BUCKETS: readonly number[] = [0.1, 0.5, 1, 2.5, 5, 10, 20, 30, 60, 120, 300, 600];
 
 export interface Instruments {
   readonly counters: ReadonlyMap<CounterName, Observable>;
@@ -160,13 +160,13 @@ export function createInstruments(meter: Meter): Instruments {
           : meter.createObservableUpDownCounter(name, options),
       ]),
     ),
-    process: histogram(meter, HISTOGRAMS.process, DURATION_BOUNDARIES),
-    operation: histogram(meter, HISTOGRAMS.operation, DURATION_BOUNDARIES),
-    drainDuration: histogram(meter, HISTOGRAMS.drain, DRAIN_BOUNDARIES),
+    process: createHistogram(meter, HISTOGRAMS.process, MESSAGING_DURATION_BUCKETS),
+    operation: createHistogram(meter, HISTOGRAMS.operation, MESSAGING_DURATION_BUCKETS),
+    drainDuration: createHistogram(meter, HISTOGRAMS.drain, DRAIN_DURATION_BUCKETS),
   };
 }
 
-function histogram(meter: Meter, { name, ...rest }: MetricDescriptor, boundaries: readonly number[]): Histogram {
+function createHistogram(meter: Meter, { name, ...rest }: MetricDescriptor, boundaries: readonly number[]): Histogram {
   const options: MetricOptions = { ...rest, advice: { explicitBucketBoundaries: [...boundaries] } };
   return meter.createHistogram(name, options);
 }

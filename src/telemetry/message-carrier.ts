@@ -18,10 +18,10 @@ export const ORIGIN_TRACEPARENT = 'pulsework-origin-traceparent';
 
 const TRACEPARENT = 'traceparent';
 /** Removed even with another propagator, so that W3C readers do not see a stale context. */
-const W3C_FIELDS = [TRACEPARENT, 'tracestate', 'baggage'];
+const W3C_TRACE_FIELDS = [TRACEPARENT, 'tracestate', 'baggage'];
 
 /** Space for the new and the original `traceparent` in a letter that was already trimmed to the broker's limit. */
-const LETTER_TRACE_CONTEXT_BYTES = 256;
+const REPUBLISH_TRACE_RESERVE_BYTES = 256;
 
 /** Own properties only: a property may have any name, and its object any prototype. */
 const PROPERTY_GETTER: TextMapGetter<MessageProperties> = {
@@ -29,7 +29,7 @@ const PROPERTY_GETTER: TextMapGetter<MessageProperties> = {
   get: (properties, key) => (Object.hasOwn(properties, key) ? properties[key] : undefined),
 };
 
-export class MessageCarrier {
+export class TraceContextCarrier {
   readonly #propagator: TextMapPropagator;
   readonly #onError: (hook: string, error: unknown) => void;
   /** In lower case. */
@@ -39,7 +39,7 @@ export class MessageCarrier {
   constructor(propagator: TextMapPropagator, failed: (hook: string, error: unknown) => void) {
     this.#propagator = propagator;
     this.#onError = failed;
-    this.#propagatorFields = new Set([...propagator.fields().map((field) => field.toLowerCase()), ...W3C_FIELDS]);
+    this.#propagatorFields = new Set([...propagator.fields().map((field) => field.toLowerCase()), ...W3C_TRACE_FIELDS]);
   }
 
   /** The context a message was created in: its span and its baggage. */
@@ -53,18 +53,18 @@ export class MessageCarrier {
   }
 
   /** The original publish span of a republished message. */
-  originOf(properties: MessageProperties): SpanContext | undefined {
+  originalSpanContextOf(properties: MessageProperties): SpanContext | undefined {
     const traceparent = PROPERTY_GETTER.get(properties, ORIGIN_TRACEPARENT);
-    return typeof traceparent === 'string' ? this.#spanOf({ [TRACEPARENT]: traceparent }) : undefined;
+    return typeof traceparent === 'string' ? this.#extractSpanContext({ [TRACEPARENT]: traceparent }) : undefined;
   }
 
   /** The span already carried by an outgoing message, preferring the original one. */
   spanContextOf(properties: MessageProperties): SpanContext | undefined {
-    return this.originOf(properties) ?? this.#spanOf(properties);
+    return this.originalSpanContextOf(properties) ?? this.#extractSpanContext(properties);
   }
 
   /** Returns only the trace context properties. */
-  contextOf(properties: MessageProperties): MessageProperties {
+  pickTraceProperties(properties: MessageProperties): MessageProperties {
     return Object.fromEntries(
       Object.entries(properties).filter(([name]) => this.#propagatorFields.has(name.toLowerCase())),
     );
@@ -72,26 +72,28 @@ export class MessageCarrier {
 
   /** A copy of `properties` with this context and no other. */
   inject(context: Context, properties: MessageProperties): MessageProperties {
-    const [copy] = this.#withoutContext(properties);
-    return Object.assign(copy, this.#fieldsOf(context));
+    const [copy] = this.#withoutTraceProperties(properties);
+    return Object.assign(copy, this.#serializeContext(context));
   }
 
   /** Like `inject`, but preserves the origin and adds only the fields that fit, smallest first. */
-  injectIntoLetter(context: Context, properties: MessageProperties): MessageProperties {
-    const [copy, replacedBytes] = this.#withoutContext(properties);
+  injectIntoRetryOrDeadLetter(context: Context, properties: MessageProperties): MessageProperties {
+    const [copy, replacedBytes] = this.#withoutTraceProperties(properties);
     const carried = PROPERTY_GETTER.get(properties, TRACEPARENT);
     if (typeof carried === 'string') copy[ORIGIN_TRACEPARENT] ??= carried;
-    const bySize = Object.entries(this.#fieldsOf(context)).sort((a, b) => sizeOf(...a) - sizeOf(...b));
-    let room = Math.max(replacedBytes, LETTER_TRACE_CONTEXT_BYTES);
+    const bySize = Object.entries(this.#serializeContext(context)).sort(
+      (a, b) => propertyByteLength(...a) - propertyByteLength(...b),
+    );
+    let room = Math.max(replacedBytes, REPUBLISH_TRACE_RESERVE_BYTES);
     for (const [name, value] of bySize) {
-      room -= sizeOf(name, value);
+      room -= propertyByteLength(name, value);
       if (room >= 0) copy[name] = value;
     }
     return copy;
   }
 
   /** Returns no fields if the propagator throws. */
-  #fieldsOf(context: Context): Readonly<Record<string, string>> {
+  #serializeContext(context: Context): Readonly<Record<string, string>> {
     const fields = emptyProperties();
     try {
       this.#propagator.inject(context, fields, defaultTextMapSetter);
@@ -103,26 +105,26 @@ export class MessageCarrier {
   }
 
   /** Also returns the size of the removed fields. */
-  #withoutContext(properties: MessageProperties): [copy: Record<string, string>, bytes: number] {
+  #withoutTraceProperties(properties: MessageProperties): [copy: Record<string, string>, bytes: number] {
     const copy = emptyProperties();
     let bytes = 0;
     for (const [name, value] of Object.entries(properties)) {
-      if (this.#propagatorFields.has(name.toLowerCase())) bytes += sizeOf(name, value);
+      if (this.#propagatorFields.has(name.toLowerCase())) bytes += propertyByteLength(name, value);
       else copy[name] = value;
     }
     return [copy, bytes];
   }
 
-  #spanOf(properties: MessageProperties): SpanContext | undefined {
-    return validSpanOf(this.extract(properties));
+  #extractSpanContext(properties: MessageProperties): SpanContext | undefined {
+    return validSpanContextOf(this.extract(properties));
   }
 }
 
-function sizeOf(name: string, value: string): number {
+function propertyByteLength(name: string, value: string): number {
   return utf8Length(name) + utf8Length(value);
 }
 
-export function validSpanOf(context: Context): SpanContext | undefined {
+export function validSpanContextOf(context: Context): SpanContext | undefined {
   const span = trace.getSpanContext(context);
   return span !== undefined && isSpanContextValid(span) ? span : undefined;
 }

@@ -2,46 +2,46 @@
 import type { Attributes, Histogram } from '@opentelemetry/api';
 import type { RuntimeView } from '../ports/runtime-view.js';
 import type { RunStart, SettlementReport, TransactionCall } from '../ports/telemetry.js';
-import { typeOfError } from './failure-facts.js';
+import { errorCodeOrName } from './failure-facts.js';
 import type { HealthSource } from './health-gauges.js';
 import type { MetricRegistry } from './metric-registry.js';
-import { BoundedValues, PublishSeries, RunSeries } from './metric-series.js';
+import { CardinalityLimiter, PublishMetricSeries, HandlerMetricSeries } from './metric-series.js';
 import type { ResolvedOptions } from './open-telemetry-options.js';
 import * as names from './semconv.js';
 import { commonAttributes } from './span-attributes.js';
 
 /** Limits the cardinality of `error.type`. */
-const MAX_ERROR_TYPES = 50;
+const MAX_ERROR_TYPE_CARDINALITY = 50;
 
-export class Metering {
+export class RuntimeMetrics {
   readonly #metrics: MetricRegistry;
   readonly #commonAttributes: Attributes;
-  readonly #maxHandlers: number;
+  readonly #maxSeriesCount: number;
   readonly #healthSource: HealthSource;
-  readonly #runSeries = new Map<string, Map<string, RunSeries>>();
+  readonly #runSeriesByHandlerAndTopic = new Map<string, Map<string, HandlerMetricSeries>>();
   #runSeriesCount = 0;
-  readonly #publishSeries = new Map<string, PublishSeries>();
-  readonly #gaugeHandlers: BoundedValues;
-  readonly #errorTypes = new BoundedValues(MAX_ERROR_TYPES, names.OVERFLOW_ERROR_TYPE);
+  readonly #publishSeriesByTopic = new Map<string, PublishMetricSeries>();
+  readonly #handlerLabelLimiter: CardinalityLimiter;
+  readonly #errorTypeLimiter = new CardinalityLimiter(MAX_ERROR_TYPE_CARDINALITY, names.OVERFLOW_ERROR_TYPE);
   readonly #runtime: RuntimeView;
 
   constructor(metrics: MetricRegistry, runtime: RuntimeView, options: ResolvedOptions) {
     this.#metrics = metrics;
     this.#runtime = runtime;
     this.#commonAttributes = commonAttributes(options);
-    this.#maxHandlers = options.maxHandlers;
-    this.#gaugeHandlers = new BoundedValues(options.maxHandlers, names.OVERFLOW_VALUE);
+    this.#maxSeriesCount = options.maxHandlers;
+    this.#handlerLabelLimiter = new CardinalityLimiter(options.maxHandlers, names.CARDINALITY_OVERFLOW_VALUE);
     const attributesOf = (handler: string, subscription: string): Attributes =>
       this.#gaugeAttributes(handler, subscription);
     const outboxAttributesOf = (store: string): Attributes =>
-      metrics.intern({ ...this.#commonAttributes, [names.OUTBOX_STORE]: store });
+      metrics.internAttributes({ ...this.#commonAttributes, [names.OUTBOX_STORE]: store });
     this.#healthSource = {
       runtime,
-      attributes: metrics.intern(this.#commonAttributes),
-      attributesOf,
+      attributes: metrics.internAttributes(this.#commonAttributes),
+      subscriptionAttributesOf: attributesOf,
       outboxAttributesOf,
     };
-    metrics.health.open(this.#healthSource);
+    metrics.healthGauges.addSource(this.#healthSource);
   }
 
   /** Epoch milliseconds. */
@@ -49,124 +49,131 @@ export class Metering {
     return this.#runtime.clock.now();
   }
 
-  runStarted(start: RunStart): RunMeter {
-    const series = this.#seriesOf(start);
-    series.started(start.attempt);
-    return new RunMeter(this, series, this.now());
+  recordRunStart(start: RunStart): HandlerRunMetrics {
+    const series = this.#runSeriesOf(start);
+    series.countRunStart(start.attempt);
+    return new HandlerRunMetrics(this, series, this.now());
   }
 
-  settled(report: SettlementReport): void {
-    this.#seriesOf(report).settled(report);
+  recordSettlement(report: SettlementReport): void {
+    this.#runSeriesOf(report).countSettlement(report);
   }
 
-  published(topic: string, startedMs: number, error: Error | undefined): void {
+  recordPublish(topic: string, startedMs: number, error: Error | undefined): void {
     const series = this.#publishSeriesOf(topic);
-    const errorType = this.errorType(error && typeOfError(error));
-    series.sent(errorType);
-    this.record('operation', this.now() - startedMs, series.operationAttributes.forErrorType(errorType));
+    const errorType = this.limitErrorTypeCardinality(error && errorCodeOrName(error));
+    series.countSentMessage(errorType);
+    this.recordDuration('operation', this.now() - startedMs, series.publishDurationAttributes.forErrorType(errorType));
   }
 
-  record(histogram: 'process' | 'operation', durationMs: number, attributes: Attributes): void {
-    recordMs(this.#metrics.instruments[histogram], durationMs, attributes);
+  recordDuration(histogram: 'process' | 'operation', durationMs: number, attributes: Attributes): void {
+    recordMsAsSeconds(this.#metrics.instruments[histogram], durationMs, attributes);
   }
 
-  errorType(type: string | undefined): string | undefined {
-    return type === undefined ? undefined : this.#errorTypes.valueOrOverflow(type);
+  limitErrorTypeCardinality(type: string | undefined): string | undefined {
+    return type === undefined ? undefined : this.#errorTypeLimiter.valueOrOverflow(type);
   }
 
   /** @param drainedMs how long the drain took; undefined where there was none */
   close(drainedMs: number | undefined): void {
-    if (drainedMs !== undefined) recordMs(this.#metrics.instruments.drainDuration, drainedMs, this.#commonAttributes);
-    this.#metrics.health.close(this.#healthSource);
+    if (drainedMs !== undefined)
+      recordMsAsSeconds(this.#metrics.instruments.drainDuration, drainedMs, this.#commonAttributes);
+    this.#metrics.healthGauges.removeSource(this.#healthSource);
   }
 
-  #seriesOf(facts: Pick<RunStart, 'handler' | 'topic' | 'topicTemplate' | 'subscription'>): RunSeries {
+  #runSeriesOf(facts: Pick<RunStart, 'handler' | 'topic' | 'topicTemplate' | 'subscription'>): HandlerMetricSeries {
     const { handler, subscription, topicTemplate } = facts;
     const topic = topicTemplate ?? facts.topic;
-    const known = this.#runSeries.get(handler)?.get(topic);
+    const known = this.#runSeriesByHandlerAndTopic.get(handler)?.get(topic);
     if (known !== undefined) return known;
-    const bounded = this.#runSeriesCount >= this.#maxHandlers && handler !== names.OVERFLOW_VALUE;
+    const bounded = this.#runSeriesCount >= this.#maxSeriesCount && handler !== names.CARDINALITY_OVERFLOW_VALUE;
     if (bounded)
-      return this.#seriesOf({
-        handler: names.OVERFLOW_VALUE,
-        topic: names.OVERFLOW_VALUE,
-        subscription: names.OVERFLOW_VALUE,
+      return this.#runSeriesOf({
+        handler: names.CARDINALITY_OVERFLOW_VALUE,
+        topic: names.CARDINALITY_OVERFLOW_VALUE,
+        subscription: names.CARDINALITY_OVERFLOW_VALUE,
       });
     this.#runSeriesCount += 1;
     const destination = topicTemplate === undefined ? names.DESTINATION_NAME : names.DESTINATION_TEMPLATE;
     const own = { [destination]: topic, [names.SUBSCRIPTION_NAME]: subscription, [names.HANDLER]: handler };
-    const series = new RunSeries(this.#metrics, { ...this.#commonAttributes, ...own });
-    let topics = this.#runSeries.get(handler);
-    if (topics === undefined) this.#runSeries.set(handler, (topics = new Map<string, RunSeries>()));
+    const series = new HandlerMetricSeries(this.#metrics, { ...this.#commonAttributes, ...own });
+    let topics = this.#runSeriesByHandlerAndTopic.get(handler);
+    if (topics === undefined)
+      this.#runSeriesByHandlerAndTopic.set(handler, (topics = new Map<string, HandlerMetricSeries>()));
     topics.set(topic, series);
     return series;
   }
 
-  #publishSeriesOf(topic: string): PublishSeries {
-    const known = this.#publishSeries.get(topic);
+  #publishSeriesOf(topic: string): PublishMetricSeries {
+    const known = this.#publishSeriesByTopic.get(topic);
     if (known !== undefined) return known;
-    if (this.#publishSeries.size >= this.#maxHandlers && topic !== names.OVERFLOW_VALUE)
-      return this.#publishSeriesOf(names.OVERFLOW_VALUE);
-    const series = new PublishSeries(this.#metrics, this.#commonAttributes, topic);
-    this.#publishSeries.set(topic, series);
+    if (this.#publishSeriesByTopic.size >= this.#maxSeriesCount && topic !== names.CARDINALITY_OVERFLOW_VALUE)
+      return this.#publishSeriesOf(names.CARDINALITY_OVERFLOW_VALUE);
+    const series = new PublishMetricSeries(this.#metrics, this.#commonAttributes, topic);
+    this.#publishSeriesByTopic.set(topic, series);
     return series;
   }
 
   #gaugeAttributes(handler: string, subscription: string): Attributes {
-    const bounded = this.#gaugeHandlers.valueOrOverflow(handler);
+    const bounded = this.#handlerLabelLimiter.valueOrOverflow(handler);
     const own = {
       [names.HANDLER]: bounded,
-      [names.SUBSCRIPTION_NAME]: bounded === handler ? subscription : names.OVERFLOW_VALUE,
+      [names.SUBSCRIPTION_NAME]: bounded === handler ? subscription : names.CARDINALITY_OVERFLOW_VALUE,
     };
-    return this.#metrics.intern({ ...this.#commonAttributes, ...own });
+    return this.#metrics.internAttributes({ ...this.#commonAttributes, ...own });
   }
 }
 
 /** Measures one run. */
-export class RunMeter {
-  readonly #metering: Metering;
-  readonly #series: RunSeries;
+export class HandlerRunMetrics {
+  readonly #runtimeMetrics: RuntimeMetrics;
+  readonly #series: HandlerMetricSeries;
   readonly #startedMs: number;
-  #recorded = false;
+  #isDurationRecorded = false;
 
-  constructor(metering: Metering, series: RunSeries, startedMs: number) {
-    this.#metering = metering;
+  constructor(runtimeMetrics: RuntimeMetrics, series: HandlerMetricSeries, startedMs: number) {
+    this.#runtimeMetrics = runtimeMetrics;
     this.#series = series;
     this.#startedMs = startedMs;
   }
 
   /** Records the duration once, when settlement finishes or first fails. This matches the span. */
-  ended(errorType: string | undefined): void {
-    if (this.#recorded) return;
-    this.#recorded = true;
-    const attributes = this.#series.processAttributes.forErrorType(this.#metering.errorType(errorType));
-    this.#metering.record('process', this.#metering.now() - this.#startedMs, attributes);
+  recordEnd(errorType: string | undefined): void {
+    if (this.#isDurationRecorded) return;
+    this.#isDurationRecorded = true;
+    const attributes = this.#series.processDurationAttributes.forErrorType(
+      this.#runtimeMetrics.limitErrorTypeCardinality(errorType),
+    );
+    this.#runtimeMetrics.recordDuration('process', this.#runtimeMetrics.now() - this.#startedMs, attributes);
   }
 
-  settlementFailed(call: string, errorType: string | undefined): void {
-    this.#series.settlementFailed(call);
-    this.ended(errorType);
+  recordSettlementFailure(call: string, errorType: string | undefined): void {
+    this.#series.countSettlementFailure(call);
+    this.recordEnd(errorType);
   }
 
   /** Counts a run without an outcome. A run whose settlement failed did have one. */
-  dropped(): void {
-    if (!this.#recorded) this.#series.dropped();
+  recordDroppedRun(): void {
+    if (!this.#isDurationRecorded) this.#series.countDroppedRun();
   }
 
-  transactionCall(call: TransactionCall, error: Error | undefined): void {
-    this.#series.transactionCall(call, this.#metering.errorType(error && typeOfError(error)));
+  recordTransactionCall(call: TransactionCall, error: Error | undefined): void {
+    this.#series.countTransactionCall(
+      call,
+      this.#runtimeMetrics.limitErrorTypeCardinality(error && errorCodeOrName(error)),
+    );
   }
 
-  acknowledged(startedMs: number, error: Error | undefined): void {
-    const errorType = this.#metering.errorType(error && typeOfError(error));
-    this.#metering.record(
+  recordAckDuration(startedMs: number, error: Error | undefined): void {
+    const errorType = this.#runtimeMetrics.limitErrorTypeCardinality(error && errorCodeOrName(error));
+    this.#runtimeMetrics.recordDuration(
       'operation',
-      this.#metering.now() - startedMs,
-      this.#series.ackAttributes.forErrorType(errorType),
+      this.#runtimeMetrics.now() - startedMs,
+      this.#series.ackDurationAttributes.forErrorType(errorType),
     );
   }
 }
 
-function recordMs(histogram: Histogram, durationMs: number, attributes: Attributes): void {
+function recordMsAsSeconds(histogram: Histogram, durationMs: number, attributes: Attributes): void {
   histogram.record(durationMs / 1_000, attributes);
 }

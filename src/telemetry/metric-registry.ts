@@ -10,20 +10,20 @@ export interface CounterValue {
   value: number;
 }
 
-const registries = new WeakMap<MeterProvider, MetricRegistry>();
+const registryByProvider = new WeakMap<MeterProvider, MetricRegistry>();
 
 export class MetricRegistry {
   readonly instruments: Instruments;
-  readonly health: HealthGauges;
+  readonly healthGauges: HealthGauges;
   readonly #counterValues = new Map<CounterName, Map<Attributes, CounterValue>>();
   readonly #internedAttributes = new Map<string, Attributes>();
 
   /** Returns the shared instance for `provider`. */
   static forProvider(provider: MeterProvider): MetricRegistry {
-    const known = registries.get(provider);
+    const known = registryByProvider.get(provider);
     if (known !== undefined) return known;
     const registry = new MetricRegistry(provider);
-    registries.set(provider, registry);
+    registryByProvider.set(provider, registry);
     return registry;
   }
 
@@ -32,13 +32,13 @@ export class MetricRegistry {
     this.instruments = createInstruments(meter);
     const { counters, gauges } = this.instruments;
     // Separate callbacks, so that a failure in one does not lose the other's values.
-    meter.addBatchObservableCallback((result) => this.#observeCounts(result), [...counters.values()]);
-    this.health = new HealthGauges(gauges);
-    meter.addBatchObservableCallback((result) => this.health.observe(result), [...gauges.values()]);
+    meter.addBatchObservableCallback((result) => this.#observeCounters(result), [...counters.values()]);
+    this.healthGauges = new HealthGauges(gauges);
+    meter.addBatchObservableCallback((result) => this.healthGauges.observe(result), [...gauges.values()]);
   }
 
   /** Interns attributes, because series are compared by object identity. */
-  intern(attributes: Attributes): Attributes {
+  internAttributes(attributes: Attributes): Attributes {
     const key = JSON.stringify(Object.entries(attributes).sort(([a], [b]) => (a < b ? -1 : 1)));
     const known = this.#internedAttributes.get(key);
     if (known !== undefined) return known;
@@ -48,8 +48,8 @@ export class MetricRegistry {
   }
 
   /** Returns the shared counter for these attributes. */
-  counterValue(counter: CounterName, attributes: Attributes): CounterValue {
-    const interned = this.intern(attributes);
+  getOrCreateCounterValue(counter: CounterName, attributes: Attributes): CounterValue {
+    const interned = this.internAttributes(attributes);
     let tallies = this.#counterValues.get(counter);
     if (tallies === undefined) this.#counterValues.set(counter, (tallies = new Map<Attributes, CounterValue>()));
     let tally = tallies.get(interned);
@@ -57,7 +57,7 @@ export class MetricRegistry {
     return tally;
   }
 
-  #observeCounts(result: BatchObservableResult): void {
+  #observeCounters(result: BatchObservableResult): void {
     for (const [counter, tallies] of this.#counterValues) {
       const instrument = this.instruments.counters.get(counter);
       if (instrument === undefined) continue;

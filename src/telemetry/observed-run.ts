@@ -9,32 +9,36 @@ import type {
   TransactionCall,
 } from '../ports/telemetry.js';
 import type { CallSpan } from './call-span.js';
-import { errorTypeOf } from './failure-facts.js';
-import type { RunMeter } from './metering.js';
+import { errorTypeOfSettlement } from './failure-facts.js';
+import type { HandlerRunMetrics } from './metering.js';
 import type { ProcessSpan } from './process-span.js';
 
 /** Creates observers for the calls that settle a run. */
 export interface SettlementObserverFactory {
   /** Undefined if acknowledgements are not observed. */
-  readonly acknowledge: ((run: ObservedRun) => CallObserver | undefined) | undefined;
-  readonly transaction: (run: ObservedRun, call: TransactionCall, others: readonly ObservedRun[]) => CallObserver;
+  readonly createAckObserver: ((run: ObservedRun) => CallObserver | undefined) | undefined;
+  readonly createTransactionObserver: (
+    run: ObservedRun,
+    call: TransactionCall,
+    others: readonly ObservedRun[],
+  ) => CallObserver;
 }
 
 export class ObservedRun implements RunObserver {
-  readonly start: RunStart;
+  readonly startInfo: RunStart;
   readonly span: ProcessSpan | undefined;
-  readonly meter: RunMeter | undefined;
+  readonly metrics: HandlerRunMetrics | undefined;
   readonly #observerFactory: SettlementObserverFactory;
 
   constructor(
     start: RunStart,
     span: ProcessSpan | undefined,
-    meter: RunMeter | undefined,
+    meter: HandlerRunMetrics | undefined,
     observerFactory: SettlementObserverFactory,
   ) {
-    this.start = start;
+    this.startInfo = start;
     this.span = span;
-    this.meter = meter;
+    this.metrics = meter;
     this.#observerFactory = observerFactory;
   }
 
@@ -43,15 +47,15 @@ export class ObservedRun implements RunObserver {
   }
 
   within<T>(run: () => T): T {
-    return this.span === undefined ? run() : this.span.within(run);
+    return this.span === undefined ? run() : this.span.runInContext(run);
   }
 
   startAcknowledge(): CallObserver | undefined {
-    return this.#observerFactory.acknowledge?.(this);
+    return this.#observerFactory.createAckObserver?.(this);
   }
 
   startTransaction(call: TransactionCall, others: readonly RunObserver[] = []): CallObserver {
-    return this.#observerFactory.transaction(
+    return this.#observerFactory.createTransactionObserver(
       this,
       call,
       others.filter((other) => other instanceof ObservedRun),
@@ -59,20 +63,20 @@ export class ObservedRun implements RunObserver {
   }
 
   settled(report: SettlementReport): void {
-    const errorType = errorTypeOf(report);
-    this.meter?.ended(errorType);
-    this.span?.settled(report, errorType);
+    const errorType = errorTypeOfSettlement(report);
+    this.metrics?.recordEnd(errorType);
+    this.span?.endAsSettled(report, errorType);
   }
 
   settlementFailed(call: string, error: Error, report: SettlementReport): void {
-    const errorType = errorTypeOf(report);
-    this.meter?.settlementFailed(call, errorType);
-    this.span?.settlementFailed(call, error, report, errorType);
+    const errorType = errorTypeOfSettlement(report);
+    this.metrics?.recordSettlementFailure(call, errorType);
+    this.span?.endAsSettlementFailed(call, error, report, errorType);
   }
 
   dropped(): void {
-    this.meter?.dropped();
-    this.span?.dropped();
+    this.metrics?.recordDroppedRun();
+    this.span?.endAsDropped();
   }
 }
 

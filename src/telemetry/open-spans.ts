@@ -1,6 +1,6 @@
 // Tracks recording spans, so that all of them end by the time the runtime closes.
 import type { Span } from '@opentelemetry/api';
-import { UNFINISHED } from './semconv.js';
+import { SPAN_UNFINISHED_AT_CLOSE } from './semconv.js';
 
 export interface TrackedSpan {
   /** False if the span has ended or is not recording. */
@@ -9,22 +9,22 @@ export interface TrackedSpan {
   end(): void;
 }
 
-const NOT_RECORDING: TrackedSpan = { isOpen: false, end: () => undefined };
+const NON_RECORDING_SPAN: TrackedSpan = { isOpen: false, end: () => undefined };
 
 export class OpenSpans {
   /** Unordered. An array is cheaper than a Set, and every message adds a span. */
-  readonly #open: OpenSpan[] = [];
+  readonly #spans: OpenSpan[] = [];
 
   track(span: Span): TrackedSpan {
-    return span.isRecording() ? new OpenSpan(span, this.#open) : NOT_RECORDING;
+    return span.isRecording() ? new OpenSpan(span, this.#spans) : NON_RECORDING_SPAN;
   }
 
   /** Ends every span. @throws AggregateError afterwards if a span processor threw. */
   endAll(): void {
     const errors: unknown[] = [];
-    for (const open of [...this.#open]) {
+    for (const open of [...this.#spans]) {
       try {
-        open.end(UNFINISHED);
+        open.end(SPAN_UNFINISHED_AT_CLOSE);
       } catch (error) {
         errors.push(error);
       }
@@ -35,29 +35,29 @@ export class OpenSpans {
 
 class OpenSpan implements TrackedSpan {
   readonly #span: Span;
-  readonly #all: OpenSpan[];
-  /** The position in `#all`, or -1 once the span has ended. */
-  #index: number;
+  readonly #allOpenSpans: OpenSpan[];
+  /** The position in `#allOpenSpans`, or -1 once the span has ended. */
+  #indexInOpenSpans: number;
 
-  constructor(span: Span, all: OpenSpan[]) {
+  constructor(span: Span, allOpenSpans: OpenSpan[]) {
     this.#span = span;
-    this.#all = all;
-    this.#index = all.push(this) - 1;
+    this.#allOpenSpans = allOpenSpans;
+    this.#indexInOpenSpans = allOpenSpans.push(this) - 1;
   }
 
   get isOpen(): boolean {
-    return this.#index >= 0;
+    return this.#indexInOpenSpans >= 0;
   }
 
   /** @param flag an attribute to set to true first */
   end(flag?: string): void {
     if (!this.isOpen) return;
-    const last = this.#all.pop() ?? this;
+    const last = this.#allOpenSpans.pop() ?? this;
     if (last !== this) {
-      this.#all[this.#index] = last;
-      last.#index = this.#index;
+      this.#allOpenSpans[this.#indexInOpenSpans] = last;
+      last.#indexInOpenSpans = this.#indexInOpenSpans;
     }
-    this.#index = -1;
+    this.#indexInOpenSpans = -1;
     if (flag !== undefined) this.#span.setAttribute(flag, true);
     this.#span.end();
   }

@@ -62,9 +62,9 @@ const DEFAULTS = {
   propagator: undefined,
 } as const;
 
-type Field = keyof OpenTelemetryOptions;
+type OptionName = keyof OpenTelemetryOptions;
 export type ResolvedOptions = {
-  readonly [K in Field]-?: (typeof DEFAULTS)[K] extends undefined
+  readonly [K in OptionName]-?: (typeof DEFAULTS)[K] extends undefined
     ? OpenTelemetryOptions[K]
     : Exclude<OpenTelemetryOptions[K], undefined>;
 };
@@ -75,13 +75,13 @@ export function resolveOpenTelemetryOptions(options: OpenTelemetryOptions): Reso
   const given: unknown = options;
   if (check.object('options', given, '{ traceMode }')) {
     check.unknownOptions(given, Object.keys(DEFAULTS));
-    checkValues(options, check);
+    checkOptionValues(options, check);
   }
   check.throwIfAny();
   return { ...DEFAULTS, ...withoutUndefined(options) };
 }
 
-function checkValues(options: OpenTelemetryOptions, check: OptionChecker): void {
+function checkOptionValues(options: OpenTelemetryOptions, check: OptionChecker): void {
   check.oneOf('traceMode', options.traceMode, ['parent', 'link']);
   check.oneOf('semconv', options.semconv, ['1.44', '1.45', 'dup']);
   check.oneOf('settleSpans', options.settleSpans, ['off', 'errors', 'all']);

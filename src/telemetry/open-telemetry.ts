@@ -20,8 +20,8 @@ import type {
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
 import type { ActivationObserver, ActivationStart, DirectEvent } from '../ports/workflow-telemetry.js';
 import type { CallSpan } from './call-span.js';
-import { MessageCarrier } from './message-carrier.js';
-import { Metering } from './metering.js';
+import { TraceContextCarrier } from './message-carrier.js';
+import { RuntimeMetrics } from './metering.js';
 import { MetricRegistry } from './metric-registry.js';
 import { ObservedBatch, ObservedRun, type SettlementObserverFactory } from './observed-run.js';
 import {
@@ -29,10 +29,10 @@ import {
   type OpenTelemetryOptions,
   type ResolvedOptions,
 } from './open-telemetry-options.js';
-import { hasContextManager, recordsMetrics, recordsSpans } from './recording.js';
+import { hasContextManager, isRecordingMeter, isRecordingTracer } from './recording.js';
 import { DESTINATION_PARTITION_ID, MESSAGE_ID } from './semconv.js';
 import { Tracing } from './tracing.js';
-import { WorkflowMetering } from './workflow-metering.js';
+import { WorkflowMetrics } from './workflow-metering.js';
 
 /**
  * Creates tracing and metrics for one runtime. Register an OpenTelemetry SDK before starting the runtime. Without one,
@@ -50,8 +50,8 @@ class OpenTelemetry implements Telemetry {
   readonly #settlementObservers: SettlementObserverFactory;
   #openRuntimeCount = 0;
   #tracing: Tracing | undefined;
-  #metering: Metering | undefined;
-  #workflows: WorkflowMetering | undefined;
+  #runtimeMetrics: RuntimeMetrics | undefined;
+  #workflowMetrics: WorkflowMetrics | undefined;
   #now: () => number = () => 0;
   #drainStartedMs: number | undefined;
   #onError: (hook: string, error: unknown) => void = () => undefined;
@@ -60,8 +60,8 @@ class OpenTelemetry implements Telemetry {
     this.#options = options;
     const asks = options.settleSpans !== 'off' || options.acknowledgeDuration;
     this.#settlementObservers = {
-      acknowledge: asks ? (run) => this.#startAcknowledge(run) : undefined,
-      transaction: (run, call, others) => this.#startTransaction(run, call, others),
+      createAckObserver: asks ? (run) => this.#createAckObserver(run) : undefined,
+      createTransactionObserver: (run, call, others) => this.#createTransactionObserver(run, call, others),
     };
   }
 
@@ -77,72 +77,77 @@ class OpenTelemetry implements Telemetry {
     this.#onError = (hook, error) => runtime.logger.error('telemetry failed', { hook, error: toError(error) });
     this.#drainStartedMs = undefined;
     // Set up metrics first, because a propagator may throw.
-    this.#metering = this.#newMetering(runtime);
-    this.#tracing = this.#newTracing(runtime);
-    if (this.#tracing === undefined && this.#metering === undefined) {
+    this.#runtimeMetrics = this.#createRuntimeMetrics(runtime);
+    this.#tracing = this.#createTracing(runtime);
+    if (this.#tracing === undefined && this.#runtimeMetrics === undefined) {
       const rule = 'register an SDK before Runtime.start, and check that "npm ls @opentelemetry/api" shows one version';
       runtime.logger.warn(`no OpenTelemetry SDK is registered, so nothing is traced or measured; ${rule}`);
     }
   }
 
   startRun(start: RunStart): RunObserver | undefined {
-    if (this.#tracing === undefined && this.#metering === undefined) return undefined;
-    const span = this.#tryCreate('startRun', () => this.#tracing?.startRun(start));
-    return new ObservedRun(start, span, this.#metering?.runStarted(start), this.#settlementObservers);
+    if (this.#tracing === undefined && this.#runtimeMetrics === undefined) return undefined;
+    const span = this.#tryCreate('startRun', () => this.#tracing?.startProcessSpan(start));
+    return new ObservedRun(start, span, this.#runtimeMetrics?.recordRunStart(start), this.#settlementObservers);
   }
 
   startBatch(start: BatchStart): BatchObserver | undefined {
-    if (this.#tracing === undefined && this.#metering === undefined) return undefined;
-    const spans = this.#tryCreate('startBatch', () => this.#tracing?.startBatch(start));
+    if (this.#tracing === undefined && this.#runtimeMetrics === undefined) return undefined;
+    const spans = this.#tryCreate('startBatch', () => this.#tracing?.startBatchSpans(start));
     const runs = start.deliveries.map(
       (delivery, i) =>
-        new ObservedRun(delivery, spans?.runs[i], this.#metering?.runStarted(delivery), this.#settlementObservers),
+        new ObservedRun(
+          delivery,
+          spans?.messageSpans[i],
+          this.#runtimeMetrics?.recordRunStart(delivery),
+          this.#settlementObservers,
+        ),
     );
-    return new ObservedBatch(spans?.batch, runs);
+    return new ObservedBatch(spans?.batchSpan, runs);
   }
 
   startPublish(start: PublishStart): PublishObserver | undefined {
-    if (this.#tracing === undefined && this.#metering === undefined) return undefined;
+    if (this.#tracing === undefined && this.#runtimeMetrics === undefined) return undefined;
     const { topic, message, run } = start;
     const follows = run instanceof ObservedRun ? run.span : undefined;
-    const span = this.#tryCreate('startPublish', () => this.#tracing?.startPublish(start, follows));
-    const metering = this.#metering;
+    const span = this.#tryCreate('startPublish', () => this.#tracing?.startPublishSpan(start, follows));
+    const metering = this.#runtimeMetrics;
     const startedMs = this.#now();
     return {
-      properties: span?.properties ?? message.properties,
+      properties: span?.propertiesWithTraceContext ?? message.properties,
       done: (id) => {
-        metering?.published(topic, startedMs, undefined);
-        span?.call.end(() => storedAttributes(id));
+        metering?.recordPublish(topic, startedMs, undefined);
+        span?.callSpan.end(() => messageIdAttributes(id));
       },
       failed: (error) => {
-        metering?.published(topic, startedMs, error);
-        span?.call.endWithError(error);
+        metering?.recordPublish(topic, startedMs, error);
+        span?.callSpan.endWithError(error);
       },
     };
   }
 
   onSettled(report: SettlementReport): void {
-    this.#metering?.settled(report);
+    this.#runtimeMetrics?.recordSettlement(report);
   }
 
   contextOf(properties: MessageProperties, direct?: DirectEvent): MessageProperties {
-    if (this.#openRuntimeCount > 0) return this.#tracing?.workflows.contextOf(properties, direct) ?? {};
+    if (this.#openRuntimeCount > 0) return this.#tracing?.workflowTracing.tracePropertiesFor(properties, direct) ?? {};
     // An outbox can be used without a runtime.
-    return new MessageCarrier(this.#options.propagator ?? propagation, this.#onError).inject(context.active(), {});
+    return new TraceContextCarrier(this.#options.propagator ?? propagation, this.#onError).inject(context.active(), {});
   }
 
   startActivation(start: ActivationStart): ActivationObserver | undefined {
-    const ended = this.#workflows?.activationStarted(start.workflow);
-    const span = this.#tryCreate('startActivation', () => this.#tracing?.workflows.startActivation(start));
+    const ended = this.#workflowMetrics?.trackActiveWorkflow(start.workflow);
+    const span = this.#tryCreate('startActivation', () => this.#tracing?.workflowTracing.startActivationSpan(start));
     return ended === undefined ? span : withEndCallback(span, ended);
   }
 
   onWorkflow(progress: WorkflowProgress): void {
-    this.#workflows?.recordProgress(progress);
+    this.#workflowMetrics?.recordProgress(progress);
   }
 
   onWorkflowCounts(counts: readonly WorkflowCount[]): void {
-    this.#workflows?.recordCounts(counts);
+    this.#workflowMetrics?.recordUnfinishedCounts(counts);
   }
 
   onDrain(): void {
@@ -152,10 +157,10 @@ class OpenTelemetry implements Telemetry {
   onClose(): void {
     this.#openRuntimeCount = Math.max(0, this.#openRuntimeCount - 1);
     if (this.#openRuntimeCount > 0) return;
-    const [tracing, metering, started] = [this.#tracing, this.#metering, this.#drainStartedMs];
+    const [tracing, metering, started] = [this.#tracing, this.#runtimeMetrics, this.#drainStartedMs];
     this.#tracing = undefined;
-    this.#metering = undefined;
-    this.#workflows = undefined;
+    this.#runtimeMetrics = undefined;
+    this.#workflowMetrics = undefined;
     metering?.close(started === undefined ? undefined : this.#now() - started);
     tracing?.close();
   }
@@ -170,10 +175,10 @@ class OpenTelemetry implements Telemetry {
     }
   }
 
-  #newTracing({ logger }: RuntimeView): Tracing | undefined {
+  #createTracing({ logger }: RuntimeView): Tracing | undefined {
     const { tracerProvider, propagator } = this.#options;
     const tracer = (tracerProvider ?? trace.getTracerProvider()).getTracer('pulsework', VERSION);
-    if (!recordsSpans(tracer)) return undefined;
+    if (!isRecordingTracer(tracer)) return undefined;
     const used = propagator ?? {
       inject: propagation.inject.bind(propagation),
       extract: propagation.extract.bind(propagation),
@@ -191,25 +196,25 @@ class OpenTelemetry implements Telemetry {
         `no OpenTelemetry context manager is registered, so spans created in handlers have no parent; call ${rule}`,
       );
     }
-    return new Tracing(tracer, new MessageCarrier(used, this.#onError), this.#options);
+    return new Tracing(tracer, new TraceContextCarrier(used, this.#onError), this.#options);
   }
 
-  #newMetering(runtime: RuntimeView): Metering | undefined {
+  #createRuntimeMetrics(runtime: RuntimeView): RuntimeMetrics | undefined {
     const provider = this.#options.meterProvider ?? metrics.getMeterProvider();
-    if (!recordsMetrics(provider.getMeter('pulsework', VERSION))) return undefined;
-    this.#workflows = new WorkflowMetering(provider.getMeter('pulsework', VERSION), this.#options);
-    return new Metering(MetricRegistry.forProvider(provider), runtime, this.#options);
+    if (!isRecordingMeter(provider.getMeter('pulsework', VERSION))) return undefined;
+    this.#workflowMetrics = new WorkflowMetrics(provider.getMeter('pulsework', VERSION), this.#options);
+    return new RuntimeMetrics(MetricRegistry.forProvider(provider), runtime, this.#options);
   }
 
-  #startAcknowledge({ start, span, meter }: ObservedRun): CallObserver {
+  #createAckObserver({ startInfo, span, metrics }: ObservedRun): CallObserver {
     const { settleSpans, acknowledgeDuration } = this.#options;
     const tracing = span === undefined || settleSpans === 'off' ? undefined : this.#tracing;
     const startedMs = this.#now();
     const open = (at?: number): CallSpan | undefined =>
-      span && this.#tryCreate('startAcknowledge', () => tracing?.startAcknowledge(start, span, at));
+      span && this.#tryCreate('startAcknowledge', () => tracing?.startAckSpan(startInfo, span, at));
     const created = settleSpans === 'all' ? open() : undefined;
     const measure = (error: Error | undefined): void => {
-      if (acknowledgeDuration) meter?.acknowledged(startedMs, error);
+      if (acknowledgeDuration) metrics?.recordAckDuration(startedMs, error);
     };
     return {
       done: () => {
@@ -223,21 +228,22 @@ class OpenTelemetry implements Telemetry {
     };
   }
 
-  #startTransaction(
-    { start, span, meter }: ObservedRun,
+  #createTransactionObserver(
+    { startInfo, span, metrics }: ObservedRun,
     call: TransactionCall,
     others: readonly ObservedRun[],
   ): CallObserver {
     const linked = others.flatMap((other) => other.span ?? []);
     const created =
-      span && this.#tryCreate('startTransaction', () => this.#tracing?.startTransaction(call, start, span, linked));
+      span &&
+      this.#tryCreate('startTransaction', () => this.#tracing?.startTransactionSpan(call, startInfo, span, linked));
     return {
       done: () => {
-        meter?.transactionCall(call, undefined);
+        metrics?.recordTransactionCall(call, undefined);
         created?.end();
       },
       failed: (error) => {
-        meter?.transactionCall(call, error);
+        metrics?.recordTransactionCall(call, error);
         created?.endWithError(error);
       },
     };
@@ -257,7 +263,7 @@ function withEndCallback(span: ActivationObserver | undefined, ended: () => void
   };
 }
 
-function storedAttributes(id: MessageId): Attributes {
+function messageIdAttributes(id: MessageId): Attributes {
   const partition = id.partition >= 0 && { [DESTINATION_PARTITION_ID]: String(id.partition) };
   return { [MESSAGE_ID]: formatMessageId(id), ...partition };
 }

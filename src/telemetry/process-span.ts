@@ -4,7 +4,7 @@ import { errorMessage } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields } from '../ports/logger.js';
 import type { SettlementReport } from '../ports/telemetry.js';
-import { exceptionOf, redactAndTruncate, typeOfError } from './failure-facts.js';
+import { toSpanException, redactAndTruncate, errorCodeOrName } from './failure-facts.js';
 import type { OpenSpans, TrackedSpan } from './open-spans.js';
 import * as names from './semconv.js';
 
@@ -19,7 +19,7 @@ export interface ProcessSpanDependencies {
 export class ProcessSpan {
   readonly context: Context;
   readonly #span: Span;
-  readonly #tracked: TrackedSpan;
+  readonly #trackedSpan: TrackedSpan;
   readonly #redact: Redact | undefined;
   #logFields: LogFields | undefined;
 
@@ -27,7 +27,7 @@ export class ProcessSpan {
     this.#redact = parts.redact;
     this.#span = parts.span;
     this.context = parts.context;
-    this.#tracked = parts.openSpans.track(parts.span);
+    this.#trackedSpan = parts.openSpans.track(parts.span);
   }
 
   /** Standard log correlation fields. Included for unsampled spans too, because the parent may be sampled. */
@@ -38,33 +38,33 @@ export class ProcessSpan {
     return this.#logFields;
   }
 
-  within<T>(run: () => T): T {
+  runInContext<T>(run: () => T): T {
     return contextApi.with(this.context, run);
   }
 
   /** @param errorType undefined where the run was no error. */
-  settled(report: SettlementReport, errorType: string | undefined): void {
-    if (!this.#tracked.isOpen) return;
+  endAsSettled(report: SettlementReport, errorType: string | undefined): void {
+    if (!this.#trackedSpan.isOpen) return;
     setOutcomeAttributes(this.#span, report);
     if (errorType !== undefined) this.#recordFailure(report, errorType);
-    this.#tracked.end();
+    this.#trackedSpan.end();
   }
 
   /** Ends the span now, because settlement retries can continue for hours. */
-  settlementFailed(call: string, error: Error, report: SettlementReport, errorType: string | undefined): void {
-    if (!this.#tracked.isOpen) return;
+  endAsSettlementFailed(call: string, error: Error, report: SettlementReport, errorType: string | undefined): void {
+    if (!this.#trackedSpan.isOpen) return;
     this.#span.addEvent('pulsework.settlement_failed', {
       [names.SETTLEMENT_CALL]: call,
-      [names.ERROR_TYPE]: typeOfError(error),
+      [names.ERROR_TYPE]: errorCodeOrName(error),
       'exception.message': redactAndTruncate(errorMessage(error), this.#redact),
     });
-    this.settled(report, errorType);
+    this.endAsSettled(report, errorType);
   }
 
-  dropped(): void {
-    if (!this.#tracked.isOpen) return;
-    this.#span.setAttribute(names.DROPPED, true);
-    this.#tracked.end();
+  endAsDropped(): void {
+    if (!this.#trackedSpan.isOpen) return;
+    this.#span.setAttribute(names.RUN_DROPPED, true);
+    this.#trackedSpan.end();
   }
 
   #recordFailure({ failure, cause }: SettlementReport, errorType: string): void {
@@ -72,7 +72,7 @@ export class ProcessSpan {
     const reason = redactAndTruncate(failure?.reason ?? cause ?? errorType, redact, failure?.error);
     this.#span.setAttribute(names.ERROR_TYPE, errorType);
     this.#span.setStatus({ code: SpanStatusCode.ERROR, message: reason });
-    if (failure?.error !== undefined) this.#span.recordException(exceptionOf(failure.error, redact));
+    if (failure?.error !== undefined) this.#span.recordException(toSpanException(failure.error, redact));
   }
 }
 

@@ -11,7 +11,7 @@ import {
 } from '@opentelemetry/api';
 
 /** Unsampled, so that parent-based samplers drop the probe. An always-on sampler exports one short span. */
-const PROBE_PARENT = {
+const PROBE_PARENT_SPAN_CONTEXT = {
   traceId: '70726f6265206f662070756c73617221',
   spanId: '70726f6265000001',
   traceFlags: TraceFlags.NONE,
@@ -19,13 +19,13 @@ const PROBE_PARENT = {
 };
 
 /** Without an SDK, a new span reuses its parent's id. */
-export function recordsSpans(tracer: Tracer): boolean {
-  const probe = tracer.startSpan('pulsework probe', {}, trace.setSpanContext(ROOT_CONTEXT, PROBE_PARENT));
+export function isRecordingTracer(tracer: Tracer): boolean {
+  const probe = tracer.startSpan('pulsework probe', {}, trace.setSpanContext(ROOT_CONTEXT, PROBE_PARENT_SPAN_CONTEXT));
   probe.end();
-  return probe.spanContext().spanId !== PROBE_PARENT.spanId;
+  return probe.spanContext().spanId !== PROBE_PARENT_SPAN_CONTEXT.spanId;
 }
 
-export function recordsMetrics(meter: Meter): boolean {
+export function isRecordingMeter(meter: Meter): boolean {
   return meter !== createNoopMeter();
 }
 

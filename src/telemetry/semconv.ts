@@ -5,7 +5,7 @@
 export const MESSAGING_SYSTEM = 'messaging.system';
 /** v1.45 renamed it. */
 export const MESSAGING_SYSTEM_NAME = 'messaging.system.name';
-export const PULSAR = 'pulsar';
+export const MESSAGING_SYSTEM_VALUE_PULSAR = 'pulsar';
 export const OPERATION_NAME = 'messaging.operation.name';
 export const OPERATION_TYPE = 'messaging.operation.type';
 export const DESTINATION_NAME = 'messaging.destination.name';
@@ -32,18 +32,18 @@ export const STRATEGY = 'pulsework.redelivery.strategy';
 export const DELAY_MS = 'pulsework.delay_ms';
 export const DEAD_LETTER_CAUSE = 'pulsework.dead_letter.cause';
 export const PUBLISH_KIND = 'pulsework.publish.kind';
-export const DROPPED = 'pulsework.dropped';
-export const UNFINISHED = 'pulsework.unfinished';
+export const RUN_DROPPED = 'pulsework.dropped';
+export const SPAN_UNFINISHED_AT_CLOSE = 'pulsework.unfinished';
 export const PAUSE_REASON = 'pulsework.pause.reason';
 export const STALL_KIND = 'pulsework.stall.kind';
 export const OUTBOX_STORE = 'pulsework.outbox.store';
 
 /** Replaces values beyond a cardinality limit. */
-export const OVERFLOW_VALUE = '_other';
+export const CARDINALITY_OVERFLOW_VALUE = '_other';
 /** The conventions' overflow value for error types. */
 export const OVERFLOW_ERROR_TYPE = '_OTHER';
 
 /** Seconds; the conventions advise these for every messaging duration. */
-export const DURATION_BOUNDARIES: readonly number[] = [
+export const MESSAGING_DURATION_BUCKETS: readonly number[] = [
   0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10,
 ];

@@ -5,13 +5,13 @@ import type { ResolvedOptions } from './open-telemetry-options.js';
 import * as names from './semconv.js';
 
 /** Bounds the cache, because topic names can be generated at run time. */
-const MAX_CACHED = 1_000;
+const MAX_ATTRIBUTE_CACHE_SIZE = 1_000;
 
 /** Attributes shared by all spans and metrics. */
 export function commonAttributes({ semconv, serverAddress, serverPort }: ResolvedOptions): Attributes {
   return {
-    ...(semconv !== '1.45' && { [names.MESSAGING_SYSTEM]: names.PULSAR }),
-    ...(semconv !== '1.44' && { [names.MESSAGING_SYSTEM_NAME]: names.PULSAR }),
+    ...(semconv !== '1.45' && { [names.MESSAGING_SYSTEM]: names.MESSAGING_SYSTEM_VALUE_PULSAR }),
+    ...(semconv !== '1.44' && { [names.MESSAGING_SYSTEM_NAME]: names.MESSAGING_SYSTEM_VALUE_PULSAR }),
     ...(serverAddress !== undefined && { [names.SERVER_ADDRESS]: serverAddress }),
     ...(serverPort !== undefined && { [names.SERVER_PORT]: serverPort }),
   };
@@ -28,7 +28,7 @@ export class SpanAttributes {
   }
 
   /** Includes the attempt number, so that a sampler can keep all retries. */
-  run(start: RunStart): Attributes {
+  forHandlerRun(start: RunStart): Attributes {
     const { handler, topic, attempt } = start;
     const partitions = getOrCreate(getOrCreate(this.#runAttributeCache, handler, newMap), topic, newList);
     const partition = partitionOf(start);
@@ -36,7 +36,7 @@ export class SpanAttributes {
     return attempt === 1 ? first : { ...first, [names.ATTEMPT]: attempt };
   }
 
-  batch({ handler, subscription, deliveries }: BatchStart, topic: string | undefined): Attributes {
+  forBatch({ handler, subscription, deliveries }: BatchStart, topic: string | undefined): Attributes {
     return {
       ...this.#operationAttributes('process', 'process'),
       ...(topic !== undefined && { [names.DESTINATION_NAME]: topic }),
@@ -46,7 +46,7 @@ export class SpanAttributes {
     };
   }
 
-  publish(topic: string, kind: PublishKind): Attributes {
+  forPublish(topic: string, kind: PublishKind): Attributes {
     return getOrCreate(this.#publishAttributeCache, `${kind} ${topic}`, () =>
       Object.freeze({
         ...this.#operationAttributes('send', 'send'),
@@ -56,7 +56,7 @@ export class SpanAttributes {
     );
   }
 
-  settle(call: 'ack' | TransactionCall, { topic, subscription }: RunStart): Attributes {
+  forSettlement(call: 'ack' | TransactionCall, { topic, subscription }: RunStart): Attributes {
     return {
       ...this.#operationAttributes(call, 'settle'),
       [names.DESTINATION_NAME]: topic,
@@ -92,7 +92,7 @@ const newList = (): Attributes[] => [];
 function getOrCreate<T>(map: Map<string, T>, key: string, make: () => T): T {
   const known = map.get(key);
   if (known !== undefined) return known;
-  if (map.size >= MAX_CACHED) map.clear();
+  if (map.size >= MAX_ATTRIBUTE_CACHE_SIZE) map.clear();
   const created = make();
   map.set(key, created);
   return created;

@@ -15,7 +15,7 @@ import { formatMessageId } from '../core/message/message-id.js';
 import type { MessageProperties } from '../core/message/properties.js';
 import type { BatchStart, PublishStart, RunStart, TransactionCall } from '../ports/telemetry.js';
 import { CallSpan } from './call-span.js';
-import { validSpanOf, type MessageCarrier } from './message-carrier.js';
+import { validSpanContextOf, type TraceContextCarrier } from './message-carrier.js';
 import type { ResolvedOptions } from './open-telemetry-options.js';
 import { OpenSpans } from './open-spans.js';
 import { ProcessSpan } from './process-span.js';
@@ -23,33 +23,33 @@ import * as names from './semconv.js';
 import { SpanAttributes } from './span-attributes.js';
 import { WorkflowTracing } from './workflow-tracing.js';
 
-const CORRELATION_ID = 'pulsework-correlation-id';
+const CORRELATION_ID_PROPERTY = 'pulsework-correlation-id';
 
 export interface PublishSpan {
-  readonly call: CallSpan;
-  readonly properties: MessageProperties;
+  readonly callSpan: CallSpan;
+  readonly propertiesWithTraceContext: MessageProperties;
 }
 
 export interface BatchSpans {
-  readonly batch: CallSpan;
-  readonly runs: readonly ProcessSpan[];
+  readonly batchSpan: CallSpan;
+  readonly messageSpans: readonly ProcessSpan[];
 }
 
 export class Tracing {
   readonly #tracer: Tracer;
   readonly #options: ResolvedOptions;
-  readonly #carrier: MessageCarrier;
+  readonly #carrier: TraceContextCarrier;
   readonly #attributes: SpanAttributes;
   readonly #openSpans = new OpenSpans();
-  readonly workflows: WorkflowTracing;
+  readonly workflowTracing: WorkflowTracing;
 
-  constructor(tracer: Tracer, carrier: MessageCarrier, options: ResolvedOptions) {
+  constructor(tracer: Tracer, carrier: TraceContextCarrier, options: ResolvedOptions) {
     this.#tracer = tracer;
     this.#options = options;
     this.#carrier = carrier;
     this.#attributes = new SpanAttributes(options);
     const openSpans = this.#openSpans;
-    this.workflows = new WorkflowTracing({
+    this.workflowTracing = new WorkflowTracing({
       tracer,
       carrier,
       openSpans,
@@ -63,11 +63,15 @@ export class Tracing {
    * published to the embedded broker.
    * @param batch the batch span, for a batch handler.
    */
-  startRun(start: RunStart, batch?: SpanContext): ProcessSpan {
+  startProcessSpan(start: RunStart, batch?: SpanContext): ProcessSpan {
     const created = this.#carrier.extract(start.properties);
-    const parent = this.#parentOf(created);
-    const links = linksTo(validSpanOf(created), this.#carrier.originOf(start.properties), batch);
-    const attributes = this.#attributes.run(start);
+    const parent = this.#parentContextForTraceMode(created);
+    const links = toSpanLinks(
+      validSpanContextOf(created),
+      this.#carrier.originalSpanContextOf(start.properties),
+      batch,
+    );
+    const attributes = this.#attributes.forHandlerRun(start);
     const name = `process ${start.topicTemplate ?? start.topic}`;
     const span = this.#tracer.startSpan(name, { kind: SpanKind.CONSUMER, attributes, links }, parent);
     if (span.isRecording()) this.#setMessageAttributes(span, start);
@@ -76,52 +80,63 @@ export class Tracing {
   }
 
   /** Creates a batch span linked to each message's publish span, and one span per delivery. */
-  startBatch(start: BatchStart): BatchSpans {
+  startBatchSpans(start: BatchStart): BatchSpans {
     const { deliveries } = start;
-    const created = deliveries.map(({ properties }) => validSpanOf(this.#carrier.extract(properties)));
-    const topic = singleTopicOf(deliveries.map((delivery) => delivery.topic));
-    const attributes = this.#attributes.batch(start, topic);
+    const created = deliveries.map(({ properties }) => validSpanContextOf(this.#carrier.extract(properties)));
+    const topic = commonTopicOf(deliveries.map((delivery) => delivery.topic));
+    const attributes = this.#attributes.forBatch(start, topic);
     const destination = deliveries[0]?.topicTemplate ?? topic;
     const name = destination === undefined ? 'process' : `process ${destination}`;
-    const links = linksTo(...created);
+    const links = toSpanLinks(...created);
     const span = this.#tracer.startSpan(name, { kind: SpanKind.CONSUMER, attributes, links }, ROOT_CONTEXT);
     const batch = this.#wrapCallSpan(span, ROOT_CONTEXT);
-    return { batch, runs: deliveries.map((delivery) => this.startRun(delivery, span.spanContext())) };
+    return {
+      batchSpan: batch,
+      messageSpans: deliveries.map((delivery) => this.startProcessSpan(delivery, span.spanContext())),
+    };
   }
 
   /** Returns undefined if tracing is suppressed. @param run the run that produced the message. */
-  startPublish(start: PublishStart, run: ProcessSpan | undefined): PublishSpan | undefined {
+  startPublishSpan(start: PublishStart, run: ProcessSpan | undefined): PublishSpan | undefined {
     const { kind, topic, message, isRelayed = false } = start;
-    const parent = run?.context ?? this.#parentWithoutRun(start);
+    const parent = run?.context ?? this.#publishParentOutsideHandler(start);
     // A relayed message's context is already the parent.
-    const links = isRelayed ? [] : linksTo(this.#carrier.spanContextOf(message.properties));
-    const attributes = this.#attributes.publish(topic, kind);
+    const links = isRelayed ? [] : toSpanLinks(this.#carrier.spanContextOf(message.properties));
+    const attributes = this.#attributes.forPublish(topic, kind);
     const span = this.#tracer.startSpan(`send ${topic}`, { kind: SpanKind.PRODUCER, attributes, links }, parent);
     if (!isSpanContextValid(span.spanContext())) return undefined;
-    const correlationId = message.properties[CORRELATION_ID];
+    const correlationId = message.properties[CORRELATION_ID_PROPERTY];
     if (correlationId !== undefined && span.isRecording()) span.setAttribute(names.CONVERSATION_ID, correlationId);
     const context = trace.setSpan(parent, span);
     const properties =
       kind === 'message'
         ? this.#carrier.inject(context, message.properties)
-        : this.#carrier.injectIntoLetter(context, message.properties);
-    return { call: new CallSpan(span, context, this.#openSpans, this.#options.redact), properties };
+        : this.#carrier.injectIntoRetryOrDeadLetter(context, message.properties);
+    return {
+      callSpan: new CallSpan(span, context, this.#openSpans, this.#options.redact),
+      propertiesWithTraceContext: properties,
+    };
   }
 
   /** @param startedMs epoch milliseconds, where it started earlier. */
-  startAcknowledge(start: RunStart, run: ProcessSpan, startedMs?: number): CallSpan {
-    const attributes = this.#attributes.settle('ack', start);
+  startAckSpan(start: RunStart, run: ProcessSpan, startedMs?: number): CallSpan {
+    const attributes = this.#attributes.forSettlement('ack', start);
     const options = { kind: SpanKind.CLIENT, attributes, ...(startedMs !== undefined && { startTime: startedMs }) };
     return this.#wrapCallSpan(this.#tracer.startSpan(`ack ${start.topic}`, options, run.context), run.context);
   }
 
   /** @param others the other runs of a grouped transaction, which the span links to. */
-  startTransaction(call: TransactionCall, start: RunStart, run: ProcessSpan, others: readonly ProcessSpan[]): CallSpan {
+  startTransactionSpan(
+    call: TransactionCall,
+    start: RunStart,
+    run: ProcessSpan,
+    others: readonly ProcessSpan[],
+  ): CallSpan {
     const links = others.flatMap((other) => {
       const context = trace.getSpanContext(other.context);
       return context !== undefined && isSpanContextValid(context) ? { context } : [];
     });
-    const options = { kind: SpanKind.CLIENT, attributes: this.#attributes.settle(call, start), links };
+    const options = { kind: SpanKind.CLIENT, attributes: this.#attributes.forSettlement(call, start), links };
     return this.#wrapCallSpan(this.#tracer.startSpan(`${call} transaction`, options, run.context), run.context);
   }
 
@@ -131,13 +146,15 @@ export class Tracing {
   }
 
   /** Letters without a run and relayed messages use their stored context. User publishes use the active context. */
-  #parentWithoutRun({ kind, message: { properties }, isRelayed = false }: PublishStart): Context {
+  #publishParentOutsideHandler({ kind, message: { properties }, isRelayed = false }: PublishStart): Context {
     if (isRelayed) return this.#carrier.extract(properties);
-    return kind === 'message' ? contextApi.active() : this.#parentOf(this.#carrier.extract(properties));
+    return kind === 'message'
+      ? contextApi.active()
+      : this.#parentContextForTraceMode(this.#carrier.extract(properties));
   }
 
   /** In `link` mode, keeps only the baggage. */
-  #parentOf(created: Context): Context {
+  #parentContextForTraceMode(created: Context): Context {
     return this.#options.traceMode === 'parent' ? created : trace.deleteSpan(created);
   }
 
@@ -147,7 +164,7 @@ export class Tracing {
 
   /** Per-message attributes, added after sampling. */
   #setMessageAttributes(span: Span, { id, redeliveryCount, properties, payloadBytes }: RunStart): void {
-    const correlationId = properties[CORRELATION_ID];
+    const correlationId = properties[CORRELATION_ID_PROPERTY];
     span.setAttribute(names.MESSAGE_ID, formatMessageId(id));
     span.setAttribute(names.REDELIVERY_COUNT, redeliveryCount);
     if (correlationId !== undefined) span.setAttribute(names.CONVERSATION_ID, correlationId);
@@ -155,12 +172,12 @@ export class Tracing {
   }
 }
 
-function linksTo(...spans: readonly (SpanContext | undefined)[]): Link[] {
+function toSpanLinks(...spans: readonly (SpanContext | undefined)[]): Link[] {
   const links: Link[] = [];
   for (const context of spans) if (context !== undefined && isSpanContextValid(context)) links.push({ context });
   return links;
 }
 
-function singleTopicOf(topics: readonly string[]): string | undefined {
+function commonTopicOf(topics: readonly string[]): string | undefined {
   return topics.every((topic) => topic === topics[0]) ? topics[0] : undefined;
 }

@@ -23,13 +23,13 @@ export const WORKFLOW_METRICS = {
 } as const;
 
 /** Steps are calls to other services. */
-const STEP_BOUNDARIES: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
+const STEP_DURATION_BUCKETS: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
 /** A minute, an hour, a day, a month, a year, and what is between. */
-const WORKFLOW_BOUNDARIES: readonly number[] = [
+const WORKFLOW_DURATION_BUCKETS: readonly number[] = [
   0.1, 1, 10, 60, 600, 3_600, 21_600, 86_400, 604_800, 2_592_000, 31_536_000,
 ];
 /** Distinguishes on-time timers, scan delays and worker downtime. */
-const LATENESS_BOUNDARIES: readonly number[] = [0.005, 0.01, 0.05, 0.1, 0.5, 1, 2.5, 5, 10, 30, 60, 600, 3_600];
+const TIMER_LATENESS_BUCKETS: readonly number[] = [0.005, 0.01, 0.05, 0.1, 0.5, 1, 2.5, 5, 10, 30, 60, 600, 3_600];
 
 export type WorkflowInstruments = ReturnType<typeof createWorkflowInstruments>;
 
@@ -45,9 +45,9 @@ export function createWorkflowInstruments(meter: Meter) {
     active: meter.createUpDownCounter(active.name, active),
     open: meter.createGauge(open.name, open),
     attempts: meter.createCounter(attempts.name, attempts),
-    duration: histogram(duration, WORKFLOW_BOUNDARIES),
-    stepDuration: histogram(stepDuration, STEP_BOUNDARIES),
-    lateness: histogram(lateness, LATENESS_BOUNDARIES),
+    duration: histogram(duration, WORKFLOW_DURATION_BUCKETS),
+    stepDuration: histogram(stepDuration, STEP_DURATION_BUCKETS),
+    lateness: histogram(lateness, TIMER_LATENESS_BUCKETS),
   };
 }
 

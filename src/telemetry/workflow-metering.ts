@@ -1,28 +1,28 @@
 // Workflow metrics. They are recorded directly, because the cost is negligible next to the store write.
 import type { Attributes, Meter } from '@opentelemetry/api';
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
-import { BoundedValues } from './metric-series.js';
-import { OVERFLOW_VALUE } from './semconv.js';
+import { CardinalityLimiter } from './metric-series.js';
+import { CARDINALITY_OVERFLOW_VALUE } from './semconv.js';
 import { createWorkflowInstruments, type WorkflowInstruments } from './workflow-instruments.js';
 import * as names from './workflow-semconv.js';
 
 /** Statuses of unfinished workflows. A status with no workflows reports 0. */
-const OPEN_STATUSES = ['running', 'stuck', 'blocked'] as const;
+const UNFINISHED_STATUSES = ['running', 'stuck', 'blocked'] as const;
 
-export class WorkflowMetering {
+export class WorkflowMetrics {
   readonly #instruments: WorkflowInstruments;
   /** Bounded, because workflows can generate step names. */
-  readonly #stepNames: BoundedValues;
+  readonly #stepNameLimiter: CardinalityLimiter;
   /** Every workflow name counted so far. */
-  readonly #countedWorkflows = new Set<string>();
+  readonly #reportedWorkflowNames = new Set<string>();
 
   constructor(meter: Meter, { maxHandlers }: { readonly maxHandlers: number }) {
     this.#instruments = createWorkflowInstruments(meter);
-    this.#stepNames = new BoundedValues(maxHandlers, OVERFLOW_VALUE);
+    this.#stepNameLimiter = new CardinalityLimiter(maxHandlers, CARDINALITY_OVERFLOW_VALUE);
   }
 
   /** Returns the function to call when the activation ends. */
-  activationStarted(workflow: string): () => void {
+  trackActiveWorkflow(workflow: string): () => void {
     const attributes = { [names.WORKFLOW_NAME]: workflow };
     this.#instruments.active.add(1, attributes);
     return () => this.#instruments.active.add(-1, attributes);
@@ -43,10 +43,10 @@ export class WorkflowMetering {
       this.#recordStepAttempt(progress, progress.kind);
   }
 
-  recordCounts(counts: readonly WorkflowCount[]): void {
-    for (const { name } of counts) this.#countedWorkflows.add(name);
-    for (const name of this.#countedWorkflows)
-      for (const status of OPEN_STATUSES) {
+  recordUnfinishedCounts(counts: readonly WorkflowCount[]): void {
+    for (const { name } of counts) this.#reportedWorkflowNames.add(name);
+    for (const name of this.#reportedWorkflowNames)
+      for (const status of UNFINISHED_STATUSES) {
         const found = counts.find((each) => each.name === name && each.status === status);
         const attributes = { [names.WORKFLOW_NAME]: name, [names.WORKFLOW_STATUS]: status };
         this.#instruments.open.record(found?.count ?? 0, attributes);
@@ -61,7 +61,10 @@ export class WorkflowMetering {
     if (progress.attempt === undefined) return;
     const { workflow, command, name, durationMs } = progress;
     const own = command === 'compensate' ? `compensate ${name}` : name;
-    const step = this.#stepNames.valueOrOverflow(`${workflow} ${own}`) === OVERFLOW_VALUE ? OVERFLOW_VALUE : own;
+    const step =
+      this.#stepNameLimiter.valueOrOverflow(`${workflow} ${own}`) === CARDINALITY_OVERFLOW_VALUE
+        ? CARDINALITY_OVERFLOW_VALUE
+        : own;
     const attributes: Attributes = {
       [names.WORKFLOW_NAME]: workflow,
       [names.STEP_NAME]: step,

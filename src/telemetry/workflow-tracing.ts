@@ -25,21 +25,21 @@ import type {
   DirectEvent,
 } from '../ports/workflow-telemetry.js';
 import { redactAndTruncate } from './failure-facts.js';
-import { validSpanOf, type MessageCarrier } from './message-carrier.js';
+import { validSpanContextOf, type TraceContextCarrier } from './message-carrier.js';
 import type { OpenSpans } from './open-spans.js';
 import { ATTEMPT, ERROR_TYPE } from './semconv.js';
 import * as names from './workflow-semconv.js';
 
 export interface WorkflowTracingDependencies {
   readonly tracer: Tracer;
-  readonly carrier: MessageCarrier;
+  readonly carrier: TraceContextCarrier;
   readonly openSpans: OpenSpans;
   readonly redact: Redact | undefined;
   readonly traceMode: 'parent' | 'link';
 }
 
 /** Results that mark the span as an error. */
-const ERROR_RESULTS: ReadonlySet<string> = new Set(['failed', 'blocked', 'stuck', 'retry']);
+const SPAN_ERROR_STATUSES: ReadonlySet<string> = new Set(['failed', 'blocked', 'stuck', 'retry']);
 
 export class WorkflowTracing {
   readonly #deps: WorkflowTracingDependencies;
@@ -49,20 +49,22 @@ export class WorkflowTracing {
   }
 
   /** Uses the active run's context, or the message's if there is no context manager. */
-  contextOf(properties: MessageProperties, direct?: DirectEvent): MessageProperties {
-    if (direct !== undefined) return this.#directContext(properties, direct);
+  tracePropertiesFor(properties: MessageProperties, direct?: DirectEvent): MessageProperties {
+    if (direct !== undefined) return this.#recordDirectEventSpan(properties, direct);
     const { carrier } = this.#deps;
     const active = contextApi.active();
-    return validSpanOf(active) === undefined ? carrier.contextOf(properties) : carrier.inject(active, {});
+    return validSpanContextOf(active) === undefined
+      ? carrier.pickTraceProperties(properties)
+      : carrier.inject(active, {});
   }
 
-  startActivation({ workflow, id, run, version, context, causes }: ActivationStart): ActivationObserver {
+  startActivationSpan({ workflow, id, run, version, context, causes }: ActivationStart): ActivationObserver {
     const { tracer, carrier, openSpans, redact } = this.#deps;
     const parent = carrier.extract(context);
     const own = { [names.WORKFLOW_NAME]: workflow, [names.WORKFLOW_ID]: id, [names.WORKFLOW_RUN]: run };
     const attributes = { ...own, [names.WORKFLOW_VERSION]: version };
     const links = causes.flatMap((cause): Link[] => {
-      const span = validSpanOf(carrier.extract(cause));
+      const span = validSpanContextOf(carrier.extract(cause));
       return span === undefined ? [] : [{ context: span }];
     });
     const span = tracer.startSpan(`activate ${workflow}`, { kind: SpanKind.INTERNAL, attributes, links }, parent);
@@ -70,19 +72,19 @@ export class WorkflowTracing {
     const within = trace.setSpan(parent, span);
     return {
       propertiesOf: (properties) => carrier.inject(within, properties),
-      startStep: (start) => this.#startStep(start, own, within),
+      startStep: (start) => this.#startStepSpan(start, own, within),
       event: (what, name) => void span.addEvent(what, name === undefined ? {} : { [names.STEP_NAME]: name }),
       ended: ({ status, error }: ActivationEnd) => {
         if (!tracked.isOpen) return;
         span.setAttribute(names.WORKFLOW_STATUS, status);
-        if (error !== undefined && ERROR_RESULTS.has(status)) setError(span, error, redact);
+        if (error !== undefined && SPAN_ERROR_STATUSES.has(status)) setSpanError(span, error, redact);
         tracked.end();
       },
     };
   }
 
   /** Records a span for the event, so that a workflow has one trace even if its caller has none. */
-  #directContext(properties: MessageProperties, { workflow, id, kind }: DirectEvent): MessageProperties {
+  #recordDirectEventSpan(properties: MessageProperties, { workflow, id, kind }: DirectEvent): MessageProperties {
     const { tracer, carrier } = this.#deps;
     const parent = Object.keys(properties).length === 0 ? contextApi.active() : carrier.extract(properties);
     const attributes = { [names.WORKFLOW_NAME]: workflow, [names.WORKFLOW_ID]: id };
@@ -99,7 +101,7 @@ export class WorkflowTracing {
     return carrier.inject(trace.setSpan(parent, root), {});
   }
 
-  #startStep({ command, name, attempt }: StepStart, workflow: Attributes, parent: Context): StepObserver {
+  #startStepSpan({ command, name, attempt }: StepStart, workflow: Attributes, parent: Context): StepObserver {
     const { tracer, openSpans, redact } = this.#deps;
     const attributes = { ...workflow, [names.STEP_NAME]: name, [ATTEMPT]: attempt };
     const span = tracer.startSpan(`${command} ${name}`, { kind: SpanKind.INTERNAL, attributes }, parent);
@@ -111,14 +113,14 @@ export class WorkflowTracing {
       ended: ({ outcome, error }: StepEnd) => {
         if (!tracked.isOpen) return;
         span.setAttribute(names.STEP_OUTCOME, outcome);
-        if (error !== undefined && ERROR_RESULTS.has(outcome)) setError(span, error, redact);
+        if (error !== undefined && SPAN_ERROR_STATUSES.has(outcome)) setSpanError(span, error, redact);
         tracked.end();
       },
     };
   }
 }
 
-function setError(span: Span, { name, code, message, stack }: JournalError, redact: Redact | undefined): void {
+function setSpanError(span: Span, { name, code, message, stack }: JournalError, redact: Redact | undefined): void {
   const type = code ?? name;
   const readable = redactAndTruncate(message, redact);
   span.setAttribute(ERROR_TYPE, type);

@@ -1,10 +1,10 @@
 // Acknowledges on one or more topics in a transaction. Errors report whether anything was sent, because only then does
 // an abort redeliver the messages.
-import { markNotSent } from '../core/base/errors.js';
+import { copyErrorAsNotSent } from '../core/base/errors.js';
 import type { OpenTransaction } from './open-transaction.js';
 
 /** Acknowledges on one topic. Calls `sending` just before the request. */
-export type TopicAcknowledgement = (sending: () => void) => Promise<void>;
+export type SendTopicAck = (sending: () => void) => Promise<void>;
 
 /**
  * @param prepare returns the acknowledgements, or throws if they are invalid.
@@ -12,18 +12,18 @@ export type TopicAcknowledgement = (sending: () => void) => Promise<void>;
  */
 export async function acknowledgeInTransaction(
   transaction: OpenTransaction,
-  prepare: () => readonly TopicAcknowledgement[],
+  prepare: () => readonly SendTopicAck[],
 ): Promise<void> {
   const call = { isSent: false };
   try {
     const acknowledgements = prepare();
-    await transaction.run(async () => {
+    await transaction.runOperation(async () => {
       const results = acknowledgements.map((acknowledge) => acknowledge(() => (call.isSent = true)));
       // Wait for all results, because the transaction must not end while any is pending.
       await Promise.allSettled(results);
       await Promise.all(results);
     });
   } catch (error) {
-    throw call.isSent ? error : markNotSent(error);
+    throw call.isSent ? error : copyErrorAsNotSent(error);
   }
 }

@@ -4,15 +4,15 @@ import { TimedCalls } from '../runtime/base/port-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
 import type { DeclaredWorkflow } from './define/planned-workflow.js';
-import { encodedStore } from './encoded-store.js';
-import { EndWatchers } from './end-watchers.js';
+import { withPayloadCodec } from './encoded-store.js';
+import { WorkflowEndNotifier } from './end-watchers.js';
 import { WAKE_ONLY_MARKER_TIME } from './events/marker-event.js';
 import { randomSeed } from './events/workflow-ids.js';
 import { openStore } from './open-store.js';
 import type { ActivationDependencies } from './worker/activation-parts.js';
-import { DirectEvents } from './worker/direct-events.js';
+import { DirectEventWriter } from './worker/direct-events.js';
 import type { IntakeDependencies } from './worker/event-intake.js';
-import { MarkerPublisher } from './worker/marker-publisher.js';
+import { BarrierMarkerPublisher } from './worker/marker-publisher.js';
 import { ProgressFeed } from './worker/progress-feed.js';
 import { WorkflowTelemetry } from './worker/workflow-telemetry.js';
 import { DEFAULT_WORKFLOWS_OPTIONS } from './workflows-options.js';
@@ -21,8 +21,8 @@ export interface ClientHost extends IntakeDependencies, Pick<ActivationDependenc
   /** The source of ids and seeds. */
   readonly idRandom: () => number;
   readonly capabilities: WorkflowStoreCapabilities;
-  readonly ends: EndWatchers;
-  readonly directEvents: DirectEvents;
+  readonly endNotifier: WorkflowEndNotifier;
+  readonly directEventWriter: DirectEventWriter;
   readonly scanIntervalMs: number;
   readonly retentionMs: number;
 }
@@ -34,9 +34,9 @@ export async function connectClientHost(
   declared: readonly DeclaredWorkflow[],
 ): Promise<ClientHost> {
   const withStoreTime = await openStore(runtime, store);
-  const { extend } = internalsOf(runtime);
+  const { addExtension } = internalsOf(runtime);
   let host: StandaloneClientHost | undefined;
-  await extend((context) => (host = new StandaloneClientHost(store, declared, withStoreTime(context)))).catch(
+  await addExtension((context) => (host = new StandaloneClientHost(store, declared, withStoreTime(context)))).catch(
     async (error: unknown) => {
       if (host === undefined) await Promise.allSettled([store.close()]);
       throw error;
@@ -58,13 +58,13 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   readonly capabilities: WorkflowStoreCapabilities;
   readonly telemetry: WorkflowTelemetry;
   readonly feed: ProgressFeed;
-  readonly ends: EndWatchers;
-  readonly directEvents: DirectEvents;
+  readonly endNotifier: WorkflowEndNotifier;
+  readonly directEventWriter: DirectEventWriter;
   readonly outgoing: ActivationDependencies['outgoing'];
   readonly #store: WorkflowStore;
   readonly #declaredWorkflows: readonly DeclaredWorkflow[];
-  readonly #calls: TimedCalls;
-  readonly #markerPublisher: MarkerPublisher;
+  readonly #timedStoreCalls: TimedCalls;
+  readonly #barrierMarkerPublisher: BarrierMarkerPublisher;
   readonly #pendingSends: Set<Promise<unknown>> = new Set();
 
   constructor(store: WorkflowStore, declaredWorkflows: readonly DeclaredWorkflow[], context: ExtensionContext) {
@@ -72,20 +72,20 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
     this.clock = clock;
     this.logger = logger;
     this.changes = store.changes;
-    this.idRandom = environment.idRandom;
+    this.idRandom = environment.randomForIds;
     this.names = [...new Set(declaredWorkflows.map(({ name }) => name))];
     this.storeName = store.name;
     this.capabilities = store.capabilities ?? {};
     this.telemetry = new WorkflowTelemetry(context.telemetry);
     this.feed = new ProgressFeed(this.telemetry);
-    this.ends = new EndWatchers(store.changes);
-    this.directEvents = new DirectEvents(this, context.publishers);
+    this.endNotifier = new WorkflowEndNotifier(store.changes);
+    this.directEventWriter = new DirectEventWriter(this, context.publishers);
     const { audience } = context.publishers;
     this.outgoing = { clock, audience, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
-    this.#store = encodedStore(store, context.options.workflowCodec);
+    this.#store = withPayloadCodec(store, context.options.workflowCodec);
     this.#declaredWorkflows = declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);
-    this.#calls = new TimedCalls(clock, callTimeoutMs, context.stalls);
-    this.#markerPublisher = new MarkerPublisher(context, `client-${this.newSeed()}`);
+    this.#timedStoreCalls = new TimedCalls(clock, callTimeoutMs, context.stalls);
+    this.#barrierMarkerPublisher = new BarrierMarkerPublisher(context, `client-${this.newSeed()}`);
   }
 
   readonly start = (): void => undefined;
@@ -98,13 +98,13 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
 
   async close(): Promise<void> {
     this.feed.close();
-    this.ends.close();
-    this.#markerPublisher.close();
+    this.endNotifier.close();
+    this.#barrierMarkerPublisher.close();
     await this.storeOnce('closing the workflow store', (store) => store.close()).finally(() => this.destroy());
   }
 
   destroy(): void {
-    this.#calls.close();
+    this.#timedStoreCalls.close();
   }
 
   /** A client reports store errors to its caller, so they are not stalls. */
@@ -113,7 +113,7 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   }
 
   storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
-    return this.#calls.run(what, () => call(this.#store), `the workflow store ${this.#store.name}`);
+    return this.#timedStoreCalls.run(what, () => call(this.#store), `the workflow store ${this.#store.name}`);
   }
 
   versions(name: string): readonly DeclaredWorkflow[] {
@@ -125,7 +125,7 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   }
 
   wake(key: WorkflowKey): void {
-    const sending: Promise<unknown> = this.#markerPublisher
+    const sending: Promise<unknown> = this.#barrierMarkerPublisher
       .send(key, WAKE_ONLY_MARKER_TIME)
       .finally(() => this.#pendingSends.delete(sending));
     this.#pendingSends.add(sending);

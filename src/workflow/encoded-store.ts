@@ -12,7 +12,7 @@ import type {
   WorkflowWrite,
 } from '../ports/workflow-store.js';
 import { encodeRow } from './events/encoded-rows.js';
-import { SCHEDULE_PREFIX } from './schedules/schedule-state.js';
+import { SCHEDULE_RECORD_PREFIX } from './schedules/schedule-state.js';
 import type { PlainDataWarning } from './worker/plain-data-warning.js';
 
 /** The fields with user data that records, new workflows and changes share. */
@@ -24,7 +24,7 @@ interface RecordPayloads {
 }
 
 /** Wraps the calls. Read `changes`, `capabilities` and the time from the store itself. */
-export function encodedStore(
+export function withPayloadCodec(
   store: WorkflowStore,
   codec: WorkflowCodec | undefined,
   plainDataWarning?: PlainDataWarning,
@@ -44,37 +44,44 @@ export function encodedStore(
     count: (names) => store.count(names),
     purge: (times) => store.purge(times),
     start: (key, workflow, nowMs) =>
-      store.start(key, encoder?.summary(workflow) ?? escapeEncodedLookalike(workflow, workflow.input), nowMs),
+      store.start(
+        key,
+        encoder?.encodeRecordPayloads(workflow) ?? rejectEncodedLookalike(workflow, workflow.input),
+        nowMs,
+      ),
     append: (key, event, times) =>
-      store.append(key, encoder?.event(event) ?? escapeEncodedLookalike(event, event.payload), times),
-    write: (key, write) => store.write(key, encoder?.write(write) ?? write),
+      store.append(key, encoder?.encodeEvent(event) ?? rejectEncodedLookalike(event, event.payload), times),
+    write: (key, write) => store.write(key, encoder?.encodeWrite(write) ?? write),
     acquire: (key, lease) =>
       store.acquire(key, lease).then((snapshot) => {
         if (snapshot !== undefined) plainDataWarning?.checkSnapshot(snapshot);
-        return decoder.snapshot(snapshot);
+        return decoder.decodeSnapshot(snapshot);
       }),
-    read: (key) => store.read(key).then(decoder.snapshot),
+    read: (key) => store.read(key).then(decoder.decodeSnapshot),
     inbox: (key, afterSeq) =>
       store.inbox(key, afterSeq).then((events) => {
         plainDataWarning?.checkInbox(key, events);
-        return decoder.events(events);
+        return decoder.decodeEvents(events);
       }),
-    get: (key) => store.get(key).then((record) => record && decoder.record(record)),
-    list: async (filter) => (await store.list(filter)).map(decoder.listed),
+    get: (key) => store.get(key).then((record) => record && decoder.decodeRecord(record)),
+    list: async (filter) => (await store.list(filter)).map(decoder.decodeRecordOrKeepEncoded),
     ...(remove !== undefined && { delete: remove }),
     ...(restore !== undefined && {
-      restore: (workflow) => restore(encoder?.snapshot(workflow) ?? workflow),
+      restore: (workflow) => restore(encoder?.encodeSnapshot(workflow) ?? workflow),
     }),
   };
 }
 
 /** Another service can send any JSON. If this were stored, no worker could read the workflow again. */
-function escapeEncodedLookalike<T>(holder: T, value: unknown): T {
+function rejectEncodedLookalike<T>(holder: T, value: unknown): T {
   if (!isEncoded(value)) return holder;
   throw new PulseworkError('CONFIGURATION_INVALID', 'a workflow value must not have the field "$pulsework": "encoded"');
 }
 
-function mapProgress(waits: readonly WorkflowWait[], map: (progress: unknown) => unknown): readonly WorkflowWait[] {
+function mapHeartbeatProgress(
+  waits: readonly WorkflowWait[],
+  map: (progress: unknown) => unknown,
+): readonly WorkflowWait[] {
   return waits.map((wait) => {
     const { heartbeat } = wait;
     return heartbeat?.progress === undefined
@@ -90,41 +97,46 @@ class PayloadEncoder {
     this.#codec = codec;
   }
 
-  readonly #value = (value: unknown): unknown => encodeValue(value, this.#codec);
+  readonly #encodeValue = (value: unknown): unknown => encodeValue(value, this.#codec);
 
-  summary<T extends object>(summary: T): T {
+  encodeRecordPayloads<T extends object>(summary: T): T {
     const { input, result, error, waits } = summary as RecordPayloads;
     const message = 'the error is encoded; set the "workflowCodec" option to read it';
     return {
       ...summary,
-      ...(input !== undefined && { input: this.#value(input) }),
-      ...(result !== undefined && { result: this.#value(result) }),
-      ...(error !== undefined && { error: { name: 'Error', message, fields: this.#value(error) } }),
-      ...(waits !== undefined && { waits: mapProgress(waits, this.#value) }),
+      ...(input !== undefined && { input: this.#encodeValue(input) }),
+      ...(result !== undefined && { result: this.#encodeValue(result) }),
+      ...(error !== undefined && { error: { name: 'Error', message, fields: this.#encodeValue(error) } }),
+      ...(waits !== undefined && { waits: mapHeartbeatProgress(waits, this.#encodeValue) }),
     };
   }
 
-  readonly event = <T extends WorkflowEvent>(event: T): T =>
-    event.payload === undefined ? event : { ...event, payload: this.#value(event.payload) };
+  readonly encodeEvent = <T extends WorkflowEvent>(event: T): T =>
+    event.payload === undefined ? event : { ...event, payload: this.#encodeValue(event.payload) };
 
-  readonly #entry = (entry: JournalEntry): JournalEntry => {
+  readonly #encodeJournalEntry = (entry: JournalEntry): JournalEntry => {
     const { value, error, late, note, ...plain } = entry as Readonly<Record<string, unknown>>;
     if ([value, error, late, note].every((data) => data === undefined)) return entry;
-    return { ...plain, encoded: this.#value({ value, error, late, note }) } as unknown as JournalEntry;
+    return { ...plain, encoded: this.#encodeValue({ value, error, late, note }) } as unknown as JournalEntry;
   };
 
-  write(write: WorkflowWrite): WorkflowWrite {
+  encodeWrite(write: WorkflowWrite): WorkflowWrite {
     const outgoing = write.outgoing.map((row) => encodeRow(row, this.#codec));
-    return { ...write, entries: write.entries.map(this.#entry), outgoing, change: this.summary(write.change) };
+    return {
+      ...write,
+      entries: write.entries.map(this.#encodeJournalEntry),
+      outgoing,
+      change: this.encodeRecordPayloads(write.change),
+    };
   }
 
-  snapshot(workflow: RestoredWorkflow): RestoredWorkflow {
+  encodeSnapshot(workflow: RestoredWorkflow): RestoredWorkflow {
     const { record, journal, inbox } = workflow;
     return {
       ...workflow,
-      record: this.summary(record),
-      journal: journal.map(this.#entry),
-      inbox: inbox?.map(this.event),
+      record: this.encodeRecordPayloads(record),
+      journal: journal.map(this.#encodeJournalEntry),
+      inbox: inbox?.map(this.encodeEvent),
     };
   }
 }
@@ -137,45 +149,45 @@ class PayloadDecoder {
     this.#codec = codec;
   }
 
-  readonly #value = (value: unknown): unknown => decodeValue(value, this.#codec);
+  readonly #decodeValue = (value: unknown): unknown => decodeValue(value, this.#codec);
 
-  record(record: WorkflowRecord): WorkflowRecord {
+  decodeRecord(record: WorkflowRecord): WorkflowRecord {
     const { input, result, error, waits } = record;
     const hasProgress = waits.some(({ heartbeat }) => isEncoded(heartbeat?.progress));
     if (!isEncoded(input) && !isEncoded(result) && !isEncoded(error?.fields) && !hasProgress) return record;
     return {
       ...record,
-      ...(isEncoded(input) && { input: this.#value(input) }),
-      ...(isEncoded(result) && { result: this.#value(result) }),
-      ...(isEncoded(error?.fields) && { error: this.#value(error.fields) as JournalError }),
-      waits: mapProgress(waits, this.#value),
+      ...(isEncoded(input) && { input: this.#decodeValue(input) }),
+      ...(isEncoded(result) && { result: this.#decodeValue(result) }),
+      ...(isEncoded(error?.fields) && { error: this.#decodeValue(error.fields) as JournalError }),
+      waits: mapHeartbeatProgress(waits, this.#decodeValue),
     };
   }
 
   /** One unreadable workflow must not hide the others, so it is listed in its encoded form. */
-  readonly listed = (record: WorkflowRecord): WorkflowRecord => {
+  readonly decodeRecordOrKeepEncoded = (record: WorkflowRecord): WorkflowRecord => {
     try {
-      return this.record(record);
+      return this.decodeRecord(record);
     } catch (error) {
-      if (record.name.startsWith(SCHEDULE_PREFIX)) throw error;
+      if (record.name.startsWith(SCHEDULE_RECORD_PREFIX)) throw error;
       return { ...record, error: record.error && { name: 'Error', message: toError(error).message } };
     }
   };
 
-  readonly events = <T extends WorkflowEvent>(events: readonly T[]): readonly T[] =>
-    events.map((event) => (isEncoded(event.payload) ? { ...event, payload: this.#value(event.payload) } : event));
+  readonly decodeEvents = <T extends WorkflowEvent>(events: readonly T[]): readonly T[] =>
+    events.map((event) => (isEncoded(event.payload) ? { ...event, payload: this.#decodeValue(event.payload) } : event));
 
-  readonly snapshot = <T extends WorkflowSnapshot>(snapshot: T | undefined): T | undefined =>
+  readonly decodeSnapshot = <T extends WorkflowSnapshot>(snapshot: T | undefined): T | undefined =>
     snapshot && {
       ...snapshot,
-      record: this.record(snapshot.record),
-      journal: snapshot.journal.map(this.#entry),
-      inbox: this.events(snapshot.inbox),
+      record: this.decodeRecord(snapshot.record),
+      journal: snapshot.journal.map(this.#decodeJournalEntry),
+      inbox: this.decodeEvents(snapshot.inbox),
     };
 
-  readonly #entry = (entry: JournalEntry): JournalEntry => {
+  readonly #decodeJournalEntry = (entry: JournalEntry): JournalEntry => {
     if (!('encoded' in entry)) return entry;
     const { encoded, ...plain } = entry;
-    return { ...plain, ...(this.#value(encoded) as object) };
+    return { ...plain, ...(this.#decodeValue(encoded) as object) };
   };
 }

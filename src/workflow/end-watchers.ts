@@ -2,13 +2,13 @@
 import type { WorkflowChanges, WorkflowKey } from '../ports/workflow-store.js';
 import { workflowKeyString } from './events/workflow-ids.js';
 
-export class EndWatchers {
-  readonly #changes: WorkflowChanges | undefined;
+export class WorkflowEndNotifier {
+  readonly #storeChangeFeed: WorkflowChanges | undefined;
   readonly #listeners: Map<string, Set<() => void>> = new Map();
   #isClosed = false;
 
-  constructor(changes: WorkflowChanges | undefined) {
-    this.#changes = changes;
+  constructor(storeChangeFeed: WorkflowChanges | undefined) {
+    this.#storeChangeFeed = storeChangeFeed;
   }
 
   get isClosed(): boolean {
@@ -20,7 +20,7 @@ export class EndWatchers {
     const text = workflowKeyString(key);
     const listeners = this.#listeners.get(text) ?? new Set();
     this.#listeners.set(text, listeners.add(listener));
-    const unwatch = this.#changes?.watch(key, 0, ({ ended }) => {
+    const unwatch = this.#storeChangeFeed?.watch(key, 0, ({ ended }) => {
       if (ended) listener();
     });
     return () => {

@@ -1,10 +1,10 @@
 // Streams a workflow's progress from its journal, in order, whichever workers run it. Reads the store after each local
 // write, and otherwise once per scan interval.
 import { deferred } from '../core/base/waits.js';
-import { hasEnded, originOf } from '../core/records/workflow-journal.js';
+import { hasEnded, readRunOrigin } from '../core/records/workflow-journal.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
-import { JournalProgress } from './worker/progress.js';
+import { JournalProgressMapper } from './worker/progress.js';
 import type { ClientHost } from './client-host.js';
 
 /** Stops when the workflow ends, `signal` aborts or the runtime closes. `continueAsNew` may discard unread entries. */
@@ -15,7 +15,7 @@ export async function* followProgress(
 ): AsyncGenerator<WorkflowProgress, undefined> {
   const reader = new ProgressReader();
   for (;;) {
-    const changed = nextChange(machine, key, signal);
+    const changed = watchForNextChange(machine, key, signal);
     let snapshot: WorkflowSnapshot | undefined;
     try {
       if (changed.shouldStop()) return undefined;
@@ -33,7 +33,7 @@ export async function* followProgress(
 class ProgressReader {
   #runNumber = 0;
   #seenEntryCount = 0;
-  #progress = new JournalProgress();
+  #progress = new JournalProgressMapper();
   #wasBlocked = false;
 
   get hasStarted(): boolean {
@@ -47,13 +47,14 @@ class ProgressReader {
     const firstRun = (record.runOffset ?? 0) + 1;
     if (this.#runNumber === 0) unseen.push({ ...about, run: firstRun, atMs: createdMs, kind: 'started', version });
     if (run !== this.#runNumber) {
-      if (run > firstRun && originOf(journal) === undefined)
+      if (run > firstRun && readRunOrigin(journal) === undefined)
         unseen.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
       this.#runNumber = run;
       this.#seenEntryCount = 0;
-      this.#progress = new JournalProgress();
+      this.#progress = new JournalProgressMapper();
     }
-    for (const progress of this.#progress.advance(record, journal.slice(this.#seenEntryCount))) unseen.push(progress);
+    for (const progress of this.#progress.toProgressEvents(record, journal.slice(this.#seenEntryCount)))
+      unseen.push(progress);
     const isBlocked = status === 'blocked' && error !== undefined;
     if (isBlocked && !this.#wasBlocked)
       unseen.push({ ...about, atMs: journal.at(-1)?.atMs ?? runStartedMs, kind: 'blocked', error });
@@ -63,19 +64,19 @@ class ProgressReader {
   }
 }
 
-export interface ChangeWaiter {
+export interface WorkflowChangeWaiter {
   readonly whenChanged: Promise<void>;
   shouldStop(): boolean;
   cancel(): void;
 }
 
 /** Call before reading the store, so that a concurrent write is not missed. */
-export function nextChange(
+export function watchForNextChange(
   machine: ClientHost,
   { name, id }: WorkflowKey,
   signal: AbortSignal | undefined,
   delayMs = machine.scanIntervalMs,
-): ChangeWaiter {
+): WorkflowChangeWaiter {
   const { promise: happened, resolve: settle } = deferred();
   const listening = machine.feed.listen({ name, id, signal, buffer: 1 });
   let isOver = false;

@@ -3,7 +3,7 @@ import { PulseworkError } from '../core/base/errors.js';
 import type { Clock } from '../ports/clock.js';
 import type { WorkflowStore } from '../ports/workflow-store.js';
 import { TimedCalls } from '../runtime/base/port-calls.js';
-import { followStoreTime } from '../runtime/base/store-clock.js';
+import { createStoreSyncedClock } from '../runtime/base/store-clock.js';
 import type { ExtensionContext } from '../runtime/extension.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
 
@@ -22,13 +22,13 @@ export async function openStore(
   opening.catch(() => undefined);
   try {
     // An extension without handlers provides the runtime's clock and reports its shutdown.
-    await internalsOf(runtime).extend((context) => {
+    await internalsOf(runtime).addExtension((context) => {
       options = context.options;
       calls = new TimedCalls(options.clock, options.callTimeoutMs, context.stalls);
       const stop = async (): Promise<void> => cancel();
       return { handlers: [], start: () => undefined, drain: stop, close: stop, interrupt: cancel, destroy: cancel };
     });
-    const open = (): Promise<Clock> => opening.then(() => followStoreTime(store, options.clock, options.logger));
+    const open = (): Promise<Clock> => opening.then(() => createStoreSyncedClock(store, options.clock, options.logger));
     const clock = await (calls as TimedCalls).run(`opening the workflow store "${store.name}"`, open);
     return (context) => ({ ...context, options: { ...context.options, clock } });
   } catch (error) {

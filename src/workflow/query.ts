@@ -3,19 +3,20 @@ import { toError } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
 import { hasEnded } from '../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
-import { Execution, type ExecutionHost } from './replay/execution.js';
+import { Execution, type ExecutionDependencies } from './replay/execution.js';
 import type { QueryOptions } from './define/contract-types.js';
-import { querySchemas } from './define/decorated-methods.js';
+import { normalizeQuerySchemas } from './define/decorated-methods.js';
 import { toStoredValue } from './define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow } from './define/planned-workflow.js';
-import { WorkflowError, describeKey, notFound } from './define/workflow-errors.js';
+import { WorkflowError, describeKey, workflowNotFoundError } from './define/workflow-errors.js';
 import type { ActivationDependencies } from './worker/activation-parts.js';
 import { Inbox } from './worker/inbox.js';
 import { immediateResultEntry } from './worker/new-commands.js';
 
-const MAX_SIMULATED_RESULTS = 1_000;
+const MAX_SIMULATED_COMMAND_RESULTS = 1_000;
 
-export type QueryHost = ExecutionHost & Pick<ActivationDependencies, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
+export type QueryDependencies = ExecutionDependencies &
+  Pick<ActivationDependencies, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
 
 export interface QueryCall extends QueryOptions {
   readonly key: WorkflowKey;
@@ -25,7 +26,7 @@ export interface QueryCall extends QueryOptions {
 }
 
 /** @throws ConfigurationError; WorkflowError WORKFLOW_VALUE_INVALID */
-export function queryCall(key: WorkflowKey, name: string, input: unknown, options: QueryOptions = {}): QueryCall {
+export function createQueryCall(key: WorkflowKey, name: string, input: unknown, options: QueryOptions = {}): QueryCall {
   const check = new OptionChecker('query');
   check.options(options, ['timeoutMs']);
   check.durationMs('timeoutMs', options.timeoutMs);
@@ -33,34 +34,34 @@ export function queryCall(key: WorkflowKey, name: string, input: unknown, option
   return { key, name, input: toStoredValue(input, `the input of query ${JSON.stringify(name)}`), ...options };
 }
 
-export async function runQuery(machine: QueryHost, call: QueryCall): Promise<unknown> {
-  const { workflow, value } = await answerQuery(machine, call);
-  return queryResult(workflow, call, value);
+export async function runQuery(machine: QueryDependencies, call: QueryCall): Promise<unknown> {
+  const { workflow, value } = await computeStoredQueryAnswer(machine, call);
+  return parseQueryResult(workflow, call, value);
 }
 
 /** Returns the answer in its stored form, and the definition that gave it. */
-export async function answerQuery(
-  machine: QueryHost,
+export async function computeStoredQueryAnswer(
+  machine: QueryDependencies,
   call: QueryCall,
 ): Promise<{ readonly workflow: DeclaredWorkflow; readonly value: unknown }> {
   const { key, name } = call;
   const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
-  if (snapshot === undefined) throw notFound(key);
+  if (snapshot === undefined) throw workflowNotFoundError(key);
   const workflow = machine.workflowFor(snapshot.record);
   if (workflow === undefined) {
     const message = `no definition of workflow ${JSON.stringify(key.name)} version ${snapshot.record.version} is registered on this worker`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
-  const input = await validateStoredValue(querySchemas(workflow.options.queries?.[name]).input, call.input);
+  const input = await validateStoredValue(normalizeQuerySchemas(workflow.options.queries?.[name]).input, call.input);
   if ('problem' in input) throw queryError(call, `was rejected: ${input.problem}`);
   const execution = new Execution(workflow, snapshot.record, machine);
   await execution.replay(snapshot.journal);
   if (execution.problem !== undefined) throw execution.problem;
   await applyPendingEvents(execution, new Inbox(hasEnded(snapshot.record.status) ? [] : snapshot.inbox), machine);
-  const answer: ((input: unknown) => unknown) | undefined = execution.queries.get(name);
+  const answer: ((input: unknown) => unknown) | undefined = execution.queryHandlers.get(name);
   if (answer === undefined) {
-    const known = [...execution.queries.keys()].join(', ') || 'none';
+    const known = [...execution.queryHandlers.keys()].join(', ') || 'none';
     const message = `workflow ${describeKey(key)} has no query ${JSON.stringify(name)}; registered queries: ${known}`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
@@ -72,12 +73,15 @@ export async function answerQuery(
 }
 
 /** Parses a stored answer with the query's result schema. */
-export async function queryResult(
+export async function parseQueryResult(
   workflow: DeclaredWorkflow | undefined,
   call: QueryCall,
   stored: unknown,
 ): Promise<unknown> {
-  const checked = await validateStoredValue(querySchemas(workflow?.options.queries?.[call.name]).result, stored);
+  const checked = await validateStoredValue(
+    normalizeQuerySchemas(workflow?.options.queries?.[call.name]).result,
+    stored,
+  );
   if ('value' in checked) return checked.value;
   throw queryError(call, `does not match its schema: ${checked.problem}`);
 }
@@ -88,10 +92,14 @@ function queryError({ key, name }: QueryCall, problem: string, options: ErrorOpt
 }
 
 /** Makes a signal visible to its sender before a worker has recorded it. */
-async function applyPendingEvents(execution: Execution, inbox: Inbox, { clock, random }: QueryHost): Promise<void> {
+async function applyPendingEvents(
+  execution: Execution,
+  inbox: Inbox,
+  { clock, random }: QueryDependencies,
+): Promise<void> {
   if (inbox.has('terminate')) return;
   // The limit stops a workflow that publishes in an endless loop.
-  for (let assumed = 0; !execution.isOver && assumed < MAX_SIMULATED_RESULTS;) {
+  for (let assumed = 0; !execution.isOver && assumed < MAX_SIMULATED_COMMAND_RESULTS;) {
     const nowMs = clock.now();
     // A worker completes a publish without waiting, before it takes the next event.
     const publish = execution.open.find(({ kind }) => kind === 'publish');

@@ -4,12 +4,12 @@ import { PulseworkError, toError, type ErrorCode } from '../core/base/errors.js'
 import { seconds } from '../core/base/options.js';
 import type { WorkflowKey, WorkflowVersion } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
-import { WorkflowError, describeKey, notFound } from './define/workflow-errors.js';
-import { answerQuery, queryResult, type QueryCall } from './query.js';
+import { WorkflowError, describeKey, workflowNotFoundError } from './define/workflow-errors.js';
+import { computeStoredQueryAnswer, parseQueryResult, type QueryCall } from './query.js';
 import type { ActivationDependencies } from './worker/activation-parts.js';
 import type { ActivationTask } from './worker/activations.js';
 import { Lease } from './worker/lease.js';
-import { resultOf } from './workflow-handle.js';
+import { awaitWorkflowResult } from './workflow-handle.js';
 
 const QUERY_RECORD_PREFIX = 'pulsework/query/';
 const DEFAULT_TIMEOUT_MS = seconds(30);
@@ -18,28 +18,28 @@ interface QueryRequest extends Omit<QueryCall, 'timeoutMs'> {
   readonly expiresMs: number;
 }
 
-/** Stored as JSON text, so that `resultOf` leaves the value in its stored form. */
+/** Stored as JSON text, so that `awaitWorkflowResult` leaves the value in its stored form. */
 type QueryReply = { readonly value?: unknown } | { readonly code: ErrorCode; readonly message: string };
 
 /** A request has the version of its workflow, so only a worker with that code leases it. */
-export function queryVersion({ name, version }: WorkflowVersion): WorkflowVersion {
+export function queryRecordVersionOf({ name, version }: WorkflowVersion): WorkflowVersion {
   return { name: QUERY_RECORD_PREFIX + name, version };
 }
 
 /** A request is announced on its workflow's event topic, as a wake-up with the request's id. */
-export function isQueryWakeUp({ id }: WorkflowKey): boolean {
+export function isQueryNotification({ id }: WorkflowKey): boolean {
   return id.startsWith(QUERY_RECORD_PREFIX);
 }
 
-export function requestKeyOf({ name, id }: WorkflowKey): WorkflowKey {
+export function queryRecordKeyOf({ name, id }: WorkflowKey): WorkflowKey {
   return { name: QUERY_RECORD_PREFIX + name, id };
 }
 
-export async function queryWorker(host: ClientHost, call: QueryCall): Promise<unknown> {
+export async function runQueryOnWorker(host: ClientHost, call: QueryCall): Promise<unknown> {
   const { timeoutMs = DEFAULT_TIMEOUT_MS, ...question } = call;
   const { key } = call;
   const record = await host.storeOnce('reading a workflow', (store) => store.get(key));
-  if (record === undefined) throw notFound(key);
+  if (record === undefined) throw workflowNotFoundError(key);
   host.telemetry.contextOf({}, { workflow: key.name, id: key.id, kind: 'query' });
   const { version } = record;
   const nowMs = host.clock.now();
@@ -47,15 +47,17 @@ export async function queryWorker(host: ClientHost, call: QueryCall): Promise<un
   const request = { version, input, seed: 'query', attributes: {} };
   const announced = { name: key.name, id: QUERY_RECORD_PREFIX + host.newSeed() };
   // Clients with the same seeded `random` create the same ids, and must not read each other's answers.
-  while (!(await host.storeOnce('storing a query', (store) => store.start(requestKeyOf(announced), request, nowMs))))
+  while (
+    !(await host.storeOnce('storing a query', (store) => store.start(queryRecordKeyOf(announced), request, nowMs)))
+  )
     announced.id = QUERY_RECORD_PREFIX + host.newSeed();
-  const requestKey = requestKeyOf(announced);
+  const requestKey = queryRecordKeyOf(announced);
   host.wake(announced, false);
-  const text = await resultOf(host, requestKey, { timeoutMs }).catch((cause: unknown) => {
+  const text = await awaitWorkflowResult(host, requestKey, { timeoutMs }).catch((cause: unknown) => {
     if (cause instanceof PulseworkError && cause.code !== 'CALL_TIMED_OUT' && cause.code !== 'WORKFLOW_NOT_FOUND')
       throw cause;
     const message = `query ${JSON.stringify(call.name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; check that a worker with version ${version} is running`;
-    // The error of `resultOf` names the internal request. Its own cause is the store's error, if any.
+    // The error of `awaitWorkflowResult` names the internal request. Its own cause is the store's error, if any.
     throw new PulseworkError('CALL_TIMED_OUT', message, {
       cause: cause instanceof PulseworkError ? cause.cause : cause,
     });
@@ -64,7 +66,11 @@ export async function queryWorker(host: ClientHost, call: QueryCall): Promise<un
   const reply = JSON.parse(text as string) as QueryReply;
   if ('code' in reply) throw new WorkflowError(reply.code, reply.message, { workflow: key });
   const versions = host.versions(key.name);
-  return queryResult(versions.find(({ options }) => options.version === version) ?? versions[0], call, reply.value);
+  return parseQueryResult(
+    versions.find(({ options }) => options.version === version) ?? versions[0],
+    call,
+    reply.value,
+  );
 }
 
 /** If this fails, the request is purged like any ended workflow. */
@@ -73,7 +79,7 @@ async function deleteRequest(host: Pick<ClientHost, 'storeOnce'>, key: WorkflowK
 }
 
 /** Returns undefined unless the key is that of a request. */
-export function queryActivity(key: WorkflowKey, parts: ActivationDependencies): ActivationTask | undefined {
+export function createQueryTask(key: WorkflowKey, parts: ActivationDependencies): ActivationTask | undefined {
   if (!key.name.startsWith(QUERY_RECORD_PREFIX)) return undefined;
   const ignore = (): void => undefined;
   const lease = new Lease(key, parts, ignore);
@@ -91,7 +97,7 @@ export function queryActivity(key: WorkflowKey, parts: ActivationDependencies): 
       const request = acquired.record.input as QueryRequest;
       const isExpired = (): boolean => parts.clock.now() > request.expiresMs;
       try {
-        const result = isExpired() ? undefined : JSON.stringify(await replyTo(request, parts));
+        const result = isExpired() ? undefined : JSON.stringify(await buildQueryReply(request, parts));
         await lease.write({ entries: [], outgoing: [], consumed: [], change: { status: 'completed', result } });
       } finally {
         lease.stopRenewing();
@@ -103,9 +109,9 @@ export function queryActivity(key: WorkflowKey, parts: ActivationDependencies): 
   return activity;
 }
 
-async function replyTo(request: QueryRequest, parts: ActivationDependencies): Promise<QueryReply> {
+async function buildQueryReply(request: QueryRequest, parts: ActivationDependencies): Promise<QueryReply> {
   try {
-    return { value: (await answerQuery(parts, request)).value };
+    return { value: (await computeStoredQueryAnswer(parts, request)).value };
   } catch (error) {
     const code = error instanceof PulseworkError ? error.code : 'WORKFLOW_DIVERGED';
     return { code, message: toError(error).message };

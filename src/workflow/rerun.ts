@@ -1,13 +1,18 @@
 // Retries or forks a workflow: stores a new run whose journal begins with the results that it keeps.
-import { exceededIdLimit } from './events/event-limits.js';
+import { describeIdLimitViolation } from './events/event-limits.js';
 import { describeValue } from '../core/base/errors.js';
 import { OptionChecker } from '../core/base/options.js';
-import { hasEnded, originOf } from '../core/records/workflow-journal.js';
+import { hasEnded, readRunOrigin } from '../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import { validateStoredValue } from './define/planned-workflow.js';
-import { invalidValueError, notFound, unsupportedByStore, wrongStateError } from './define/workflow-errors.js';
-import { forkedWorkflow, retriedWorkflow, type NextRunOptions } from './replay/run-origin.js';
+import {
+  invalidValueError,
+  workflowNotFoundError,
+  unsupportedByStoreError,
+  wrongStateError,
+} from './define/workflow-errors.js';
+import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from './replay/run-origin.js';
 import { awaitChildren } from './unfinished-children.js';
 
 export interface RetryWorkflowOptions {
@@ -26,7 +31,7 @@ export interface ForkOptions extends RetryWorkflowOptions {
   readonly id: string;
 }
 
-export async function retry(host: ClientHost, key: WorkflowKey, options: RetryWorkflowOptions): Promise<void> {
+export async function retryWorkflow(host: ClientHost, key: WorkflowKey, options: RetryWorkflowOptions): Promise<void> {
   checkOptions('retry', options, []).throwIfAny();
   const source = await readWorkflow(host, key);
   const { status } = source.record;
@@ -40,28 +45,34 @@ export async function retry(host: ClientHost, key: WorkflowKey, options: RetryWo
   await awaitChildren(host, source);
   const next = await buildNextRunOptions(host, source, 'retry', { ...options, id: key.id });
   // If a concurrent retry was faster, the workflow exists and is already running again.
-  if (!(await restore(host, retriedWorkflow(source, next)))) await readWorkflow(host, key);
+  if (!(await storeRerunWorkflow(host, buildRetriedWorkflow(source, next)))) await readWorkflow(host, key);
 }
 
-export async function fork(host: ClientHost, key: WorkflowKey, options: ForkOptions): Promise<void> {
+export async function forkWorkflow(host: ClientHost, key: WorkflowKey, options: ForkOptions): Promise<void> {
   const check = checkOptions('fork', options, ['id']);
   check.required(options, { id: 'the id of the new workflow' });
   check.nonEmptyString('id', options.id);
-  const tooLong = typeof options.id === 'string' ? exceededIdLimit(options.id) : undefined;
+  const tooLong = typeof options.id === 'string' ? describeIdLimitViolation(options.id) : undefined;
   if (tooLong !== undefined) check.problem(tooLong);
   if (options.id === key.id) check.problem('"id" must differ from the id of the original workflow');
   check.throwIfAny();
   const source = await readWorkflow(host, key);
-  if (await restore(host, forkedWorkflow(source, await buildNextRunOptions(host, source, 'fork', options)))) return;
+  if (
+    await storeRerunWorkflow(
+      host,
+      buildForkedWorkflow(source, await buildNextRunOptions(host, source, 'fork', options)),
+    )
+  )
+    return;
   const target = { name: key.name, id: options.id };
-  if (originOf((await readWorkflow(host, target)).journal)?.id !== key.id)
+  if (readRunOrigin((await readWorkflow(host, target)).journal)?.id !== key.id)
     throw wrongStateError(target, 'already exists; choose another id for the fork');
 }
 
 /** @throws WorkflowError WORKFLOW_NOT_FOUND */
 export async function readWorkflow(host: ClientHost, key: WorkflowKey): Promise<WorkflowSnapshot> {
   const snapshot = await host.storeOnce('reading a workflow', (store) => store.read(key));
-  if (snapshot === undefined) throw notFound(key);
+  if (snapshot === undefined) throw workflowNotFoundError(key);
   return snapshot;
 }
 
@@ -91,12 +102,17 @@ async function buildNextRunOptions(
       throw invalidValueError(key, `its input does not match version ${version}: ${input.problem}`);
   }
   const context = host.telemetry.contextOf({}, { workflow: key.name, id, kind });
-  return { from, seed: host.newSeed(), nowMs: host.clock.now(), changes: { id, version, ...(context && { context }) } };
+  return {
+    from,
+    seed: host.newSeed(),
+    nowMs: host.clock.now(),
+    recordOverrides: { id, version, ...(context && { context }) },
+  };
 }
 
-async function restore(host: ClientHost, workflow: RestoredWorkflow): Promise<boolean> {
+async function storeRerunWorkflow(host: ClientHost, workflow: RestoredWorkflow): Promise<boolean> {
   const isStored = await host.storeOnce('starting a workflow', async (store) => store.restore?.(workflow));
-  if (isStored === undefined) throw unsupportedByStore(host.storeName, 'retry and fork', 'restore');
+  if (isStored === undefined) throw unsupportedByStoreError(host.storeName, 'retry and fork', 'restore');
   if (!isStored) return false;
   const { name, id, run, version, runStartedMs } = workflow.record;
   host.feed.emit({ workflow: name, id, run, atMs: runStartedMs, kind: 'started', version });

@@ -1,5 +1,5 @@
 // Formats a journal as a timeline, with one line per event and times relative to the start of the run.
-import { durationText } from '../core/base/duration-text.js';
+import { formatDuration } from '../core/base/duration-text.js';
 import {
   hasEnded,
   noteOf,
@@ -11,13 +11,13 @@ import type { ProgressCommand, WorkflowProgress } from '../ports/workflow-progre
 import type { WorkflowRecord } from '../ports/workflow-store.js';
 import { describeWait } from './replay/command.js';
 import { truncateToBytes } from '../core/base/text.js';
-import { TRIGGER_ATTRIBUTE } from './define/triggers.js';
-import { SCHEDULE_ATTRIBUTE } from './schedules/schedule-state.js';
-import { JournalProgress } from './worker/progress.js';
+import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE } from './define/triggers.js';
+import { SCHEDULE_ID_SEARCH_ATTRIBUTE } from './schedules/schedule-state.js';
+import { JournalProgressMapper } from './worker/progress.js';
 import type { WorkflowHistory } from './workflow-handle.js';
 
 /** A step that starts within this delay is shown as starting immediately. */
-const IMMEDIATE_START_THRESHOLD_MS = 100;
+const MAX_HIDDEN_START_DELAY_MS = 100;
 
 interface Line {
   readonly atMs: number;
@@ -34,25 +34,25 @@ interface Line {
 export function workflowTimeline({ record, journal }: WorkflowHistory): string {
   const began = {
     atMs: record.runStartedMs,
-    subject: startText(record),
-    detail: startedByText(record),
+    subject: describeRunStart(record),
+    detail: describeStartTrigger(record),
   };
   const lines = [
     began,
-    ...admissionLines({ record, journal }),
+    ...buildLimitWaitLines({ record, journal }),
     ...linesOf(timelineItems(record, journal)),
     ...currentStateLines(record),
   ];
   return [timelineTitle(record), '', ...formatColumns(lines, record.runStartedMs)].join('\n');
 }
 
-type ConditionFlag = Pick<WorkflowWait, 'isCondition'>;
+type WithIsCondition = Pick<WorkflowWait, 'isCondition'>;
 
 /** An event of a command, or a finished line. */
-type TimelineItem = (WorkflowProgress & ConditionFlag) | (Line & { readonly kind: 'line' });
+type TimelineItem = (WorkflowProgress & WithIsCondition) | (Line & { readonly kind: 'line' });
 
 function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal']): readonly TimelineItem[] {
-  const progress = new JournalProgress();
+  const progress = new JournalProgressMapper();
   const reusedCommands = new Set(journal.flatMap((entry) => ('keptMs' in entry ? entry.at : [])));
   const awaits = new Map(journal.flatMap((entry) => ('awaits' in entry ? [[entry.at, entry.awaits] as const] : [])));
   return journal.flatMap((entry): readonly TimelineItem[] => {
@@ -63,27 +63,30 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
       detail,
     });
     const note = noteOf(entry);
-    if (note !== undefined) return noteTexts(note, record).map(line);
+    if (note !== undefined) return describeJournalNote(note, record).map(line);
     if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
-      return [line(['timed out', `after ${durationText(entry.timeoutMs)}; pending operations were rejected`])];
-    const flag: ConditionFlag = 'at' in entry && awaits.get(entry.at) === 'condition' ? { isCondition: true } : {};
-    return progress.advance(record, [entry]).flatMap((plain) => {
+      return [line(['timed out', `after ${formatDuration(entry.timeoutMs)}; pending operations were rejected`])];
+    const flag: WithIsCondition = 'at' in entry && awaits.get(entry.at) === 'condition' ? { isCondition: true } : {};
+    return progress.toProgressEvents(record, [entry]).flatMap((plain) => {
       const event = { ...plain, ...flag };
       if ('at' in event && !reusedCommands.has(event.at)) {
         const awaited = awaits.get(event.at);
-        if (awaited === 'start' && event.kind === 'completed') return line([subjectText(event), 'started detached']);
-        if (awaited === 'result' && event.kind === 'asked') return line([subjectText(event), 'waiting']);
+        if (awaited === 'start' && event.kind === 'completed') return line([formatSubject(event), 'started detached']);
+        if (awaited === 'result' && event.kind === 'asked') return line([formatSubject(event), 'waiting']);
         if (awaited === 'result' && event.kind === 'attempt-started') return [];
       }
       if (event.kind === 'attempt-started' && event.command === 'child')
-        return line([subjectText(event), 'start sent again']);
+        return line([formatSubject(event), 'start sent again']);
       if (!('command' in event) || !reusedCommands.has(event.at)) return event;
-      return event.kind === 'asked' ? [] : line([subjectText(event), 'kept from the earlier run']);
+      return event.kind === 'asked' ? [] : line([formatSubject(event), 'kept from the earlier run']);
     });
   });
 }
 
-function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonly [subject: string, detail: string])[] {
+function describeJournalNote(
+  note: JournalNote,
+  { id }: WorkflowRecord,
+): readonly (readonly [subject: string, detail: string])[] {
   switch (note.kind) {
     case 'origin':
       return [note.id === id ? ['retried', `after run ${note.run}`] : ['forked', `from ${JSON.stringify(note.id)}`]];
@@ -106,30 +109,34 @@ function noteTexts(note: JournalNote, { id }: WorkflowRecord): readonly (readonl
     case 'answers':
       return (note.isCarried ? [] : note.answers).map(({ name, error, rejected }) => [
         `update ${JSON.stringify(name)}`,
-        error === undefined ? 'answered' : `${rejected ? 'rejected' : 'failed'}: ${errorText(error)}`,
+        error === undefined ? 'answered' : `${rejected ? 'rejected' : 'failed'}: ${formatError(error)}`,
       ]);
   }
 }
 
-function startText({ run, runOffset }: WorkflowRecord): string {
+function describeRunStart({ run, runOffset }: WorkflowRecord): string {
   if (run === 1) return 'started';
   return run - 1 === runOffset ? 'started again' : `run ${run} started`;
 }
 
-function startedByText({ run, runOffset = 0, attributes }: WorkflowRecord): string {
-  const { [SCHEDULE_ATTRIBUTE]: schedule, [TRIGGER_ATTRIBUTE]: topic } = run - runOffset === 1 ? attributes : {};
+function describeStartTrigger({ run, runOffset = 0, attributes }: WorkflowRecord): string {
+  const { [SCHEDULE_ID_SEARCH_ATTRIBUTE]: schedule, [TRIGGER_TOPIC_SEARCH_ATTRIBUTE]: topic } =
+    run - runOffset === 1 ? attributes : {};
   if (schedule !== undefined) return `by schedule ${JSON.stringify(schedule)}`;
   return topic === undefined ? '' : `by a message on ${topic}`;
 }
 
-function admissionLines({ record, journal: [first] }: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Line[] {
+function buildLimitWaitLines({
+  record,
+  journal: [first],
+}: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Line[] {
   if (first?.kind !== 'command' || first.admitted !== true) return [];
-  const waited = durationText(Math.max(0, first.atMs - record.runStartedMs));
+  const waited = formatDuration(Math.max(0, first.atMs - record.runStartedMs));
   return [{ atMs: first.atMs, subject: 'admitted', detail: `after waiting ${waited} for its limits` }];
 }
 
 function timelineTitle({ name, id, version, status, createdMs, runStartedMs, endedMs }: WorkflowRecord): string {
-  const end = endedMs === undefined ? '' : ` after ${durationText(endedMs - createdMs)}`;
+  const end = endedMs === undefined ? '' : ` after ${formatDuration(endedMs - createdMs)}`;
   const began = new Date(runStartedMs).toISOString();
   return `${name} ${JSON.stringify(id)}, version ${version}, ${status}${end}; times are relative to ${began}`;
 }
@@ -143,10 +150,10 @@ function linesOf(items: readonly TimelineItem[]): readonly Line[] {
   return items.flatMap((progress, i) => {
     if (progress.kind === 'line') return progress;
     const next = nexts[i];
-    if (progress.kind === 'asked' && next !== undefined && isImmediate(progress, next)) return [];
+    if (progress.kind === 'asked' && next !== undefined && isFollowedImmediately(progress, next)) return [];
     if (progress.kind === 'attempt-started' && next?.kind === 'attempt-started') {
       const { atMs, attempt } = progress;
-      return { atMs, subject: subjectText(progress), detail: `attempt ${attempt} started and was interrupted` };
+      return { atMs, subject: formatSubject(progress), detail: `attempt ${attempt} started and was interrupted` };
     }
     if (progress.kind === 'attempt-started' && isSameCommand(progress, items[i + 1])) return [];
     const before = items[i - 1];
@@ -170,8 +177,8 @@ function nextEventPerCommand(items: readonly TimelineItem[]): readonly (Workflow
 }
 
 /** A step is recorded shortly before it starts. That gap does not need its own line. */
-function isImmediate({ atMs }: WorkflowProgress, next: WorkflowProgress): boolean {
-  return next.atMs - atMs <= (next.kind === 'attempt-started' ? IMMEDIATE_START_THRESHOLD_MS : 0);
+function isFollowedImmediately({ atMs }: WorkflowProgress, next: WorkflowProgress): boolean {
+  return next.atMs - atMs <= (next.kind === 'attempt-started' ? MAX_HIDDEN_START_DELAY_MS : 0);
 }
 
 /** Whether both events belong to the same command. */
@@ -180,7 +187,7 @@ function isSameCommand(progress: WorkflowProgress, other: TimelineItem | undefin
 }
 
 function lineOf(progress: WorkflowProgress, atMs: number): Line | [] {
-  if ('command' in progress) return { atMs, subject: subjectText(progress), detail: detailText(progress) };
+  if ('command' in progress) return { atMs, subject: formatSubject(progress), detail: formatDetail(progress) };
   switch (progress.kind) {
     case 'started':
     case 'activated':
@@ -193,39 +200,43 @@ function lineOf(progress: WorkflowProgress, atMs: number): Line | [] {
     case 'resumed':
       return { atMs, subject: 'resumed', detail: 'by an operator' };
     case 'ended':
-      return { atMs, subject: progress.status, detail: progress.error === undefined ? '' : errorText(progress.error) };
+      return {
+        atMs,
+        subject: progress.status,
+        detail: progress.error === undefined ? '' : formatError(progress.error),
+      };
   }
 }
 
-function subjectText({ command, name, isCondition }: ProgressCommand & ConditionFlag): string {
+function formatSubject({ command, name, isCondition }: ProgressCommand & WithIsCondition): string {
   return describeWait({ command, name, isCondition });
 }
 
-function detailText(progress: Extract<WorkflowProgress, ProgressCommand>): string {
+function formatDetail(progress: Extract<WorkflowProgress, ProgressCommand>): string {
   switch (progress.kind) {
     case 'asked':
-      return requestedText(progress);
+      return describeCommandRequest(progress);
     case 'attempt-started':
       return `attempt ${progress.attempt} ${progress.sent === true ? 'sent' : 'started'}`;
     case 'attempt-failed': {
       const { attempt, durationMs, error, nextMs, atMs, spent } = progress;
       const free = spent ? '' : ' (not counted)';
-      const again = `retry in ${durationText(Math.max(0, nextMs - atMs))}`;
-      return `attempt ${attempt} failed after ${durationText(durationMs)}${free}, ${again}: ${errorText(error)}`;
+      const again = `retry in ${formatDuration(Math.max(0, nextMs - atMs))}`;
+      return `attempt ${attempt} failed after ${formatDuration(durationMs)}${free}, ${again}: ${formatError(error)}`;
     }
     case 'completed':
-      return completedText(progress);
+      return describeCompletion(progress);
     case 'failed':
     case 'stuck': {
       const given = progress.kind === 'stuck' ? 'failed and needs manual intervention' : 'failed permanently';
       const by = progress.attempt === undefined ? '' : `attempt ${progress.attempt} `;
-      return `${by}${given} after ${durationText(progress.durationMs)}: ${errorText(progress.error)}`;
+      return `${by}${given} after ${formatDuration(progress.durationMs)}: ${formatError(progress.error)}`;
     }
   }
 }
 
-function requestedText({ command, untilMs, atMs }: Extract<WorkflowProgress, { kind: 'asked' }>): string {
-  const forMs = untilMs === undefined ? '' : ` ${durationText(Math.max(0, untilMs - atMs))}`;
+function describeCommandRequest({ command, untilMs, atMs }: Extract<WorkflowProgress, { kind: 'asked' }>): string {
+  const forMs = untilMs === undefined ? '' : ` ${formatDuration(Math.max(0, untilMs - atMs))}`;
   switch (command) {
     case 'sleep':
       return `sleeps${forMs}`;
@@ -242,10 +253,10 @@ function requestedText({ command, untilMs, atMs }: Extract<WorkflowProgress, { k
   }
 }
 
-function completedText(progress: Extract<WorkflowProgress, { kind: 'completed' }> & ConditionFlag): string {
+function describeCompletion(progress: Extract<WorkflowProgress, { kind: 'completed' }> & WithIsCondition): string {
   const { command, attempt, durationMs, lateMs = 0, timedOut } = progress;
-  const took = durationText(durationMs);
-  const late = lateMs > 0 ? `, ${durationText(lateMs)} late` : '';
+  const took = formatDuration(durationMs);
+  const late = lateMs > 0 ? `, ${formatDuration(lateMs)} late` : '';
   if (timedOut === true) return `timed out after ${took}${late}`;
   switch (command) {
     case 'sleep':
@@ -267,27 +278,29 @@ function completedText(progress: Extract<WorkflowProgress, { kind: 'completed' }
 function currentStateLines({ status, waits, error, runStartedMs }: WorkflowRecord): readonly Line[] {
   if (hasEnded(status)) return [];
   const now = (subject: string, detail: string): Line => ({ atMs: Number.NaN, subject, detail });
-  if (error !== undefined) return [now(status, errorText(error))];
+  if (error !== undefined) return [now(status, formatError(error))];
   return waits.map((wait) =>
     now(
       `waits for ${describeWait(wait)}`,
-      [deadlineText(wait, runStartedMs), heartbeatText(wait, runStartedMs)].filter((text) => text !== '').join(', '),
+      [formatDeadline(wait, runStartedMs), formatHeartbeat(wait, runStartedMs)]
+        .filter((text) => text !== '')
+        .join(', '),
     ),
   );
 }
 
-function deadlineText({ untilMs }: WorkflowWait, startMs: number): string {
-  return untilMs === undefined ? '' : `until ${durationText(Math.max(0, untilMs - startMs))}`;
+function formatDeadline({ untilMs }: WorkflowWait, startMs: number): string {
+  return untilMs === undefined ? '' : `until ${formatDuration(Math.max(0, untilMs - startMs))}`;
 }
 
-function heartbeatText({ heartbeat }: WorkflowWait, startMs: number): string {
+function formatHeartbeat({ heartbeat }: WorkflowWait, startMs: number): string {
   if (heartbeat === undefined) return '';
   const progress =
     heartbeat.progress === undefined ? '' : `: ${truncateToBytes(JSON.stringify(heartbeat.progress), 200)}`;
-  return `last heartbeat at ${durationText(Math.max(0, heartbeat.atMs - startMs))}${progress}`;
+  return `last heartbeat at ${formatDuration(Math.max(0, heartbeat.atMs - startMs))}${progress}`;
 }
 
-function errorText({ name, code, message }: JournalError): string {
+function formatError({ name, code, message }: JournalError): string {
   const [first = ''] = message.split('\n');
   return `${code ?? name}: ${first}`;
 }
@@ -295,7 +308,7 @@ function errorText({ name, code, message }: JournalError): string {
 function formatColumns(lines: readonly Line[], startMs: number): readonly string[] {
   const shown = lines.map(({ atMs, ...line }) => ({
     ...line,
-    time: Number.isNaN(atMs) ? 'now' : durationText(Math.max(0, atMs - startMs)),
+    time: Number.isNaN(atMs) ? 'now' : formatDuration(Math.max(0, atMs - startMs)),
   }));
   const timeWidth = Math.max(...shown.map(({ time }) => time.length));
   const subjectWidth = Math.max(...shown.map(({ subject }) => subject.length));

@@ -7,25 +7,25 @@ import type { ClientHost } from './client-host.js';
 import { describeKey, wrongStateError } from './define/workflow-errors.js';
 import { workflowKeyString } from './events/workflow-ids.js';
 
-const MAX_WAIT_MS = 10_000;
-const POLL_MS = 200;
+const CHILD_END_TIMEOUT_MS = 10_000;
+const CHILD_POLL_INTERVAL_MS = 200;
 
 interface UnfinishedChild {
   readonly key: WorkflowKey;
   /** Until this time, a child that does not exist may still have its start among the parent's unsent messages. */
-  readonly appearsByMs: number;
+  readonly creationDeadlineMs: number;
 }
 
 /** @throws WorkflowError ILLEGAL_STATE if a child or one of its descendants does not end in time */
 export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot): Promise<void> {
-  const deadlineMs = host.clock.elapsedMs() + MAX_WAIT_MS;
+  const deadlineMs = host.clock.elapsedMs() + CHILD_END_TIMEOUT_MS;
   const seen = new Set([workflowKeyString(workflow.record)]);
   const parents = [workflow];
   for (const parent of parents) {
-    for (const { key, appearsByMs } of childrenWithoutResult(host, parent)) {
+    for (const { key, creationDeadlineMs } of childrenWithoutResult(host, parent)) {
       if (seen.has(workflowKeyString(key))) continue;
       seen.add(workflowKeyString(key));
-      const child = await awaitChildEnd(host, { key, appearsByMs }, parent.record, deadlineMs);
+      const child = await awaitChildEnd(host, { key, creationDeadlineMs }, parent.record, deadlineMs);
       if (child === undefined) continue;
       const { status } = child.record;
       if (!hasEnded(status)) {
@@ -52,15 +52,15 @@ function childrenWithoutResult(
   return journal.flatMap((entry) => {
     if (entry.kind !== 'command' || entry.child === undefined || results.get(entry.at) === 'completed') return [];
     const mayAppear = !results.has(entry.at) && names.includes(entry.name);
-    const appearsByMs = mayAppear ? (record.endedMs ?? 0) + MAX_WAIT_MS : -Infinity;
-    return { key: { name: entry.name, id: entry.child }, appearsByMs };
+    const appearsByMs = mayAppear ? (record.endedMs ?? 0) + CHILD_END_TIMEOUT_MS : -Infinity;
+    return { key: { name: entry.name, id: entry.child }, creationDeadlineMs: appearsByMs };
   });
 }
 
 /** Returns the child as it is at the deadline, or undefined if this parent has no such child. */
 async function awaitChildEnd(
   host: ClientHost,
-  { key, appearsByMs }: UnfinishedChild,
+  { key, creationDeadlineMs }: UnfinishedChild,
   parent: WorkflowRecord,
   deadlineMs: number,
 ): Promise<WorkflowSnapshot | undefined> {
@@ -68,9 +68,9 @@ async function awaitChildEnd(
     const child = await host.storeOnce('reading a workflow', (store) => store.read(key));
     const isLate = host.clock.elapsedMs() >= deadlineMs;
     if (child === undefined) {
-      if (isLate || host.clock.now() >= appearsByMs) return undefined;
+      if (isLate || host.clock.now() >= creationDeadlineMs) return undefined;
     } else if (child.record.parent?.name !== parent.name || child.record.parent.id !== parent.id) return undefined;
     else if (isLate || hasEnded(child.record.status)) return child;
-    await sleep(host.clock, POLL_MS);
+    await sleep(host.clock, CHILD_POLL_INTERVAL_MS);
   }
 }

@@ -8,11 +8,17 @@ import type { UpdateSchemas } from './define/contract-types.js';
 import { toStoredValue } from './define/plain-value.js';
 import { validateStoredValue, validateValue } from './define/planned-workflow.js';
 import { fromJournalError } from './define/recorded-error.js';
-import { WorkflowError, invalidValueError, describeKey, notFound, wrongStateError } from './define/workflow-errors.js';
+import {
+  WorkflowError,
+  invalidValueError,
+  describeKey,
+  workflowNotFoundError,
+  wrongStateError,
+} from './define/workflow-errors.js';
 import type { EventSender } from './event-sender.js';
 import { decodeEvent, itemsOfKind } from './events/inbox-item.js';
-import { updateAnswersIn, updateSignal } from './events/update-events.js';
-import { nextChange } from './follow.js';
+import { updateAnswersIn, signalNameForUpdate } from './events/update-events.js';
+import { watchForNextChange } from './follow.js';
 import { readWorkflow } from './rerun.js';
 
 export interface UpdateOptions {
@@ -30,9 +36,9 @@ interface UpdateCall {
 }
 
 const DEFAULT_TIMEOUT_MS = seconds(60);
-const MIN_POLL_MS = 20;
+const MIN_POLL_INTERVAL_MS = 20;
 
-export async function update(host: ClientHost, sender: EventSender, call: UpdateCall): Promise<unknown> {
+export async function executeUpdate(host: ClientHost, sender: EventSender, call: UpdateCall): Promise<unknown> {
   const { key, name, options } = call;
   const check = new OptionChecker('update');
   check.options(options, ['updateId', 'timeoutMs']);
@@ -48,7 +54,7 @@ export async function update(host: ClientHost, sender: EventSender, call: Update
   let answer = findUpdateAnswer(snapshot, call, eventId);
   if (answer === undefined) {
     const payload = toStoredValue(call.input, what);
-    await sender.send(key, { v: 1, id: key.id, kind: 'signal', eventId, name: updateSignal(name), payload });
+    await sender.send(key, { v: 1, id: key.id, kind: 'signal', eventId, name: signalNameForUpdate(name), payload });
     answer = await awaitAnswer(host, call, eventId);
   }
   const { error, rejected } = answer;
@@ -81,9 +87,9 @@ function findUpdateAnswer(
   { key, name }: UpdateCall,
   updateId: string,
 ): UpdateAnswer | undefined {
-  if (snapshot === undefined) throw notFound(key);
+  if (snapshot === undefined) throw workflowNotFoundError(key);
   const carried = itemsOfKind(snapshot.inbox.map(decodeEvent), 'answers').flatMap(({ answers }) => answers);
-  const eventId = `${updateSignal(name)}/${updateId}`;
+  const eventId = `${signalNameForUpdate(name)}/${updateId}`;
   const answer = [...snapshot.journal.flatMap(updateAnswersIn), ...carried].find(({ id }) => id === eventId);
   const { status } = snapshot.record;
   if (answer !== undefined || !hasEnded(status)) return answer;
@@ -98,8 +104,8 @@ async function awaitAnswer(host: ClientHost, call: UpdateCall, updateId: string)
   const startedMs = host.clock.elapsedMs();
   for (;;) {
     const waitedMs = host.clock.elapsedMs() - startedMs;
-    const pauseMs = Math.min(Math.max(MIN_POLL_MS, waitedMs / 5), host.scanIntervalMs, timeoutMs - waitedMs);
-    const change = nextChange(host, call.key, undefined, Math.max(0, pauseMs));
+    const pauseMs = Math.min(Math.max(MIN_POLL_INTERVAL_MS, waitedMs / 5), host.scanIntervalMs, timeoutMs - waitedMs);
+    const change = watchForNextChange(host, call.key, undefined, Math.max(0, pauseMs));
     try {
       if (change.shouldStop())
         throw new PulseworkError('ALREADY_CLOSED', `the runtime closed during ${what}; ${remedy}`);

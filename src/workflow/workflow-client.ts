@@ -13,7 +13,7 @@ import {
 import type {
   OrUnknown,
   QueryName,
-  QueryOf,
+  NamedQueryTypes,
   QueryOptions,
   SignalInput,
   SignalName,
@@ -22,22 +22,22 @@ import type {
   UpdateResult,
 } from './define/contract-types.js';
 import {
-  referencedName,
+  workflowNameOf,
   type WorkflowInput,
   type WorkflowReference,
   type WorkflowResult,
 } from './define/definition.js';
-import { queryCall, type QueryCall } from './query.js';
-import { queryWorker } from './remote-query.js';
+import { createQueryCall, type QueryCall } from './query.js';
+import { runQueryOnWorker } from './remote-query.js';
 import { isStringMap, type EventMessage } from './events/event-message.js';
 import { EventSender } from './event-sender.js';
 import { followProgress } from './follow.js';
 import { toStoredValue } from './define/plain-value.js';
 import { validateValue } from './define/planned-workflow.js';
-import { uuidOf } from './replay/seeded-values.js';
+import { generateUuid } from './replay/seeded-values.js';
 import { workflowTimeline } from './timeline.js';
 import {
-  resultOf,
+  awaitWorkflowResult,
   type ResultOptions,
   type SignalSendOptions,
   type HandleOf,
@@ -47,15 +47,15 @@ import {
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
 import { StandaloneClientHost, connectClientHost, type ClientHost } from './client-host.js';
 import { readContracts } from './define/workflow-plans.js';
-import { fork, readWorkflow, retry, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
-import { reusesIds } from './events/start-requests.js';
+import { forkWorkflow, readWorkflow, retryWorkflow, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
+import { permitsIdReuse } from './events/start-requests.js';
 import { Schedules } from './schedules/schedules.js';
-import { update, type UpdateOptions } from './update.js';
+import { executeUpdate, type UpdateOptions } from './update.js';
 import {
   invalidValueError,
   describeKey,
-  notRegistered,
-  unsupportedByStore,
+  notRegisteredError,
+  unsupportedByStoreError,
   wrongStateError,
 } from './define/workflow-errors.js';
 
@@ -85,15 +85,15 @@ export interface WorkflowClientOptions {
 }
 
 type StartEvent = Extract<EventMessage, { kind: 'start' }>;
-export type Query = (call: QueryCall) => Promise<unknown>;
+export type RunQuery = (call: QueryCall) => Promise<unknown>;
 
 export type ListOptions = Partial<WorkflowFilter>;
 
 /** How long `delete` waits for a worker to apply a termination. */
-const TERMINATION_WAIT_MS = 10_000;
+const TERMINATION_TIMEOUT_MS = 10_000;
 
 /** Default page size of `list`. */
-const DEFAULT_LIMIT = 100;
+const DEFAULT_LIST_LIMIT = 100;
 
 export class RuntimeClientRegistration {
   constructor(
@@ -104,8 +104,8 @@ export class RuntimeClientRegistration {
 }
 
 /** The workflow workers and clients that have started on a runtime so far. */
-export function clientsOf(runtime: Runtime): readonly RuntimeClientRegistration[] {
-  return [...internalsOf(runtime).services].filter((service) => service instanceof RuntimeClientRegistration);
+export function registeredClientsOf(runtime: Runtime): readonly RuntimeClientRegistration[] {
+  return [...internalsOf(runtime).registeredServices].filter((service) => service instanceof RuntimeClientRegistration);
 }
 
 /** Controls and inspects workflows without running them. Create an instance with `WorkflowClient.connect`. */
@@ -127,20 +127,20 @@ export class WorkflowClient {
     const declared = readContracts(contracts, check);
     check.throwIfAny();
     const host = await connectClientHost(runtime, store, declared);
-    return new WorkflowClient(runtime, host, (call) => queryWorker(host, call));
+    return new WorkflowClient(runtime, host, (call) => runQueryOnWorker(host, call));
   }
 
   /** Starts workflows at set times. */
   readonly schedules: Schedules;
   readonly #sender: EventSender;
   readonly #host: ClientHost;
-  readonly #query: Query;
+  readonly #runQuery: RunQuery;
 
-  protected constructor(runtime: Runtime, host: ClientHost, query: Query) {
+  protected constructor(runtime: Runtime, host: ClientHost, query: RunQuery) {
     this.#sender = new EventSender(runtime, host);
     this.#host = host;
-    this.#query = query;
-    internalsOf(runtime).services.add(new RuntimeClientRegistration(this, host));
+    this.#runQuery = query;
+    internalsOf(runtime).registeredServices.add(new RuntimeClientRegistration(this, host));
     this.schedules = new Schedules({
       store: (what, call) => host.storeOnce(what, call),
       now: () => host.clock.now(),
@@ -162,8 +162,9 @@ export class WorkflowClient {
    * const receipt = await handle.result();
    */
   async start<W extends WorkflowReference>(workflow: W, options: StartOptions<WorkflowInput<W>>): Promise<HandleOf<W>> {
-    const key = this.#startKey(workflow, options);
-    if (await this.#sender.send(key, await this.#startEvent(key, options))) await this.#warnIfFailed(key, 'start');
+    const key = this.#resolveKeyForStart(workflow, options);
+    if (await this.#sender.send(key, await this.#buildStartEvent(key, options)))
+      await this.#warnIfWorkflowFailed(key, 'start');
     return this.handle(workflow, key.id);
   }
 
@@ -177,9 +178,9 @@ export class WorkflowClient {
     workflow: W,
     options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
   ): Promise<HandleOf<W>> {
-    const key = this.#startKey(workflow, options, ['signal', 'payload']);
+    const key = this.#resolveKeyForStart(workflow, options, ['signal', 'payload']);
     const [start, signal] = await Promise.all([
-      this.#startEvent(key, options),
+      this.#buildStartEvent(key, options),
       this.#createSignal(key, options.signal, options.payload, { eventId: options.eventId }),
     ]);
     if ((await this.#sender.send(key, { ...start, signal })) === 'ended')
@@ -194,7 +195,7 @@ export class WorkflowClient {
     const query: WorkflowHandle['query'] = (...args) => this.query(key.name, id, ...args);
     return {
       ...key,
-      result: (options?: ResultOptions) => resultOf(this.#host, key, options) as Promise<WorkflowResult<W>>,
+      result: (options?: ResultOptions) => awaitWorkflowResult(this.#host, key, options) as Promise<WorkflowResult<W>>,
       signal,
       query,
       update: (name, input, options) => this.update(workflow, id, name, input, options),
@@ -244,8 +245,8 @@ export class WorkflowClient {
     workflow: W,
     id: string,
     name: QueryName<W, N>,
-    ...args: QueryOf<W, N>['args']
-  ): Promise<QueryOf<W, N>['result']>;
+    ...args: NamedQueryTypes<W, N>['args']
+  ): Promise<NamedQueryTypes<W, N>['result']>;
   async query(
     workflow: WorkflowReference,
     id: string,
@@ -253,7 +254,7 @@ export class WorkflowClient {
     input?: unknown,
     options?: QueryOptions,
   ): Promise<unknown> {
-    return this.#query(queryCall(validateWorkflowKey(this.#host, workflow, id), name, input, options));
+    return this.#runQuery(createQueryCall(validateWorkflowKey(this.#host, workflow, id), name, input, options));
   }
 
   /**
@@ -270,7 +271,7 @@ export class WorkflowClient {
     options: UpdateOptions = {},
   ): Promise<UpdateResult<W, N>> {
     const key = validateWorkflowKey(this.#host, workflow, id);
-    return (await update(this.#host, this.#sender, { key, name, input, options })) as UpdateResult<W, N>;
+    return (await executeUpdate(this.#host, this.#sender, { key, name, input, options })) as UpdateResult<W, N>;
   }
 
   /**
@@ -279,7 +280,7 @@ export class WorkflowClient {
    * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE for any other status
    */
   async retry(workflow: WorkflowReference, id: string, options: RetryWorkflowOptions = {}): Promise<void> {
-    return retry(this.#host, validateWorkflowKey(this.#host, workflow, id), options);
+    return retryWorkflow(this.#host, validateWorkflowKey(this.#host, workflow, id), options);
   }
 
   /**
@@ -287,7 +288,7 @@ export class WorkflowClient {
    * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE if the new id belongs to an unrelated workflow
    */
   async fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<HandleOf<W>> {
-    await fork(this.#host, validateWorkflowKey(this.#host, workflow, id), options);
+    await forkWorkflow(this.#host, validateWorkflowKey(this.#host, workflow, id), options);
     return this.handle(workflow, options.id);
   }
 
@@ -302,7 +303,7 @@ export class WorkflowClient {
     if (record === undefined) return false;
     if (!hasEnded(record.status)) await this.#awaitTermination(key);
     const isDeleted = await this.#host.storeOnce('deleting a workflow', async (store) => store.delete?.(key));
-    if (isDeleted === undefined) throw unsupportedByStore(this.#host.storeName, 'deletion', 'delete');
+    if (isDeleted === undefined) throw unsupportedByStoreError(this.#host.storeName, 'deletion', 'delete');
     this.#host.telemetry.contextOf({}, { workflow: key.name, id, kind: 'delete' });
     return isDeleted;
   }
@@ -311,7 +312,8 @@ export class WorkflowClient {
   async #awaitTermination(key: WorkflowKey): Promise<void> {
     const inbox = await this.#host.storeOnce('reading workflow events', (store) => store.inbox(key, 0));
     const isTerminating = inbox.some(({ kind }) => kind === 'terminate');
-    if (isTerminating) await resultOf(this.#host, key, { timeoutMs: TERMINATION_WAIT_MS }).catch(() => undefined);
+    if (isTerminating)
+      await awaitWorkflowResult(this.#host, key, { timeoutMs: TERMINATION_TIMEOUT_MS }).catch(() => undefined);
     const record = await this.describe(key.name, key.id);
     if (record === undefined || hasEnded(record.status)) return;
     const remedy = isTerminating
@@ -370,8 +372,8 @@ export class WorkflowClient {
       check.problem('"attributes" must be an object with string values');
     check.throwIfAny();
     if (filter.order === 'newest' && this.#host.capabilities.listsNewestFirst !== true)
-      throw unsupportedByStore(this.#host.storeName, 'newest-first listing', 'capabilities.listsNewestFirst');
-    return this.#listPage({ ...filter, limit: filter.limit ?? DEFAULT_LIMIT });
+      throw unsupportedByStoreError(this.#host.storeName, 'newest-first listing', 'capabilities.listsNewestFirst');
+    return this.#listPage({ ...filter, limit: filter.limit ?? DEFAULT_LIST_LIMIT });
   }
 
   /** Skips the internal records of schedules and limits. */
@@ -393,21 +395,21 @@ export class WorkflowClient {
   ): Promise<void> {
     const key = validateWorkflowKey(this.#host, workflow, id);
     const ignored = await this.#sender.send(key, { v: 1, id, kind, eventId: this.#newId() });
-    if (ignored !== undefined && kind === 'resume') await this.#warnIfFailed(key, kind);
+    if (ignored !== undefined && kind === 'resume') await this.#warnIfWorkflowFailed(key, kind);
   }
 
-  async #warnIfFailed({ name, id }: WorkflowKey, call: string): Promise<void> {
+  async #warnIfWorkflowFailed({ name, id }: WorkflowKey, call: string): Promise<void> {
     const record = await this.describe(name, id).catch(() => undefined);
     if (record?.status === 'failed')
       this.#host.logger.warn(`${call}() has no effect on a failed workflow; use retry()`, { workflow: name, id });
   }
 
-  async #startEvent(key: WorkflowKey, options: StartOptions): Promise<StartEvent> {
+  async #buildStartEvent(key: WorkflowKey, options: StartOptions): Promise<StartEvent> {
     const newest = this.#host.versions(key.name)[0];
     const checked = await validateValue(newest?.options.input, options.input);
     if ('problem' in checked) throw invalidValueError(key, `its input does not match the schema: ${checked.problem}`);
     const input = toStoredValue(options.input, `the input of workflow ${describeKey(key)}`);
-    const { attributes, eventId = reusesIds(newest?.options.idReuse) ? this.#newId() : undefined } = options;
+    const { attributes, eventId = permitsIdReuse(newest?.options.idReuse) ? this.#newId() : undefined } = options;
     return { v: 1, id: key.id, kind: 'start', version: newest?.options.version, input, attributes, eventId };
   }
 
@@ -436,7 +438,7 @@ export class WorkflowClient {
     return { eventId, name, payload: plain };
   }
 
-  #startKey(workflow: WorkflowReference, options: StartOptions, others: readonly string[] = []): WorkflowKey {
+  #resolveKeyForStart(workflow: WorkflowReference, options: StartOptions, others: readonly string[] = []): WorkflowKey {
     const check = new OptionChecker('start');
     if (check.object('options', options, '{ id, input }'))
       check.unknownOptions(options, ['id', 'input', 'attributes', 'eventId', ...others]);
@@ -449,7 +451,7 @@ export class WorkflowClient {
   }
 
   #newId(): string {
-    return uuidOf(() => Math.floor(this.#host.idRandom() * 2 ** 32));
+    return generateUuid(() => Math.floor(this.#host.idRandom() * 2 ** 32));
   }
 }
 
@@ -467,12 +469,12 @@ function isListCursor(after: unknown): boolean {
 
 /** @throws ConfigurationError; WorkflowError WORKFLOW_NOT_FOUND if the name is not registered */
 function validateWorkflowKey(host: ClientHost, workflow: WorkflowReference, id: string): WorkflowKey {
-  const name = referencedName(workflow);
+  const name = workflowNameOf(workflow);
   const check = new OptionChecker('workflow');
   check.required({ id }, { id: 'a string' });
   check.nonEmptyString('id', id);
   if (name === undefined) check.problem('expected a workflow name, definition or class');
   check.throwIfAny();
   if (host.names.includes(name ?? '')) return { name: name ?? '', id };
-  throw notRegistered(name ?? '', host.names);
+  throw notRegisteredError(name ?? '', host.names);
 }

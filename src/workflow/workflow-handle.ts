@@ -7,7 +7,7 @@ import type { WorkflowKey, WorkflowRecord } from '../ports/workflow-store.js';
 import type {
   OrUnknown,
   QueryName,
-  QueryOf,
+  NamedQueryTypes,
   QueryOptions,
   SignalInput,
   SignalName,
@@ -83,7 +83,10 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
     payload?: OrUnknown<SignalInput<W, N>, Given>,
     options?: SignalSendOptions,
   ): Promise<void>;
-  query<N extends string>(name: QueryName<W, N>, ...args: QueryOf<W, N>['args']): Promise<QueryOf<W, N>['result']>;
+  query<N extends string>(
+    name: QueryName<W, N>,
+    ...args: NamedQueryTypes<W, N>['args']
+  ): Promise<NamedQueryTypes<W, N>['result']>;
   update<N extends UpdateName<W>>(
     name: N,
     input: UpdateInput<W, N>,
@@ -95,12 +98,16 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
 }
 
 /** The shortest interval between reads after a store error, or if the store does not report changes. */
-const MIN_POLL_MS = 50;
+const MIN_POLL_INTERVAL_MS = 50;
 /** A trigger or a schedule may still start a missing workflow, so `result` warns instead of failing. */
 const WARN_IF_MISSING_AFTER_MS = seconds(5);
 
 /** Implements `WorkflowHandle.result`. */
-export async function resultOf(host: ClientHost, key: WorkflowKey, options: ResultOptions = {}): Promise<unknown> {
+export async function awaitWorkflowResult(
+  host: ClientHost,
+  key: WorkflowKey,
+  options: ResultOptions = {},
+): Promise<unknown> {
   const check = new OptionChecker('result');
   check.options(options, ['timeoutMs']);
   check.durationMs('timeoutMs', options.timeoutMs);
@@ -124,13 +131,13 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
     timer.cancel();
   };
   // Watch before reading, so that a concurrent completion is not missed.
-  const unwatch = host.ends.watch(key, wake);
+  const unwatch = host.endNotifier.watch(key, wake);
   try {
-    while (!host.ends.isClosed) {
+    while (!host.endNotifier.isClosed) {
       cause = undefined;
       const record = await host
         .storeOnce('reading a workflow', (store) => store.get(key))
-        .catch((error: unknown) => void (cause = transientOrThrow(error)));
+        .catch((error: unknown) => void (cause = rethrowIfUndecodable(error)));
       if (record !== undefined && hasEnded(record.status))
         return await resultOfEndedWorkflow(host, record, record.status);
       if (record !== undefined) hasExisted = true;
@@ -138,7 +145,7 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
       if (clock.elapsedMs() >= untilMs)
         throw new PulseworkError(
           'CALL_TIMED_OUT',
-          `workflow ${describeKey(key)} did not end within ${options.timeoutMs} ms${cause === undefined ? timeoutReason(record) : ''}`,
+          `workflow ${describeKey(key)} did not end within ${options.timeoutMs} ms${cause === undefined ? describeTimeoutReason(record) : ''}`,
           { cause },
         );
       const waitedMs = clock.elapsedMs() - startedMs;
@@ -148,7 +155,7 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
         host.logger.warn('result() is waiting for a workflow that does not exist; check its name and id', about);
         warnAfterMs = 10 * waitedMs;
       }
-      const intervalMs = readIntervalMs(host, waitedMs, cause !== undefined);
+      const intervalMs = resultPollIntervalMs(host, waitedMs, cause !== undefined);
       await pause(isMissing ? Math.min(intervalMs, warnAfterMs - waitedMs) : intervalMs);
     }
   } finally {
@@ -161,21 +168,21 @@ export async function resultOf(host: ClientHost, key: WorkflowKey, options: Resu
 }
 
 /** Waiting does not help if this process cannot decode the workflow. */
-function transientOrThrow(error: unknown): unknown {
+function rethrowIfUndecodable(error: unknown): unknown {
   if (error instanceof PulseworkError && error.code === 'STORE_FORMAT_UNKNOWN') throw error;
   return error;
 }
 
-function timeoutReason(record: WorkflowRecord | undefined): string {
+function describeTimeoutReason(record: WorkflowRecord | undefined): string {
   if (record === undefined) return ': it has not started; check its name and id';
   if (record.status === 'running') return '';
   return `: it is ${record.status}${record.error === undefined ? '' : `: ${record.error.message}`}`;
 }
 
 /** Without notifications, polling adds at most a tenth to the time waited. */
-function readIntervalMs({ changes, scanIntervalMs }: ClientHost, waitedMs: number, hasFailed: boolean): number {
+function resultPollIntervalMs({ changes, scanIntervalMs }: ClientHost, waitedMs: number, hasFailed: boolean): number {
   if (changes !== undefined && !hasFailed) return scanIntervalMs;
-  return Math.min(scanIntervalMs, Math.max(MIN_POLL_MS, waitedMs / 10));
+  return Math.min(scanIntervalMs, Math.max(MIN_POLL_INTERVAL_MS, waitedMs / 10));
 }
 
 function purgedError(workflow: WorkflowKey): WorkflowError {
@@ -202,9 +209,13 @@ async function resultOfEndedWorkflow(
   };
   const code = codes[status] ?? 'WORKFLOW_FAILED';
   const about = { workflow: { name, id }, cause: fromJournalError(error) };
-  throw new WorkflowError(code, `workflow ${describeKey(record)} ${statusText(status)}: ${error.message}`, about);
+  throw new WorkflowError(
+    code,
+    `workflow ${describeKey(record)} ${describeEndStatus(status)}: ${error.message}`,
+    about,
+  );
 }
 
-function statusText(status: WorkflowStatus): string {
+function describeEndStatus(status: WorkflowStatus): string {
   return status === 'failed' ? 'failed' : `was ${status}`;
 }

@@ -6,42 +6,42 @@ import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js
 import { OperationStalls } from '../runtime/base/operation-stalls.js';
 import { TimedCalls } from '../runtime/base/port-calls.js';
 import type { ActivationDependencies } from './worker/activation-parts.js';
-import { Activations } from './worker/activations.js';
+import { ActivationScheduler } from './worker/activations.js';
 import type { Command } from './replay/command.js';
-import { eventHandler } from './worker/event-handler.js';
-import { createDeterminismWatch, type DeterminismWatch } from './define/determinism.js';
+import { createEventHandler } from './worker/event-handler.js';
+import { createDeterminismGuardFactory, type RunWithDeterminismGuard } from './define/determinism.js';
 import type { RunningStep } from './define/definition.js';
 import { ExecutionCache } from './worker/execution-cache.js';
-import type { OutgoingRowsOptions } from './worker/outgoing-rows.js';
+import type { OutboxRowBuilderOptions } from './worker/outgoing-rows.js';
 import type { InstantiatedWorkflows } from './define/workflow-plans.js';
-import type { PlannedWorkflow } from './define/planned-workflow.js';
-import { controllerFor, controllerVersions } from './controllers/controllers.js';
-import { triggerHandlers } from './worker/trigger-handlers.js';
-import { TriggerLag } from './worker/trigger-lag.js';
+import type { RunnableWorkflow } from './define/planned-workflow.js';
+import { createControllerActivation, controllerRecordVersions } from './controllers/controllers.js';
+import { createTriggerHandlers } from './worker/trigger-handlers.js';
+import { TriggerLagTracker } from './worker/trigger-lag.js';
 import { ProgressFeed } from './worker/progress-feed.js';
-import { encodedStore } from './encoded-store.js';
-import { EndWatchers } from './end-watchers.js';
+import { withPayloadCodec } from './encoded-store.js';
+import { WorkflowEndNotifier } from './end-watchers.js';
 import { WAKE_ONLY_MARKER_TIME } from './events/marker-event.js';
 import { randomSeed } from './events/workflow-ids.js';
-import { DirectEvents } from './worker/direct-events.js';
+import { DirectEventWriter } from './worker/direct-events.js';
 import type { IntakeDependencies } from './worker/event-intake.js';
-import { MarkerPublisher } from './worker/marker-publisher.js';
+import { BarrierMarkerPublisher } from './worker/marker-publisher.js';
 import { PlainDataWarning } from './worker/plain-data-warning.js';
-import { StrandedWorkflows } from './worker/stranded-workflows.js';
-import { Relay } from './worker/relay.js';
-import { WorkflowCounts } from './worker/workflow-counts.js';
+import { StrandedWorkflowMonitor } from './worker/stranded-workflows.js';
+import { WorkflowOutboxRelay } from './worker/relay.js';
+import { WorkflowCountPoller } from './worker/workflow-counts.js';
 import { WorkflowTelemetry } from './worker/workflow-telemetry.js';
-import { isQueryWakeUp, queryActivity, queryVersion, requestKeyOf } from './remote-query.js';
+import { isQueryNotification, createQueryTask, queryRecordVersionOf, queryRecordKeyOf } from './remote-query.js';
 import type { ResolvedWorkflowsOptions } from './workflows-options.js';
 
 /** Lets a lease survive two failed renewals. */
 const RENEWALS_PER_LEASE = 3;
 /** A failed store call is retried by the next scan at the latest. Its stall waits this much longer for that. */
-const RETRY_MARGIN_MS = 10_000;
+const STORE_STALL_EXPIRY_MARGIN_MS = 10_000;
 /** Caps warnings about unregistered children, in case their names are generated dynamically. */
-const MAX_CHILD_WARNINGS = 100;
+const MAX_UNREGISTERED_CHILD_WARNINGS = 100;
 
-export class WorkflowMachine implements ActivationDependencies, IntakeDependencies, RuntimeExtension {
+export class WorkflowEngine implements ActivationDependencies, IntakeDependencies, RuntimeExtension {
   readonly clock: ActivationDependencies['clock'];
   readonly logger: ActivationDependencies['logger'];
   readonly promiseScope: ActivationDependencies['promiseScope'];
@@ -55,28 +55,28 @@ export class WorkflowMachine implements ActivationDependencies, IntakeDependenci
   readonly executions: ExecutionCache;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
-  readonly outgoing: OutgoingRowsOptions;
+  readonly outgoing: OutboxRowBuilderOptions;
   readonly handlers: RuntimeExtension['handlers'];
   readonly names: readonly string[];
   readonly registered: readonly WorkflowVersion[];
   readonly changes: ActivationDependencies['changes'];
-  readonly ends: EndWatchers;
-  readonly directEvents: DirectEvents;
+  readonly endNotifier: WorkflowEndNotifier;
+  readonly directEventWriter: DirectEventWriter;
   readonly plainDataWarning: PlainDataWarning | undefined;
-  readonly #markerPublisher: MarkerPublisher;
+  readonly #barrierMarkerPublisher: BarrierMarkerPublisher;
   readonly #options: ResolvedWorkflowsOptions;
   readonly #store: WorkflowStore;
   readonly #instantiatedWorkflows: InstantiatedWorkflows;
-  readonly #calls: TimedCalls;
+  readonly #timedStoreCalls: TimedCalls;
   readonly #storeStalls: OperationStalls;
-  readonly #activations: Activations;
-  readonly #relay: Relay;
-  readonly #counts: WorkflowCounts;
+  readonly #activationScheduler: ActivationScheduler;
+  readonly #outboxRelay: WorkflowOutboxRelay;
+  readonly #countPoller: WorkflowCountPoller;
   /** Unregistered child workflow names that were already logged. */
   readonly #unregisteredChildren = new Set<string>();
   /** For the workflow types that topics signal. */
-  readonly #triggerLags = new Map<string, TriggerLag>();
-  #releaseGlobals: (() => void) | undefined;
+  readonly #triggerLagByWorkflow = new Map<string, TriggerLagTracker>();
+  #uninstallDeterminismGuard: (() => void) | undefined;
 
   constructor(
     options: ResolvedWorkflowsOptions,
@@ -94,78 +94,79 @@ export class WorkflowMachine implements ActivationDependencies, IntakeDependenci
     this.clock = clock;
     this.logger = logger;
     this.leaseMs = leaseMs;
-    this.executions = new ExecutionCache(options.minCachedEntries);
+    this.executions = new ExecutionCache(options.minJournalEntriesToCache);
     this.telemetry = new WorkflowTelemetry(context.telemetry);
     this.feed = new ProgressFeed(this.telemetry);
     const { audience } = context.publishers;
     this.outgoing = { clock, audience, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
     this.random = options.random ?? environment.random;
-    this.idRandom = options.random ?? environment.idRandom;
+    this.idRandom = options.random ?? environment.randomForIds;
     // The heartbeat also detects events that other workers append to an active workflow's inbox.
     this.heartbeatMs = Math.min(leaseMs / RENEWALS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
     this.names = [...new Set(instantiatedWorkflows.workflows.map(({ name }) => name))];
     const versions = instantiatedWorkflows.workflows.map(({ name, options: { version } }) => ({ name, version }));
-    this.registered = [...versions, ...controllerVersions(this.names), ...versions.map(queryVersion)];
+    this.registered = [...versions, ...controllerRecordVersions(this.names), ...versions.map(queryRecordVersionOf)];
     this.changes = options.store.changes;
-    this.ends = new EndWatchers(this.changes);
-    this.directEvents = new DirectEvents(this, context.publishers);
-    this.#markerPublisher = new MarkerPublisher(context, this.owner);
+    this.endNotifier = new WorkflowEndNotifier(this.changes);
+    this.directEventWriter = new DirectEventWriter(this, context.publishers);
+    this.#barrierMarkerPublisher = new BarrierMarkerPublisher(context, this.owner);
     this.#options = options;
     this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
-    this.#store = encodedStore(options.store, workflowCodec, this.plainDataWarning);
+    this.#store = withPayloadCodec(options.store, workflowCodec, this.plainDataWarning);
     this.aroundStep = context.plugins.wrapSteps();
     const guard = options.globalGuard ?? context.globalGuard;
-    this.promiseScope = guard.promiseScope;
+    this.promiseScope = guard.createPromiseScope;
     this.redact = options.redact;
-    const watch = createDeterminismWatch(options.determinismGuard, guard, logger);
+    const watch = createDeterminismGuardFactory(options.determinismGuard, guard, logger);
     this.#instantiatedWorkflows =
-      watch === undefined ? instantiatedWorkflows : withDeterminismWatch(instantiatedWorkflows, watch);
-    if (watch !== undefined) this.#releaseGlobals = guard.install();
-    this.#calls = new TimedCalls(clock, callTimeoutMs, context.stalls);
-    const expiryMs = scanIntervalMs + RETRY_MARGIN_MS;
+      watch === undefined ? instantiatedWorkflows : withDeterminismGuard(instantiatedWorkflows, watch);
+    if (watch !== undefined) this.#uninstallDeterminismGuard = guard.install();
+    this.#timedStoreCalls = new TimedCalls(clock, callTimeoutMs, context.stalls);
+    const expiryMs = scanIntervalMs + STORE_STALL_EXPIRY_MARGIN_MS;
     this.#storeStalls = new OperationStalls({ clock, stalls: context.stalls, scope: { kind: 'storage' }, expiryMs });
-    this.#relay = new Relay({
-      parts: this,
+    this.#outboxRelay = new WorkflowOutboxRelay({
+      deps: this,
       stalls: context.stalls,
-      publish: (pending) => this.directEvents.relay(pending),
+      publish: (pending) => this.directEventWriter.relay(pending),
     });
     const { names } = this;
-    this.#counts = new WorkflowCounts({
+    this.#countPoller = new WorkflowCountPoller({
       store: (what, call) => this.storeOnce(what, call),
       clock,
       logger,
       telemetry: this.telemetry,
       names,
     });
-    this.#activations = this.#createActivations();
-    this.handlers = names.flatMap((name) => this.#handlersOf(name));
+    this.#activationScheduler = this.#createActivationScheduler();
+    this.handlers = names.flatMap((name) => this.#createHandlers(name));
   }
 
-  #createActivations(): Activations {
+  #createActivationScheduler(): ActivationScheduler {
     const { scanIntervalMs, concurrency, retentionMs } = this.#options;
-    const stranded = new StrandedWorkflows(this, (key, terminates) => this.wake(key, terminates));
+    const stranded = new StrandedWorkflowMonitor(this, (key, terminates) => this.wake(key, terminates));
     const onScan = (): void => {
       void stranded.check();
-      this.#relay.wake();
-      this.#counts.refreshIfDue();
+      this.#outboxRelay.wake();
+      this.#countPoller.refreshIfDue();
     };
-    return new Activations({
-      parts: this,
+    return new ActivationScheduler({
+      deps: this,
       concurrency,
       scanIntervalMs,
       retentionMs,
       onScan,
-      controllerFor: (key) => controllerFor(key, this) ?? queryActivity(key, this),
+      createControllerTask: (key) => createControllerActivation(key, this) ?? createQueryTask(key, this),
     });
   }
 
-  #handlersOf(name: string): RuntimeExtension['handlers'] {
+  #createHandlers(name: string): RuntimeExtension['handlers'] {
     const triggers = this.newest(name)?.options.triggers ?? [];
-    if (triggers.some(({ kind }) => kind === 'signal')) this.#triggerLags.set(name, new TriggerLag(this.clock));
+    if (triggers.some(({ kind }) => kind === 'signal'))
+      this.#triggerLagByWorkflow.set(name, new TriggerLagTracker(this.clock));
     return [
-      eventHandler(name, () => this, this.redact, this.outgoing.audience?.workflowCodec),
-      ...triggerHandlers(name, triggers, () => this, this.redact, this.#triggerLags.get(name)),
+      createEventHandler(name, () => this, this.redact, this.outgoing.audience?.workflowCodec),
+      ...createTriggerHandlers(name, triggers, () => this, this.redact, this.#triggerLagByWorkflow.get(name)),
     ];
   }
 
@@ -191,44 +192,44 @@ export class WorkflowMachine implements ActivationDependencies, IntakeDependenci
       store: this.#options.store.name,
       leaseMs: this.leaseMs,
     });
-    for (const lag of this.#triggerLags.values()) lag.start();
-    this.#activations.start();
+    for (const lag of this.#triggerLagByWorkflow.values()) lag.start();
+    this.#activationScheduler.start();
   }
 
   async drain(): Promise<void> {
-    await this.#activations.drain();
-    await this.#relay.drain();
+    await this.#activationScheduler.drain();
+    await this.#outboxRelay.drain();
   }
 
   interrupt(reason: Error): void {
-    this.#activations.interrupt(reason);
+    this.#activationScheduler.interrupt(reason);
   }
 
   async close(): Promise<void> {
-    this.#abandon();
+    this.#stopAllWork();
     try {
       await this.storeOnce('closing the workflow store', (store) => store.close());
     } finally {
-      this.#calls.close();
+      this.#timedStoreCalls.close();
       await this.#instantiatedWorkflows.close();
     }
   }
 
   destroy(): void {
-    this.#calls.close();
+    this.#timedStoreCalls.close();
   }
 
   /** Stops all work but leaves the store open. */
-  #abandon(): void {
-    this.#activations.abandon();
+  #stopAllWork(): void {
+    this.#activationScheduler.abandon();
     this.#storeStalls.close();
-    this.#relay.close();
+    this.#outboxRelay.close();
     this.feed.close();
-    this.#counts.close();
-    this.#releaseGlobals?.();
-    for (const lag of this.#triggerLags.values()) lag.close();
-    this.#markerPublisher.close();
-    this.ends.close();
+    this.#countPoller.close();
+    this.#uninstallDeterminismGuard?.();
+    for (const lag of this.#triggerLagByWorkflow.values()) lag.close();
+    this.#barrierMarkerPublisher.close();
+    this.endNotifier.close();
   }
 
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
@@ -244,7 +245,7 @@ export class WorkflowMachine implements ActivationDependencies, IntakeDependenci
   }
 
   storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
-    return this.#calls.run(what, () => call(this.#store), `the workflow store ${this.#options.store.name}`);
+    return this.#timedStoreCalls.run(what, () => call(this.#store), `the workflow store ${this.#options.store.name}`);
   }
 
   turn(): Promise<void> {
@@ -252,18 +253,18 @@ export class WorkflowMachine implements ActivationDependencies, IntakeDependenci
   }
 
   /** The newest first. */
-  versions(name: string): readonly PlannedWorkflow[] {
+  versions(name: string): readonly RunnableWorkflow[] {
     const own = this.#instantiatedWorkflows.workflows.filter((workflow) => workflow.name === name);
     return own.toSorted((a, b) => b.options.version - a.options.version);
   }
 
-  workflowFor({ name, version }: Pick<WorkflowRecord, 'name' | 'version'>): PlannedWorkflow | undefined {
+  workflowFor({ name, version }: Pick<WorkflowRecord, 'name' | 'version'>): RunnableWorkflow | undefined {
     return this.#instantiatedWorkflows.workflows.find(
       (workflow) => workflow.name === name && workflow.options.version === version,
     );
   }
 
-  newest(name: string): PlannedWorkflow | undefined {
+  newest(name: string): RunnableWorkflow | undefined {
     return this.versions(name)[0];
   }
 
@@ -272,14 +273,14 @@ export class WorkflowMachine implements ActivationDependencies, IntakeDependenci
   }
 
   stubFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined {
-    return this.#options.stubs(workflow, command);
+    return this.#options.stepStubs(workflow, command);
   }
 
   onChild(name: string): void {
     if (
       this.names.includes(name) ||
       this.#unregisteredChildren.has(name) ||
-      this.#unregisteredChildren.size >= MAX_CHILD_WARNINGS
+      this.#unregisteredChildren.size >= MAX_UNREGISTERED_CHILD_WARNINGS
     )
       return;
     this.#unregisteredChildren.add(name);
@@ -291,33 +292,33 @@ export class WorkflowMachine implements ActivationDependencies, IntakeDependenci
   }
 
   onOutgoing(): void {
-    this.#relay.wake();
+    this.#outboxRelay.wake();
   }
 
   onEnded(key: WorkflowKey): void {
-    this.ends.ended(key);
+    this.endNotifier.ended(key);
   }
 
   wake(key: WorkflowKey, terminates: boolean): void {
-    this.#activations.wake(key, terminates);
-    if (isQueryWakeUp(key)) this.#activations.wake(requestKeyOf(key));
+    this.#activationScheduler.wake(key, terminates);
+    if (isQueryNotification(key)) this.#activationScheduler.wake(queryRecordKeyOf(key));
   }
 
   dispatch(key: WorkflowKey, terminates: boolean): void {
-    if (!this.names.includes(key.name) || !this.#activations.wakeUnlessBusy(key, terminates))
+    if (!this.names.includes(key.name) || !this.#activationScheduler.wakeUnlessBusy(key, terminates))
       this.sendMarker(key, WAKE_ONLY_MARKER_TIME);
   }
 
   sendMarker(key: WorkflowKey, sentMs: number): void {
-    const lag = this.#triggerLags.get(key.name);
-    if (lag === undefined) void this.#markerPublisher.send(key, sentMs);
-    else lag.reportWatermark(sentMs, (readUpToMs) => void this.#markerPublisher.send(key, readUpToMs));
+    const lag = this.#triggerLagByWorkflow.get(key.name);
+    if (lag === undefined) void this.#barrierMarkerPublisher.send(key, sentMs);
+    else lag.reportWatermark(sentMs, (readUpToMs) => void this.#barrierMarkerPublisher.send(key, readUpToMs));
   }
 }
 
-function withDeterminismWatch(
+function withDeterminismGuard(
   bound: InstantiatedWorkflows,
-  watch: (workflow: string) => DeterminismWatch,
+  watch: (workflow: string) => RunWithDeterminismGuard,
 ): InstantiatedWorkflows {
   return { ...bound, workflows: bound.workflows.map((workflow) => ({ ...workflow, watch: watch(workflow.name) })) };
 }

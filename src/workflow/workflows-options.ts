@@ -9,15 +9,15 @@ import {
 } from '../core/base/option-table.js';
 import { OptionChecker, days, seconds } from '../core/base/options.js';
 import { checkRedact, type Redact } from '../core/outcome/redaction.js';
-import type { GlobalGuard } from '../ports/global-guard.js';
+import type { NondeterminismDetector } from '../ports/global-guard.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowStore } from '../ports/workflow-store.js';
-import { unsupportedByStore } from './define/workflow-errors.js';
-import { reusesIds } from './events/start-requests.js';
+import { unsupportedByStoreError } from './define/workflow-errors.js';
+import { permitsIdReuse } from './events/start-requests.js';
 import type { HandlerResolver } from '../runtime/plan/handler-classes.js';
-import { resolveOption } from '../runtime/plan/runtime-options.js';
+import { resolverOptionSpec } from '../runtime/plan/runtime-options.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
 import type { Command } from './replay/command.js';
-import { DETERMINISM_GUARDS, type DeterminismGuard } from './define/determinism.js';
+import { DETERMINISM_GUARD_MODES, type DeterminismGuard } from './define/determinism.js';
 import type { RunningStep } from './define/definition.js';
 import { readDefinitions, type DefinitionOrClass, type UninstantiatedWorkflow } from './define/workflow-plans.js';
 
@@ -53,7 +53,7 @@ export interface WorkflowsOptions {
   readonly redact?: Redact | undefined;
 }
 
-const WORKFLOWS_OPTIONS = {
+const WORKFLOWS_OPTION_RULES = {
   runtime: option.custom(
     (check, name, runtime) => {
       if ((internalsOf(runtime as Runtime) as unknown) === undefined)
@@ -65,67 +65,67 @@ const WORKFLOWS_OPTIONS = {
     required: 'a store such as memoryWorkflowStore()',
   }),
   definitions: option.checkedSeparately(),
-  resolve: resolveOption,
+  resolve: resolverOptionSpec,
   concurrency: option.positiveInteger({ default: 100 }),
   leaseMs: option.durationMs({ minMs: seconds(1), default: seconds(30) }),
   scanIntervalMs: option.durationMs({ minMs: 1, default: seconds(5) }),
   retentionMs: option.durationMs({ default: days(30) }),
-  determinismGuard: option.oneOf(DETERMINISM_GUARDS, { default: 'off' }),
+  determinismGuard: option.oneOf(DETERMINISM_GUARD_MODES, { default: 'off' }),
   redact: option.custom((check, _, value) => checkRedact(value, check)),
 } satisfies OptionTable<WorkflowsOptions>;
 
-export const DEFAULT_WORKFLOWS_OPTIONS = defaultsOf(WORKFLOWS_OPTIONS);
+export const DEFAULT_WORKFLOWS_OPTIONS = defaultsOf(WORKFLOWS_OPTION_RULES);
 
 /** Returns a stub for a step, or undefined to run the real step. */
 export type StepStubs = (workflow: WorkflowKey, step: Command) => ((context: RunningStep) => unknown) | undefined;
 
 /** Test hook that replaces the global guard. Symbols keep test hooks out of the public options. */
-export const GLOBAL_GUARD: unique symbol = Symbol('pulsework.global-guard');
+export const DETERMINISM_GUARD_TEST_HOOK: unique symbol = Symbol('pulsework.global-guard');
 /** Test hook that stubs steps. */
-export const STEP_STUBS: unique symbol = Symbol('pulsework.step-stubs');
+export const STEP_STUBS_TEST_HOOK: unique symbol = Symbol('pulsework.step-stubs');
 /** Test hook that sets the minimum journal length for caching a waiting workflow. */
-export const MIN_CACHED_ENTRIES: unique symbol = Symbol('pulsework.min-cached-entries');
+export const MIN_CACHED_ENTRIES_TEST_HOOK: unique symbol = Symbol('pulsework.min-cached-entries');
 /** Test hook that replaces the runtime's `random`. A constant would make ids differ from one test run to the next. */
-export const RANDOM_OVERRIDE: unique symbol = Symbol('pulsework.random');
+export const RANDOM_TEST_HOOK: unique symbol = Symbol('pulsework.random');
 
-export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions, typeof WORKFLOWS_OPTIONS> {
+export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions, typeof WORKFLOWS_OPTION_RULES> {
   readonly random: (() => number) | undefined;
   /** Overrides the system guard. */
-  readonly globalGuard: GlobalGuard | undefined;
+  readonly globalGuard: NondeterminismDetector | undefined;
   /** Overrides the execution cache's minimum journal length. */
-  readonly minCachedEntries: number | undefined;
+  readonly minJournalEntriesToCache: number | undefined;
   readonly uninstantiatedWorkflows: readonly UninstantiatedWorkflow[];
-  readonly stubs: StepStubs;
+  readonly stepStubs: StepStubs;
 }
 
 /** @throws ConfigurationError listing every problem in the options and definitions */
 export function resolveWorkflowsOptions(
   options: WorkflowsOptions & {
-    readonly [RANDOM_OVERRIDE]?: (() => number) | undefined;
-    readonly [STEP_STUBS]?: StepStubs | undefined;
-    readonly [GLOBAL_GUARD]?: GlobalGuard | undefined;
-    readonly [MIN_CACHED_ENTRIES]?: number | undefined;
+    readonly [RANDOM_TEST_HOOK]?: (() => number) | undefined;
+    readonly [STEP_STUBS_TEST_HOOK]?: StepStubs | undefined;
+    readonly [DETERMINISM_GUARD_TEST_HOOK]?: NondeterminismDetector | undefined;
+    readonly [MIN_CACHED_ENTRIES_TEST_HOOK]?: number | undefined;
   },
 ): ResolvedWorkflowsOptions {
   const check = new OptionChecker('workflows');
   check.object('options', options, '{ runtime, store, definitions }');
   check.throwIfAny();
-  checkOptions(WORKFLOWS_OPTIONS, options, check);
+  checkOptions(WORKFLOWS_OPTION_RULES, options, check);
   const unbound = readDefinitions(options.definitions, options.resolve !== undefined, check);
   check.throwIfAny();
-  const reusable = unbound.find((workflow) => reusesIds(workflow.options.idReuse));
+  const reusable = unbound.find((workflow) => permitsIdReuse(workflow.options.idReuse));
   if (reusable !== undefined && options.store.capabilities?.keepsEventIds !== true)
-    throw unsupportedByStore(
+    throw unsupportedByStoreError(
       options.store.name,
       `the "idReuse" option of "${reusable.name}"`,
       'capabilities.keepsEventIds',
     );
   return {
-    ...withDefaults(WORKFLOWS_OPTIONS, options as WorkflowsOptions),
+    ...withDefaults(WORKFLOWS_OPTION_RULES, options as WorkflowsOptions),
     uninstantiatedWorkflows: unbound,
-    random: options[RANDOM_OVERRIDE],
-    minCachedEntries: options[MIN_CACHED_ENTRIES],
-    globalGuard: options[GLOBAL_GUARD],
-    stubs: options[STEP_STUBS] ?? (() => undefined),
+    random: options[RANDOM_TEST_HOOK],
+    minJournalEntriesToCache: options[MIN_CACHED_ENTRIES_TEST_HOOK],
+    globalGuard: options[DETERMINISM_GUARD_TEST_HOOK],
+    stepStubs: options[STEP_STUBS_TEST_HOOK] ?? (() => undefined),
   };
 }

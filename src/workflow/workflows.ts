@@ -4,7 +4,7 @@ import { openStore } from './open-store.js';
 import { WorkflowClient } from './workflow-client.js';
 import { runQuery } from './query.js';
 import type { ProgressEvent, ProgressOptions } from './worker/progress-feed.js';
-import { WorkflowMachine } from './workflow-machine.js';
+import { WorkflowEngine } from './workflow-machine.js';
 import { instantiateWorkflows } from './define/workflow-plans.js';
 import { resolveWorkflowsOptions, type ResolvedWorkflowsOptions, type WorkflowsOptions } from './workflows-options.js';
 
@@ -20,21 +20,21 @@ export class Workflows extends WorkflowClient {
    */
   static async start(options: WorkflowsOptions): Promise<Workflows> {
     const resolved = resolveWorkflowsOptions(options);
-    return internalsOf(resolved.runtime).whileStarting(() => Workflows.#open(resolved, options.resolve));
+    return internalsOf(resolved.runtime).reportAsStartingDuring(() => Workflows.#open(resolved, options.resolve));
   }
 
   static async #open(resolved: ResolvedWorkflowsOptions, resolve: WorkflowsOptions['resolve']): Promise<Workflows> {
-    const { resolvers, extend } = internalsOf(resolved.runtime);
-    const resolver = resolvers.share(resolve);
+    const { resolvers, addExtension } = internalsOf(resolved.runtime);
+    const resolver = resolvers.acquire(resolve);
     // Holds what must be closed on failure, until the runtime takes over.
     let opened: { close(): Promise<void> }[] = [resolver];
     try {
       const bound = await instantiateWorkflows(resolved.uninstantiatedWorkflows, resolver);
       const withStoreTime = await openStore(resolved.runtime, resolved.store);
       opened.push(resolved.store);
-      let machine!: WorkflowMachine;
-      await extend((context) => {
-        machine = new WorkflowMachine(resolved, bound, withStoreTime(context));
+      let machine!: WorkflowEngine;
+      await addExtension((context) => {
+        machine = new WorkflowEngine(resolved, bound, withStoreTime(context));
         opened = [];
         return machine;
       });
@@ -45,11 +45,11 @@ export class Workflows extends WorkflowClient {
     }
   }
 
-  readonly #machine: WorkflowMachine;
+  readonly #engine: WorkflowEngine;
 
-  private constructor({ runtime }: Pick<WorkflowsOptions, 'runtime'>, machine: WorkflowMachine) {
+  private constructor({ runtime }: Pick<WorkflowsOptions, 'runtime'>, machine: WorkflowEngine) {
     super(runtime, machine, (call) => runQuery(machine, call));
-    this.#machine = machine;
+    this.#engine = machine;
   }
 
   /**
@@ -57,6 +57,6 @@ export class Workflows extends WorkflowClient {
    * `{ kind: 'missed', count }`. Stops on `signal`, on `break`, or once the runtime has closed and the buffer is empty.
    */
   events(options: ProgressOptions = {}): AsyncIterableIterator<ProgressEvent> {
-    return this.#machine.feed.listen(options);
+    return this.#engine.feed.listen(options);
   }
 }

@@ -7,9 +7,9 @@ import { defaultsOf } from '../../src/core/base/option-table.js';
 import { DEFAULT_BACKOFF } from '../../src/core/outcome/backoff.js';
 import { BATCH_OPTIONS } from '../../src/core/handler/batch-handler.js';
 import { DELIVERY_PAUSE_OPTIONS } from '../../src/core/handler/delivery-pause.js';
-import { DEFAULT_TRANSACTIONAL } from '../../src/core/handler/transactional-options.js';
+import { DEFAULT_TRANSACTIONAL_OPTIONS } from '../../src/core/handler/transactional-options.js';
 import { deadLetterTopicName, defineHandler, retryTopicName, success, type HandlerOptions } from '../../src/index.js';
-import { DEFAULT_NEGATIVE_ACK_TRACKER } from '../../src/redelivery/negative-ack-options.js';
+import { NEGATIVE_ACK_TRACKER_DEFAULTS } from '../../src/redelivery/negative-ack-options.js';
 import { HANDLER_OPTIONS } from '../../src/runtime/plan/handler-options.js';
 import { planHandler, type HandlerPlan } from '../../src/runtime/plan/handler-plan.js';
 import { RUNTIME_OPTIONS, resolveRuntimeOptions } from '../../src/runtime/plan/runtime-options.js';
@@ -85,14 +85,14 @@ it.each<[string, string, object]>([
   ['options', 'exponentialBackoff', DEFAULT_BACKOFF],
   ['options', 'batch', defaultsOf(BATCH_OPTIONS)],
   ['options', 'deliveryPause', defaultsOf(DELIVERY_PAUSE_OPTIONS)],
-  ['options', 'transactional', DEFAULT_TRANSACTIONAL],
+  ['options', 'transactional', DEFAULT_TRANSACTIONAL_OPTIONS],
   ['options', 'Runtime.start', { ...runtimeDefaults, telemetry, attemptStore, outbox }],
   ['transports', 'wire', DEFAULT_WIRE_OPTIONS],
   ['workflows', 'Workflows.start', DEFAULT_WORKFLOWS_OPTIONS],
   ['wire-client', 'Publisher options', DEFAULT_WIRE_PUBLISHER],
   ['wire-client', 'Batching', DEFAULT_BATCHING],
   ['wire-client', 'Consumer options', DEFAULT_WIRE_SUBSCRIPTION],
-  ['wire-client', 'Building your own consumer', DEFAULT_NEGATIVE_ACK_TRACKER],
+  ['wire-client', 'Building your own consumer', NEGATIVE_ACK_TRACKER_DEFAULTS],
 ])('%s.md documents the actual defaults under "%s"', (page, heading, defaults) => {
   expect(documentedDefaults(page, heading)).toMatchObject(defaults);
 });

@@ -3,8 +3,8 @@ import { ERROR_CODES } from 'pulsework';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
-import { deadLetterMessage } from '../../src/core/outcome/dead-letter.js';
-import { retryLetterMessage } from '../../src/core/outcome/retry-letter.js';
+import { buildDeadLetterMessage } from '../../src/core/outcome/dead-letter.js';
+import { buildRetryLetterMessage } from '../../src/core/outcome/retry-letter.js';
 import { VERSION } from '../../src/core/base/version.js';
 import { codeSpans, firstColumn, sectionOf } from './markdown.js';
 import { ROOT, repositoryFiles, textOf } from './source-files.js';
@@ -55,8 +55,13 @@ it('the format reference lists exactly the properties of retry messages and dead
   const times = { firstFailureMs: 0, lastFailureMs: 0 };
   const where = { originTopic: id.topic, originId: '1:2:-1', handler: 'h', subscription: 's', host: 'x', processId: 1 };
   const why = { cause: 'poison', failure: { reason: 'declined', error }, attempt: 1, redact: undefined } as const;
-  const dead = deadLetterMessage(message, { ...where, ...why, ...times, maxMessageBytes: 1_000_000 });
-  const again = retryLetterMessage(message, undefined, { attempts: 1, delayMs: 1, now: 0, firstFailureMs: 0 });
+  const dead = buildDeadLetterMessage(message, { ...where, ...why, ...times, maxMessageBytes: 1_000_000 });
+  const again = buildRetryLetterMessage(message, undefined, {
+    failedAttemptCount: 1,
+    delayMs: 1,
+    now: 0,
+    firstFailureMs: 0,
+  });
   const listed = (heading: string): string[] =>
     firstColumn(sectionOf('docs/reference/message-formats.md', heading)).toSorted();
 

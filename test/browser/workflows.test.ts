@@ -3,8 +3,8 @@ import { days, retryAfter } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { createRecord } from '../../src/workflow/events/controller-record.js';
-import { EMPTY_SCHEDULE_STATE, SCHEDULE_PREFIX } from '../../src/workflow/schedules/schedule-state.js';
+import { createRecordIfAbsent } from '../../src/workflow/events/controller-record.js';
+import { EMPTY_SCHEDULE_STATE, SCHEDULE_RECORD_PREFIX } from '../../src/workflow/schedules/schedule-state.js';
 import { longHistory, storedRecord } from '../support/workflow/stored-workflows.js';
 import { MARKUP, expectAccessible, screenshots, useBrowser } from '../support/browser.js';
 import { confirmAction, openShop, retryFailedOrder, showsStatus } from '../support/workflow/dashboard-shop.js';
@@ -183,7 +183,7 @@ test('markup in heartbeats, updates and schedule errors is shown as text', async
   await page.getByText(`request ${MARKUP}`).waitFor();
 
   const state = { ...EMPTY_SCHEDULE_STATE, options: RARELY, paused: true, error: `rejected ${MARKUP}` };
-  await createRecord(store, { name: `${SCHEDULE_PREFIX}upload`, id: 'broken' }, state, 0, {
+  await createRecordIfAbsent(store, { name: `${SCHEDULE_RECORD_PREFIX}upload`, id: 'broken' }, state, 0, {
     'pulsework.controller': 'schedule',
   });
   await page.goto(`${board.url}#/schedules`);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { memoryOutbox } from 'pulsework/testing';
 import { sqliteEffects, type SqliteDatabase, type SqliteDatabaseClass } from 'pulsework/sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { sqliteConnection } from '../../src/stores/sqlite/database/sqlite-driver.js';
+import { toSqliteConnection } from '../../src/stores/sqlite/database/sqlite-driver.js';
 import type { MemoryOutboxTransaction } from '../../src/stores/memory/memory-outbox-store.js';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 import { EFFECT_STORE_CASES, type EffectPlace } from './effect-store-cases.js';
@@ -27,7 +27,7 @@ async function sqlitePlace(driver: SqliteDatabaseClass): Promise<EffectPlace> {
     rmSync(folder, { recursive: true });
   });
   database.exec('CREATE TABLE line (line TEXT)');
-  const connection = sqliteConnection(database);
+  const connection = toSqliteConnection(database);
   const store = sqliteEffects({ database });
   await store.open();
   return {

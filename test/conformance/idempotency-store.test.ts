@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { memoryIdempotencyStore, type IdempotencyStore } from 'pulsework';
 import type { SqliteDatabase, SqliteDatabaseClass } from 'pulsework/sqlite';
 import { describe, it } from 'vitest';
-import { SqliteIdempotencyKeys } from '../../src/stores/sqlite/application/sqlite-idempotency-store.js';
+import { SqliteIdempotencyStoreImpl } from '../../src/stores/sqlite/application/sqlite-idempotency-store.js';
 import { resolveSqliteTableOptions } from '../../src/stores/sqlite/application/sqlite-table-options.js';
 import { systemClock } from '../../src/system/system-clock.js';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
@@ -35,7 +35,7 @@ function sqlitePlace(driver: SqliteDatabaseClass, isGiven: boolean): Place {
   const path = join(folder, 'keys.db');
   const database = new driver(path);
   const options = resolveSqliteTableOptions('test', isGiven ? { database } : { path, driver }, systemClock);
-  const store = new SqliteIdempotencyKeys(options, '(SELECT now FROM clock)');
+  const store = new SqliteIdempotencyStoreImpl(options, '(SELECT now FROM clock)');
   return {
     store: storeWithClock(store, database),
     end: async () => {

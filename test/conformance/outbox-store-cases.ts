@@ -1,6 +1,6 @@
 // What every OutboxStore must do, as data: the contract of ports/outbox-store.ts.
 import { expect } from 'vitest';
-import { outboxRecord } from '../../src/core/records/outbox-record.js';
+import { encodeOutboxRecord } from '../../src/core/records/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxStore } from '../../src/ports/outbox-store.js';
 
 export interface OutboxPlace {
@@ -28,7 +28,7 @@ export interface OutboxStoreCase {
 const NOW_MS = Date.UTC(2026, 0, 1);
 
 function record(topic: string, key: string | undefined, text = '') {
-  return outboxRecord(topic, { payload: new TextEncoder().encode(text), key, properties: { text } });
+  return encodeOutboxRecord(topic, { payload: new TextEncoder().encode(text), key, properties: { text } });
 }
 
 async function add(place: OutboxPlace, ...rows: readonly (readonly [topic: string, key?: string])[]): Promise<void> {
@@ -69,15 +69,15 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
   {
     name: 'returns committed rows unchanged and in order, and no rolled-back rows',
     run: async (place) => {
-      const bytes = outboxRecord('bytes', {
+      const bytes = encodeOutboxRecord('bytes', {
         payload: new Uint8Array([0, 255, 1]),
         key: new Uint8Array([0, 1]),
         properties: { 'a\u0000b': '\ud800', __proto__: 'x' },
         eventTimeMs: 5,
         deliverAtMs: 6,
       });
-      const nothing = outboxRecord('tombstones', { payload: null, key: 'k\u0000', properties: {} });
-      const empty = outboxRecord('empty', { payload: new Uint8Array(0), properties: {} });
+      const nothing = encodeOutboxRecord('tombstones', { payload: null, key: 'k\u0000', properties: {} });
+      const empty = encodeOutboxRecord('empty', { payload: new Uint8Array(0), properties: {} });
       const kept = await place.begin();
       await place.store.append(kept.tx, [bytes, nothing]);
       await place.store.append(kept.tx, [empty]);

@@ -20,7 +20,7 @@ import {
 } from '../../src/index.js';
 import { CachedRead } from '../../src/operations/monitor/cached-read.js';
 import { Monitor } from '../../src/operations/monitor/monitor.js';
-import { statsReader, type ReadStats } from '../../src/operations/monitor/topic-stats.js';
+import { createStatsReader, type TopicStatsReader } from '../../src/operations/monitor/topic-stats.js';
 import type { HandlerDetail, Overview } from '../../src/operations/monitor/types.js';
 import { planStart } from '../../src/runtime/plan/start-checks.js';
 import { FakeClock } from '../../src/testing.js';
@@ -182,7 +182,7 @@ it('the handler status reports a backlog that keeps growing, but not a single bu
 function standaloneMonitor(world: World, handler: HandlerDefinition): Monitor {
   const plan = planStart({ transport: embedded({ broker: world.broker }), clock: world.clock, handlers: [handler] });
   return new Monitor({
-    application: () => plan,
+    getStartPlan: () => plan,
     runners: () => [],
     worker: undefined,
     countDeadLetters: async () => [],
@@ -203,7 +203,7 @@ it.each([
       await world.publish('orders', n);
       await world.clock.advanceBy(3_000).then(() => monitor.overview());
     }
-    return (await monitor.handler('charge'))?.status.label;
+    return (await monitor.handlerDetail('charge'))?.status.label;
   };
 
   expect(await statusAfter30Seconds()).toBe('Connected');
@@ -231,7 +231,7 @@ it('a standalone dashboard detects a stuck subscription and ignores delayed mess
   const monitor = standaloneMonitor(world, handler);
   const statusAfterAMinute = async (): Promise<string | undefined> => {
     for (let n = 0; n < 6; n++) await world.clock.advanceBy(10_000).then(() => monitor.overview());
-    return (await monitor.handler('charge'))?.status.label;
+    return (await monitor.handlerDetail('charge'))?.status.label;
   };
 
   await world.publish('orders', 1, { deliverAtMs: world.clock.now() + 3_600_000 });
@@ -250,7 +250,7 @@ it('the admin API reader explains a denied request, and aborts an unanswered one
   });
   onTestFinished(() => transport.close().then(() => void server.close()));
   const closing = new AbortController();
-  const read = statsReader(transport, closing.signal) as ReadStats;
+  const read = createStatsReader(transport, closing.signal) as TopicStatsReader;
 
   await expect(read('persistent://a/b/denied')).rejects.toThrow('HTTP 403; allow the role to read');
   server.once('request', () => closing.abort());

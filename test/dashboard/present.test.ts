@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { formatAge, formatBytes, formatDuration } from '../../dashboard-ui/frame/format.js';
-import { Previews } from '../../src/dashboard/http/previews.js';
+import { ValuePreviewCache } from '../../src/dashboard/http/previews.js';
 import { previewText, renderValue } from '../../src/dashboard/present.js';
 import { parseLossless } from '../../src/schemas/lossless-json-codec.js';
 
@@ -75,7 +75,7 @@ it('renderValue renders a 5 MB string of escaped characters', () => {
 });
 
 it('a preview is redacted again only when the value or the rule has changed', async () => {
-  const previews = new Previews();
+  const previews = new ValuePreviewCache();
   const redact = vi.fn((text: string) => text);
   const value = Buffer.from('first value');
   await previews.previewOf('link', value, redact, 5);

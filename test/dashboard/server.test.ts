@@ -22,9 +22,9 @@ async function startServer(options: DashboardOptions = {}) {
   const { logger, lines } = recordedLog();
   const removed: string[] = [];
   const routes = [
-    getRoute('item', ({ present, text }) => present('payload', LONG + text('id'), [/secret-\d+/])),
-    postRoute('remove', 'remove an item', ({ text, log }) => {
-      log({ id: text('id') });
+    getRoute('item', ({ createPreview, text }) => createPreview('payload', LONG + text('id'), [/secret-\d+/])),
+    postRoute('remove', 'remove an item', ({ text, addLogFields }) => {
+      addLogFields({ id: text('id') });
       removed.push(text('id'));
     }),
   ];

@@ -133,7 +133,7 @@ test('the overview summarizes the workflows that need attention, with capped cou
   const failed = { status: 'failed', error: { name: 'Error', message: 'bad secret' } } as const;
   for (let n = 0; n < 40; n++)
     await store.restore!({ record: storedRecord(n < 2 ? 'parcel' : 'order', n, failed), journal: [] });
-  expect(await new WorkflowOperations(runtime).attention()).toMatchObject([
+  expect(await new WorkflowOperations(runtime).listProblemGroups()).toMatchObject([
     { workflow: 'order', status: 'failed', count: 20, isCapped: true, reason: 'bad [redacted]' },
     { workflow: 'parcel', status: 'failed', count: 2, isCapped: false },
   ]);

@@ -1,7 +1,7 @@
 // Copies of messages, such as those of the consumer's dead letter policy, keep their schema.
 import { expect, vi } from 'vitest';
 import { avroCodec } from '../../src/avro.js';
-import { CopyPublisher } from '../../src/core/client/message-copies.js';
+import { MessageCopyPublisher } from '../../src/core/client/message-copies.js';
 import { tailTopic } from '../../src/operations.js';
 import { int8Codec } from '../../src/schemas.js';
 import { wire } from '../../src/wire.js';
@@ -47,9 +47,9 @@ test('a second worker can dead-letter a message whose schema has an invalid defa
   const codec = avroCodec({ type: 'record', name: 'R', fields: [{ name: 'n', type: ['null', 'int'], default: 1 }] });
   const copy = { payload: codec.encode({ n: 2 }), properties: {}, schema: codec.pulsar.schema };
 
-  for (const copies of [new CopyPublisher(transport), new CopyPublisher(transport)])
+  for (const copies of [new MessageCopyPublisher(transport), new MessageCopyPublisher(transport)])
     await (
-      await copies.prepare(topic, copy, { subscription: 's' })
+      await copies.preparePublish(topic, copy, { subscription: 's' })
     )();
 
   const payloads: unknown[] = [];

@@ -49,7 +49,7 @@ test.for([
     const name = `skipped-${repeatTransactionOutcomes}`;
     const { move, read } = await worker(broker, name, { repeatTransactionOutcomes });
     const coordinators = TransactionCoordinators.prototype;
-    vi.spyOn(coordinators, 'choose').mockResolvedValue(0);
+    vi.spyOn(coordinators, 'chooseCoordinatorId').mockResolvedValue(0);
     vi.spyOn(coordinators, 'addPartition').mockResolvedValueOnce();
     vi.spyOn(coordinators, 'addSubscription').mockResolvedValueOnce();
     vi.spyOn(coordinators, 'commit').mockImplementationOnce(async function (this: TransactionCoordinators, id) {

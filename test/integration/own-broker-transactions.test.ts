@@ -41,7 +41,7 @@ async function coordinatorsOf(broker: RealPulsar) {
   const context = createWireContext(options);
   const { pool } = context;
   const coordinators = new TransactionCoordinators(context);
-  const begin = (timeoutMs: number) => coordinators.open(0, timeoutMs);
+  const begin = (timeoutMs: number) => coordinators.beginTransaction(0, timeoutMs);
   return { coordinators, begin, [Symbol.asyncDispose]: () => pool.close() };
 }
 

@@ -14,7 +14,7 @@ const LEASE = { nowMs: 0, leaseMs: 60_000 };
 /** Its clock is a row, set to the time of each call. */
 async function storeWithClock({ pool, schema }: PostgresPlace): Promise<IdempotencyStore> {
   const database = new PostgresDatabase({ pool, schema, clock: systemClock });
-  await database.ready();
+  await database.ensureMigrated();
   await pool.query(`CREATE TABLE ${schema}.clock AS SELECT now() AS at`);
   const store = new PostgresIdempotencyStore(database, schema, `(SELECT at FROM ${schema}.clock)`);
   const moveTo = ({ nowMs }: { readonly nowMs: number }) =>

@@ -2,7 +2,7 @@
 import { systemClock } from 'pulsework';
 import { describe, expect } from 'vitest';
 import type { OutboxLead } from '../../src/ports/outbox-store.js';
-import { outboxRecord } from '../../src/core/records/outbox-record.js';
+import { encodeOutboxRecord } from '../../src/core/records/outbox-record.js';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
 import { PostgresOutboxStore } from '../../src/stores/postgres/postgres-outbox-store.js';
 import { OUTBOX_STORE_CASES, type OutboxPlace } from '../conformance/outbox-store-cases.js';
@@ -63,7 +63,7 @@ describe('an outbox store (postgres)', () => {
     });
 });
 
-const record = (key: string) => outboxRecord('t', { payload: null, key, properties: {} });
+const record = (key: string) => encodeOutboxRecord('t', { payload: null, key, properties: {} });
 
 test('the outbox keeps per-key commit order when the writers of a key exclude each other', async ({ postgres }) => {
   const { pool, schema } = postgres;

@@ -11,10 +11,10 @@ import {
 } from 'pulsework/postgres';
 import { describe, expect, onTestFinished } from 'vitest';
 import {
-  KEY,
-  startAndAcquire,
-  entry,
-  writeOf,
+  WORKFLOW_KEY,
+  startAndAcquireLease,
+  createStepJournalEntry,
+  createWorkflowWrite,
 } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
@@ -73,8 +73,11 @@ describe('behind PgBouncer', () => {
     expect(claim.kind).toBe('recorded');
     const workflows = postgresWorkflowStore({ pool, schema });
     await workflows.open();
-    await workflows.write(KEY, writeOf(await startAndAcquire(workflows), { entries: [entry(0)] }));
-    expect((await workflows.read(KEY))?.journal).toEqual([entry(0)]);
+    await workflows.write(
+      WORKFLOW_KEY,
+      createWorkflowWrite(await startAndAcquireLease(workflows), { entries: [createStepJournalEntry(0)] }),
+    );
+    expect((await workflows.read(WORKFLOW_KEY))?.journal).toEqual([createStepJournalEntry(0)]);
     await workflows.close();
     expect((await pool.query(state)).rows).toEqual(before);
 

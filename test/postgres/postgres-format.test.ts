@@ -36,16 +36,16 @@ test('eight stores that start concurrently create the schema once and all work',
 test('eight concurrent upgrades migrate the schema once and keep its data', async ({ postgres }) => {
   const { pool, schema } = postgres;
   await postgresIdempotencyStore({ pool, schema }).claim('kept', 'one', LEASE);
-  await Promise.all(Array.from({ length: 8 }, () => database(postgres, LATER).ready()));
+  await Promise.all(Array.from({ length: 8 }, () => database(postgres, LATER).ensureMigrated()));
 
   expect((await pool.query(`SELECT x FROM ${schema}.later`)).rows).toEqual([{ x: 'kept' }]);
 });
 
 test('a schema with a newer format is rejected with both versions named, and left unchanged', async ({ postgres }) => {
-  await database(postgres, LATER).ready();
+  await database(postgres, LATER).ensureMigrated();
   const before = await tablesIn(postgres);
 
-  await expect(database(postgres).ready()).rejects.toMatchObject({
+  await expect(database(postgres).ensureMigrated()).rejects.toMatchObject({
     code: 'STORE_FORMAT_UNKNOWN',
     message: expect.stringContaining(
       `it has format version ${LATER.length}, but this Pulsework release supports up to version ${MIGRATIONS.length}`,
@@ -58,7 +58,7 @@ test("another application's schema is rejected and left unchanged", async ({ pos
   const { pool, schema } = postgres;
   await pool.query(`CREATE SCHEMA ${schema}; CREATE TABLE ${schema}.theirs (x integer)`);
 
-  await expect(database(postgres).ready()).rejects.toMatchObject({
+  await expect(database(postgres).ensureMigrated()).rejects.toMatchObject({
     code: 'STORE_FORMAT_UNKNOWN',
     message: expect.stringContaining('tables that Pulsework did not create') as string,
   });
@@ -67,21 +67,21 @@ test("another application's schema is rejected and left unchanged", async ({ pos
 
 test('an existing empty schema is used', async ({ postgres }) => {
   await postgres.pool.query(`CREATE SCHEMA ${postgres.schema}`);
-  await database(postgres).ready();
+  await database(postgres).ensureMigrated();
 
   expect(await tablesIn(postgres)).toContain('idempotency');
 });
 
 test('a failed migration leaves the old schema unchanged and can be retried', async ({ postgres }) => {
-  await database(postgres).ready();
+  await database(postgres).ensureMigrated();
   const before = await tablesIn(postgres);
   const onceThereIsAKey = 'SELECT 1 / count(*) FROM idempotency';
   const failing = database(postgres, [...MIGRATIONS, `CREATE TABLE half (x integer); ${onceThereIsAKey}`]);
-  await expect(failing.ready()).rejects.toMatchObject({ code: 'STORE_FAILED' });
+  await expect(failing.ensureMigrated()).rejects.toMatchObject({ code: 'STORE_FAILED' });
   expect(await tablesIn(postgres)).toEqual(before);
 
   await postgresIdempotencyStore({ pool: postgres.pool, schema: postgres.schema }).claim('k', 'one', LEASE);
-  await failing.ready();
+  await failing.ensureMigrated();
   expect(await tablesIn(postgres)).toContain('half');
 });
 
@@ -95,7 +95,7 @@ test('a process that dies while creating the schema leaves nothing, and the next
   await dying.query('SELECT pg_advisory_xact_lock(hashtext($1))', [`pulsework migrations of ${schema}`]);
   await dying.query(`CREATE SCHEMA ${schema}; CREATE TABLE ${schema}.format (version integer)`);
   const pid = (await dying.query<{ pid: number }>('SELECT pg_backend_pid() AS pid')).rows[0]?.pid;
-  const next = database(postgres).ready();
+  const next = database(postgres).ensureMigrated();
   await postgres.waiting(1);
   await pool.query('SELECT pg_terminate_backend($1)', [pid]);
   await next;
@@ -106,7 +106,7 @@ test('a process that dies while creating the schema leaves nothing, and the next
 
 test('a role without DDL rights can use existing tables', async ({ postgres }) => {
   const { pool, schema } = postgres;
-  await database(postgres).ready();
+  await database(postgres).ensureMigrated();
   const { role, url } = await postgres.newRole();
   await pool.query(`GRANT USAGE ON SCHEMA ${schema} TO ${role};
     GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA ${schema} TO ${role}`);

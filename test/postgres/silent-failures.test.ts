@@ -15,12 +15,12 @@ import { FakeClock } from 'pulsework/testing';
 import { describe, expect, onTestFinished } from 'vitest';
 import { deferred } from '../../src/core/base/waits.js';
 import { beginWithLocksSql } from '../../src/stores/postgres/workflow-groups.js';
-import { workflowKey } from '../../src/stores/postgres/workflow-rows.js';
+import { toWorkflowIndexKey } from '../../src/stores/postgres/workflow-rows.js';
 import {
-  KEY,
-  startAndAcquire,
-  entry,
-  writeOf,
+  WORKFLOW_KEY,
+  startAndAcquireLease,
+  createStepJournalEntry,
+  createWorkflowWrite,
 } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
@@ -88,9 +88,9 @@ describe('a worker whose connection goes silent', () => {
     'workflow calls': async (options) => {
       const store = postgresWorkflowStore(options);
       await store.open();
-      await store.append(KEY, { eventId: 'early', kind: 'signal', name: 'paid' }, { nowMs: 0, keepMs: 1 });
+      await store.append(WORKFLOW_KEY, { eventId: 'early', kind: 'signal', name: 'paid' }, { nowMs: 0, keepMs: 1 });
       const outgoing = [{ messageId: '1', message: { topic: 'persistent://a/b/c', payload: null, properties: {} } }];
-      await store.write(KEY, writeOf(await startAndAcquire(store), { outgoing }));
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(await startAndAcquireLease(store), { outgoing }));
       await store.takeOutgoing({ ...LEASE, limit: 1 });
     },
   };
@@ -129,7 +129,13 @@ describe('a worker whose connection goes silent', () => {
     const { proxy, name, options } = await proxied(postgres);
     const store = postgresWorkflowStore(options);
     await store.open();
-    await store.write(KEY, writeOf(await startAndAcquire(store), { entries: [entry(0)], release: { seen: 0 } }));
+    await store.write(
+      WORKFLOW_KEY,
+      createWorkflowWrite(await startAndAcquireLease(store), {
+        entries: [createStepJournalEntry(0)],
+        release: { seen: 0 },
+      }),
+    );
     await postgres.pool.query(`UPDATE ${postgres.schema}.workflow_entry SET entry = repeat('1', 30000000)`);
     // A new connection prepares the statement again.
     (await options.pool.connect()).release(true);
@@ -140,7 +146,7 @@ describe('a worker whose connection goes silent', () => {
       sent.resolve();
       return text.replace(`'tcp_user_timeout', '30000'`, `'tcp_user_timeout', '  500'`);
     };
-    store.acquire(KEY, LEASE).catch(() => undefined);
+    store.acquire(WORKFLOW_KEY, LEASE).catch(() => undefined);
     await sent.promise;
 
     await expect.poll(() => countOf(postgres, 'pg_stat_activity WHERE true', name)).toBe(0);
@@ -155,11 +161,11 @@ describe('a worker whose connection goes silent', () => {
       return text;
     };
     healthy.proxy.onRequest = (text) => text.replace('lock_timeout = 5000', 'lock_timeout =   50');
-    startAndAcquire(first).catch(() => undefined);
+    startAndAcquireLease(first).catch(() => undefined);
     const locks = `pg_locks JOIN pg_stat_activity USING (pid) WHERE locktype = 'advisory'`;
     await expect.poll(() => countOf(postgres, locks, lost.name)).toBe(1);
 
-    await expect(startAndAcquire(second)).rejects.toMatchObject({ code: 'STORE_LOCKED' });
+    await expect(startAndAcquireLease(second)).rejects.toMatchObject({ code: 'STORE_LOCKED' });
   });
 
   test("does not block the limiter's start, which every limited workflow repeats", async ({
@@ -171,7 +177,7 @@ describe('a worker whose connection goes silent', () => {
     const start = () => store.start(limiter, { version: 1, input: null, seed: 's', attributes: {} }, 0);
     expect(await start()).toBe(true);
     const holder = await pool.connect();
-    await holder.query(beginWithLocksSql(schema, [workflowKey(limiter)]));
+    await holder.query(beginWithLocksSql(schema, [toWorkflowIndexKey(limiter)]));
 
     expect(await start()).toBe(false);
     holder.release(true);
@@ -253,7 +259,7 @@ describe('a live worker', () => {
     await (await begin(postgresEffects(options))).commit(DONE);
     const store = postgresWorkflowStore(options);
     await store.open();
-    await startAndAcquire(store);
+    await startAndAcquireLease(store);
 
     expect(await settings()).toEqual(before);
   });

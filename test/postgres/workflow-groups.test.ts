@@ -4,7 +4,7 @@ import { FakeClock } from 'pulsework/testing';
 import { memoryWorkflowStore, type WorkflowKey, type WorkflowStore, type WorkflowWrite } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { beginWithLocksSql } from '../../src/stores/postgres/workflow-groups.js';
-import { workflowKey } from '../../src/stores/postgres/workflow-rows.js';
+import { toWorkflowIndexKey } from '../../src/stores/postgres/workflow-rows.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 import { gate } from '../support/workflow/fleet-tools.js';
@@ -106,7 +106,7 @@ test.for([
 test('a locked workflow row or key does not block other workflows', async ({ postgres: { pool, schema } }) => {
   const store = await leased(pool, schema);
   const holder = await pool.connect();
-  await holder.query(beginWithLocksSql(schema, [workflowKey(keyOf(1))]));
+  await holder.query(beginWithLocksSql(schema, [toWorkflowIndexKey(keyOf(1))]));
   await holder.query(`SELECT 1 FROM ${schema}.workflow WHERE id = 'a' FOR UPDATE`);
   const blocked = Promise.all([store.write(A, WRITE), store.start(keyOf(1), NEW, 0)]);
 

@@ -3,7 +3,11 @@ import { readFileSync } from 'node:fs';
 import { defineWorkflow, type Flow, type WorkflowHistory } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import { JOURNAL_FORMAT, formatMarker, formatOfMarker } from '../../src/core/records/workflow-journal.js';
+import {
+  JOURNAL_FORMAT_VERSION,
+  createFormatVersionEntry,
+  readFormatVersion,
+} from '../../src/core/records/workflow-journal.js';
 import { eventually, onEveryStore, type Fleet } from '../support/workflow/every-store.js';
 import { FORMAT_1_WORKFLOWS } from '../support/workflow/format-1-workflows.js';
 
@@ -42,7 +46,10 @@ onEveryStore('format 1 histories keep their results and are upgraded only when n
     const handle = workflows.handle(name, '1');
     if (name !== 'billing') await handle.signal('go');
     const result = await handle.result().catch((error: unknown) => (error as { code: string }).code);
-    ends[name] = { result, markers: (await handle.history()).journal.flatMap((entry) => formatOfMarker(entry) ?? []) };
+    ends[name] = {
+      result,
+      markers: (await handle.history()).journal.flatMap((entry) => readFormatVersion(entry) ?? []),
+    };
   }
 
   expect(ends).toEqual({
@@ -58,7 +65,10 @@ onEveryStore('format 1 histories keep their results and are upgraded only when n
 onEveryStore('a journal in a newer format blocks the workflow', async (fleet) => {
   const newer = histories
     .slice(0, 1)
-    .map((history) => ({ ...history, journal: [...history.journal, formatMarker(JOURNAL_FORMAT + 1, 0)] }));
+    .map((history) => ({
+      ...history,
+      journal: [...history.journal, createFormatVersionEntry(JOURNAL_FORMAT_VERSION + 1, 0)],
+    }));
   const workflows = await workerWith(fleet, newer);
 
   await eventually(async () => (await workflows.describe('keys', '1'))?.error?.message).toContain(

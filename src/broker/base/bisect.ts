@@ -1,7 +1,7 @@
 // Binary search.
 
 /** Binary search for the first index at which `holds` is true. Returns `length` if there is none. */
-export function firstIndex(length: number, holds: (index: number) => boolean): number {
+export function bisectFirstIndex(length: number, holds: (index: number) => boolean): number {
   let low = 0;
   let high = length;
   while (low < high) {

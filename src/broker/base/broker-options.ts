@@ -1,7 +1,7 @@
 // The limits of the embedded broker, with the values of a Pulsar broker where it has the same one.
 import { describeValue } from '../../core/base/errors.js';
 import {
-  checkValues,
+  checkKnownOptionValues,
   defaultsOf,
   option,
   optionNames,
@@ -129,7 +129,7 @@ export function resolveBrokerOptions(options: BrokerOptions): ResolvedBrokerOpti
     check.problem(`"clock" must be a Clock, got ${describeValue(clock)}`);
   check.methods('store', store, ['append', 'acknowledge'], 'omit it to keep all data in memory');
   check.methods('pendingAcks', pendingAcks, ['open'], 'omit it to disable transactions');
-  checkValues(BROKER_OPTIONS, options, check);
+  checkKnownOptionValues(BROKER_OPTIONS, options, check);
   const entries = Number(maxLedgerEntries ?? 0);
   if (entries > MAX_LEDGER_ENTRIES)
     check.problem(`"maxLedgerEntries" must be at most ${MAX_LEDGER_ENTRIES}, got ${entries}`);

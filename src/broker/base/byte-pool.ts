@@ -1,9 +1,9 @@
 // Pools copies of small byte arrays. A separate array is about ten times slower to allocate and adds 100 bytes. Blocks
 // are the size of Node's buffer pool, so a long-lived copy retains at most 8 KiB.
 
-const BLOCK_BYTES = 8 * 1024;
+const POOL_BLOCK_BYTES = 8 * 1024;
 /** Pooling larger arrays would waste too much of a block. */
-const MAX_POOLED_BYTES = BLOCK_BYTES / 4;
+const MAX_POOLED_ARRAY_BYTES = POOL_BLOCK_BYTES / 4;
 
 /** The location of a copy in the pool. */
 export interface PooledBytes {
@@ -12,7 +12,7 @@ export interface PooledBytes {
 }
 
 export class BytePool {
-  #block = new Uint8Array(0);
+  #currentBlock = new Uint8Array(0);
   #usedBytes = 0;
 
   /** Returns a copy that does not overlap `bytes` or any other copy. */
@@ -24,14 +24,14 @@ export class BytePool {
   /** Copies the bytes for callers that create the array view lazily. */
   place(bytes: Uint8Array): PooledBytes {
     const { length } = bytes;
-    if (length > MAX_POOLED_BYTES) return { block: new Uint8Array(bytes), offset: 0 };
-    if (this.#usedBytes + length > this.#block.length) {
-      this.#block = new Uint8Array(BLOCK_BYTES);
+    if (length > MAX_POOLED_ARRAY_BYTES) return { block: new Uint8Array(bytes), offset: 0 };
+    if (this.#usedBytes + length > this.#currentBlock.length) {
+      this.#currentBlock = new Uint8Array(POOL_BLOCK_BYTES);
       this.#usedBytes = 0;
     }
     const offset = this.#usedBytes;
-    this.#block.set(bytes, offset);
+    this.#currentBlock.set(bytes, offset);
     this.#usedBytes += length;
-    return { block: this.#block, offset };
+    return { block: this.#currentBlock, offset };
   }
 }

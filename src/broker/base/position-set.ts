@@ -5,11 +5,11 @@ const BITS_PER_WORD = 32;
 const ALL_BITS_SET = -1;
 
 export class PositionSet {
-  readonly #words = new Map<number, number>();
+  readonly #bitWordByIndex = new Map<number, number>();
   /** Indexes of the words with at least one bit set, excluding the first word. */
-  #nonEmptyWords: PositionSet | undefined;
+  #nonEmptyWordIndexes: PositionSet | undefined;
   /** Indexes of the words with all bits set, excluding the first word. */
-  #fullWords: PositionSet | undefined;
+  #fullWordIndexes: PositionSet | undefined;
   #size = 0;
 
   get size(): number {
@@ -17,24 +17,24 @@ export class PositionSet {
   }
 
   get first(): number | undefined {
-    return this.#size === 0 ? undefined : this.next(0);
+    return this.#size === 0 ? undefined : this.firstAtOrAfter(0);
   }
 
   has(position: number): boolean {
-    return this.#size > 0 && (this.#word(wordIndexOf(position)) & bitMaskOf(position)) !== 0;
+    return this.#size > 0 && (this.#wordAt(wordIndexOf(position)) & bitMaskOf(position)) !== 0;
   }
 
   /** Returns false if the position was already in the set. */
   add(position: number): boolean {
     const index = wordIndexOf(position);
-    const word = this.#word(index);
+    const word = this.#wordAt(index);
     const added = word | bitMaskOf(position);
     if (added === word) return false;
     this.#size += 1;
-    this.#words.set(index, added);
+    this.#bitWordByIndex.set(index, added);
     if (index === 0) return true;
-    if (word === 0) (this.#nonEmptyWords ??= new PositionSet()).add(index);
-    if (added === ALL_BITS_SET) (this.#fullWords ??= new PositionSet()).add(index);
+    if (word === 0) (this.#nonEmptyWordIndexes ??= new PositionSet()).add(index);
+    if (added === ALL_BITS_SET) (this.#fullWordIndexes ??= new PositionSet()).add(index);
     return true;
   }
 
@@ -53,58 +53,58 @@ export class PositionSet {
   }
 
   /** Returns the first position at or after `from` that is in the set. */
-  next(from: number): number | undefined {
+  firstAtOrAfter(from: number): number | undefined {
     const index = wordIndexOf(from);
-    const here = this.#word(index) & maskFrom(from);
-    if (here !== 0) return index * BITS_PER_WORD + lowestBit(here);
-    const later = this.#nonEmptyWords?.next(index + 1);
-    return later === undefined ? undefined : later * BITS_PER_WORD + lowestBit(this.#word(later));
+    const here = this.#wordAt(index) & maskOfBitsAtOrAbove(from);
+    if (here !== 0) return index * BITS_PER_WORD + lowestSetBitIndex(here);
+    const later = this.#nonEmptyWordIndexes?.firstAtOrAfter(index + 1);
+    return later === undefined ? undefined : later * BITS_PER_WORD + lowestSetBitIndex(this.#wordAt(later));
   }
 
   /** Returns the first position at or after `from` that is not in the set. */
-  nextMissing(from: number): number {
+  firstMissingAtOrAfter(from: number): number {
     if (this.#size === 0) return from;
     const index = wordIndexOf(from);
-    const missing = ~this.#word(index) & maskFrom(from);
-    if (missing !== 0) return index * BITS_PER_WORD + lowestBit(missing);
-    const later = this.#fullWords?.nextMissing(index + 1) ?? index + 1;
-    return later * BITS_PER_WORD + lowestBit(~this.#word(later));
+    const missing = ~this.#wordAt(index) & maskOfBitsAtOrAbove(from);
+    if (missing !== 0) return index * BITS_PER_WORD + lowestSetBitIndex(missing);
+    const later = this.#fullWordIndexes?.firstMissingAtOrAfter(index + 1) ?? index + 1;
+    return later * BITS_PER_WORD + lowestSetBitIndex(~this.#wordAt(later));
   }
 
   /** Removes the inclusive range. */
   removeRange(from: number, to: number): void {
-    for (let at = this.next(from); at !== undefined && at <= to; at = this.next(at)) {
+    for (let at = this.firstAtOrAfter(from); at !== undefined && at <= to; at = this.firstAtOrAfter(at)) {
       const index = wordIndexOf(at);
       const bitsBehind = Math.max(0, (index + 1) * BITS_PER_WORD - 1 - to);
-      this.#clearBits(index, maskFrom(at) & (ALL_BITS_SET >>> bitsBehind));
+      this.#clearBits(index, maskOfBitsAtOrAbove(at) & (ALL_BITS_SET >>> bitsBehind));
     }
   }
 
   clear(): void {
-    this.#words.clear();
-    this.#nonEmptyWords = undefined;
-    this.#fullWords = undefined;
+    this.#bitWordByIndex.clear();
+    this.#nonEmptyWordIndexes = undefined;
+    this.#fullWordIndexes = undefined;
     this.#size = 0;
   }
 
   /** In ascending order. */
   *[Symbol.iterator](): Generator<number> {
-    for (let at = this.next(0); at !== undefined; at = this.next(at + 1)) yield at;
+    for (let at = this.firstAtOrAfter(0); at !== undefined; at = this.firstAtOrAfter(at + 1)) yield at;
   }
 
-  #word(index: number): number {
-    return this.#words.get(index) ?? 0;
+  #wordAt(index: number): number {
+    return this.#bitWordByIndex.get(index) ?? 0;
   }
 
   #clearBits(index: number, bits: number): void {
-    const word = this.#word(index);
+    const word = this.#wordAt(index);
     const left = word & ~bits;
-    this.#size -= bitCount(word & bits);
-    if (left === 0) this.#words.delete(index);
-    else this.#words.set(index, left);
+    this.#size -= countSetBits(word & bits);
+    if (left === 0) this.#bitWordByIndex.delete(index);
+    else this.#bitWordByIndex.set(index, left);
     if (index === 0) return;
-    if (word === ALL_BITS_SET) this.#fullWords?.delete(index);
-    if (left === 0) this.#nonEmptyWords?.delete(index);
+    if (word === ALL_BITS_SET) this.#fullWordIndexes?.delete(index);
+    if (left === 0) this.#nonEmptyWordIndexes?.delete(index);
   }
 }
 
@@ -117,16 +117,16 @@ function bitMaskOf(position: number): number {
 }
 
 /** The bit of this position and those above it. */
-function maskFrom(position: number): number {
+function maskOfBitsAtOrAbove(position: number): number {
   return ALL_BITS_SET << (position % BITS_PER_WORD);
 }
 
 /** Returns the index of the lowest set bit. `word` must not be 0. */
-function lowestBit(word: number): number {
+function lowestSetBitIndex(word: number): number {
   return 31 - Math.clz32(word & -word);
 }
 
-function bitCount(word: number): number {
+function countSetBits(word: number): number {
   const pairs = word - ((word >>> 1) & 0x55555555);
   const fours = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
   return Math.imul((fours + (fours >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;

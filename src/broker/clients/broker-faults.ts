@@ -28,7 +28,7 @@ export interface DeliveryFaults {
   readonly disconnects: boolean;
 }
 
-export interface ConnectionTarget {
+export interface TopicAndSubscription {
   /** Full name, with its partition. */
   readonly topic: string;
   readonly subscription: string;
@@ -48,7 +48,7 @@ export class BrokerFaults {
     const injection = new FaultInjection({ ...resolved, topics: resolved.topics?.map(fullName) });
     this.#injections = [...this.#injections, injection];
     return {
-      counts: injection.counts,
+      counts: injection.countByFault,
       end: () => {
         this.#injections = this.#injections.filter((other) => other !== injection);
       },
@@ -56,28 +56,28 @@ export class BrokerFaults {
   }
 
   /** Returns undefined if no fault applies. */
-  drawDeliveryFaults({ topic, subscription }: ConnectionTarget): DeliveryFaults | undefined {
+  drawDeliveryFaults({ topic, subscription }: TopicAndSubscription): DeliveryFaults | undefined {
     let delayMs = 0;
     let disconnects = false;
     const copiesAfterMs: number[] = [];
     for (const injection of this.#injections) {
       if (!injection.appliesTo(topic, subscription)) continue;
-      const silentMs = injection.rollFault('drop');
+      const silentMs = injection.rollFaultDurationMs('drop');
       if (silentMs !== undefined) return { silentMs, delayMs: 0, copiesAfterMs: [], disconnects: false };
-      delayMs += injection.rollFault('delay') ?? 0;
-      const copy = injection.rollFault('duplicate');
+      delayMs += injection.rollFaultDurationMs('delay') ?? 0;
+      const copy = injection.rollFaultDurationMs('duplicate');
       if (copy !== undefined) copiesAfterMs.push(copy);
-      if (!disconnects) disconnects = injection.rollFault('disconnect') !== undefined;
+      if (!disconnects) disconnects = injection.rollFaultDurationMs('disconnect') !== undefined;
     }
     if (delayMs === 0 && !disconnects && copiesAfterMs.length === 0) return undefined;
     return { silentMs: undefined, delayMs, copiesAfterMs, disconnects };
   }
 
   /** Returns the delay of an ack receipt, in milliseconds. */
-  drawReceiptDelay({ topic, subscription }: ConnectionTarget): number {
+  drawReceiptDelay({ topic, subscription }: TopicAndSubscription): number {
     let lateMs = 0;
     for (const injection of this.#injections)
-      if (injection.appliesTo(topic, subscription)) lateMs += injection.rollFault('slowAcknowledge') ?? 0;
+      if (injection.appliesTo(topic, subscription)) lateMs += injection.rollFaultDurationMs('slowAcknowledge') ?? 0;
     return lateMs;
   }
 
@@ -100,14 +100,14 @@ export function injectedConnectionLoss(what: string): TransportError {
 }
 
 class FaultInjection {
-  readonly counts: Record<FaultName, number>;
+  readonly countByFault: Record<FaultName, number>;
   readonly #options: ResolvedFaults;
   readonly #random: () => number;
 
   constructor(options: ResolvedFaults) {
     this.#options = options;
     this.#random = seededRandom(options.seed);
-    this.counts = Object.fromEntries(FAULT_NAMES.map((name) => [name, 0])) as Record<FaultName, number>;
+    this.countByFault = Object.fromEntries(FAULT_NAMES.map((name) => [name, 0])) as Record<FaultName, number>;
   }
 
   /** @param subscription undefined for a publish */
@@ -118,7 +118,7 @@ class FaultInjection {
   }
 
   /** Returns the fault's duration in milliseconds (0 if it has none), or undefined if it does not occur this time. */
-  rollFault(name: FaultName): number | undefined {
+  rollFaultDurationMs(name: FaultName): number | undefined {
     const fault = this.#options.faults.get(name);
     if (fault === undefined || !this.#shouldInject(name, fault)) return undefined;
     const [least, most] = fault.durationRangeMs;
@@ -128,13 +128,13 @@ class FaultInjection {
   rollPublishFault(): 'before' | 'after' | undefined {
     const fault = this.#options.faults.get('failPublish');
     if (fault === undefined || !this.#shouldInject('failPublish', fault)) return undefined;
-    const stored = fault.stored ?? this.#random() < 0.5;
+    const stored = fault.storesFailedPublish ?? this.#random() < 0.5;
     return stored ? 'after' : 'before';
   }
 
-  #shouldInject(name: FaultName, { probability, times }: ResolvedFault): boolean {
-    if (this.counts[name] >= times || this.#random() >= probability) return false;
-    this.counts[name]++;
+  #shouldInject(name: FaultName, { probability, maxOccurrences }: ResolvedFault): boolean {
+    if (this.countByFault[name] >= maxOccurrences || this.#random() >= probability) return false;
+    this.countByFault[name]++;
     return true;
   }
 }

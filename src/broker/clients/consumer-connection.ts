@@ -3,11 +3,11 @@ import type { EntryPosition } from '../../core/message/message-id.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { AckSet } from '../../core/client/ack-set.js';
 import type { BrokerConsumer, ConsumerSink, DeliveredEntry } from '../dispatch/broker-consumer.js';
-import { injectedConnectionLoss, type BrokerFaults, type ConnectionTarget } from './broker-faults.js';
+import { injectedConnectionLoss, type BrokerFaults, type TopicAndSubscription } from './broker-faults.js';
 import type { Stored } from '../../ports/broker-store.js';
 
 export interface ConnectionDependencies {
-  readonly target: ConnectionTarget;
+  readonly target: TopicAndSubscription;
   readonly faults: BrokerFaults;
   readonly clock: Clock;
   /** Defers `run` to the broker's next turn, so that a running dispatch does not lose its consumer. */
@@ -28,15 +28,15 @@ export class ConsumerConnection implements ConsumerSink {
   #disconnect: () => void = () => undefined;
   /** Delayed deliveries in dispatch order. Due times never decrease. */
   readonly #delayedDeliveries: DelayedDelivery[] = [];
-  #timer: Timer | undefined;
+  #delayedDeliveryTimer: Timer | undefined;
   /** All other timers. They are cancelled when the connection closes. */
-  readonly #timers = new Set<Timer>();
+  readonly #faultTimers = new Set<Timer>();
   /** Whether the connection silently drops deliveries. */
-  #isDropping = false;
+  #isDroppingDeliveries = false;
   /** Entries, by `ledger:entry`, that the client returned with an ordered nack while duplicates are in flight. */
-  readonly #nackedEntries = new Set<string>();
+  readonly #nackedEntryKeys = new Set<string>();
   /** Pending receipts, which fail if the connection is lost. */
-  readonly #pendingReceipts = new Set<() => void>();
+  readonly #failReceiptCallbacks = new Set<() => void>();
 
   constructor(sink: ConsumerSink, deps: ConnectionDependencies) {
     this.#sink = sink;
@@ -54,29 +54,30 @@ export class ConsumerConnection implements ConsumerSink {
    * client treats a redelivery as proof that no earlier message is waiting.
    */
   onOrderedNack(ids: readonly EntryPosition[]): void {
-    if (!this.#deps.faults.none || this.#timers.size > 0) for (const id of ids) this.#nackedEntries.add(entryKey(id));
+    if (!this.#deps.faults.none || this.#faultTimers.size > 0)
+      for (const id of ids) this.#nackedEntryKeys.add(entryKey(id));
   }
 
   deliver(delivered: DeliveredEntry): void {
-    if (this.#isDropping) return;
+    if (this.#isDroppingDeliveries) return;
     const { faults, target } = this.#deps;
     const drawn = faults.none ? undefined : faults.drawDeliveryFaults(target);
     if (drawn === undefined && this.#delayedDeliveries.length === 0) return this.#deliverToSink(delivered);
-    if (drawn?.silentMs !== undefined) return this.#startDropping(drawn.silentMs);
+    if (drawn?.silentMs !== undefined) return this.#startDroppingDeliveries(drawn.silentMs);
     const original = copyDelivery(delivered);
     this.#deliverAfter(drawn?.delayMs ?? 0, () => {
       this.#deliverToSink(original);
-      for (const ms of drawn?.copiesAfterMs ?? []) this.#duplicateAfter(ms, original);
+      for (const ms of drawn?.copiesAfterMs ?? []) this.#deliverDuplicateAfter(ms, original);
     });
-    if (drawn?.disconnects === true) this.#deliverAfter(0, () => this.#startDropping(0));
+    if (drawn?.disconnects === true) this.#deliverAfter(0, () => this.#startDroppingDeliveries(0));
   }
 
   activeChanged(active: boolean): void {
-    if (!this.#isDropping) this.#deliverAfter(0, () => this.#sink.activeChanged(active));
+    if (!this.#isDroppingDeliveries) this.#deliverAfter(0, () => this.#sink.activeChanged(active));
   }
 
   endOfTopic(): void {
-    if (!this.#isDropping) this.#deliverAfter(0, () => this.#sink.endOfTopic?.());
+    if (!this.#isDroppingDeliveries) this.#deliverAfter(0, () => this.#sink.endOfTopic?.());
   }
 
   unackedLimit(scope: 'consumer' | 'subscription', reached: boolean): void {
@@ -90,13 +91,13 @@ export class ConsumerConnection implements ConsumerSink {
 
   /** Stops deliveries and cancels timers, so that they do not keep the process alive. */
   closed(): void {
-    this.#isDropping = true;
+    this.#isDroppingDeliveries = true;
     this.#delayedDeliveries.length = 0;
-    this.#timer?.cancel();
-    for (const timer of this.#timers) timer.cancel();
-    this.#timers.clear();
-    for (const fail of this.#pendingReceipts) fail();
-    this.#pendingReceipts.clear();
+    this.#delayedDeliveryTimer?.cancel();
+    for (const timer of this.#faultTimers) timer.cancel();
+    this.#faultTimers.clear();
+    for (const fail of this.#failReceiptCallbacks) fail();
+    this.#failReceiptCallbacks.clear();
   }
 
   /** Applies injected faults to an ack receipt. */
@@ -106,16 +107,16 @@ export class ConsumerConnection implements ConsumerSink {
     if (lateMs === 0) return stored;
     return new Promise<void>((resolve, reject) => {
       const fail = (): void => reject(injectedConnectionLoss('acknowledging'));
-      this.#pendingReceipts.add(fail);
-      this.#setTimer(lateMs, () => {
-        this.#pendingReceipts.delete(fail);
+      this.#failReceiptCallbacks.add(fail);
+      this.#setFaultTimer(lateMs, () => {
+        this.#failReceiptCallbacks.delete(fail);
         resolve(stored);
       });
     });
   }
 
   #deliverToSink(delivered: DeliveredEntry): void {
-    if (this.#nackedEntries.size > 0) this.#nackedEntries.delete(entryKey(delivered));
+    if (this.#nackedEntryKeys.size > 0) this.#nackedEntryKeys.delete(entryKey(delivered));
     this.#sink.deliver(delivered);
   }
 
@@ -124,40 +125,40 @@ export class ConsumerConnection implements ConsumerSink {
     if (delayMs === 0 && this.#delayedDeliveries.length === 0) return arrive();
     const dueMs = Math.max(this.#deps.clock.now() + delayMs, this.#delayedDeliveries.at(-1)?.dueMs ?? 0);
     this.#delayedDeliveries.push({ dueMs, deliver: arrive });
-    if (this.#delayedDeliveries.length === 1) this.#armTimer(dueMs);
+    if (this.#delayedDeliveries.length === 1) this.#armDelayedDeliveryTimer(dueMs);
   }
 
-  #armTimer(dueMs: number): void {
+  #armDelayedDeliveryTimer(dueMs: number): void {
     const { clock } = this.#deps;
-    this.#timer = clock.setTimer(dueMs - clock.now(), () => this.#deliverDue());
+    this.#delayedDeliveryTimer = clock.setTimer(dueMs - clock.now(), () => this.#deliverDue());
   }
 
   #deliverDue(): void {
     const { clock } = this.#deps;
-    while (!this.#isDropping && this.#consumer?.connected === true) {
+    while (!this.#isDroppingDeliveries && this.#consumer?.connected === true) {
       const [next] = this.#delayedDeliveries;
       if (next === undefined) return;
-      if (next.dueMs > clock.now()) return this.#armTimer(next.dueMs);
+      if (next.dueMs > clock.now()) return this.#armDelayedDeliveryTimer(next.dueMs);
       next.deliver();
       this.#delayedDeliveries.shift();
     }
   }
 
-  #startDropping(silentMs: number): void {
-    this.#isDropping = true;
+  #startDroppingDeliveries(silentMs: number): void {
+    this.#isDroppingDeliveries = true;
     this.#delayedDeliveries.length = 0;
-    this.#timer?.cancel();
+    this.#delayedDeliveryTimer?.cancel();
     const { defer } = this.#deps;
     if (silentMs === 0) defer(() => this.#dropConnection());
-    else this.#setTimer(silentMs, () => defer(() => this.#dropConnection()));
+    else this.#setFaultTimer(silentMs, () => defer(() => this.#dropConnection()));
   }
 
-  #setTimer(ms: number, run: () => void): void {
+  #setFaultTimer(ms: number, run: () => void): void {
     const timer = this.#deps.clock.setTimer(ms, () => {
-      this.#timers.delete(timer);
+      this.#faultTimers.delete(timer);
       run();
     });
-    this.#timers.add(timer);
+    this.#faultTimers.add(timer);
   }
 
   #dropConnection(): void {
@@ -166,16 +167,20 @@ export class ConsumerConnection implements ConsumerSink {
     this.disconnected();
   }
 
-  #duplicateAfter(ms: number, delivered: DeliveredEntry): void {
+  #deliverDuplicateAfter(ms: number, delivered: DeliveredEntry): void {
     const arrive = (): void => {
-      if (this.#isDropping || this.#consumer?.connected !== true || this.#nackedEntries.has(entryKey(delivered)))
+      if (
+        this.#isDroppingDeliveries ||
+        this.#consumer?.connected !== true ||
+        this.#nackedEntryKeys.has(entryKey(delivered))
+      )
         return;
       // A duplicate consumes permits, because the client counts it like any other delivery.
       this.#consumer.grantPermits(-(delivered.unacked?.count ?? delivered.entry.messageCount));
       this.#sink.deliver(delivered);
     };
     if (ms === 0) this.#deps.defer(arrive);
-    else this.#setTimer(ms, arrive);
+    else this.#setFaultTimer(ms, arrive);
   }
 }
 

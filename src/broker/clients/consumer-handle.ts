@@ -8,9 +8,9 @@ import type { BrokerConsumer } from '../dispatch/broker-consumer.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { ConsumerConnection } from './consumer-connection.js';
 import type { BrokerTopic } from '../topics/broker-topic.js';
-import { allStored, type TopicSubscription } from '../topics/topic-subscription.js';
+import { whenAllStored, type TopicSubscription } from '../topics/topic-subscription.js';
 import type { EntryId, MessagePosition } from '../log/entry.js';
-import { alreadyAcknowledged } from '../transactions/pending-ack-errors.js';
+import { alreadyAcknowledgedError } from '../transactions/pending-ack-errors.js';
 
 /** @advanced */
 export class ConsumerHandle {
@@ -91,7 +91,7 @@ export class ConsumerHandle {
       if (one !== undefined) stored.push(one);
     }
     this.#subscription.wake();
-    return this.#connection.receipt(allStored(stored));
+    return this.#connection.receipt(whenAllStored(stored));
   }
 
   /**
@@ -178,7 +178,7 @@ export class ConsumerHandle {
     isMessageIdTarget(to);
     // A non-persistent topic has no history to seek in.
     if (this.#topic.isVolatile) return;
-    this.#subscription.seek(this.#seekPosition(to));
+    this.#subscription.seek(this.#resolveSeekPosition(to));
   }
 
   /**
@@ -190,7 +190,7 @@ export class ConsumerHandle {
     const { consumers, name } = this.#subscription;
     if (consumers.length !== 1 || consumers[0] !== this.#consumer) {
       const text = 'Unconnected or shared consumer attempting to unsubscribe';
-      throw new TransportError('BROKER_ERROR', `${this.#description()}: ${text}`, { retriable: true });
+      throw new TransportError('BROKER_ERROR', `${this.#describeConsumer()}: ${text}`, { retriable: true });
     }
     this.close();
     this.#topic.deleteSubscription(name);
@@ -208,10 +208,10 @@ export class ConsumerHandle {
   #transactionalAckPosition(transaction: string, id: MessageId): MessagePosition {
     const place = this.#positionOf(id);
     if (place !== undefined) return place;
-    throw alreadyAcknowledged({ topic: this.topic, subscription: this.#subscription.name, transaction }, id);
+    throw alreadyAcknowledgedError({ topic: this.topic, subscription: this.#subscription.name, transaction }, id);
   }
 
-  #seekPosition(to: MessageId | Date | 'earliest' | 'latest'): MessagePosition {
+  #resolveSeekPosition(to: MessageId | Date | 'earliest' | 'latest'): MessagePosition {
     const { log } = this.#topic;
     if (to === 'earliest') return { position: log.first, batchIndex: -1 };
     if (to === 'latest') return { position: log.end, batchIndex: -1 };
@@ -232,17 +232,17 @@ export class ConsumerHandle {
   }
 
   #checkOpen(): void {
-    if (this.#closed) throw alreadyClosed(this.#description());
+    if (this.#closed) throw alreadyClosed(this.#describeConsumer());
   }
 
   #checkConnected(): void {
     this.#checkOpen();
     if (this.#consumer.connected) return;
-    const text = `${this.#description()} was disconnected by the broker and must subscribe again`;
+    const text = `${this.#describeConsumer()} was disconnected by the broker and must subscribe again`;
     throw new TransportError('CONNECTION_LOST', text, { retriable: true });
   }
 
-  #description(): string {
+  #describeConsumer(): string {
     return `consumer "${this.#consumer.name}" of subscription "${this.#subscription.name}"`;
   }
 }

@@ -56,11 +56,11 @@ export type FaultName = (typeof FAULT_NAMES)[number];
 
 export interface ResolvedFault {
   readonly probability: number;
-  readonly times: number;
+  readonly maxOccurrences: number;
   /** The range of the fault's duration: the silence, the delay or the time until the duplicate. */
   readonly durationRangeMs: readonly [number, number];
   /** For `failPublish`, whether the message is stored despite the failure. Undefined allows both. */
-  readonly stored: boolean | undefined;
+  readonly storesFailedPublish: boolean | undefined;
 }
 
 export interface ResolvedFaults {
@@ -71,7 +71,7 @@ export interface ResolvedFaults {
 }
 
 /** The name and default of each fault's duration option. */
-const DURATION_OPTIONS: Readonly<
+const DURATION_OPTION_BY_FAULT: Readonly<
   Partial<Record<FaultName, { readonly name: string; readonly ms: readonly [number, number] }>>
 > = {
   drop: { name: 'silentMs', ms: [seconds(30), seconds(30)] },
@@ -89,7 +89,7 @@ export function resolveFaults(options: FaultOptions): ResolvedFaults {
     const { seed } = options;
     if (seed !== undefined && !Number.isSafeInteger(seed))
       check.problem(`"seed" must be an integer, got ${describeValue(seed)}`);
-    for (const name of ['topics', 'subscriptions']) checkNames(name, options[name], check);
+    for (const name of ['topics', 'subscriptions']) checkNameList(name, options[name], check);
     for (const name of FAULT_NAMES) {
       const fault = options[name] === undefined ? undefined : resolveFault(name, options[name], check);
       if (fault !== undefined) faults.set(name, fault);
@@ -103,7 +103,7 @@ export function resolveFaults(options: FaultOptions): ResolvedFaults {
 }
 
 function resolveFault(name: FaultName, given: unknown, check: OptionChecker): ResolvedFault | undefined {
-  const time = DURATION_OPTIONS[name];
+  const time = DURATION_OPTION_BY_FAULT[name];
   const rule = typeof given === 'number' ? { probability: given } : given;
   if (!check.object(name, rule, 'a probability or { probability, times }')) return undefined;
   const { probability = 1, times = Infinity, stored } = rule;
@@ -115,13 +115,13 @@ function resolveFault(name: FaultName, given: unknown, check: OptionChecker): Re
     check.problem(`"${name}.probability" must be a number from 0 to 1, got ${describeValue(probability)}`);
   if (times !== Infinity) check.positiveInteger(`${name}.times`, times);
   check.boolean(`${name}.stored`, stored);
-  const ms = time === undefined ? [0, 0] : rangeOf(rule[time.name] ?? time.ms);
+  const ms = time === undefined ? [0, 0] : parseDurationRange(rule[time.name] ?? time.ms);
   if (ms === undefined)
     check.problem(`"${name}.${time?.name}" must be an integer number of milliseconds or a [min, max] range`);
-  return { probability, times, stored, durationRangeMs: ms } as ResolvedFault;
+  return { probability, maxOccurrences: times, storesFailedPublish: stored, durationRangeMs: ms } as ResolvedFault;
 }
 
-function rangeOf(value: unknown): readonly [number, number] | undefined {
+function parseDurationRange(value: unknown): readonly [number, number] | undefined {
   const [least, most, ...rest] = (Array.isArray(value) ? value : [value, value]) as readonly unknown[];
   if (!isInteger(least) || !isInteger(most) || rest.length > 0) return undefined;
   return least >= 0 && least <= most && most <= MAX_DURATION_MS ? [least, most] : undefined;
@@ -132,7 +132,7 @@ function isInteger(value: unknown): value is number {
   return Number.isSafeInteger(value);
 }
 
-function checkNames(name: string, value: unknown, check: OptionChecker): void {
+function checkNameList(name: string, value: unknown, check: OptionChecker): void {
   if (value === undefined) return;
   const isName = (item: unknown): boolean => typeof item === 'string' && item.trim() !== '';
   if (Array.isArray(value) && value.length > 0 && value.every(isName)) return;

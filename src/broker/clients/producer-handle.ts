@@ -55,7 +55,7 @@ export class ProducerHandle {
    */
   async admitted(): Promise<void> {
     if (this.#producer.accessWait !== undefined) await this.#producer.accessWait;
-    if (!this.isAttached) throw this.#publishError();
+    if (!this.isAttached) throw this.#errorForProducerState();
   }
 
   /**
@@ -154,7 +154,7 @@ export class ProducerHandle {
   }
 
   #checkAttached(): void {
-    if (!this.isAttached) throw this.#publishError();
+    if (!this.isAttached) throw this.#errorForProducerState();
   }
 
   /** @returns 'after' if an injected fault must fail the publish after the message is stored. */
@@ -165,7 +165,7 @@ export class ProducerHandle {
     return fails;
   }
 
-  #publishError(): TransportError {
+  #errorForProducerState(): TransportError {
     const subject = `producer "${this.producerName}" of topic "${this.topic}"`;
     switch (this.#producer.state) {
       case 'fenced':

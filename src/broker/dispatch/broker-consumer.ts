@@ -56,7 +56,7 @@ export class BrokerConsumer {
   /** Permits received while the consumer is blocked. They take effect when it is unblocked (S-12). */
   #permitsWhileBlocked = 0;
   #unackedCount = 0;
-  #isBlocked = false;
+  #isBlockedOnUnacked = false;
   #deliveredCount = 0;
 
   constructor(settings: ConsumerSettings, sink: ConsumerSink) {
@@ -77,7 +77,7 @@ export class BrokerConsumer {
   }
 
   get blocked(): boolean {
-    return this.#isBlocked;
+    return this.#isBlockedOnUnacked;
   }
 
   /** Messages sent since it connected. */
@@ -86,11 +86,11 @@ export class BrokerConsumer {
   }
 
   canReceive(): boolean {
-    return this.#permits > 0 && !this.#isBlocked;
+    return this.#permits > 0 && !this.#isBlockedOnUnacked;
   }
 
   grantPermits(permits: number): void {
-    if (this.#isBlocked) this.#permitsWhileBlocked += permits;
+    if (this.#isBlockedOnUnacked) this.#permitsWhileBlocked += permits;
     else this.#permits += permits;
   }
 
@@ -99,7 +99,7 @@ export class BrokerConsumer {
     this.#permits -= messages;
     this.#deliveredCount += messages;
     this.pending.set(position, messages);
-    this.#changeUnacked(messages);
+    this.#adjustUnackedCount(messages);
     this.sink.deliver(delivered);
     return messages;
   }
@@ -109,7 +109,7 @@ export class BrokerConsumer {
     const messages = this.pending.get(position);
     if (messages === undefined) return 0;
     this.pending.delete(position);
-    this.#changeUnacked(-messages);
+    this.#adjustUnackedCount(-messages);
     return messages;
   }
 
@@ -118,22 +118,22 @@ export class BrokerConsumer {
     const messages = this.pending.get(position);
     if (messages === undefined) return 0;
     this.pending.set(position, messages - 1);
-    this.#changeUnacked(-1);
+    this.#adjustUnackedCount(-1);
     return 1;
   }
 
   forgetAll(): void {
     this.pending.clear();
-    this.#changeUnacked(-this.#unackedCount);
+    this.#adjustUnackedCount(-this.#unackedCount);
   }
 
-  #changeUnacked(by: number): void {
+  #adjustUnackedCount(by: number): void {
     this.#unackedCount += by;
-    if (!this.#isBlocked) {
-      this.#isBlocked = this.#unackedCount >= this.#maxUnacked;
-      if (this.#isBlocked) this.sink.unackedLimit?.('consumer', true);
+    if (!this.#isBlockedOnUnacked) {
+      this.#isBlockedOnUnacked = this.#unackedCount >= this.#maxUnacked;
+      if (this.#isBlockedOnUnacked) this.sink.unackedLimit?.('consumer', true);
     } else if (this.#unackedCount <= this.#maxUnacked / 2) {
-      this.#isBlocked = false;
+      this.#isBlockedOnUnacked = false;
       this.#permits += this.#permitsWhileBlocked;
       this.#permitsWhileBlocked = 0;
       this.sink.unackedLimit?.('consumer', false);

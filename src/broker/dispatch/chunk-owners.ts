@@ -6,18 +6,18 @@ import { PositionSet } from '../base/position-set.js';
 
 export class ChunkOwners {
   /** The consumer of each message whose first chunk was sent and whose last chunk was not. */
-  readonly #owners = new Map<string, BrokerConsumer>();
+  readonly #consumerByMessageKey = new Map<string, BrokerConsumer>();
   /** Queues of consumers that cannot receive yet. No queue is empty. */
   readonly #waitingChunksByConsumer = new Map<BrokerConsumer, PositionSet>();
-  #size = 0;
+  #waitingChunkCount = 0;
 
   /** The number of waiting chunks. */
-  get size(): number {
-    return this.#size;
+  get waitingChunkCount(): number {
+    return this.#waitingChunkCount;
   }
 
   /** The consumers for which chunks wait. */
-  awaitedConsumers(): readonly BrokerConsumer[] {
+  consumersWithWaitingChunks(): readonly BrokerConsumer[] {
     return [...this.#waitingChunksByConsumer.keys()];
   }
 
@@ -26,22 +26,22 @@ export class ChunkOwners {
    * Pulsar 4.0 instead blocks the subscription until all consumers leave, which later versions fix.
    * @param consumer The next consumer in the rotation.
    */
-  ownerOf(entry: Entry, chunk: ChunkOrigin, consumer: BrokerConsumer): BrokerConsumer {
+  chooseConsumer(entry: Entry, chunk: ChunkOrigin, consumer: BrokerConsumer): BrokerConsumer {
     const message = chunkedMessageKey(entry, chunk);
-    const known = this.#owners.get(message);
+    const known = this.#consumerByMessageKey.get(message);
     if (known !== undefined) return known;
-    if (chunk.index === 0) this.#owners.set(message, consumer);
+    if (chunk.index === 0) this.#consumerByMessageKey.set(message, consumer);
     return consumer;
   }
 
   onChunkSent(entry: Entry, chunk: ChunkOrigin): void {
-    if (chunk.index === chunk.count - 1) this.#owners.delete(chunkedMessageKey(entry, chunk));
+    if (chunk.index === chunk.count - 1) this.#consumerByMessageKey.delete(chunkedMessageKey(entry, chunk));
   }
 
   queueChunk(consumer: BrokerConsumer, position: number): void {
     const waiting = this.#waitingChunksByConsumer.get(consumer) ?? new PositionSet();
     this.#waitingChunksByConsumer.set(consumer, waiting);
-    if (waiting.add(position)) this.#size += 1;
+    if (waiting.add(position)) this.#waitingChunkCount += 1;
   }
 
   /** The first position that waits for this consumer. */
@@ -69,21 +69,22 @@ export class ChunkOwners {
    * @returns The chunks that were waiting for it.
    */
   removeConsumer(consumer: BrokerConsumer): readonly number[] {
-    for (const [message, owner] of this.#owners) if (owner === consumer) this.#owners.delete(message);
+    for (const [message, owner] of this.#consumerByMessageKey)
+      if (owner === consumer) this.#consumerByMessageKey.delete(message);
     const positions = [...(this.#waitingChunksByConsumer.get(consumer) ?? [])];
     this.#waitingChunksByConsumer.delete(consumer);
-    this.#size -= positions.length;
+    this.#waitingChunkCount -= positions.length;
     return positions;
   }
 
   clear(): void {
-    this.#owners.clear();
+    this.#consumerByMessageKey.clear();
     this.#waitingChunksByConsumer.clear();
-    this.#size = 0;
+    this.#waitingChunkCount = 0;
   }
 
   #updateWaitingCount(consumer: BrokerConsumer, waiting: PositionSet, before: number): void {
-    this.#size -= before - waiting.size;
+    this.#waitingChunkCount -= before - waiting.size;
     if (waiting.size === 0) this.#waitingChunksByConsumer.delete(consumer);
   }
 }

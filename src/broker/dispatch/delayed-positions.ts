@@ -6,7 +6,7 @@ import { MinHeap } from '../base/min-heap.js';
 export class DelayedPositions {
   readonly #clock: Clock;
   readonly #onDue: (positions: readonly number[]) => void;
-  readonly #byDueMs = new MinHeap();
+  readonly #positionsByDueMs = new MinHeap();
   #timer: Timer | undefined;
   #timerDueMs = Infinity;
 
@@ -16,21 +16,21 @@ export class DelayedPositions {
   }
 
   get size(): number {
-    return this.#byDueMs.size;
+    return this.#positionsByDueMs.size;
   }
 
   add(position: number, dueMs: number): void {
-    this.#byDueMs.push(dueMs, position);
+    this.#positionsByDueMs.push(dueMs, position);
     this.#armTimer();
   }
 
   clear(): void {
-    this.#byDueMs.clear();
+    this.#positionsByDueMs.clear();
     this.#cancelTimer();
   }
 
   #armTimer(): void {
-    const firstMs = this.#byDueMs.firstKey;
+    const firstMs = this.#positionsByDueMs.firstKey;
     if (firstMs === undefined || firstMs >= this.#timerDueMs) return;
     this.#cancelTimer();
     this.#timerDueMs = firstMs;
@@ -48,10 +48,10 @@ export class DelayedPositions {
     const now = this.#clock.now();
     const due: number[] = [];
     for (;;) {
-      const { firstKey: dueMs = Infinity, firstValue: position } = this.#byDueMs;
+      const { firstKey: dueMs = Infinity, firstValue: position } = this.#positionsByDueMs;
       if (dueMs > now || position === undefined) break;
       due.push(position);
-      this.#byDueMs.removeFirst();
+      this.#positionsByDueMs.removeFirst();
     }
     this.#armTimer();
     if (due.length > 0) this.#onDue(due);

@@ -1,19 +1,19 @@
 // Defers and coalesces broker work. A publish returns before its effects run, and many publishes trigger one dispatch.
 import type { Dispatcher } from './dispatcher.js';
-import { inMicrotask } from '../../core/base/microtask.js';
+import { runInMicrotask } from '../../core/base/microtask.js';
 
 export class DispatchScheduler {
-  #dispatchers = new Set<Pick<Dispatcher, 'dispatch'>>();
+  #scheduledDispatchers = new Set<Pick<Dispatcher, 'dispatch'>>();
   /** Consecutive calls usually schedule the same task. */
   #lastScheduled: Pick<Dispatcher, 'dispatch'> | undefined;
   #deferredCallbacks: (() => void)[] = [];
   #isScheduled = false;
-  readonly #run = (): void => this.#runAll();
+  readonly #boundRunAll = (): void => this.#runAll();
 
   schedule(dispatcher: Pick<Dispatcher, 'dispatch'>): void {
     if (dispatcher === this.#lastScheduled) return;
     this.#lastScheduled = dispatcher;
-    this.#dispatchers.add(dispatcher);
+    this.#scheduledDispatchers.add(dispatcher);
     this.#ensureScheduled();
   }
 
@@ -25,23 +25,23 @@ export class DispatchScheduler {
   #ensureScheduled(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    inMicrotask(this.#run);
+    runInMicrotask(this.#boundRunAll);
   }
 
   #runAll(): void {
-    const dispatchers = this.#dispatchers;
+    const dispatchers = this.#scheduledDispatchers;
     const reports = this.#deferredCallbacks;
-    this.#dispatchers = new Set();
+    this.#scheduledDispatchers = new Set();
     this.#lastScheduled = undefined;
     this.#deferredCallbacks = [];
     this.#isScheduled = false;
-    for (const report of reports) runIsolated(report);
-    for (const dispatcher of dispatchers) runIsolated(() => dispatcher.dispatch());
+    for (const report of reports) runAndRethrowAsUncaught(report);
+    for (const dispatcher of dispatchers) runAndRethrowAsUncaught(() => dispatcher.dispatch());
   }
 }
 
 /** Rethrow a client's error as an uncaught error, so that it does not interrupt other clients' work. */
-function runIsolated(run: () => void): void {
+function runAndRethrowAsUncaught(run: () => void): void {
   try {
     run();
   } catch (error) {

@@ -6,7 +6,7 @@ import type { BrokerConsumer } from './broker-consumer.js';
 import type { ResolvedBrokerOptions } from '../base/broker-options.js';
 import type { Cursor } from '../log/cursor.js';
 import type { TopicLog } from '../log/topic-log.js';
-import type { EntryPart } from './pending-positions.js';
+import type { EntryOrBatchSubset } from './pending-positions.js';
 
 /** The subscription state and callbacks that a dispatcher uses. */
 export interface DispatchContext {
@@ -17,13 +17,13 @@ export interface DispatchContext {
   readonly clock: Clock;
   readonly options: ResolvedBrokerOptions;
   /** Whether delayed delivery applies. False on non-persistent topics. */
-  readonly honoursDelays: boolean;
+  readonly supportsDelayedDelivery: boolean;
   /** Schedules `dispatch` for the broker's next turn. */
-  schedule(): void;
+  scheduleDispatch(): void;
   /** Defers `report` to the next turn, so that clients are never called reentrantly. */
-  later(report: () => void): void;
+  deferToNextTurn(report: () => void): void;
   /** Treats an entry that the store rejected as acknowledged. */
-  skip(position: number): void;
+  skipUnstoredEntry(position: number): void;
   /** Whether an open transaction acknowledged the entry (T-15). Only `releaseAborted` makes it dispatchable again. */
   hasPendingAck(position: number): boolean;
   /** The messages of a batch that may be sent; undefined for all. */
@@ -74,7 +74,7 @@ export interface Dispatcher {
   /** One message of a batch was acknowledged. Without a `consumer`, only the redelivery count is reset. */
   acknowledgedOne(consumer: BrokerConsumer | undefined, position: number): void;
   /** Removes a transactionally acknowledged entry from its consumer (T-19). Its key stays blocked. */
-  removeFromConsumer(part: EntryPart): void;
+  removeFromConsumer(part: EntryOrBatchSubset): void;
   /**
    * A transaction aborted, these were acknowledged in it: sent again with their count raised (T-17). On Exclusive and Failover
    * every unacknowledged message is sent again. `positions` is empty for a cumulative acknowledgement.

@@ -1,10 +1,10 @@
 // The consistent hash ring by which Key_Shared gives each key to a consumer (K-03, K-05). Every number here is part of
 // the protocol's behaviour: the same names must own the same keys as on a Pulsar broker.
 import { murmur3 } from '../../core/message/key-hash.js';
-import { firstIndex } from '../base/bisect.js';
+import { bisectFirstIndex } from '../base/bisect.js';
 import type { KeySelector } from './slots.js';
 
-const POINTS_PER_CONSUMER = 100;
+const RING_POINTS_PER_CONSUMER = 100;
 /** Slots run from 1 to 65,535: 0 means "not set". */
 const HASH_SLOT_COUNT = 65_535;
 
@@ -15,7 +15,7 @@ export function slotOf(keyHash: number): number {
 
 export class HashRing<Owner extends { readonly name: string }> implements KeySelector<Owner> {
   /** The owners of each point. On a collision, the first owner holds the point and the others queue for it. */
-  readonly #points = new Map<number, Owner[]>();
+  readonly #ownersByPoint = new Map<number, Owner[]>();
   /** Computed lazily, because consumers often join and leave in groups. */
   #sortedPoints: readonly number[] | undefined;
   /** Owners by name and index. The index gives consumers with the same name different points. */
@@ -31,9 +31,9 @@ export class HashRing<Owner extends { readonly name: string }> implements KeySel
     const index = free < 0 ? namesakes.length : free;
     namesakes[index] = owner;
     this.#ownersByName.set(owner.name, namesakes);
-    for (const point of pointsOf(owner.name, index)) {
-      const owners = this.#points.get(point);
-      if (owners === undefined) this.#points.set(point, [owner]);
+    for (const point of generateRingPoints(owner.name, index)) {
+      const owners = this.#ownersByPoint.get(point);
+      if (owners === undefined) this.#ownersByPoint.set(point, [owner]);
       else owners.push(owner);
     }
     this.#sortedPoints = undefined;
@@ -45,23 +45,23 @@ export class HashRing<Owner extends { readonly name: string }> implements KeySel
     if (index < 0) return;
     namesakes[index] = undefined;
     if (namesakes.every((namesake) => namesake === undefined)) this.#ownersByName.delete(owner.name);
-    for (const point of pointsOf(owner.name, index)) {
-      const owners = this.#points.get(point) ?? [];
+    for (const point of generateRingPoints(owner.name, index)) {
+      const owners = this.#ownersByPoint.get(point) ?? [];
       const at = owners.indexOf(owner);
       if (at >= 0) owners.splice(at, 1);
-      if (owners.length === 0) this.#points.delete(point);
+      if (owners.length === 0) this.#ownersByPoint.delete(point);
     }
     this.#sortedPoints = undefined;
   }
 
   /** Returns the owner of the first point at or after `slot`, wrapping around the ring. */
   select(slot: number): Owner | undefined {
-    const sorted = (this.#sortedPoints ??= [...this.#points.keys()].sort((a, b) => a - b));
-    const point = sorted[firstIndex(sorted.length, (i) => (sorted[i] ?? Infinity) >= slot)] ?? sorted[0];
-    return point === undefined ? undefined : this.#points.get(point)?.[0];
+    const sorted = (this.#sortedPoints ??= [...this.#ownersByPoint.keys()].sort((a, b) => a - b));
+    const point = sorted[bisectFirstIndex(sorted.length, (i) => (sorted[i] ?? Infinity) >= slot)] ?? sorted[0];
+    return point === undefined ? undefined : this.#ownersByPoint.get(point)?.[0];
   }
 }
 
-function* pointsOf(name: string, index: number): Generator<number> {
-  for (let i = 0; i < POINTS_PER_CONSUMER; i++) yield slotOf(murmur3(`${name}\0${index}\0${i}`));
+function* generateRingPoints(name: string, index: number): Generator<number> {
+  for (let i = 0; i < RING_POINTS_PER_CONSUMER; i++) yield slotOf(murmur3(`${name}\0${index}\0${i}`));
 }

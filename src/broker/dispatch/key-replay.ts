@@ -5,7 +5,7 @@ import { MinHeap } from '../base/min-heap.js';
 import { PositionSet } from '../base/position-set.js';
 import { positionsInRange } from '../base/positions-in-range.js';
 
-interface WaitingSlot<Consumer> {
+interface HashSlotReplayQueue<Consumer> {
   /** May contain deleted positions, but never at the top of the heap. */
   readonly positions: MinHeap;
   /** The consumer that may receive these entries, if any. */
@@ -13,21 +13,21 @@ interface WaitingSlot<Consumer> {
 }
 
 /** The first position of each slot that a consumer may receive. */
-interface SlotHeads {
-  readonly freeSlots: PositionSet;
-  readonly retryingSlots: PositionSet;
+interface SlotHeadPositions {
+  readonly ofUnblockedSlots: PositionSet;
+  readonly ofRetryingSlots: PositionSet;
 }
 
 export class KeySharedReplayQueue<Consumer> {
-  readonly #lastAllowedPosition: (slot: number) => number | undefined;
+  readonly #getLastAllowedPosition: (slot: number) => number | undefined;
   /** The slot of each waiting position. */
   readonly #slotByPosition = new Map<number, number>();
-  readonly #waitingBySlot = new Map<number, WaitingSlot<Consumer>>();
-  readonly #headsByConsumer = new Map<Consumer, SlotHeads>();
+  readonly #queueBySlot = new Map<number, HashSlotReplayQueue<Consumer>>();
+  readonly #headPositionsByConsumer = new Map<Consumer, SlotHeadPositions>();
 
   /** @param lastAllowed Returns the last dispatchable position of a retrying slot, or undefined for other slots. */
   constructor(lastAllowed: (slot: number) => number | undefined) {
-    this.#lastAllowedPosition = lastAllowed;
+    this.#getLastAllowedPosition = lastAllowed;
   }
 
   get size(): number {
@@ -37,19 +37,19 @@ export class KeySharedReplayQueue<Consumer> {
   /** @param consumer The consumer that may currently receive this slot's entries, if any. */
   add(position: number, slot: number, consumer: Consumer | undefined): void {
     this.#slotByPosition.set(position, slot);
-    const waiting = this.#waitingBySlot.get(slot) ?? this.#newSlot(slot);
-    this.#removeHead(waiting);
+    const waiting = this.#queueBySlot.get(slot) ?? this.#createSlotQueue(slot);
+    this.#removeHeadPosition(waiting);
     waiting.positions.push(position, position);
     waiting.consumer = consumer;
-    this.#addHead(slot, waiting);
+    this.#addHeadPosition(slot, waiting);
   }
 
   /** Removes and returns the first position available to `consumer`. @param retryingOnly Skips non-retrying slots. */
-  next(consumer: Consumer, retryingOnly = false): number | undefined {
-    const heads = this.#headsByConsumer.get(consumer);
+  takeNextPosition(consumer: Consumer, retryingOnly = false): number | undefined {
+    const heads = this.#headPositionsByConsumer.get(consumer);
     if (heads === undefined) return undefined;
-    const ofFree = retryingOnly ? undefined : heads.freeSlots.first;
-    const ofRetrying = heads.retryingSlots.first;
+    const ofFree = retryingOnly ? undefined : heads.ofUnblockedSlots.first;
+    const ofRetrying = heads.ofRetryingSlots.first;
     const position = (ofRetrying ?? Infinity) < (ofFree ?? Infinity) ? ofRetrying : ofFree;
     if (position !== undefined) this.delete(position);
     return position;
@@ -57,12 +57,12 @@ export class KeySharedReplayQueue<Consumer> {
 
   delete(position: number): void {
     const slot = this.#slotByPosition.get(position);
-    const waiting = slot === undefined ? undefined : this.#waitingBySlot.get(slot);
+    const waiting = slot === undefined ? undefined : this.#queueBySlot.get(slot);
     if (slot === undefined || waiting === undefined) return;
     const isFirst = waiting.positions.firstKey === position;
-    if (isFirst) this.#removeHead(waiting);
+    if (isFirst) this.#removeHeadPosition(waiting);
     this.#slotByPosition.delete(position);
-    if (isFirst) this.#addHead(slot, waiting);
+    if (isFirst) this.#addHeadPosition(slot, waiting);
   }
 
   /** Deletes the inclusive range. */
@@ -71,73 +71,73 @@ export class KeySharedReplayQueue<Consumer> {
   }
 
   /** Reassigns a slot's waiting entries to another consumer, or to none. */
-  assign(slot: number, consumer: Consumer | undefined): void {
-    const waiting = this.#waitingBySlot.get(slot);
+  assignSlot(slot: number, consumer: Consumer | undefined): void {
+    const waiting = this.#queueBySlot.get(slot);
     if (waiting === undefined || waiting.consumer === consumer) return;
-    this.#removeHead(waiting);
+    this.#removeHeadPosition(waiting);
     waiting.consumer = consumer;
-    this.#addHead(slot, waiting);
+    this.#addHeadPosition(slot, waiting);
   }
 
   /** Call when the result of `lastAllowed` changes for this slot. */
-  onLastAllowedChanged(slot: number): void {
-    const waiting = this.#waitingBySlot.get(slot);
+  onLastAllowedPositionChanged(slot: number): void {
+    const waiting = this.#queueBySlot.get(slot);
     if (waiting === undefined) return;
-    this.#removeHead(waiting);
-    this.#addHead(slot, waiting);
+    this.#removeHeadPosition(waiting);
+    this.#addHeadPosition(slot, waiting);
   }
 
   /** Reassigns all waiting slots after the consumers change. */
-  reassign(consumerOf: (slot: number) => Consumer | undefined): void {
-    for (const slot of this.#waitingBySlot.keys()) this.assign(slot, consumerOf(slot));
+  reassignAllSlots(consumerOf: (slot: number) => Consumer | undefined): void {
+    for (const slot of this.#queueBySlot.keys()) this.assignSlot(slot, consumerOf(slot));
   }
 
   /** Removes a consumer. The caller must then reassign the slots. */
   forgetConsumer(consumer: Consumer): void {
-    this.#headsByConsumer.delete(consumer);
+    this.#headPositionsByConsumer.delete(consumer);
   }
 
   clear(): void {
     this.#slotByPosition.clear();
-    this.#waitingBySlot.clear();
-    this.#headsByConsumer.clear();
+    this.#queueBySlot.clear();
+    this.#headPositionsByConsumer.clear();
   }
 
-  #newSlot(slot: number): WaitingSlot<Consumer> {
+  #createSlotQueue(slot: number): HashSlotReplayQueue<Consumer> {
     const created = { positions: new MinHeap(), consumer: undefined };
-    this.#waitingBySlot.set(slot, created);
+    this.#queueBySlot.set(slot, created);
     return created;
   }
 
-  #removeHead({ positions: { firstKey }, consumer }: WaitingSlot<Consumer>): void {
-    const heads = consumer === undefined ? undefined : this.#headsByConsumer.get(consumer);
+  #removeHeadPosition({ positions: { firstKey }, consumer }: HashSlotReplayQueue<Consumer>): void {
+    const heads = consumer === undefined ? undefined : this.#headPositionsByConsumer.get(consumer);
     if (heads === undefined || firstKey === undefined) return;
-    heads.freeSlots.delete(firstKey);
-    heads.retryingSlots.delete(firstKey);
+    heads.ofUnblockedSlots.delete(firstKey);
+    heads.ofRetryingSlots.delete(firstKey);
   }
 
-  #addHead(slot: number, { positions, consumer }: WaitingSlot<Consumer>): void {
+  #addHeadPosition(slot: number, { positions, consumer }: HashSlotReplayQueue<Consumer>): void {
     for (let first = positions.firstKey; first !== undefined; first = positions.firstKey) {
       if (this.#slotByPosition.get(first) === slot) {
-        if (consumer !== undefined) this.#offerToConsumer(first, slot, consumer);
+        if (consumer !== undefined) this.#addHeadPositionIfAllowed(first, slot, consumer);
         return;
       }
       positions.removeFirst();
     }
-    this.#waitingBySlot.delete(slot);
+    this.#queueBySlot.delete(slot);
   }
 
-  #offerToConsumer(first: number, slot: number, consumer: Consumer): void {
-    const last = this.#lastAllowedPosition(slot);
-    if (last === undefined) this.#headsOf(consumer).freeSlots.add(first);
-    else if (first <= last) this.#headsOf(consumer).retryingSlots.add(first);
+  #addHeadPositionIfAllowed(first: number, slot: number, consumer: Consumer): void {
+    const last = this.#getLastAllowedPosition(slot);
+    if (last === undefined) this.#getOrCreateHeadPositions(consumer).ofUnblockedSlots.add(first);
+    else if (first <= last) this.#getOrCreateHeadPositions(consumer).ofRetryingSlots.add(first);
   }
 
-  #headsOf(consumer: Consumer): SlotHeads {
-    const known = this.#headsByConsumer.get(consumer);
+  #getOrCreateHeadPositions(consumer: Consumer): SlotHeadPositions {
+    const known = this.#headPositionsByConsumer.get(consumer);
     if (known !== undefined) return known;
-    const created = { freeSlots: new PositionSet(), retryingSlots: new PositionSet() };
-    this.#headsByConsumer.set(consumer, created);
+    const created: SlotHeadPositions = { ofUnblockedSlots: new PositionSet(), ofRetryingSlots: new PositionSet() };
+    this.#headPositionsByConsumer.set(consumer, created);
     return created;
   }
 }

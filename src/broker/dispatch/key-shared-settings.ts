@@ -1,16 +1,16 @@
 // The settings of a Key_Shared consumer, and the check that they match those of the other consumers.
-import type { SlotRange } from './slots.js';
+import type { HashSlotRange } from './slots.js';
 
 /** A Key_Shared consumer's policy. All consumers of a subscription must use the same mode and ordering. */
 export interface KeySharedSettings {
   /** The consumer's hash ranges. If undefined, the broker assigns them (AUTO_SPLIT). */
-  readonly stickyRanges: readonly SlotRange[] | undefined;
+  readonly stickyRanges: readonly HashSlotRange[] | undefined;
   /** A key that moves to another consumer is not drained first. */
   readonly allowOutOfOrder: boolean;
 }
 
 /** Returns Pulsar's error text if the joining consumer's policy conflicts with the active policy (K-07). */
-export function keySharedConflict(
+export function describeKeySharedConflict(
   active: KeySharedSettings | undefined,
   joining: KeySharedSettings | undefined,
 ): string | undefined {

@@ -4,37 +4,37 @@ import type { BrokerConsumer } from './broker-consumer.js';
 import { DelayedPositions } from './delayed-positions.js';
 import { EMPTY_DISPATCHER_STATS, type DispatchContext, type Dispatcher, type DispatcherStats } from './dispatcher.js';
 import { positionsInRange } from '../base/positions-in-range.js';
-import type { EntryPart } from './pending-positions.js';
+import type { EntryOrBatchSubset } from './pending-positions.js';
 
-export abstract class MultiDispatcher implements Dispatcher {
+export abstract class MultiConsumerDispatcher implements Dispatcher {
   abstract readonly type: 'shared' | 'key-shared';
   protected readonly context: DispatchContext;
   /** Sorted by priority, then by connection order. */
   readonly #consumers: BrokerConsumer[] = [];
   /** Redelivery requests per unacknowledged entry, in memory only (A-16). */
-  readonly #redeliveryCounts = new Map<number, number>();
-  /** The sum of `#redeliveryCounts`. */
+  readonly #redeliveryCountByPosition = new Map<number, number>();
+  /** The sum of `#redeliveryCountByPosition`. */
   #totalRedeliveries = 0;
   readonly #delayedPositions: DelayedPositions;
   #readPosition = 0;
   #unackedCount = 0;
-  #isBlocked = false;
+  #isBlockedOnUnacked = false;
 
   constructor(context: DispatchContext) {
     this.context = context;
-    this.#delayedPositions = new DelayedPositions(context.clock, (positions) => this.#release(positions));
+    this.#delayedPositions = new DelayedPositions(context.clock, (positions) => this.#replayDuePositions(positions));
   }
 
   abstract dispatch(): void;
   /** The number of entries awaiting redelivery. */
-  protected abstract get replaySize(): number;
-  protected abstract consumerAdded(consumer: BrokerConsumer): void;
-  protected abstract consumerRemoved(consumer: BrokerConsumer): void;
-  protected abstract replay(position: number): void;
-  protected abstract forgetReplay(position: number): void;
+  protected abstract get replayQueueSize(): number;
+  protected abstract onConsumerAdded(consumer: BrokerConsumer): void;
+  protected abstract onConsumerRemoved(consumer: BrokerConsumer): void;
+  protected abstract addToReplayQueue(position: number): void;
+  protected abstract removeFromReplayQueue(position: number): void;
   /** The range is inclusive. */
-  protected abstract forgetReplayRange(from: number, to: number): void;
-  protected abstract clearReplay(): void;
+  protected abstract removeRangeFromReplayQueue(from: number, to: number): void;
+  protected abstract clearReplayQueue(): void;
   /** Called when `consumer` no longer holds an entry, after an ack or a redelivery request. */
   protected abstract onEntryReleased(consumer: BrokerConsumer, position: number): void;
 
@@ -47,25 +47,25 @@ export abstract class MultiDispatcher implements Dispatcher {
   }
 
   add(consumer: BrokerConsumer): void {
-    this.consumerAdded(consumer);
+    this.onConsumerAdded(consumer);
     const later = this.#consumers.findIndex((other) => other.priority > consumer.priority);
     this.#consumers.splice(later < 0 ? this.#consumers.length : later, 0, consumer);
-    if (this.#isBlocked) consumer.sink.unackedLimit?.('subscription', true);
-    this.context.schedule();
+    if (this.#isBlockedOnUnacked) consumer.sink.unackedLimit?.('subscription', true);
+    this.context.scheduleDispatch();
   }
 
   remove(consumer: BrokerConsumer): void {
     const index = this.#consumers.indexOf(consumer);
     if (index < 0) return;
     this.#consumers.splice(index, 1);
-    this.#changeUnacked(-consumer.unacked);
+    this.#adjustUnackedCount(-consumer.unacked);
     const held = [...consumer.pending.keys()];
     consumer.forgetAll();
-    this.consumerRemoved(consumer);
+    this.onConsumerRemoved(consumer);
     // Reset after the last consumer leaves. The next one starts at the first unacknowledged entry (S-06, S-24).
     if (this.#consumers.length === 0) this.reset();
-    else for (const position of held) this.replay(position);
-    this.context.schedule();
+    else for (const position of held) this.addToReplayQueue(position);
+    this.context.scheduleDispatch();
   }
 
   removeAll(): readonly BrokerConsumer[] {
@@ -73,9 +73,9 @@ export abstract class MultiDispatcher implements Dispatcher {
     // Reset first, so that entries are not passed between departing consumers.
     this.reset();
     for (const consumer of all) {
-      this.#changeUnacked(-consumer.unacked);
+      this.#adjustUnackedCount(-consumer.unacked);
       consumer.forgetAll();
-      this.consumerRemoved(consumer);
+      this.onConsumerRemoved(consumer);
     }
     return all;
   }
@@ -87,24 +87,24 @@ export abstract class MultiDispatcher implements Dispatcher {
   redeliver(consumer: BrokerConsumer, positions: Iterable<number>): void {
     for (const position of positions)
       if (this.#requestRedelivery(consumer, position)) this.#incrementRedeliveries(position);
-    this.context.schedule();
+    this.context.scheduleDispatch();
   }
 
   /** Failed entries do not block later ones here. */
   negativeAcknowledgeOrdered(consumer: BrokerConsumer, _nacked: Iterable<number>, returned: Iterable<number>): void {
     // These were never processed. Update the rate but not the count, which drives backoff and dead-lettering (K-27).
     for (const position of returned) this.#requestRedelivery(consumer, position);
-    this.context.schedule();
+    this.context.scheduleDispatch();
   }
 
   acknowledged(consumer: BrokerConsumer | undefined, position: number): void {
     this.#clearRedeliveries(position);
-    const owner = this.#ownerOf(consumer, position);
+    const owner = this.#findConsumerHolding(consumer, position);
     if (owner === undefined) {
-      if (this.replaySize > 0) this.forgetReplay(position);
+      if (this.replayQueueSize > 0) this.removeFromReplayQueue(position);
       return;
     }
-    this.#changeUnacked(-owner.forget(position));
+    this.#adjustUnackedCount(-owner.forget(position));
     this.onEntryReleased(owner, position);
   }
 
@@ -113,22 +113,22 @@ export abstract class MultiDispatcher implements Dispatcher {
     this.#clearRedeliveries(position);
     // A committed message was already removed from its consumer (T-19) and has not been dispatched since.
     if (consumer === undefined) return;
-    const owner = this.#ownerOf(consumer, position);
-    if (owner !== undefined) this.#changeUnacked(-owner.forgetOne(position));
+    const owner = this.#findConsumerHolding(consumer, position);
+    if (owner !== undefined) this.#adjustUnackedCount(-owner.forgetOne(position));
   }
 
-  removeFromConsumer({ position, indexes }: EntryPart): void {
-    const owner = this.#ownerOf(undefined, position);
+  removeFromConsumer({ position, indexes }: EntryOrBatchSubset): void {
+    const owner = this.#findConsumerHolding(undefined, position);
     if (owner === undefined) return;
-    indexes?.forEach(() => this.#changeUnacked(-owner.forgetOne(position)));
+    indexes?.forEach(() => this.#adjustUnackedCount(-owner.forgetOne(position)));
     // Release the entry if the consumer has none of its messages left to acknowledge.
-    if (indexes === undefined || owner.pending.get(position) === 0) this.#removePending(owner, position);
-    this.context.schedule();
+    if (indexes === undefined || owner.pending.get(position) === 0) this.#removePendingEntry(owner, position);
+    this.context.scheduleDispatch();
   }
 
   releaseAborted(positions: readonly number[]): void {
     for (const position of positions) this.#queueForReplay(position);
-    this.context.schedule();
+    this.context.scheduleDispatch();
   }
 
   /**
@@ -137,42 +137,43 @@ export abstract class MultiDispatcher implements Dispatcher {
    */
   acknowledgedUpTo(from: number, to: number): void {
     for (const consumer of this.#consumers) {
-      for (const position of positionsInRange(consumer.pending, from, to)) this.#removePending(consumer, position);
+      for (const position of positionsInRange(consumer.pending, from, to)) this.#removePendingEntry(consumer, position);
     }
-    for (const position of positionsInRange(this.#redeliveryCounts, from, to)) this.#clearRedeliveries(position);
-    this.forgetReplayRange(from, to);
-    this.context.schedule();
+    for (const position of positionsInRange(this.#redeliveryCountByPosition, from, to))
+      this.#clearRedeliveries(position);
+    this.removeRangeFromReplayQueue(from, to);
+    this.context.scheduleDispatch();
   }
 
   /** Clears in-flight, replay and delayed entries (G-07), and rewinds to the first unacknowledged entry. */
   reset(): void {
-    this.#redeliveryCounts.clear();
+    this.#redeliveryCountByPosition.clear();
     this.#totalRedeliveries = 0;
     this.#delayedPositions.clear();
-    this.clearReplay();
+    this.clearReplayQueue();
     this.#readPosition = this.context.cursor.markDelete + 1;
   }
 
   stats(): DispatcherStats {
     return {
       ...EMPTY_DISPATCHER_STATS,
-      replay: this.replaySize,
+      replay: this.replayQueueSize,
       delayed: this.#delayedPositions.size,
       redeliveries: this.#totalRedeliveries,
-      blocked: this.#isBlocked,
+      blocked: this.#isBlockedOnUnacked,
     };
   }
 
   /** Returns the next unread position, or undefined if there is none or the subscription is blocked (S-12). */
-  protected nextUnread(): number | undefined {
-    const { cursor, log, honoursDelays } = this.context;
-    while (!this.#isBlocked) {
+  protected nextUnreadPosition(): number | undefined {
+    const { cursor, log, supportsDelayedDelivery } = this.context;
+    while (!this.#isBlockedOnUnacked) {
       const position = cursor.nextUnacked(this.#readPosition);
       if (position >= log.readEnd) return undefined;
       this.#readPosition = position + 1;
       const entry = log.entryAt(position);
-      if (entry === undefined) this.context.skip(position);
-      else if (!honoursDelays || entry.deliverAtMs <= 0 || !this.#delayIfNotDue(position, entry.deliverAtMs))
+      if (entry === undefined) this.context.skipUnstoredEntry(position);
+      else if (!supportsDelayedDelivery || entry.deliverAtMs <= 0 || !this.#delayIfNotDue(position, entry.deliverAtMs))
         return position;
     }
     return undefined;
@@ -190,9 +191,10 @@ export abstract class MultiDispatcher implements Dispatcher {
       entryId: position - ledger.first,
       entry,
       unacked: this.context.unackedOf(position),
-      redeliveryCount: this.#redeliveryCounts.size === 0 ? 0 : (this.#redeliveryCounts.get(position) ?? 0),
+      redeliveryCount:
+        this.#redeliveryCountByPosition.size === 0 ? 0 : (this.#redeliveryCountByPosition.get(position) ?? 0),
     });
-    this.#changeUnacked(messages);
+    this.#adjustUnackedCount(messages);
     return true;
   }
 
@@ -207,18 +209,18 @@ export abstract class MultiDispatcher implements Dispatcher {
 
   /** Returns false if `consumer` does not hold the entry. */
   #requestRedelivery(consumer: BrokerConsumer, position: number): boolean {
-    const messages = this.#removePending(consumer, position);
+    const messages = this.#removePendingEntry(consumer, position);
     if (messages === 0) return false;
     consumer.redeliveries.count(messages, this.context.clock.now());
-    this.replay(position);
+    this.addToReplayQueue(position);
     return true;
   }
 
   /** @returns The number of the entry's messages that the consumer held. */
-  #removePending(consumer: BrokerConsumer, position: number): number {
+  #removePendingEntry(consumer: BrokerConsumer, position: number): number {
     if (!consumer.pending.has(position)) return 0;
     const messages = consumer.forget(position);
-    this.#changeUnacked(-messages);
+    this.#adjustUnackedCount(-messages);
     this.onEntryReleased(consumer, position);
     return messages;
   }
@@ -226,41 +228,41 @@ export abstract class MultiDispatcher implements Dispatcher {
   #queueForReplay(position: number): void {
     // Entries not read since the last reset will be read anyway.
     if (this.#consumers.length === 0 || position >= this.#readPosition || this.context.cursor.isAcked(position)) return;
-    const owner = this.#ownerOf(undefined, position);
-    if (owner !== undefined) this.#removePending(owner, position);
+    const owner = this.#findConsumerHolding(undefined, position);
+    if (owner !== undefined) this.#removePendingEntry(owner, position);
     this.#incrementRedeliveries(position);
-    this.replay(position);
+    this.addToReplayQueue(position);
   }
 
   #incrementRedeliveries(position: number): void {
-    this.#redeliveryCounts.set(position, (this.#redeliveryCounts.get(position) ?? 0) + 1);
+    this.#redeliveryCountByPosition.set(position, (this.#redeliveryCountByPosition.get(position) ?? 0) + 1);
     this.#totalRedeliveries += 1;
   }
 
   #clearRedeliveries(position: number): void {
-    if (this.#redeliveryCounts.size === 0) return;
-    this.#totalRedeliveries -= this.#redeliveryCounts.get(position) ?? 0;
-    this.#redeliveryCounts.delete(position);
+    if (this.#redeliveryCountByPosition.size === 0) return;
+    this.#totalRedeliveries -= this.#redeliveryCountByPosition.get(position) ?? 0;
+    this.#redeliveryCountByPosition.delete(position);
   }
 
   /** A consumer may acknowledge an entry that another consumer holds (A-14). */
-  #ownerOf(consumer: BrokerConsumer | undefined, position: number): BrokerConsumer | undefined {
+  #findConsumerHolding(consumer: BrokerConsumer | undefined, position: number): BrokerConsumer | undefined {
     if (consumer?.pending.has(position) === true) return consumer;
     return this.#consumers.find((other) => other.pending.has(position));
   }
 
-  #release(positions: readonly number[]): void {
-    for (const position of positions) if (!this.context.cursor.isAcked(position)) this.replay(position);
-    this.context.schedule();
+  #replayDuePositions(positions: readonly number[]): void {
+    for (const position of positions) if (!this.context.cursor.isAcked(position)) this.addToReplayQueue(position);
+    this.context.scheduleDispatch();
   }
 
-  #changeUnacked(by: number): void {
+  #adjustUnackedCount(by: number): void {
     const limit = this.context.options.maxUnackedPerSubscription;
     this.#unackedCount += by;
-    const blocked = this.#unackedCount >= (this.#isBlocked ? limit / 2 : limit);
-    if (blocked === this.#isBlocked) return;
-    this.#isBlocked = blocked;
+    const blocked = this.#unackedCount >= (this.#isBlockedOnUnacked ? limit / 2 : limit);
+    if (blocked === this.#isBlockedOnUnacked) return;
+    this.#isBlockedOnUnacked = blocked;
     for (const { sink } of this.#consumers) sink.unackedLimit?.('subscription', blocked);
-    if (!blocked) this.context.schedule();
+    if (!blocked) this.context.scheduleDispatch();
   }
 }

@@ -3,17 +3,17 @@
 import { positionsInRange } from '../base/positions-in-range.js';
 
 /** A whole entry, or some messages of a batch. */
-export interface EntryPart {
+export interface EntryOrBatchSubset {
   readonly position: number;
   /** Single messages of a batch, ascending; undefined: the whole entry. */
   readonly indexes: readonly number[] | undefined;
 }
 
 /** The transaction that holds the whole entry, or the transaction for each batch index. */
-type PendingAckOwners = string | Map<number, string>;
+type PendingAckTransactions = string | Map<number, string>;
 
-export class PendingPositions {
-  readonly #transactionsByPosition = new Map<number, PendingAckOwners>();
+export class PendingAckPositions {
+  readonly #transactionsByPosition = new Map<number, PendingAckTransactions>();
   readonly #positionsByTransaction = new Map<string, Set<number>>();
 
   /** The number of entries with pending acks. */
@@ -30,13 +30,13 @@ export class PendingPositions {
   }
 
   /** Returns `whole`, the pending batch indexes, or undefined if the entry has no pending ack. */
-  pendingAt(position: number): 'whole' | ReadonlyMap<number, string> | undefined {
+  pendingAcksAt(position: number): 'whole' | ReadonlyMap<number, string> | undefined {
     const holders = this.#transactionsByPosition.get(position);
     return typeof holders === 'string' ? 'whole' : holders;
   }
 
   /** Whether any of these messages is pending in any transaction. */
-  overlaps({ position, indexes }: EntryPart): boolean {
+  isAnyPending({ position, indexes }: EntryOrBatchSubset): boolean {
     const holders = this.#transactionsByPosition.get(position);
     if (holders === undefined) return false;
     if (typeof holders === 'string' || indexes === undefined) return true;
@@ -44,7 +44,7 @@ export class PendingPositions {
   }
 
   /** The part must not overlap a pending ack. */
-  add(transaction: string, { position, indexes }: EntryPart): void {
+  add(transaction: string, { position, indexes }: EntryOrBatchSubset): void {
     if (indexes === undefined) {
       this.#transactionsByPosition.set(position, transaction);
     } else {
@@ -59,7 +59,7 @@ export class PendingPositions {
   }
 
   /** Removes the part from any transaction. Single messages cannot be removed from an entry held as a whole. */
-  remove({ position, indexes }: EntryPart): void {
+  remove({ position, indexes }: EntryOrBatchSubset): void {
     const holders = this.#transactionsByPosition.get(position);
     if (holders === undefined) return;
     if (indexes === undefined) this.#removeEntry(position, holders);
@@ -73,20 +73,20 @@ export class PendingPositions {
   }
 
   /** Removes and returns the transaction's pending acks in ascending order. */
-  take(transaction: string): readonly EntryPart[] {
+  takePendingAcks(transaction: string): readonly EntryOrBatchSubset[] {
     const positions = [...(this.#positionsByTransaction.get(transaction) ?? [])].sort((a, b) => a - b);
     const parts = positions.map((position) => {
       const holders = this.#transactionsByPosition.get(position);
-      return { position, indexes: holders instanceof Map ? indexesOf(holders, transaction) : undefined };
+      return { position, indexes: holders instanceof Map ? batchIndexesHeldBy(holders, transaction) : undefined };
     });
     for (const part of parts) this.remove(part);
     return parts;
   }
 
-  #removeEntry(position: number, holders: PendingAckOwners): void {
+  #removeEntry(position: number, holders: PendingAckTransactions): void {
     this.#transactionsByPosition.delete(position);
     for (const transaction of typeof holders === 'string' ? [holders] : new Set(holders.values()))
-      this.#forget(transaction, position);
+      this.#unlinkFromTransaction(transaction, position);
   }
 
   #removeIndexes(position: number, holders: Map<number, string>, indexes: readonly number[]): void {
@@ -98,17 +98,17 @@ export class PendingPositions {
     }
     if (holders.size === 0) this.#transactionsByPosition.delete(position);
     const left = new Set(holders.values());
-    for (const transaction of affected) if (!left.has(transaction)) this.#forget(transaction, position);
+    for (const transaction of affected) if (!left.has(transaction)) this.#unlinkFromTransaction(transaction, position);
   }
 
-  #forget(transaction: string, position: number): void {
+  #unlinkFromTransaction(transaction: string, position: number): void {
     const positions = this.#positionsByTransaction.get(transaction);
     positions?.delete(position);
     if (positions?.size === 0) this.#positionsByTransaction.delete(transaction);
   }
 }
 
-function indexesOf(holders: ReadonlyMap<number, string>, transaction: string): readonly number[] {
+function batchIndexesHeldBy(holders: ReadonlyMap<number, string>, transaction: string): readonly number[] {
   const own = [...holders].filter(([, holder]) => holder === transaction).map(([index]) => index);
   return own.sort((a, b) => a - b);
 }

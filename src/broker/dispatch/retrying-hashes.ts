@@ -14,7 +14,7 @@ export class RetryingHashes {
     return this.#failedPositionsBySlot.size;
   }
 
-  get positionCount(): number {
+  get failedPositionCount(): number {
     return this.#slotByPosition.size;
   }
 
@@ -36,24 +36,24 @@ export class RetryingHashes {
    * Whether the entry is strictly after the slot's earliest failure (K-24). Blocking earlier entries too could
    * deadlock.
    */
-  withholds(slot: number, position: number): boolean {
+  isBlockedByEarlierFailure(slot: number, position: number): boolean {
     return position > (this.earliestFailedPosition(slot) ?? Infinity);
   }
 
   /** Call when a whole entry is acknowledged. @returns The slot that it blocked, if any. */
-  release(position: number): number | undefined {
+  removeAckedPosition(position: number): number | undefined {
     const slot = this.#slotByPosition.get(position);
     if (slot === undefined) return undefined;
     this.#slotByPosition.delete(position);
-    this.#dropReleased(slot);
+    this.#pruneAckedPositions(slot);
     return slot;
   }
 
   /** Call when an inclusive range is acknowledged. @returns The slots that its entries blocked. */
-  releaseRange(from: number, to: number): ReadonlySet<number> {
+  removeAckedRange(from: number, to: number): ReadonlySet<number> {
     const slots = new Set<number>();
     for (const position of positionsInRange(this.#slotByPosition, from, to)) {
-      const slot = this.release(position);
+      const slot = this.removeAckedPosition(position);
       if (slot !== undefined) slots.add(slot);
     }
     return slots;
@@ -64,7 +64,7 @@ export class RetryingHashes {
     this.#failedPositionsBySlot.clear();
   }
 
-  #dropReleased(slot: number): void {
+  #pruneAckedPositions(slot: number): void {
     const positions = this.#failedPositionsBySlot.get(slot);
     if (positions === undefined) return;
     for (let first = positions.firstKey; first !== undefined; first = positions.firstKey) {

@@ -2,10 +2,10 @@
 // consumer (G-10).
 import type { BrokerConsumer } from './broker-consumer.js';
 import { ChunkOwners } from './chunk-owners.js';
-import { MultiDispatcher } from './multi-dispatcher.js';
+import { MultiConsumerDispatcher } from './multi-dispatcher.js';
 import { PositionSet } from '../base/position-set.js';
 
-export class SharedDispatcher extends MultiDispatcher {
+export class SharedDispatcher extends MultiConsumerDispatcher {
   readonly type = 'shared';
   readonly #replayPositions = new PositionSet();
   readonly #chunkOwners = new ChunkOwners();
@@ -13,23 +13,23 @@ export class SharedDispatcher extends MultiDispatcher {
   #roundRobinIndex = 0;
 
   dispatch(): void {
-    for (const consumer of this.#chunkOwners.awaitedConsumers()) this.#sendWaiting(consumer);
+    for (const consumer of this.#chunkOwners.consumersWithWaitingChunks()) this.#sendWaitingChunks(consumer);
     for (let index = this.#nextAvailableConsumerIndex(); index >= 0; index = this.#nextAvailableConsumerIndex()) {
       const consumer = this.consumers[index];
-      if (consumer === undefined || !this.#sendRound(consumer)) return;
+      if (consumer === undefined || !this.#sendRoundRobinBatch(consumer)) return;
       this.#roundRobinIndex = index + 1;
     }
   }
 
-  protected get replaySize(): number {
-    return this.#replayPositions.size + this.#chunkOwners.size;
+  protected get replayQueueSize(): number {
+    return this.#replayPositions.size + this.#chunkOwners.waitingChunkCount;
   }
 
-  protected consumerAdded(): void {
+  protected onConsumerAdded(): void {
     // A new consumer needs no state here.
   }
 
-  protected consumerRemoved(consumer: BrokerConsumer): void {
+  protected onConsumerRemoved(consumer: BrokerConsumer): void {
     for (const position of this.#chunkOwners.removeConsumer(consumer)) this.#replayPositions.add(position);
   }
 
@@ -37,43 +37,43 @@ export class SharedDispatcher extends MultiDispatcher {
     // A released entry needs no bookkeeping here.
   }
 
-  protected replay(position: number): void {
+  protected addToReplayQueue(position: number): void {
     this.#replayPositions.add(position);
   }
 
-  protected forgetReplay(position: number): void {
+  protected removeFromReplayQueue(position: number): void {
     if (!this.#replayPositions.delete(position)) this.#chunkOwners.delete(position);
   }
 
-  protected forgetReplayRange(from: number, to: number): void {
+  protected removeRangeFromReplayQueue(from: number, to: number): void {
     this.#replayPositions.removeRange(from, to);
     this.#chunkOwners.deleteRange(from, to);
   }
 
-  protected clearReplay(): void {
+  protected clearReplayQueue(): void {
     this.#replayPositions.clear();
     this.#chunkOwners.clear();
   }
 
   /** False when there was nothing to send. */
-  #sendRound(consumer: BrokerConsumer): boolean {
+  #sendRoundRobinBatch(consumer: BrokerConsumer): boolean {
     const limit = consumer.delivered + this.context.options.roundRobinChunk;
     let sent = false;
     while (consumer.canReceive() && consumer.delivered < limit) {
       const position = this.#replayPositions.shift() ?? this.#nextUnread();
       if (position === undefined) break;
-      if (this.#sendOrWait(consumer, position)) sent = true;
+      if (this.#sendOrQueueChunk(consumer, position)) sent = true;
     }
     return sent;
   }
 
   /** Reads no new entry while a chunk waits for its consumer. Earlier reads go first (S-20), as on Pulsar 4.0.7. */
   #nextUnread(): number | undefined {
-    return this.#chunkOwners.size > 0 ? undefined : this.nextUnread();
+    return this.#chunkOwners.waitingChunkCount > 0 ? undefined : this.nextUnreadPosition();
   }
 
   /** Sends the consumer's waiting chunks and the shared replay entries in position order. */
-  #sendWaiting(consumer: BrokerConsumer): void {
+  #sendWaitingChunks(consumer: BrokerConsumer): void {
     for (
       let own = this.#chunkOwners.firstWaitingPosition(consumer);
       own !== undefined;
@@ -82,17 +82,17 @@ export class SharedDispatcher extends MultiDispatcher {
       if (!consumer.canReceive()) return;
       const first = this.#replayPositions.first ?? Infinity;
       const position = Math.min(first, own);
-      this.forgetReplay(position);
-      this.#sendOrWait(consumer, position);
+      this.removeFromReplayQueue(position);
+      this.#sendOrQueueChunk(consumer, position);
     }
   }
 
   /** Sends the entry unless it is another consumer's chunk. Returns false if it is queued, acknowledged or gone. */
-  #sendOrWait(consumer: BrokerConsumer, position: number): boolean {
+  #sendOrQueueChunk(consumer: BrokerConsumer, position: number): boolean {
     const entry = this.context.log.entryAt(position);
     const chunk = entry?.chunk;
     if (entry === undefined || chunk === undefined) return this.send(consumer, position);
-    const owner = this.#chunkOwners.ownerOf(entry, chunk, consumer);
+    const owner = this.#chunkOwners.chooseConsumer(entry, chunk, consumer);
     if (!owner.canReceive()) {
       this.#chunkOwners.queueChunk(owner, position);
       return false;

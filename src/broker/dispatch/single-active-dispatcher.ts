@@ -2,11 +2,11 @@
 // every unacknowledged message (S-23) without increasing redelivery counts.
 import type { Timer } from '../../ports/clock.js';
 import type { AckSet } from '../../core/client/ack-set.js';
-import { chooseActive } from './active-consumer.js';
+import { chooseActiveConsumer } from './active-consumer.js';
 import type { BrokerConsumer } from './broker-consumer.js';
 import { EMPTY_DISPATCHER_STATS, type DispatchContext, type Dispatcher, type DispatcherStats } from './dispatcher.js';
 import { positionsInRange } from '../base/positions-in-range.js';
-import type { EntryPart } from './pending-positions.js';
+import type { EntryOrBatchSubset } from './pending-positions.js';
 
 export class SingleActiveDispatcher implements Dispatcher {
   readonly type: 'exclusive' | 'failover';
@@ -20,7 +20,7 @@ export class SingleActiveDispatcher implements Dispatcher {
    * Entries that were fully or partly skipped because a transaction acknowledged them. The value is the set of batch
    * messages that the active consumer was sent, or undefined if it was sent none.
    */
-  readonly #skippedPendingAcks = new Map<number, AckSet | undefined>();
+  readonly #sentAckSetBySkippedPosition = new Map<number, AckSet | undefined>();
 
   constructor(type: 'exclusive' | 'failover', context: DispatchContext) {
     this.type = type;
@@ -37,20 +37,20 @@ export class SingleActiveDispatcher implements Dispatcher {
 
   add(consumer: BrokerConsumer): void {
     this.#consumers = [...this.#consumers, consumer];
-    if (!this.#reelectActive() && this.type === 'failover') this.#notifyActiveChange(consumer);
+    if (!this.#reelectActiveConsumer() && this.type === 'failover') this.#notifyActiveChange(consumer);
   }
 
   remove(consumer: BrokerConsumer): void {
     this.#consumers = this.#consumers.filter((other) => other !== consumer);
     consumer.forgetAll();
-    this.#reelectActive();
+    this.#reelectActiveConsumer();
   }
 
   removeAll(): readonly BrokerConsumer[] {
     const all = this.#consumers;
     for (const consumer of all) consumer.forgetAll();
     this.#consumers = [];
-    this.#reelectActive();
+    this.#reelectActiveConsumer();
     return all;
   }
 
@@ -81,7 +81,7 @@ export class SingleActiveDispatcher implements Dispatcher {
     if (consumer !== undefined) this.#activeConsumer?.forgetOne(position);
   }
 
-  removeFromConsumer({ position, indexes }: EntryPart): void {
+  removeFromConsumer({ position, indexes }: EntryOrBatchSubset): void {
     const consumer = this.#activeConsumer;
     indexes?.forEach(() => consumer?.forgetOne(position));
     // Release the entry if the consumer has none of its messages left to acknowledge.
@@ -92,9 +92,9 @@ export class SingleActiveDispatcher implements Dispatcher {
     if (positions.length > 0) return this.reset();
     // An aborted cumulative acknowledgement rewinds only for messages that the active consumer never received.
     const { cursor } = this.#context;
-    for (const [position, sent] of this.#skippedPendingAcks) {
+    for (const [position, sent] of this.#sentAckSetBySkippedPosition) {
       if (this.#context.hasPendingAck(position)) continue;
-      if (cursor.isAcked(position)) this.#skippedPendingAcks.delete(position);
+      if (cursor.isAcked(position)) this.#sentAckSetBySkippedPosition.delete(position);
       // Preserving order requires a full rewind.
       else if (this.#hasUnsentMessages(position, sent)) return this.reset();
     }
@@ -110,8 +110,8 @@ export class SingleActiveDispatcher implements Dispatcher {
   reset(): void {
     for (const consumer of this.#consumers) consumer.forgetAll();
     this.#readPosition = this.#context.cursor.markDelete + 1;
-    this.#skippedPendingAcks.clear();
-    this.#context.schedule();
+    this.#sentAckSetBySkippedPosition.clear();
+    this.#context.scheduleDispatch();
   }
 
   dispatch(): void {
@@ -134,11 +134,12 @@ export class SingleActiveDispatcher implements Dispatcher {
       if (position >= log.readEnd) return undefined;
       this.#readPosition = position + 1;
       const entry = log.entryAt(position);
-      if (entry === undefined) this.#context.skip(position);
-      else if (this.#context.hasPendingAck(position)) this.#skippedPendingAcks.set(position, undefined);
+      if (entry === undefined) this.#context.skipUnstoredEntry(position);
+      else if (this.#context.hasPendingAck(position)) this.#sentAckSetBySkippedPosition.set(position, undefined);
       else {
         const sent = entry.batchSize > 0 ? this.#context.unackedOf(position) : undefined;
-        if (sent !== undefined && sent !== cursor.unackedOf(position)) this.#skippedPendingAcks.set(position, sent);
+        if (sent !== undefined && sent !== cursor.unackedOf(position))
+          this.#sentAckSetBySkippedPosition.set(position, sent);
         return position;
       }
     }
@@ -163,11 +164,11 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   /** True when the active consumer changed. */
-  #reelectActive(): boolean {
-    const chosen = chooseActive(this.#context.topic, this.#consumers);
+  #reelectActiveConsumer(): boolean {
+    const chosen = chooseActiveConsumer(this.#context.topic, this.#consumers);
     if (chosen === this.#activeConsumer) return false;
     this.#activeConsumer = chosen;
-    if (chosen !== undefined) this.#startTakeover();
+    if (chosen !== undefined) this.#startActiveConsumerChange();
     else {
       this.#failoverDelayTimer?.cancel();
       this.#failoverDelayTimer = undefined;
@@ -176,20 +177,20 @@ export class SingleActiveDispatcher implements Dispatcher {
   }
 
   /** Exclusive starts immediately. Failover waits for late acks from the previous active consumer. */
-  #startTakeover(): void {
+  #startActiveConsumerChange(): void {
     const delayMs = this.type === 'failover' ? this.#context.options.activeConsumerFailoverDelayMs : 0;
-    if (delayMs === 0) this.#finishTakeover();
-    else this.#failoverDelayTimer ??= this.#context.clock.setTimer(delayMs, () => this.#finishTakeover());
+    if (delayMs === 0) this.#finishActiveConsumerChange();
+    else this.#failoverDelayTimer ??= this.#context.clock.setTimer(delayMs, () => this.#finishActiveConsumerChange());
   }
 
-  #finishTakeover(): void {
+  #finishActiveConsumerChange(): void {
     this.#failoverDelayTimer = undefined;
     this.reset();
     if (this.type === 'failover') for (const consumer of this.#consumers) this.#notifyActiveChange(consumer);
   }
 
   #notifyActiveChange(consumer: BrokerConsumer): void {
-    this.#context.later(() => {
+    this.#context.deferToNextTurn(() => {
       if (this.#consumers.includes(consumer)) consumer.sink.activeChanged(this.isActive(consumer));
     });
   }

@@ -1,8 +1,8 @@
 // Key_Shared hash slots. Range selectors have 65,536 slots; the consistent hash ring has one fewer.
-import { firstIndex } from '../base/bisect.js';
+import { bisectFirstIndex } from '../base/bisect.js';
 
 /** Slots from `start` to `end`, both included; 0 to 65,535. */
-export interface SlotRange {
+export interface HashSlotRange {
   readonly start: number;
   readonly end: number;
 }
@@ -16,14 +16,14 @@ export interface KeySelector<Owner> {
   select(slot: number): Owner | undefined;
 }
 
-export const RANGE_SLOTS = 65_536;
+export const HASH_RANGE_SIZE = 65_536;
 
 /** The slot of a key hash; 0 would mean "not set", so its keys have slot 1. */
-export function rangeSlotOf(keyHash: number): number {
-  return keyHash % RANGE_SLOTS || 1;
+export function hashRangeSlotOf(keyHash: number): number {
+  return keyHash % HASH_RANGE_SIZE || 1;
 }
 
 /** The index of the first one that ends at or after `slot`. @param ends ascending */
-export function ceilingIndex(ends: readonly { readonly end: number }[], slot: number): number {
-  return firstIndex(ends.length, (i) => (ends[i]?.end ?? Infinity) >= slot);
+export function firstRangeEndingAtOrAfter(ends: readonly { readonly end: number }[], slot: number): number {
+  return bisectFirstIndex(ends.length, (i) => (ends[i]?.end ?? Infinity) >= slot);
 }

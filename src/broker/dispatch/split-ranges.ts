@@ -1,7 +1,7 @@
 // The Key_Shared selector of brokers with `subscriptionKeySharedUseConsistentHashing=false` (K-06): the first consumer has
 // all slots, each further one takes the lower half of the largest range.
 import { TransportError } from '../../core/base/errors.js';
-import { RANGE_SLOTS, ceilingIndex, rangeSlotOf, type KeySelector } from './slots.js';
+import { HASH_RANGE_SIZE, firstRangeEndingAtOrAfter, hashRangeSlotOf, type KeySelector } from './slots.js';
 
 /** Starts after the previous range and ends at `end`, inclusive. */
 interface Range<Owner> {
@@ -9,18 +9,18 @@ interface Range<Owner> {
   readonly owner: Owner;
 }
 
-export class SplitRanges<Owner> implements KeySelector<Owner> {
+export class AutoSplitKeySelector<Owner> implements KeySelector<Owner> {
   #ranges: readonly Range<Owner>[] = [];
 
   slotOf(keyHash: number): number {
-    return rangeSlotOf(keyHash);
+    return hashRangeSlotOf(keyHash);
   }
 
   add(owner: Owner): void {
     const { index, size } = this.#largestRange();
     const largest = this.#ranges[index];
     if (largest === undefined) {
-      this.#ranges = [{ end: RANGE_SLOTS, owner }];
+      this.#ranges = [{ end: HASH_RANGE_SIZE, owner }];
       return;
     }
     if (size < 2) {
@@ -39,12 +39,12 @@ export class SplitRanges<Owner> implements KeySelector<Owner> {
     if (index < this.#ranges.length - 1 || below === undefined) {
       this.#ranges = this.#ranges.toSpliced(index, 1);
     } else {
-      this.#ranges = this.#ranges.toSpliced(index - 1, 2, { end: RANGE_SLOTS, owner: below.owner });
+      this.#ranges = this.#ranges.toSpliced(index - 1, 2, { end: HASH_RANGE_SIZE, owner: below.owner });
     }
   }
 
   select(slot: number): Owner | undefined {
-    return this.#ranges[ceilingIndex(this.#ranges, slot)]?.owner;
+    return this.#ranges[firstRangeEndingAtOrAfter(this.#ranges, slot)]?.owner;
   }
 
   /** The lowest range wins a tie. */

@@ -1,30 +1,36 @@
 // The selector for sticky Key_Shared (G-09). Consumers choose their slots, and messages in unassigned slots wait.
 import { TransportError, describeValue } from '../../core/base/errors.js';
-import { RANGE_SLOTS, ceilingIndex, rangeSlotOf, type KeySelector, type SlotRange } from './slots.js';
+import {
+  HASH_RANGE_SIZE,
+  firstRangeEndingAtOrAfter,
+  hashRangeSlotOf,
+  type KeySelector,
+  type HashSlotRange,
+} from './slots.js';
 
-interface OwnedRange<Owner> extends SlotRange {
+interface OwnedRange<Owner> extends HashSlotRange {
   readonly owner: Owner;
 }
 
 export class StickyRanges<Owner extends { readonly name: string }> implements KeySelector<Owner> {
-  readonly #rangesOf: (owner: Owner) => readonly SlotRange[];
+  readonly #rangesOf: (owner: Owner) => readonly HashSlotRange[];
   /** Ascending, without overlap. */
   #ranges: readonly OwnedRange<Owner>[] = [];
 
-  constructor(rangesOf: (owner: Owner) => readonly SlotRange[]) {
+  constructor(rangesOf: (owner: Owner) => readonly HashSlotRange[]) {
     this.#rangesOf = rangesOf;
   }
 
   slotOf(keyHash: number): number {
-    return rangeSlotOf(keyHash);
+    return hashRangeSlotOf(keyHash);
   }
 
   add(owner: Owner): void {
     const ranges = this.#rangesOf(owner);
     for (const range of ranges) {
-      const first = this.#ranges[ceilingIndex(this.#ranges, range.start)];
+      const first = this.#ranges[firstRangeEndingAtOrAfter(this.#ranges, range.start)];
       if (first === undefined || first.start > range.end) continue;
-      const text = `${rangeText(range)} of consumer "${owner.name}" overlaps with ${rangeText(first)} of "${first.owner.name}"`;
+      const text = `${formatSlotRange(range)} of consumer "${owner.name}" overlaps with ${formatSlotRange(first)} of "${first.owner.name}"`;
       throw new TransportError('NOT_ALLOWED', `Range conflict with consumer: ${text}`, { retriable: false });
     }
     const all = [...this.#ranges, ...ranges.map((range) => ({ ...range, owner }))];
@@ -36,7 +42,7 @@ export class StickyRanges<Owner extends { readonly name: string }> implements Ke
   }
 
   select(slot: number): Owner | undefined {
-    const range = this.#ranges[ceilingIndex(this.#ranges, slot)];
+    const range = this.#ranges[firstRangeEndingAtOrAfter(this.#ranges, slot)];
     return range !== undefined && range.start <= slot ? range.owner : undefined;
   }
 }
@@ -50,30 +56,30 @@ export function stickyRangeProblems(ranges: unknown): string[] {
     .filter((range) => !isSlotRange(range))
     .map(
       (range) =>
-        `"stickyRanges" must lie within 0 to ${RANGE_SLOTS - 1} with start <= end, got ${describeRange(range)}`,
+        `"stickyRanges" must lie within 0 to ${HASH_RANGE_SIZE - 1} with start <= end, got ${describeRange(range)}`,
     );
   if (problems.length > 0) return problems;
-  const sorted = (ranges as SlotRange[]).toSorted((a, b) => a.start - b.start);
+  const sorted = (ranges as HashSlotRange[]).toSorted((a, b) => a.start - b.start);
   return sorted
     .slice(1)
     .filter((range, i) => range.start <= (sorted[i]?.end ?? -1))
-    .map((range) => `"stickyRanges" must not overlap, got ${rangeText(range)}, which overlaps another range`);
+    .map((range) => `"stickyRanges" must not overlap, got ${formatSlotRange(range)}, which overlaps another range`);
 }
 
-function isSlotRange(range: unknown): range is SlotRange {
+function isSlotRange(range: unknown): range is HashSlotRange {
   if (typeof range !== 'object' || range === null) return false;
-  const { start, end } = range as Record<keyof SlotRange, unknown>;
+  const { start, end } = range as Record<keyof HashSlotRange, unknown>;
   const isSlot = (slot: unknown): slot is number =>
-    Number.isSafeInteger(slot) && Number(slot) >= 0 && Number(slot) < RANGE_SLOTS;
+    Number.isSafeInteger(slot) && Number(slot) >= 0 && Number(slot) < HASH_RANGE_SIZE;
   return isSlot(start) && isSlot(end) && start <= end;
 }
 
 function describeRange(range: unknown): string {
   if (typeof range !== 'object' || range === null) return describeValue(range);
-  const { start, end } = range as Record<keyof SlotRange, unknown>;
+  const { start, end } = range as Record<keyof HashSlotRange, unknown>;
   return `{ start: ${describeValue(start)}, end: ${describeValue(end)} }`;
 }
 
-function rangeText({ start, end }: SlotRange): string {
+function formatSlotRange({ start, end }: HashSlotRange): string {
   return `[${start}, ${end}]`;
 }

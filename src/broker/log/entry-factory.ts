@@ -1,6 +1,6 @@
 // Builds entries from published messages: validates them, copies them and enforces the broker's limits.
 import { TransportError, describeValue } from '../../core/base/errors.js';
-import { messageProblem, publishProblem } from '../../core/message/message-checks.js';
+import { invalidMessageError, invalidPublishError } from '../../core/message/message-checks.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
 import { publishRefused } from '../base/broker-errors.js';
@@ -21,7 +21,7 @@ export class EntryFactory {
 
   /** @throws ConfigurationError listing every problem with the message. */
   message(message: EncodedMessage): StoredMessage {
-    const wrong = messageProblem(message);
+    const wrong = invalidMessageError(message);
     if (wrong !== undefined) throw wrong;
     return new StoredMessage(message, this.#pool);
   }
@@ -29,7 +29,7 @@ export class EntryFactory {
   /** Copies a producer's message, unless it is already a copy. */
   numberedMessage(message: EncodedMessage, sequenceId: number): StoredMessage {
     if (message instanceof StoredMessage) return message;
-    const wrong = publishProblem(message, sequenceId);
+    const wrong = invalidPublishError(message, sequenceId);
     if (wrong !== undefined) throw wrong;
     return new StoredMessage(message, this.#pool);
   }

@@ -12,38 +12,38 @@ export class StoredMessage implements EncodedMessage {
   readonly eventTimeMs: number | undefined;
   readonly deliverAtMs: number | undefined;
   readonly schema: SchemaInfo | undefined;
-  readonly #block: Uint8Array | null;
-  readonly #offset: number;
-  readonly #length: number;
+  readonly #payloadBlock: Uint8Array | null;
+  readonly #payloadOffset: number;
+  readonly #payloadLength: number;
 
   constructor(
     { payload, schema, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage,
     pool: BytePool,
   ) {
     const placed = payload === null ? undefined : pool.place(payload);
-    this.#block = placed?.block ?? null;
-    this.#offset = placed?.offset ?? 0;
-    this.#length = payload?.length ?? 0;
+    this.#payloadBlock = placed?.block ?? null;
+    this.#payloadOffset = placed?.offset ?? 0;
+    this.#payloadLength = payload?.length ?? 0;
     this.key = key === undefined || typeof key === 'string' ? key : pool.copy(key);
     this.orderingKey = orderingKey === undefined ? undefined : pool.copy(orderingKey);
-    this.properties = storedProperties(properties);
+    this.properties = frozenCopyOfProperties(properties);
     this.schema = schema;
     this.eventTimeMs = eventTimeMs;
     this.deliverAtMs = deliverAtMs;
   }
 
   get payload(): Uint8Array | null {
-    return this.#block?.subarray(this.#offset, this.#offset + this.#length) ?? null;
+    return this.#payloadBlock?.subarray(this.#payloadOffset, this.#payloadOffset + this.#payloadLength) ?? null;
   }
 
   /** The size that counts against the broker's limit: payload, properties and keys. */
   get bytes(): number {
-    const bytes = this.#length + keyBytes(this.key) + (this.orderingKey?.length ?? 0);
-    return this.properties === NO_PROPERTIES ? bytes : bytes + propertyBytes(this.properties);
+    const bytes = this.#payloadLength + keyByteLength(this.key) + (this.orderingKey?.length ?? 0);
+    return this.properties === NO_PROPERTIES ? bytes : bytes + propertiesByteLength(this.properties);
   }
 }
 
-function propertyBytes(properties: MessageProperties): number {
+function propertiesByteLength(properties: MessageProperties): number {
   let bytes = 0;
   for (const name of Object.keys(properties)) {
     bytes += Buffer.byteLength(name) + Buffer.byteLength(properties[name] ?? '');
@@ -51,13 +51,13 @@ function propertyBytes(properties: MessageProperties): number {
   return bytes;
 }
 
-function storedProperties(properties: MessageProperties | undefined): MessageProperties {
+function frozenCopyOfProperties(properties: MessageProperties | undefined): MessageProperties {
   // Most messages have no properties, and creating a null-prototype copy is slow.
   if (properties === undefined || Object.keys(properties).length === 0) return NO_PROPERTIES;
   return Object.freeze(copyProperties(properties));
 }
 
-function keyBytes(key: MessageKey | undefined): number {
+function keyByteLength(key: MessageKey | undefined): number {
   if (key === undefined) return 0;
   return typeof key === 'string' ? Buffer.byteLength(key) : key.length;
 }

@@ -1,6 +1,6 @@
 // The entries of one topic in ledgers. Inside the broker an entry is named by its position, counted from 0 over all
 // ledgers of the topic, so that order and distance are plain numbers; outside by ledger and entry id.
-import { firstIndex } from '../base/bisect.js';
+import { bisectFirstIndex } from '../base/bisect.js';
 import type { Entry, EntryId } from './entry.js';
 
 export interface LedgerLimits {
@@ -120,7 +120,7 @@ export class TopicLog {
     const last = this.#lastReadLedger;
     if (last !== undefined && position >= last.first && position < last.first + last.entries.length) return last;
     if (position < this.first || position >= this.#endPosition) return undefined;
-    const found = this.#ledgers[this.#lastLedgerUpTo('first', position)];
+    const found = this.#ledgers[this.#lastLedgerIndexAtMost('first', position)];
     this.#lastReadLedger = found;
     return found;
   }
@@ -153,7 +153,7 @@ export class TopicLog {
     const ledger = this.#ledgerWithId(ledgerId);
     if (ledger !== undefined) return ledger.first + Math.min(Math.max(entryId, 0), ledger.entries.length);
     // Ledger ids are broker-wide, so a topic's ids have gaps. An id in a gap maps to the start of the next ledger.
-    const at = this.#lastLedgerUpTo('id', ledgerId);
+    const at = this.#lastLedgerIndexAtMost('id', ledgerId);
     const later = (this.#ledgers[at]?.id ?? Infinity) > ledgerId ? this.#ledgers[at] : this.#ledgers[at + 1];
     return later?.first ?? this.#endPosition;
   }
@@ -168,7 +168,7 @@ export class TopicLog {
   trim(position: number): void {
     if (this.#isLastLedgerClosed && position >= this.#endPosition) this.#openLedger();
     // Where a ledger ends the next one begins.
-    const passed = Math.min(this.#lastLedgerUpTo('first', position), this.#ledgers.length - 1);
+    const passed = Math.min(this.#lastLedgerIndexAtMost('first', position), this.#ledgers.length - 1);
     if (passed <= 0) return;
     this.#ledgers.splice(0, passed);
     this.#lastReadLedger = undefined;
@@ -176,13 +176,13 @@ export class TopicLog {
 
   /** Returns the first position published at or after `timeMs`, or the end of the log. */
   positionAt(timeMs: number): number {
-    const ledger = this.#ledgers[firstIndex(this.#ledgers.length, (i) => this.#startMs(i) >= timeMs) - 1];
+    const ledger = this.#ledgers[bisectFirstIndex(this.#ledgers.length, (i) => this.#ledgerStartMs(i) >= timeMs) - 1];
     if (ledger === undefined) return this.first;
-    const index = firstIndex(ledger.entries.length, (i) => publishTimeMs(ledger, i) >= timeMs);
+    const index = bisectFirstIndex(ledger.entries.length, (i) => publishTimeMs(ledger, i) >= timeMs);
     return Math.min(this.end, ledger.first + index);
   }
 
-  #startMs(index: number): number {
+  #ledgerStartMs(index: number): number {
     return this.#ledgers[index]?.startMs ?? Infinity;
   }
 
@@ -205,13 +205,16 @@ export class TopicLog {
 
   #ledgerWithId(id: number): Ledger | undefined {
     if (this.#lastReadLedger?.id === id) return this.#lastReadLedger;
-    const found = this.#ledgers[this.#lastLedgerUpTo('id', id)];
+    const found = this.#ledgers[this.#lastLedgerIndexAtMost('id', id)];
     return found?.id === id ? found : undefined;
   }
 
   /** Returns the index of the last ledger whose field is at most `limit`, or 0. Both fields are ascending. */
-  #lastLedgerUpTo(number: 'id' | 'first', limit: number): number {
-    return Math.max(0, firstIndex(this.#ledgers.length, (i) => (this.#ledgers[i]?.[number] ?? Infinity) > limit) - 1);
+  #lastLedgerIndexAtMost(number: 'id' | 'first', limit: number): number {
+    return Math.max(
+      0,
+      bisectFirstIndex(this.#ledgers.length, (i) => (this.#ledgers[i]?.[number] ?? Infinity) > limit) - 1,
+    );
   }
 }
 

@@ -18,7 +18,7 @@ export class BrokerProducer {
   readonly accessMode: AccessMode;
   readonly #onDisconnected: () => void;
   state: ProducerState = 'attached';
-  #admission: Deferred | undefined;
+  #exclusiveAccessDeferred: Deferred | undefined;
 
   constructor({ name, accessMode, disconnected }: ProducerSettings) {
     this.name = name;
@@ -28,24 +28,24 @@ export class BrokerProducer {
 
   /** Settles when the wait for exclusive access ends. Check `state` for the result. Undefined if there was no wait. */
   get accessWait(): Promise<void> | undefined {
-    return this.#admission?.promise;
+    return this.#exclusiveAccessDeferred?.promise;
   }
 
   /** Starts waiting for exclusive access. */
   wait(): void {
     this.state = 'waiting';
-    this.#admission = deferred();
+    this.#exclusiveAccessDeferred = deferred();
   }
 
   /** Changes the state and ends any wait. A disconnected producer is notified later by `notifyDisconnected`. */
   setState(state: ProducerState): void {
     this.state = state;
-    if (state !== 'disconnected') this.#admission?.resolve();
+    if (state !== 'disconnected') this.#exclusiveAccessDeferred?.resolve();
   }
 
   /** Called in the broker's turn, in admission order, so that producers reconnect in the same order. */
   notifyDisconnected(): void {
-    this.#admission?.resolve();
+    this.#exclusiveAccessDeferred?.resolve();
     this.#onDisconnected();
   }
 }

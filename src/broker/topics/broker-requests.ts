@@ -10,7 +10,7 @@ import {
   type SubscriptionType,
 } from '../../core/message/subscription-spec.js';
 import type { ChunkOrigin, EntryOrigin } from '../log/entry.js';
-import type { SlotRange } from '../dispatch/slots.js';
+import type { HashSlotRange } from '../dispatch/slots.js';
 import { stickyRangeProblems } from '../dispatch/sticky-ranges.js';
 
 type Unchecked<Request> = { readonly [K in keyof Request]: unknown };
@@ -30,7 +30,7 @@ export interface ConsumerRequest {
    * consumer's ranges stay in the backlog.
    * @default the broker assigns the ranges
    */
-  readonly stickyRanges?: readonly SlotRange[] | undefined;
+  readonly stickyRanges?: readonly HashSlotRange[] | undefined;
   /**
    * Key_Shared only: deliver a reassigned key without waiting for its previous consumer to settle it. @default
    * false
@@ -91,7 +91,7 @@ export function checkProducerRequest(request: Unchecked<ProducerRequest>, discon
 }
 
 /** @throws ConfigurationError */
-export function checkForce(call: string, options: Unchecked<ForceOption>): void {
+export function checkForceOption(call: string, options: Unchecked<ForceOption>): void {
   const check = new OptionChecker(call);
   check.options(options, ['force']);
   check.boolean('force', options.force);
@@ -106,7 +106,7 @@ export function checkSubscriptionName(call: string, subscription: unknown): void
 }
 
 /** @throws ConfigurationError */
-export function checkExpiry(subscription: unknown, olderThanMs: unknown): void {
+export function checkExpireMessagesArguments(subscription: unknown, olderThanMs: unknown): void {
   const check = new OptionChecker('expireMessages');
   check.nonEmptyString('subscription', subscription ?? null);
   check.durationMs('olderThanMs', olderThanMs ?? null);
@@ -148,14 +148,14 @@ function isInteger(value: unknown): value is number {
 }
 
 /** @throws ConfigurationError */
-export function checkPartitions(call: string, partitions: unknown): void {
+export function checkPartitionCount(call: string, partitions: unknown): void {
   const check = new OptionChecker(call);
   check.positiveInteger('partitions', partitions ?? null);
   check.throwIfAny();
 }
 
 /** @throws ConfigurationError */
-export function checkWatcher(changed: unknown): void {
+export function checkWatchTopicsCallback(changed: unknown): void {
   const check = new OptionChecker('watchTopics');
   check.function('changed', changed ?? null);
   check.throwIfAny();

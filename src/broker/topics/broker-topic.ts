@@ -8,16 +8,16 @@ import { isDurable } from '../log/broker-store.js';
 import type { Stored, StoredTopic } from '../../ports/broker-store.js';
 import { Deduplication } from './deduplication.js';
 import type { Entry } from '../log/entry.js';
-import { gapsOf, restoreAcknowledged, restoredLedgers } from './restored-topic.js';
+import { findFailedWritePositions, restoreIndividualAcks, restoreLedgers } from './restored-topic.js';
 import { TopicLog } from '../log/topic-log.js';
 import { TopicProducers } from './topic-producers.js';
 import { TopicSubscription, type TopicContext } from './topic-subscription.js';
 import { TopicTransactions } from '../transactions/topic-transactions.js';
 import {
-  NON_PERSISTENT_OPTIONS,
-  NON_PERSISTENT_ID,
+  NON_PERSISTENT_OPTION_OVERRIDES,
+  NON_PERSISTENT_ENTRY_ID,
   isNonPersistentName,
-  nonPersistentStore,
+  toNonPersistentStore,
 } from './non-persistent-topic.js';
 
 export interface AppendResult {
@@ -37,15 +37,15 @@ export class BrokerTopic {
   readonly #context: TopicContext;
   readonly #subscriptions = new Map<string, TopicSubscription>();
   readonly #deduplication: Deduplication | undefined;
-  #messagesIn = 0;
-  #terminated = false;
+  #messagesInCount = 0;
+  #isTerminated = false;
 
   constructor(context: Omit<TopicContext, 'log' | 'onLedgerConsumed' | 'isVolatile'>, nextLedgerId: () => number) {
     const { name, clock } = context;
     this.name = name;
     this.partition = partitionOf(name);
     this.isVolatile = isNonPersistentName(name);
-    const options = this.isVolatile ? { ...context.options, ...NON_PERSISTENT_OPTIONS } : context.options;
+    const options = this.isVolatile ? { ...context.options, ...NON_PERSISTENT_OPTION_OVERRIDES } : context.options;
     this.log = new TopicLog({ entries: options.maxLedgerEntries, bytes: options.maxLedgerBytes }, nextLedgerId);
     this.producers = new TopicProducers(name);
     this.#deduplication = options.deduplication
@@ -53,9 +53,16 @@ export class BrokerTopic {
           this.#context.store.changed?.({ kind: 'producer-forgotten', topic: name, producerName }),
         )
       : undefined;
-    const store = this.isVolatile ? nonPersistentStore(context.store) : context.store;
+    const store = this.isVolatile ? toNonPersistentStore(context.store) : context.store;
     const { isVolatile, log } = this;
-    this.#context = { ...context, options, store, isVolatile, log, onLedgerConsumed: () => this.#trimIfConsumed() };
+    this.#context = {
+      ...context,
+      options,
+      store,
+      isVolatile,
+      log,
+      onLedgerConsumed: () => this.#trimIfOldestLedgerConsumed(),
+    };
     const readable = (): void => this.#scheduleDispatch();
     const dropped = (positions: readonly number[]): void => this.#dropAbortedEntries(positions);
     const written = (): Stored => (isDurable(store) ? store.written() : undefined);
@@ -65,21 +72,21 @@ export class BrokerTopic {
 
   /** Restores the stored state. Call this first. */
   restore({ ledgers, subscriptions, sequenceIds, isTerminated }: StoredTopic): void {
-    this.log.restore(restoredLedgers(ledgers));
+    this.log.restore(restoreLedgers(ledgers));
     this.#deduplication?.restore(sequenceIds);
-    this.#terminated = isTerminated;
-    const gaps = gapsOf(ledgers);
+    this.#isTerminated = isTerminated;
+    const gaps = findFailedWritePositions(ledgers);
     for (const stored of subscriptions) {
       const markDelete = this.log.lastPositionUpTo(stored.ledgerId, stored.entryId);
       const subscription = this.#addSubscription(stored.name, markDelete);
-      restoreAcknowledged(subscription.cursor, this.log, stored);
+      restoreIndividualAcks(subscription.cursor, this.log, stored);
       for (const position of gaps) subscription.cursor.acknowledge(position);
     }
     const entries = ledgers.flatMap((ledger) => ledger.entries);
-    for (const entry of entries) this.#messagesIn += entry?.messages.length ?? 0;
+    for (const entry of entries) this.#messagesInCount += entry?.messages.length ?? 0;
     if (entries.some((entry) => entry?.transaction !== undefined) || this.transactions.mayHaveStoredRecords)
       this.transactions.load();
-    this.#trim();
+    this.#trimConsumedLedgers();
   }
 
   get subscriptions(): ReadonlyMap<string, TopicSubscription> {
@@ -88,11 +95,11 @@ export class BrokerTopic {
 
   /** The number of messages stored since the topic was created. */
   get messagesIn(): number {
-    return this.#messagesIn;
+    return this.#messagesInCount;
   }
 
   get isTerminated(): boolean {
-    return this.#terminated;
+    return this.#isTerminated;
   }
 
   /** The number of connected consumers and producers. As on Pulsar, waiting producers do not count. */
@@ -108,13 +115,13 @@ export class BrokerTopic {
    * TRANSACTION_ENDED if its transaction has not joined (see `transactions`).
    */
   append(entry: Entry): AppendResult {
-    if (this.#terminated) throw topicTerminated(this.name);
+    if (this.#isTerminated) throw topicTerminated(this.name);
     const { transaction } = entry;
     if (transaction !== undefined) this.transactions.checkJoined(transaction);
-    if (this.#deduplication?.tryRecordPushed(entry) === false) return this.#duplicateReceipt(entry);
+    if (this.#deduplication?.recordUnlessDuplicate(entry) === false) return this.#appendResultForDuplicate(entry);
     const position = this.log.append(entry);
-    const id = this.#idOf(position, entry.batchSize);
-    const stored = this.#context.store.append(id, entry, this.#deduplication?.highestSequenceId(entry));
+    const id = this.#messageIdAt(position, entry.batchSize);
+    const stored = this.#context.store.append(id, entry, this.#deduplication?.sequenceIdToPersist(entry));
     if (stored === undefined) {
       if (transaction !== undefined) this.transactions.appended(transaction, position, stored);
       this.#onAppended(position, entry);
@@ -159,7 +166,7 @@ export class BrokerTopic {
     this.#subscriptions.delete(name);
     this.#context.store.changed?.({ kind: 'subscription-deleted', topic: this.name, subscription: name });
     subscription?.remove();
-    this.#trim();
+    this.#trimConsumedLedgers();
   }
 
   /**
@@ -168,24 +175,24 @@ export class BrokerTopic {
    * @throws TransportError PRODUCER_BUSY, PRODUCER_FENCED, TOPIC_TERMINATED.
    */
   attach(producer: BrokerProducer): number {
-    if (this.#terminated) throw topicTerminated(this.name);
+    if (this.#isTerminated) throw topicTerminated(this.name);
     const before = this.#deduplication === undefined ? [] : this.producers.live;
     this.#notifyDisconnected(this.producers.attach(producer));
-    for (const { name } of before) if (!this.producers.has(name)) this.#deduplication?.producerDisconnected(name);
-    this.#deduplication?.producerConnected(producer.name);
+    for (const { name } of before) if (!this.producers.has(name)) this.#deduplication?.onProducerDisconnected(name);
+    this.#deduplication?.onProducerConnected(producer.name);
     return this.#deduplication?.lastSequenceId(producer.name) ?? -1;
   }
 
   detach(producer: BrokerProducer): void {
     this.producers.detach(producer);
     // A waiting producer may have the same name as a connected producer.
-    if (!this.producers.has(producer.name)) this.#deduplication?.producerDisconnected(producer.name);
+    if (!this.producers.has(producer.name)) this.#deduplication?.onProducerDisconnected(producer.name);
   }
 
   /** Stops accepting messages. Idempotent. @returns The id of the last message, if any. */
   terminate(): MessageId | undefined {
     if (this.isVolatile) throw notSupported(`cannot terminate non-persistent topic "${this.name}"`);
-    this.#terminated = true;
+    this.#isTerminated = true;
     this.#context.store.changed?.({ kind: 'topic-terminated', topic: this.name });
     for (const subscription of this.#subscriptions.values()) subscription.topicTerminated();
     return this.lastMessage();
@@ -214,7 +221,7 @@ export class BrokerTopic {
     if (this.isVolatile) this.#subscriptions.clear();
     this.transactions.unload();
     this.log.seal();
-    this.#trim();
+    this.#trimConsumedLedgers();
   }
 
   /** Disconnects and notifies all clients of a deleted topic. */
@@ -226,7 +233,7 @@ export class BrokerTopic {
 
   #addSubscription(name: string, markDelete: number): TopicSubscription {
     const subscription = new TopicSubscription(name, this.#context, markDelete);
-    if (this.#terminated) subscription.topicTerminated();
+    if (this.#isTerminated) subscription.topicTerminated();
     this.#subscriptions.set(name, subscription);
     return subscription;
   }
@@ -245,12 +252,12 @@ export class BrokerTopic {
   lastMessage(): MessageId | undefined {
     for (let position = this.log.end - 1; position >= this.log.first; position--) {
       const entry = this.log.entryAt(position);
-      if (entry !== undefined) return this.#idOf(position, entry.batchSize);
+      if (entry !== undefined) return this.#messageIdAt(position, entry.batchSize);
     }
     return undefined;
   }
 
-  #duplicateReceipt({ batchSize }: Entry): AppendResult {
+  #appendResultForDuplicate({ batchSize }: Entry): AppendResult {
     const { partition, name: topic } = this;
     return { id: { ledgerId: -1, entryId: -1, partition, batchIndex: -1, batchSize, topic }, stored: undefined };
   }
@@ -258,9 +265,9 @@ export class BrokerTopic {
   #onAppended(position: number, entry: Entry): void {
     this.log.confirm(position, true);
     this.#deduplication?.recordPersisted(entry);
-    this.#messagesIn += entry.messageCount;
+    this.#messagesInCount += entry.messageCount;
     this.#scheduleDispatch();
-    if (this.#subscriptions.size === 0) this.#trim();
+    if (this.#subscriptions.size === 0) this.#trimConsumedLedgers();
   }
 
   #scheduleDispatch(): void {
@@ -274,12 +281,12 @@ export class BrokerTopic {
   }
 
   /** Like Pulsar, trims only when the slowest cursor enters another ledger (S-25). */
-  #trimIfConsumed(): void {
+  #trimIfOldestLedgerConsumed(): void {
     for (const { cursor } of this.#subscriptions.values()) if (cursor.place < this.log.oldestLedgerEnd) return;
-    this.#trim();
+    this.#trimConsumedLedgers();
   }
 
-  #trim(): void {
+  #trimConsumedLedgers(): void {
     let passed = this.log.end;
     for (const { cursor } of this.#subscriptions.values()) passed = Math.min(passed, cursor.markDelete + 1);
     const { firstLedgerId: before } = this.log;
@@ -289,11 +296,11 @@ export class BrokerTopic {
     this.transactions.trimmed();
   }
 
-  #idOf(position: number, batchSize: number): MessageId {
+  #messageIdAt(position: number, batchSize: number): MessageId {
     const ledger = this.log.ledgerOf(position);
     const entryId = position - (ledger?.first ?? 0);
     const { partition, name: topic } = this;
-    if (this.isVolatile) return { ...NON_PERSISTENT_ID, partition, batchIndex: -1, batchSize, topic };
+    if (this.isVolatile) return { ...NON_PERSISTENT_ENTRY_ID, partition, batchIndex: -1, batchSize, topic };
     return { ledgerId: ledger?.id ?? -1, entryId, partition, batchIndex: -1, batchSize, topic };
   }
 }

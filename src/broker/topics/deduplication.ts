@@ -5,7 +5,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Entry } from '../log/entry.js';
 
 /** Matches Pulsar's brokerDeduplicationProducerInactivityTimeoutMinutes. */
-const INACTIVITY_TIMEOUT_MS = hours(6);
+const PRODUCER_INACTIVITY_TIMEOUT_MS = hours(6);
 
 interface ProducerSequenceIds {
   /** The highest sequence id passed to the store. */
@@ -16,31 +16,31 @@ interface ProducerSequenceIds {
 
 export class Deduplication {
   readonly #clock: Clock;
-  readonly #onExpired: (name: string) => void;
+  readonly #onProducerExpired: (name: string) => void;
   /** By producer name. */
-  readonly #sequences = new Map<string, ProducerSequenceIds>();
+  readonly #sequenceIdsByProducer = new Map<string, ProducerSequenceIds>();
   /** The names of connected and waiting producers. */
   readonly #connectedProducers = new Set<string>();
   /** The last activity of each disconnected producer, oldest first. */
-  readonly #inactiveSince = new Map<string, number>();
+  readonly #inactiveSinceMsByProducer = new Map<string, number>();
 
   /** @param onExpired Called with the name of a producer whose state has expired. */
   constructor(clock: Clock, onExpired: (name: string) => void = () => undefined) {
     this.#clock = clock;
-    this.#onExpired = onExpired;
+    this.#onProducerExpired = onExpired;
   }
 
   /** Restores stored sequence ids. */
   restore(sequenceIds: ReadonlyMap<string, number>): void {
     for (const [name, stored] of sequenceIds) {
-      this.#sequences.set(name, { highestPushedId: stored, highestPersistedId: stored });
+      this.#sequenceIdsByProducer.set(name, { highestPushedId: stored, highestPersistedId: stored });
       this.#markInactive(name);
     }
   }
 
   /** Returns the highest accepted sequence id for this producer name, or -1. */
   lastSequenceId(name: string): number {
-    return this.#sequences.get(name)?.highestPushedId ?? -1;
+    return this.#sequenceIdsByProducer.get(name)?.highestPushedId ?? -1;
   }
 
   /**
@@ -49,14 +49,14 @@ export class Deduplication {
    * consumers discard the earlier ones.
    * @throws TransportError BROKER_ERROR (retriable) if it may duplicate an unconfirmed write.
    */
-  tryRecordPushed(entry: Entry): boolean {
+  recordUnlessDuplicate(entry: Entry): boolean {
     if (isBeforeLastChunk(entry)) return true;
     const { producerName, sequenceId } = entry;
     const highest = highestSequenceIdOf(entry);
     if (!this.#connectedProducers.has(producerName)) this.#markInactive(producerName);
-    const known = this.#sequences.get(producerName);
+    const known = this.#sequenceIdsByProducer.get(producerName);
     if (known === undefined) {
-      this.#sequences.set(producerName, { highestPushedId: highest, highestPersistedId: -1 });
+      this.#sequenceIdsByProducer.set(producerName, { highestPushedId: highest, highestPersistedId: -1 });
       return true;
     }
     if (sequenceId <= known.highestPersistedId) return false;
@@ -69,47 +69,47 @@ export class Deduplication {
   }
 
   /** The deduplication state to store with the entry, if any. */
-  highestSequenceId(entry: Entry): number | undefined {
+  sequenceIdToPersist(entry: Entry): number | undefined {
     return isBeforeLastChunk(entry) ? undefined : highestSequenceIdOf(entry);
   }
 
   recordPersisted(entry: Entry): void {
     if (isBeforeLastChunk(entry)) return;
-    const known = this.#sequences.get(entry.producerName);
+    const known = this.#sequenceIdsByProducer.get(entry.producerName);
     if (known !== undefined) known.highestPersistedId = Math.max(known.highestPersistedId, highestSequenceIdOf(entry));
   }
 
   /** Allows this producer to republish sequence ids that were not stored. */
   recordFailed({ producerName }: Entry): void {
-    const known = this.#sequences.get(producerName);
+    const known = this.#sequenceIdsByProducer.get(producerName);
     if (known !== undefined) known.highestPushedId = known.highestPersistedId;
   }
 
-  producerConnected(name: string): void {
-    this.#expireInactive();
-    this.#inactiveSince.delete(name);
+  onProducerConnected(name: string): void {
+    this.#expireInactiveProducers();
+    this.#inactiveSinceMsByProducer.delete(name);
     this.#connectedProducers.add(name);
   }
 
   /** Call when a producer is closed, fenced or disconnected. */
-  producerDisconnected(name: string): void {
+  onProducerDisconnected(name: string): void {
     this.#connectedProducers.delete(name);
     this.#markInactive(name);
   }
 
   #markInactive(name: string): void {
-    this.#expireInactive();
-    this.#inactiveSince.delete(name);
-    this.#inactiveSince.set(name, this.#clock.now());
+    this.#expireInactiveProducers();
+    this.#inactiveSinceMsByProducer.delete(name);
+    this.#inactiveSinceMsByProducer.set(name, this.#clock.now());
   }
 
   /** Runs on connects, disconnects and publishes, which is frequent enough and needs no timer. */
-  #expireInactive(): void {
-    const before = this.#clock.now() - INACTIVITY_TIMEOUT_MS;
-    for (const [name, sinceMs] of this.#inactiveSince) {
+  #expireInactiveProducers(): void {
+    const before = this.#clock.now() - PRODUCER_INACTIVITY_TIMEOUT_MS;
+    for (const [name, sinceMs] of this.#inactiveSinceMsByProducer) {
       if (sinceMs > before) return;
-      this.#inactiveSince.delete(name);
-      if (this.#sequences.delete(name)) this.#onExpired(name);
+      this.#inactiveSinceMsByProducer.delete(name);
+      if (this.#sequenceIdsByProducer.delete(name)) this.#onProducerExpired(name);
     }
   }
 }

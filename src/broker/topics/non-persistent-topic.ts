@@ -4,10 +4,10 @@ import type { ConsumerSink } from '../dispatch/broker-consumer.js';
 import type { BrokerStore } from '../../ports/broker-store.js';
 
 /** The id of every non-persistent message, as on Pulsar. */
-export const NON_PERSISTENT_ID = { ledgerId: 0, entryId: 0 } as const;
+export const NON_PERSISTENT_ENTRY_ID = { ledgerId: 0, entryId: 0 } as const;
 
 /** Non-persistent topics do not retain, deduplicate or delay messages. */
-export const NON_PERSISTENT_OPTIONS = {
+export const NON_PERSISTENT_OPTION_OVERRIDES = {
   maxLedgerEntries: 1,
   deduplication: false,
   activeConsumerFailoverDelayMs: 0,
@@ -19,7 +19,7 @@ export function isNonPersistentName(name: string): boolean {
 }
 
 /** Stores nothing, but reports each entry to the store's optional `passed` hook. */
-export function nonPersistentStore(store: BrokerStore): BrokerStore {
+export function toNonPersistentStore(store: BrokerStore): BrokerStore {
   return {
     append: ({ topic }, entry) => {
       store.passed?.(topic, entry);
@@ -30,9 +30,9 @@ export function nonPersistentStore(store: BrokerStore): BrokerStore {
 }
 
 /** Wraps a sink so that deliveries carry the fixed id of non-persistent messages. */
-export function nonPersistentSink(sink: ConsumerSink): ConsumerSink {
+export function withNonPersistentEntryIds(sink: ConsumerSink): ConsumerSink {
   return {
-    deliver: (delivered) => sink.deliver({ ...delivered, ...NON_PERSISTENT_ID }),
+    deliver: (delivered) => sink.deliver({ ...delivered, ...NON_PERSISTENT_ENTRY_ID }),
     activeChanged: (active) => sink.activeChanged(active),
     disconnected: () => sink.disconnected(),
   };

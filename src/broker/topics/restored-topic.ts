@@ -4,14 +4,14 @@ import type { Cursor } from '../log/cursor.js';
 import { ChunkEntry, Entry, TransactionEntry } from '../log/entry.js';
 import type { TopicLog } from '../log/topic-log.js';
 
-export function restoredLedgers(
+export function restoreLedgers(
   ledgers: readonly StoredLedger[],
 ): readonly { readonly id: number; readonly entries: (Entry | undefined)[] }[] {
-  return ledgers.map(({ id, entries }) => ({ id, entries: entries.map((entry) => entry && restoredEntry(entry)) }));
+  return ledgers.map(({ id, entries }) => ({ id, entries: entries.map((entry) => entry && restoreEntry(entry)) }));
 }
 
 /** Positions whose write failed. Readers skip them. */
-export function gapsOf(ledgers: readonly StoredLedger[]): readonly number[] {
+export function findFailedWritePositions(ledgers: readonly StoredLedger[]): readonly number[] {
   const gaps: number[] = [];
   let position = 0;
   for (const { entries } of ledgers) {
@@ -24,7 +24,7 @@ export function gapsOf(ledgers: readonly StoredLedger[]): readonly number[] {
 }
 
 /** Restores individual acknowledgements. Trimmed entries were acknowledged by every subscription. */
-export function restoreAcknowledged(
+export function restoreIndividualAcks(
   cursor: Cursor,
   log: TopicLog,
   { acknowledged, parts }: Pick<StoredSubscription, 'acknowledged' | 'parts'>,
@@ -41,7 +41,7 @@ export function restoreAcknowledged(
   }
 }
 
-function restoredEntry(stored: StoredEntry): Entry {
+function restoreEntry(stored: StoredEntry): Entry {
   const { messages, batchSize, chunk, transaction, producerName, sequenceId, publishTimeMs, bytes } = stored;
   const [only] = messages;
   if (only === undefined) throw new RangeError('a stored entry must contain at least one message');

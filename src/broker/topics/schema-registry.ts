@@ -1,6 +1,6 @@
 // Keeps the schema versions of each topic and checks new ones with Pulsar's default strategy, FULL.
 import { TransportError } from '../../core/base/errors.js';
-import { parseAvro, resolutionProblems } from '../../core/message/avro-schema.js';
+import { parseAvro, schemaResolutionProblems } from '../../core/message/avro-schema.js';
 import { splitKeyValueSchema } from '../../core/message/key-value-schema.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
@@ -8,28 +8,28 @@ import type { StoredBroker } from '../../ports/broker-store.js';
 
 /** Topics are given by full name. Partitions share the schemas of their topic. */
 export class SchemaRegistry {
-  readonly #versions: Map<string, SchemaInfo[]> = new Map();
+  readonly #schemaVersionsByTopic: Map<string, SchemaInfo[]> = new Map();
 
   /** The versions of the topic's schema, oldest first. */
   versions(topic: string): readonly SchemaInfo[] {
-    return this.#versions.get(withoutPartition(topic)) ?? [];
+    return this.#schemaVersionsByTopic.get(withoutPartition(topic)) ?? [];
   }
 
   /** Adds a producer's schema, unless it is known. @throws TransportError SCHEMA_INCOMPATIBLE */
   register(topic: string, schema: SchemaInfo): void {
     if (this.#has(topic, schema)) return;
-    this.#check(topic, schema);
+    this.#checkCompatible(topic, schema);
     this.#add(topic, schema);
   }
 
   /** Checks a consumer's schema, which is added only if the topic has none. @throws TransportError SCHEMA_INCOMPATIBLE */
   admit(topic: string, schema: SchemaInfo): void {
     if (this.versions(topic).length === 0) this.#add(topic, schema);
-    else this.#check(topic, schema);
+    else this.#checkCompatible(topic, schema);
   }
 
   delete(topic: string): void {
-    this.#versions.delete(topic);
+    this.#schemaVersionsByTopic.delete(topic);
   }
 
   /** Schemas are stored with their messages, so a version lasts as long as a message uses it. */
@@ -47,31 +47,33 @@ export class SchemaRegistry {
   }
 
   #add(topic: string, schema: SchemaInfo): void {
-    this.#versions.set(withoutPartition(topic), [...this.versions(topic), schema]);
+    this.#schemaVersionsByTopic.set(withoutPartition(topic), [...this.versions(topic), schema]);
   }
 
-  #check(topic: string, schema: SchemaInfo): void {
+  #checkCompatible(topic: string, schema: SchemaInfo): void {
     const latest = this.versions(topic).at(-1);
-    const problems = latest === undefined ? [] : incompatibilities(latest, schema);
+    const problems = latest === undefined ? [] : listIncompatibilities(latest, schema);
     if (problems.length === 0) return;
     const message = `the schema is incompatible with the latest schema of ${topic}: ${problems.join('; ')}`;
     throw new TransportError('SCHEMA_INCOMPATIBLE', message, { retriable: false });
   }
 }
 
-function incompatibilities(latest: SchemaInfo, next: SchemaInfo): string[] {
+function listIncompatibilities(latest: SchemaInfo, next: SchemaInfo): string[] {
   if (latest.type !== next.type) return [`the type is ${latest.type}, not ${next.type}`];
   if (next.type === 'key-value') {
     const [before, after] = [splitKeyValueSchema(latest), splitKeyValueSchema(next)];
-    return [...incompatibilities(before.key, after.key), ...incompatibilities(before.value, after.value)];
+    return [...listIncompatibilities(before.key, after.key), ...listIncompatibilities(before.value, after.value)];
   }
   if (next.type === 'protobuf-native')
-    return rootMessage(latest) === rootMessage(next) ? [] : [`the message type is ${rootMessage(latest)}`];
+    return protobufRootMessageName(latest) === protobufRootMessageName(next)
+      ? []
+      : [`the message type is ${protobufRootMessageName(latest)}`];
   if (!['avro', 'json', 'protobuf'].includes(next.type)) return [];
   const [before, after] = [parseAvro(JSON.parse(latest.definition)), parseAvro(JSON.parse(next.definition))];
-  return [...resolutionProblems(before, after), ...resolutionProblems(after, before)];
+  return [...schemaResolutionProblems(before, after), ...schemaResolutionProblems(after, before)];
 }
 
-function rootMessage({ definition }: SchemaInfo): string {
+function protobufRootMessageName({ definition }: SchemaInfo): string {
   return (JSON.parse(definition) as { rootMessageTypeName: string }).rootMessageTypeName;
 }

@@ -44,24 +44,24 @@ export class TopicProducers {
     switch (producer.accessMode) {
       case 'shared':
         if (this.#hasExclusiveProducer) throw producerBusy(`topic "${this.#topic}" has an existing exclusive producer`);
-        this.#admit(producer);
+        this.#attach(producer);
         return [];
       case 'exclusive':
         if (this.#hasExclusiveProducer)
           throw producerFenced(`topic "${this.#topic}" has an existing exclusive producer`);
         if (this.#connectedProducers.size > 0)
           throw producerFenced(`topic "${this.#topic}" has existing shared producers`);
-        this.#admitExclusive(producer);
+        this.#attachExclusive(producer);
         return [];
       case 'wait-for-exclusive':
         if (this.#hasExclusiveProducer || this.#connectedProducers.size > 0) {
           producer.wait();
           this.#waitingProducers.push(producer);
-        } else this.#admitExclusive(producer);
+        } else this.#attachExclusive(producer);
         return [];
       case 'exclusive-with-fencing': {
         const disconnected = this.#fenceAll();
-        this.#admitExclusive(producer);
+        this.#attachExclusive(producer);
         return disconnected;
       }
     }
@@ -76,7 +76,7 @@ export class TopicProducers {
     if (this.#exclusiveProducer === producer) this.#exclusiveProducer = undefined;
     if (this.#connectedProducers.size > 0) return;
     const next = this.#waitingProducers.shift();
-    if (next !== undefined) this.#admitExclusive(next);
+    if (next !== undefined) this.#attachExclusive(next);
   }
 
   /** Disconnects all producers, which may then reconnect. @returns The producers, including waiting ones. */
@@ -91,7 +91,7 @@ export class TopicProducers {
   }
 
   /** Names are reserved on admission, so a waiting producer may have the same name as the active one. */
-  #admit(producer: BrokerProducer): void {
+  #attach(producer: BrokerProducer): void {
     const { name } = producer;
     if (this.#connectedProducers.has(name)) {
       throw producerBusy(`Producer with name '${name}' is already connected to topic '${this.#topic}'`);
@@ -100,8 +100,8 @@ export class TopicProducers {
     producer.setState('attached');
   }
 
-  #admitExclusive(producer: BrokerProducer): void {
-    this.#admit(producer);
+  #attachExclusive(producer: BrokerProducer): void {
+    this.#attach(producer);
     this.#exclusiveProducer = producer;
   }
 

@@ -8,14 +8,14 @@ import {
   partitionOf,
   withoutPartition,
 } from '../../core/message/topic-name.js';
-import { checkWatcher } from './broker-requests.js';
+import { checkWatchTopicsCallback } from './broker-requests.js';
 import { notSupported, inUseError, topicNotFound } from '../base/broker-errors.js';
 import type { BrokerTopic } from './broker-topic.js';
 import { partitionFor } from './routing.js';
 import { isSegmentTopic } from '../../core/message/segment-topic-name.js';
 
 interface PartitionedTopic {
-  partitions: number;
+  partitionCount: number;
   /** The round-robin counter for messages without a key. */
   roundRobinIndex: number;
 }
@@ -42,7 +42,7 @@ export class TopicRegistry {
    * Caches the full names of existing topics, by the name used to publish. Parsing takes 0.3 to 0.9 µs, up to half the
    * cost of storing a message. Cleared when a topic is deleted.
    */
-  readonly #fullNames = new Map<string, string>();
+  readonly #fullNameCache = new Map<string, string>();
   readonly #watchers = new Set<TopicsChanged>();
   /** Topics created or deleted since the watchers were last notified. */
   #changedTopicNames: string[] = [];
@@ -54,19 +54,19 @@ export class TopicRegistry {
   /** Restores the stored topics. Call this first. */
   restore({ partitions, topics }: StoredBroker): void {
     for (const [full, count] of partitions)
-      this.#partitionedTopics.set(full, { partitions: count, roundRobinIndex: 0 });
+      this.#partitionedTopics.set(full, { partitionCount: count, roundRobinIndex: 0 });
     for (const stored of topics) {
       const topic = this.#deps.create(stored.name);
       topic.restore(stored);
       this.#topics.set(stored.name, topic);
     }
     // Recreate the partitions that have no stored state.
-    for (const full of partitions.keys()) for (const name of this.partitionNames(full)) this.open(name);
+    for (const full of partitions.keys()) for (const name of this.partitionNames(full)) this.getOrCreate(name);
   }
 
   /** @throws PulseworkError TOPIC_NAME_INVALID. */
   fullName(name: string): string {
-    const known = this.#fullNames.get(name);
+    const known = this.#fullNameCache.get(name);
     if (known !== undefined) return known;
     // Normalize the hashes, so that each segment has one canonical name (T-48).
     return fullTopicOrSegmentName(name);
@@ -86,13 +86,13 @@ export class TopicRegistry {
   }
 
   /** Returns the number of partitions, or 0 if the topic is not partitioned or does not exist. */
-  partitions(full: string): number {
-    return this.#partitionedTopics.get(full)?.partitions ?? 0;
+  partitionCount(full: string): number {
+    return this.#partitionedTopics.get(full)?.partitionCount ?? 0;
   }
 
   /** The partitions of a topic, or the topic itself when it has none. */
   partitionNames(full: string): readonly string[] {
-    const partitions = this.partitions(full);
+    const partitions = this.partitionCount(full);
     return partitions === 0 ? [full] : Array.from({ length: partitions }, (_, i) => partitionName(full, i));
   }
 
@@ -106,9 +106,9 @@ export class TopicRegistry {
       throw notSupported(
         `topic "${full}" already exists without partitions; create the partitioned topic before any client connects`,
       );
-    this.#partitionedTopics.set(full, { partitions, roundRobinIndex: 0 });
+    this.#partitionedTopics.set(full, { partitionCount: partitions, roundRobinIndex: 0 });
     this.#deps.onChange({ kind: 'partitions', topic: full, partitions });
-    for (const name of this.partitionNames(full)) this.open(name);
+    for (const name of this.partitionNames(full)) this.getOrCreate(name);
   }
 
   /** New partitions inherit the first partition's subscriptions. @throws TransportError NOT_SUPPORTED. */
@@ -116,25 +116,25 @@ export class TopicRegistry {
     const known = this.#partitionedTopics.get(full);
     if (known === undefined)
       throw notSupported(`topic "${full}" ${this.#topics.has(full) ? 'is not partitioned' : 'does not exist'}`);
-    const { partitions: before } = known;
+    const { partitionCount: before } = known;
     if (partitions < before) {
       throw notSupported(`topic "${full}" has ${before} partitions and cannot be reduced to ${partitions}`);
     }
-    known.partitions = partitions;
+    known.partitionCount = partitions;
     this.#deps.onChange({ kind: 'partitions', topic: full, partitions });
-    const subscriptions = [...this.open(partitionName(full, 0)).subscriptions.keys()];
+    const subscriptions = [...this.getOrCreate(partitionName(full, 0)).subscriptions.keys()];
     for (const name of this.partitionNames(full).slice(before)) {
-      const partition = this.open(name);
+      const partition = this.getOrCreate(name);
       for (const subscription of subscriptions) partition.subscription(subscription, 'earliest');
     }
   }
 
   /** Returns the topic, creating it if needed. @throws TransportError TOPIC_NOT_FOUND for a partition out of range. */
-  open(full: string): BrokerTopic {
+  getOrCreate(full: string): BrokerTopic {
     const known = this.#topics.get(full);
     if (known !== undefined) return known;
     const parent = this.#partitionedTopics.get(withoutPartition(full));
-    if (parent !== undefined && partitionOf(full) >= parent.partitions) throw topicNotFound(full);
+    if (parent !== undefined && partitionOf(full) >= parent.partitionCount) throw topicNotFound(full);
     const created = this.#deps.create(full);
     this.#topics.set(full, created);
     if (!created.isVolatile) this.#deps.onChange({ kind: 'topic-created', topic: full });
@@ -143,7 +143,7 @@ export class TopicRegistry {
   }
 
   /** The topic, or its partitions. @throws TransportError TOPIC_NOT_FOUND. */
-  existingTopicsOf(full: string): readonly BrokerTopic[] {
+  requireTopicOrPartitions(full: string): readonly BrokerTopic[] {
     const topics = this.partitionNames(full).map((name) => this.#topics.get(name));
     const found = topics.filter((topic) => topic !== undefined);
     if (found.length === 0) throw topicNotFound(full);
@@ -153,14 +153,14 @@ export class TopicRegistry {
   /** Returns the topic or partition for a message. A batch is routed by its first message. */
   route(name: string, message: EncodedMessage): BrokerTopic {
     const full = this.fullName(name);
-    const topic = this.open(this.#partitionFor(full, message));
-    if (!this.#fullNames.has(name)) this.#fullNames.set(name, full);
+    const topic = this.getOrCreate(this.#partitionFor(full, message));
+    if (!this.#fullNameCache.has(name)) this.#fullNameCache.set(name, full);
     return topic;
   }
 
   /** @throws TransportError TOPIC_NOT_FOUND; NOT_ALLOWED if clients are connected and `force` is false. */
   delete(full: string, force: boolean): void {
-    const topics = this.existingTopicsOf(full);
+    const topics = this.requireTopicOrPartitions(full);
     const connected = topics.reduce((sum, topic) => sum + topic.clients, 0);
     if (connected > 0 && !force) {
       throw inUseError(
@@ -168,7 +168,7 @@ export class TopicRegistry {
       );
     }
     // Remove it before notifying clients, so that a reconnect recreates it.
-    this.#fullNames.clear();
+    this.#fullNameCache.clear();
     if (this.#partitionedTopics.delete(full)) this.#deps.onChange({ kind: 'partitions', topic: full, partitions: 0 });
     for (const { name, isVolatile } of topics) {
       this.#topics.delete(name);
@@ -182,7 +182,7 @@ export class TopicRegistry {
 
   /** @returns A function that stops watching. */
   watch(changed: TopicsChanged): () => void {
-    checkWatcher(changed);
+    checkWatchTopicsCallback(changed);
     this.#watchers.add(changed);
     return () => this.#watchers.delete(changed);
   }
@@ -190,7 +190,7 @@ export class TopicRegistry {
   #partitionFor(full: string, message: EncodedMessage): string {
     const partitioned = this.#partitionedTopics.size === 0 ? undefined : this.#partitionedTopics.get(full);
     if (partitioned === undefined) return full;
-    const index = partitionFor(message, partitioned.partitions, partitioned.roundRobinIndex);
+    const index = partitionFor(message, partitioned.partitionCount, partitioned.roundRobinIndex);
     if (message.key === undefined) partitioned.roundRobinIndex += 1;
     return partitionName(full, index);
   }

@@ -84,7 +84,7 @@ export function topicStats(
     for (const subscription of topic.subscriptions.values()) {
       const own = subscriptionStats(subscription, nowMs);
       const known = subscriptions.get(own.name);
-      subscriptions.set(own.name, known === undefined ? own : sum(known, own));
+      subscriptions.set(own.name, known === undefined ? own : sumSubscriptionStats(known, own));
     }
   }
   const stored = topics.filter(({ isVolatile }) => !isVolatile);
@@ -123,7 +123,7 @@ function subscriptionStats(subscription: TopicSubscription, nowMs: number): Subs
   };
 }
 
-function sum(a: SubscriptionStats, b: SubscriptionStats): SubscriptionStats {
+function sumSubscriptionStats(a: SubscriptionStats, b: SubscriptionStats): SubscriptionStats {
   return {
     name: a.name,
     type: a.type ?? b.type,

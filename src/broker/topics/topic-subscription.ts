@@ -9,20 +9,20 @@ import type { BrokerStore, Stored } from '../../ports/broker-store.js';
 import { isDurable } from '../log/broker-store.js';
 import { Cursor } from '../log/cursor.js';
 import type { DispatchContext, Dispatcher, DispatcherStats } from '../dispatch/dispatcher.js';
-import { keySharedConflict, type KeySharedSettings } from '../dispatch/key-shared-settings.js';
+import { describeKeySharedConflict, type KeySharedSettings } from '../dispatch/key-shared-settings.js';
 import { KeySharedDispatcher } from '../dispatch/key-shared-dispatcher.js';
 import { SharedDispatcher } from '../dispatch/shared-dispatcher.js';
 import { SingleActiveDispatcher } from '../dispatch/single-active-dispatcher.js';
 import type { TopicLog } from '../log/topic-log.js';
 import type { PendingAckStoreProvider } from '../transactions/pending-ack-store.js';
 import type { PendingAcks } from '../transactions/pending-acks.js';
-import { SubscriptionAcks, type SubscriptionHooks } from '../transactions/subscription-acks.js';
+import { PendingAcksLifecycle, type SubscriptionHooks } from '../transactions/subscription-acks.js';
 import type { TransactionBuffers } from '../transactions/topic-transactions.js';
 import type { DispatchScheduler } from '../dispatch/dispatch-scheduler.js';
 import type { MessagePosition } from '../log/entry.js';
 
 /** Subscription type names as they appear in Pulsar's error messages. */
-const TYPE_NAMES: Readonly<Record<SubscriptionType, string>> = {
+const SUBSCRIPTION_TYPE_NAMES: Readonly<Record<SubscriptionType, string>> = {
   exclusive: 'Exclusive',
   failover: 'Failover',
   shared: 'Shared',
@@ -53,17 +53,18 @@ export class TopicSubscription {
   readonly #topic: TopicContext;
   #dispatcher: Dispatcher | undefined;
   /** The acks of open transactions. Created on first use. */
-  #transactionAcks: SubscriptionAcks | undefined;
+  #transactionAcks: PendingAcksLifecycle | undefined;
   /** On a non-persistent topic, drops undelivered entries after each dispatch. */
-  readonly #dropUndelivered = { dispatch: () => this.#dropUndeliveredEntries() };
+  readonly #dropUndeliveredTask = { dispatch: () => this.#dropUndeliveredEntries() };
   /** Whether the topic is terminated. */
-  #terminated = false;
+  #isTopicTerminated = false;
 
   constructor(name: string, topic: TopicContext, markDelete: number) {
     this.name = name;
     this.#topic = topic;
     this.cursor = new Cursor(markDelete);
-    if (topic.pendingAcks?.mayHaveRecords?.({ topic: topic.name, subscription: name }) !== false) this.#openAcks();
+    if (topic.pendingAcks?.mayHaveRecords?.({ topic: topic.name, subscription: name }) !== false)
+      this.#openTransactionAcks();
   }
 
   get type(): SubscriptionType | undefined {
@@ -100,7 +101,7 @@ export class TopicSubscription {
     dispatcher.add(consumer);
     this.#dispatcher = dispatcher;
     this.#transactionAcks?.onConsumerConnecting();
-    if (this.#terminated) this.#notifyEndOfTopic();
+    if (this.#isTopicTerminated) this.#notifyEndOfTopic();
   }
 
   disconnect(consumer: BrokerConsumer): void {
@@ -122,12 +123,12 @@ export class TopicSubscription {
   /** Disconnects all consumers of the deleted subscription and discards its pending acks. */
   remove(): void {
     this.#disconnectAll();
-    this.#transactionAcks?.remove();
+    this.#transactionAcks?.onSubscriptionDeleted();
   }
 
   /** Consumers are notified of the end of the topic once the backlog is empty. */
   topicTerminated(): void {
-    this.#terminated = true;
+    this.#isTopicTerminated = true;
     this.#notifyEndOfTopic();
   }
 
@@ -139,12 +140,12 @@ export class TopicSubscription {
   /** Acknowledges positions that are permanently empty. */
   skip(positions: readonly number[]): void {
     for (const position of positions) this.cursor.acknowledge(position);
-    this.#trim();
+    this.#notifyIfLedgerOrTopicConsumed();
   }
 
   /** Call when new entries or permits arrive. */
   wake(): void {
-    if (this.consumers.length > 0 && this.#dispatcher !== undefined) this.#schedule(this.#dispatcher);
+    if (this.consumers.length > 0 && this.#dispatcher !== undefined) this.#scheduleDispatch(this.#dispatcher);
     else if (this.#topic.isVolatile) this.#dropUndeliveredEntries();
   }
 
@@ -166,16 +167,16 @@ export class TopicSubscription {
     const { position } = place;
     const batchSize = this.#topic.log.entryAt(position)?.batchSize ?? 0;
     const single = place.batchIndex >= 0 && place.batchIndex < batchSize;
-    if (single && this.#ignoresBatchIndex(consumer, position)) return this.#acknowledgeIgnoredIndex(position);
+    if (single && this.#ignoresBatchIndexAck(consumer, position)) return this.#handleIgnoredBatchIndexAck(position);
     const effect = single
       ? this.cursor.acknowledgeIndex(position, place.batchIndex, batchSize)
       : this.cursor.acknowledge(position);
     if (effect === 'duplicate') return this.#persistAck(position, single ? place.batchIndex : -1, false);
-    this.#transactionAcks?.current.onNonTransactionalAck(position, effect === 'partial' ? place.batchIndex : -1);
+    this.#transactionAcks?.currentAcks.onNonTransactionalAck(position, effect === 'partial' ? place.batchIndex : -1);
     if (effect === 'partial') this.#dispatcher?.acknowledgedOne(consumer, position);
     else this.#dispatcher?.acknowledged(consumer, position);
     const stored = this.#persistAck(position, effect === 'partial' ? place.batchIndex : -1, false);
-    this.#trim();
+    this.#notifyIfLedgerOrTopicConsumed();
     return stored;
   }
 
@@ -189,7 +190,7 @@ export class TopicSubscription {
     for (let index = 0; index <= batchIndex; index++) {
       inside.push(this.acknowledge(consumer, { position, batchIndex: index }));
     }
-    return allStored(inside);
+    return whenAllStored(inside);
   }
 
   /**
@@ -212,7 +213,7 @@ export class TopicSubscription {
 
   /** Periodically checks for finished transactions in case a notification was missed. */
   reconcileTransactions(): void {
-    this.#transactionAcks?.current.reconcileIfDue();
+    this.#transactionAcks?.currentAcks.reconcileIfDue();
   }
 
   /** Disconnects consumers and starts over at this message: the broker sends it first. */
@@ -232,16 +233,16 @@ export class TopicSubscription {
     }
     this.#dispatcher?.reset();
     this.#notifyDisconnected(disconnected);
-    this.#trim();
+    this.#notifyIfLedgerOrTopicConsumed();
   }
 
   /** Without batch index acknowledgement, only a commit makes the broker track the messages of a batch. */
-  #ignoresBatchIndex(consumer: BrokerConsumer | undefined, position: number): boolean {
+  #ignoresBatchIndexAck(consumer: BrokerConsumer | undefined, position: number): boolean {
     return !this.batchIndexAck && consumer !== undefined && this.cursor.unackedOf(position) === undefined;
   }
 
   /** The redelivery count is still reset (A-19), and a finished entry is recorded again (A-15). */
-  #acknowledgeIgnoredIndex(position: number): Stored {
+  #handleIgnoredBatchIndexAck(position: number): Stored {
     this.#dispatcher?.acknowledgedOne(undefined, position);
     return this.cursor.isAcked(position) ? this.#persistAck(position, -1, false) : undefined;
   }
@@ -256,10 +257,10 @@ export class TopicSubscription {
   #acknowledgeEntriesUpTo(position: number): Stored {
     const from = this.cursor.markDelete + 1;
     if (!this.cursor.acknowledgeUpTo(position)) return this.#persistAck(position, -1, true);
-    this.#transactionAcks?.current.onNonTransactionalAckRange(from, this.cursor.markDelete);
+    this.#transactionAcks?.currentAcks.onNonTransactionalAckRange(from, this.cursor.markDelete);
     this.#dispatcher?.acknowledgedUpTo(from, position);
     const stored = this.#persistAck(position, -1, true);
-    this.#trim();
+    this.#notifyIfLedgerOrTopicConsumed();
     return stored;
   }
 
@@ -270,13 +271,13 @@ export class TopicSubscription {
   }
 
   #requirePendingAcks(): PendingAcks {
-    const acks = (this.#transactionAcks ?? this.#openAcks())?.current;
+    const acks = (this.#transactionAcks ?? this.#openTransactionAcks())?.currentAcks;
     if (acks === undefined) throw transactionsDisabled();
     acks.reconcileIfDue();
     return acks;
   }
 
-  #openAcks(): SubscriptionAcks | undefined {
+  #openTransactionAcks(): PendingAcksLifecycle | undefined {
     const { pendingAcks, isVolatile } = this.#topic;
     if (pendingAcks === undefined || isVolatile) return undefined;
     const steps: SubscriptionHooks = {
@@ -286,10 +287,10 @@ export class TopicSubscription {
       acknowledge: (place) => this.acknowledge(undefined, place),
       acknowledgeUpTo: (place) => this.acknowledgeUpTo(undefined, place),
       redeliver: (positions) => this.#dispatcher?.releaseAborted(positions),
-      ready: () => this.wake(),
-      failed: () => this.#disconnectAll(),
+      onAcksRecovered: () => this.wake(),
+      onAckRecoveryFailed: () => this.#disconnectAll(),
     };
-    this.#transactionAcks = new SubscriptionAcks(this.#topic, steps, pendingAcks);
+    this.#transactionAcks = new PendingAcksLifecycle(this.#topic, steps, pendingAcks);
     return this.#transactionAcks;
   }
 
@@ -308,8 +309,8 @@ export class TopicSubscription {
     for (const consumer of this.consumers) this.#topic.scheduler.later(() => consumer.sink.endOfTopic?.());
   }
 
-  #trim(): void {
-    if (this.#terminated) this.#notifyEndOfTopic();
+  #notifyIfLedgerOrTopicConsumed(): void {
+    if (this.#isTopicTerminated) this.#notifyEndOfTopic();
     if (this.cursor.place >= this.#topic.log.oldestLedgerEnd) this.#topic.onLedgerConsumed();
   }
 
@@ -318,40 +319,40 @@ export class TopicSubscription {
     if (current === undefined || current.consumers.length === 0) return;
     if (current.type !== type) {
       throw consumerBusy(
-        `Subscription is of different type. Active subscription type of '${TYPE_NAMES[current.type]}' ` +
-          `is different than the connecting consumer's type '${TYPE_NAMES[type]}'.`,
+        `Subscription is of different type. Active subscription type of '${SUBSCRIPTION_TYPE_NAMES[current.type]}' ` +
+          `is different than the connecting consumer's type '${SUBSCRIPTION_TYPE_NAMES[type]}'.`,
       );
     }
     if (type === 'exclusive') throw consumerBusy('Exclusive consumer is already connected');
-    const problem = keySharedConflict(current.consumers[0]?.keyShared, keyShared);
+    const problem = describeKeySharedConflict(current.consumers[0]?.keyShared, keyShared);
     if (problem !== undefined) throw consumerBusy(problem);
   }
 
   #newDispatcher(type: SubscriptionType, keyShared: KeySharedSettings | undefined): Dispatcher {
     const { name: topic, log, clock, options, scheduler, isVolatile } = this.#topic;
-    const context = {
+    const context: DispatchContext = {
       topic,
       log,
       clock,
       options,
       cursor: this.cursor,
-      honoursDelays: !isVolatile,
-      schedule: () => this.#schedule(dispatcher),
-      later: (report: () => void) => scheduler.later(report),
-      skip: (position: number) => this.skip([position]),
-      hasPendingAck: (position: number) => this.#transactionAcks?.current.withholds(position) === true,
-      unackedOf: (position: number) => (this.#transactionAcks?.current ?? this.cursor).unackedOf(position),
+      supportsDelayedDelivery: !isVolatile,
+      scheduleDispatch: () => this.#scheduleDispatch(dispatcher),
+      deferToNextTurn: (report: () => void) => scheduler.later(report),
+      skipUnstoredEntry: (position: number) => this.skip([position]),
+      hasPendingAck: (position: number) => this.#transactionAcks?.currentAcks.shouldSkipDispatch(position) === true,
+      unackedOf: (position: number) => (this.#transactionAcks?.currentAcks ?? this.cursor).unackedOf(position),
     };
     const dispatcher = dispatcherFor(type, context, keyShared);
     return dispatcher;
   }
 
-  #schedule(dispatcher: Dispatcher): void {
+  #scheduleDispatch(dispatcher: Dispatcher): void {
     const { scheduler, isVolatile } = this.#topic;
     // Nothing may be dispatched before the pending acks are recovered.
-    if (this.#transactionAcks !== undefined && this.#transactionAcks.current.state !== 'ready') return;
+    if (this.#transactionAcks !== undefined && this.#transactionAcks.currentAcks.state !== 'ready') return;
     scheduler.schedule(dispatcher);
-    if (isVolatile) scheduler.schedule(this.#dropUndelivered);
+    if (isVolatile) scheduler.schedule(this.#dropUndeliveredTask);
   }
 
   /** Sent entries need no acknowledgement, and unsent entries are dropped. */
@@ -361,7 +362,7 @@ export class TopicSubscription {
 }
 
 /** Returns undefined if all writes are already complete. */
-export function allStored(all: readonly Stored[]): Stored {
+export function whenAllStored(all: readonly Stored[]): Stored {
   if (all.length === 0) return undefined;
   const open = all.filter((stored) => stored !== undefined);
   return open.length === 0 ? undefined : Promise.all(open).then(() => undefined);

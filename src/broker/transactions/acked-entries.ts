@@ -1,14 +1,14 @@
 // Converts between acknowledged log positions, pending entry parts, and stored records keyed by ledger and entry id.
 import type { EntryId, MessagePosition } from '../log/entry.js';
 import type { AckedEntry } from './pending-ack-store.js';
-import type { EntryPart } from '../dispatch/pending-positions.js';
+import type { EntryOrBatchSubset } from '../dispatch/pending-positions.js';
 
-interface BatchSizes {
+interface BatchSizeLookup {
   /** Returns 0 if the entry is not a batch. */
   batchSizeAt(position: number): number;
 }
 
-interface EntryIdLookup extends BatchSizes {
+interface EntryIdLookup extends BatchSizeLookup {
   idOf(position: number): EntryId;
 }
 
@@ -20,7 +20,10 @@ interface PositionLookup {
  * Groups messages by entry, preserving order. An index into a non-batched entry means the whole entry, and a whole
  * entry supersedes its individual messages.
  */
-export function groupByEntry(places: readonly MessagePosition[], batches: BatchSizes): readonly EntryPart[] {
+export function groupByEntry(
+  places: readonly MessagePosition[],
+  batches: BatchSizeLookup,
+): readonly EntryOrBatchSubset[] {
   const byPosition = new Map<number, Set<number> | 'whole'>();
   for (const { position, batchIndex } of places) {
     const part = byPosition.get(position);
@@ -36,29 +39,35 @@ export function groupByEntry(places: readonly MessagePosition[], batches: BatchS
 }
 
 /** Treats the last message of a batch as the whole entry. */
-export function normalizePosition({ position, batchIndex }: MessagePosition, batches: BatchSizes): MessagePosition {
+export function normalizePosition(
+  { position, batchIndex }: MessagePosition,
+  batches: BatchSizeLookup,
+): MessagePosition {
   const isInside = batchIndex >= 0 && batchIndex < batches.batchSizeAt(position) - 1;
   return { position, batchIndex: isInside ? batchIndex : -1 };
 }
 
-export function ackedEntry({ position, indexes }: EntryPart, ids: EntryIdLookup): AckedEntry {
+export function toAckedEntry({ position, indexes }: EntryOrBatchSubset, ids: EntryIdLookup): AckedEntry {
   return { ...ids.idOf(position), batch: indexes === undefined ? null : { size: ids.batchSizeAt(position), indexes } };
 }
 
-/** Converts a cumulative ack, listing all batch indexes up to its own. @param place See `normalizePosition`. */
-export function cumulativeAckedEntry({ position, batchIndex }: MessagePosition, ids: EntryIdLookup): AckedEntry {
+/** Converts a cumulative ack, listing all batch indexes up to its own. Expects a result of `normalizePosition`. */
+export function toCumulativeAckedEntry({ position, batchIndex }: MessagePosition, ids: EntryIdLookup): AckedEntry {
   const indexes = batchIndex < 0 ? undefined : Array.from({ length: batchIndex + 1 }, (_, index) => index);
-  return ackedEntry({ position, indexes }, ids);
+  return toAckedEntry({ position, indexes }, ids);
 }
 
 /** Returns undefined if the entry was trimmed. */
-export function partOf({ ledgerId, entryId, batch }: AckedEntry, positions: PositionLookup): EntryPart | undefined {
+export function fromAckedEntry(
+  { ledgerId, entryId, batch }: AckedEntry,
+  positions: PositionLookup,
+): EntryOrBatchSubset | undefined {
   const position = positions.positionOf(ledgerId, entryId);
   return position === undefined ? undefined : { position, indexes: batch?.indexes };
 }
 
 /** Returns undefined if the entry was trimmed. */
-export function cumulativePositionOf(
+export function cumulativeAckPositionOf(
   { ledgerId, entryId, batch }: AckedEntry,
   positions: PositionLookup,
 ): MessagePosition | undefined {

@@ -5,16 +5,20 @@ import { OptionChecker } from '../../core/base/options.js';
 import type { TransactionId } from '../../core/message/transaction-id.js';
 import type { Clock } from '../../ports/clock.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
-import { removeRecordsOf } from './buffer-records.js';
+import { removeTopicTransactionRecords } from './buffer-records.js';
 import { resolveCoordinatorOptions, type CoordinatorOptions } from './coordinator-options.js';
 import { PendingCloses } from './pending-closes.js';
 import { metadataPendingAckLogs } from './pending-ack-log.js';
 import { DispatchingPendingAckStoreProvider } from './pending-ack-providers.js';
-import type { PendingAckOwner, PendingAckStoreProvider } from './pending-ack-store.js';
+import type { PendingAckSubscriptionId, PendingAckStoreProvider } from './pending-ack-store.js';
 import { TransactionBuffers } from './topic-transactions.js';
-import { TransactionCoordinator, type NewTransaction, type TransactionAction } from './transaction-coordinator.js';
+import {
+  TransactionCoordinator,
+  type NewTransactionRequest,
+  type TransactionAction,
+} from './transaction-coordinator.js';
 import { settleAllOrThrow } from './transaction-ending.js';
-import { storeFailed } from './transaction-errors.js';
+import { wrapTransientStoreError } from './transaction-errors.js';
 import { TxnMetadataStore } from './txn-metadata-store.js';
 import { parseSegmentKey, parseSubscriptionKey, segmentKey, subscriptionKey } from './txn-paths.js';
 
@@ -32,19 +36,29 @@ interface ExistingTopic {
   readonly subscriptions: readonly { readonly name: string }[];
 }
 
-const STORE_METHODS = ['open', 'get', 'put', 'delete', 'append', 'children', 'scanIndex', 'watch', 'close'] as const;
+const METADATA_STORE_METHOD_NAMES = [
+  'open',
+  'get',
+  'put',
+  'delete',
+  'append',
+  'children',
+  'scanIndex',
+  'watch',
+  'close',
+] as const;
 
 export class BrokerTransactions {
   readonly pendingAcks: PendingAckStoreProvider;
   readonly buffers: TransactionBuffers;
   readonly #options: BrokerTransactionOptions;
-  readonly #records: TxnMetadataStore;
+  readonly #metadataStore: TxnMetadataStore;
   readonly #coordinator: TransactionCoordinator;
   readonly #pendingCloses: PendingCloses;
-  readonly #provider: PendingAckStoreProvider;
+  readonly #pendingAckStoreProvider: PendingAckStoreProvider;
   readonly #onError: (error: unknown) => void;
   /** Keys of the topics and subscriptions that have records from an earlier broker. */
-  readonly #keysWithOldRecords = new Set<string>();
+  readonly #keysWithPreRestartRecords = new Set<string>();
   #opening: Promise<void> | undefined;
 
   /** @throws ConfigurationError */
@@ -53,15 +67,18 @@ export class BrokerTransactions {
     const report = (error: unknown): void => onFailed?.(toError(error));
     this.#onError = report;
     this.#options = options;
-    this.#records = new TxnMetadataStore(store);
+    this.#metadataStore = new TxnMetadataStore(store);
     this.#coordinator = new TransactionCoordinator({
-      ...{ store: this.#records, clock, options: coordinator, onSweepFailed: report },
+      ...{ store: this.#metadataStore, clock, options: coordinator, onSweepFailed: report },
     });
-    const dependencies = { records: this.#records, report };
-    this.buffers = new TransactionBuffers(dependencies, (topic) => this.#hasOldRecords(() => segmentKey(topic)));
+    const dependencies = { records: this.#metadataStore, report };
+    this.buffers = new TransactionBuffers(dependencies, (topic) => this.#hasPreRestartRecords(() => segmentKey(topic)));
     this.#pendingCloses = new PendingCloses(report);
-    this.#provider = new DispatchingPendingAckStoreProvider({ ...dependencies, logs: metadataPendingAckLogs(store) });
-    this.pendingAcks = this.#lazyProvider(this.#provider);
+    this.#pendingAckStoreProvider = new DispatchingPendingAckStoreProvider({
+      ...dependencies,
+      logs: metadataPendingAckLogs(store),
+    });
+    this.pendingAcks = this.#createLazyProvider(this.#pendingAckStoreProvider);
   }
 
   /** Identifies the transaction store. Brokers with the same value share their transactions. */
@@ -85,7 +102,7 @@ export class BrokerTransactions {
   }
 
   /** @throws TransportError from the coordinator, or any error from the store. */
-  async begin(request: NewTransaction): Promise<TransactionId> {
+  async begin(request: NewTransactionRequest): Promise<TransactionId> {
     await this.open().catch(rethrowAsStoreError);
     return this.#coordinator.newTransaction(request);
   }
@@ -107,47 +124,47 @@ export class BrokerTransactions {
 
   async #open(existing: readonly ExistingTopic[] | undefined): Promise<void> {
     await this.#options.store.open();
-    const left = [await this.#records.writtenSegments(), await this.#records.acknowledgingSubscriptions()];
-    for (const key of left.flat()) this.#keysWithOldRecords.add(key);
+    const left = [await this.#metadataStore.writtenSegments(), await this.#metadataStore.acknowledgingSubscriptions()];
+    for (const key of left.flat()) this.#keysWithPreRestartRecords.add(key);
     // A full disk must not prevent topics from loading. Timeouts or the next broker finish a failed cleanup.
-    if (existing !== undefined) await this.#cleanUp(existing).catch(this.#onError);
+    if (existing !== undefined) await this.#abortOpenAndRemoveOrphans(existing).catch(this.#onError);
     await this.#coordinator.start();
   }
 
   /** Aborts open transactions, and removes the records that a crash during a deletion left behind. */
-  async #cleanUp(existing: readonly ExistingTopic[]): Promise<void> {
-    await this.#coordinator.abortOpen();
-    const orphans = new Set(this.#keysWithOldRecords);
+  async #abortOpenAndRemoveOrphans(existing: readonly ExistingTopic[]): Promise<void> {
+    await this.#coordinator.abortOpenTransactions();
+    const orphans = new Set(this.#keysWithPreRestartRecords);
     for (const { name, subscriptions } of existing) {
       orphans.delete(segmentKey(name));
       for (const subscription of subscriptions) orphans.delete(subscriptionKey(name, subscription.name));
     }
-    await settleAllOrThrow([...orphans].map((key) => this.#removeOrphan(key)));
+    await settleAllOrThrow([...orphans].map((key) => this.#removeOrphanedRecords(key)));
   }
 
-  async #removeOrphan(key: string): Promise<void> {
+  async #removeOrphanedRecords(key: string): Promise<void> {
     const owner = parseSubscriptionKey(key);
-    if (owner === undefined) await removeRecordsOf(parseSegmentKey(key), this.#records);
+    if (owner === undefined) await removeTopicTransactionRecords(parseSegmentKey(key), this.#metadataStore);
     else {
-      const store = await this.#provider.open(owner);
+      const store = await this.#pendingAckStoreProvider.open(owner);
       try {
         await store.removeAll();
       } finally {
         await store.close();
       }
     }
-    this.#keysWithOldRecords.delete(key);
+    this.#keysWithPreRestartRecords.delete(key);
   }
 
-  #hasOldRecords(keyOf: () => string): boolean {
-    return this.#keysWithOldRecords.size > 0 && this.#keysWithOldRecords.has(keyOf());
+  #hasPreRestartRecords(keyOf: () => string): boolean {
+    return this.#keysWithPreRestartRecords.size > 0 && this.#keysWithPreRestartRecords.has(keyOf());
   }
 
   /** Avoids opening a store for subscriptions that never took part in a transaction. */
-  #lazyProvider(provider: PendingAckStoreProvider): PendingAckStoreProvider {
-    const keyOf = ({ topic, subscription }: PendingAckOwner): string => subscriptionKey(topic, subscription);
+  #createLazyProvider(provider: PendingAckStoreProvider): PendingAckStoreProvider {
+    const keyOf = ({ topic, subscription }: PendingAckSubscriptionId): string => subscriptionKey(topic, subscription);
     return {
-      mayHaveRecords: (owner) => this.#hasOldRecords(() => keyOf(owner)),
+      mayHaveRecords: (owner) => this.#hasPreRestartRecords(() => keyOf(owner)),
       open: async (owner) => {
         await this.open();
         await this.#pendingCloses.waitFor(keyOf(owner));
@@ -163,7 +180,7 @@ function validateOptions(options: BrokerTransactionOptions): BrokerTransactionOp
   const check = new OptionChecker('transactions');
   if (check.object('options', options)) {
     check.required(options, { store: 'a MetadataStore' });
-    check.methods('store', options.store, STORE_METHODS, 'a MetadataStore');
+    check.methods('store', options.store, METADATA_STORE_METHOD_NAMES, 'a MetadataStore');
     check.function('onFailed', options.onFailed);
   }
   check.throwIfAny();
@@ -172,5 +189,5 @@ function validateOptions(options: BrokerTransactionOptions): BrokerTransactionOp
 }
 
 function rethrowAsStoreError(error: unknown): never {
-  throw storeFailed(error);
+  throw wrapTransientStoreError(error);
 }

@@ -4,11 +4,11 @@ import type { EntryId } from '../log/entry.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { TopicLog } from '../log/topic-log.js';
 import { settleAllOrThrow } from './transaction-ending.js';
-import { isEnded } from './transaction-errors.js';
+import { hasTransactionEndedCode } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 
-export interface RecordedTopic {
+export interface TransactionBufferTopicView {
   readonly name: string;
   readonly log: TopicLog;
   /** Resolves when the entries trimmed so far are also deleted from storage. */
@@ -22,44 +22,44 @@ interface EndedTransaction {
   readonly lastPosition: number | undefined;
 }
 
-export class BufferRecords {
-  readonly #topic: RecordedTopic;
-  readonly #records: TxnMetadataStore;
+export class TransactionBufferRecords {
+  readonly #topic: TransactionBufferTopicView;
+  readonly #metadataStore: TxnMetadataStore;
   readonly #endedTransactions = new Map<string, EndedTransaction>();
   /** The last entry of each transaction that is recorded as aborted. */
-  readonly #abortedLastEntries = new Map<string, EntryId>();
-  #watermark = -1;
+  readonly #lastEntryByAbortedTransaction = new Map<string, EntryId>();
+  #watermarkPosition = -1;
   /** Serializes writes, because their order matters. */
   #writeChain: Promise<void> = Promise.resolve();
 
-  constructor(topic: RecordedTopic, records: TxnMetadataStore) {
+  constructor(topic: TransactionBufferTopicView, metadataStore: TxnMetadataStore) {
     this.#topic = topic;
-    this.#records = records;
+    this.#metadataStore = metadataStore;
   }
 
   /** Reads the stored state. The watermark is a position, or -1 if none is stored. */
   async read(): Promise<{ readonly watermark: number; readonly aborted: ReadonlySet<string> }> {
     const { name, log } = this.#topic;
-    const id = await this.#records.readWatermark(name);
-    if (id !== undefined) this.#watermark = log.lastPositionUpTo(id.ledgerId, id.entryId);
-    for (const { transaction, ledgerId, entryId } of await this.#records.abortedOn(name))
-      this.#abortedLastEntries.set(transaction, { ledgerId, entryId });
-    const aborted = new Set(this.#abortedLastEntries.keys());
+    const id = await this.#metadataStore.readWatermark(name);
+    if (id !== undefined) this.#watermarkPosition = log.lastPositionUpTo(id.ledgerId, id.entryId);
+    for (const { transaction, ledgerId, entryId } of await this.#metadataStore.abortedOn(name))
+      this.#lastEntryByAbortedTransaction.set(transaction, { ledgerId, entryId });
+    const aborted = new Set(this.#lastEntryByAbortedTransaction.keys());
     this.onTrimmed();
-    return { watermark: this.#watermark, aborted };
+    return { watermark: this.#watermarkPosition, aborted };
   }
 
   /**
    * Records one operation per transaction that writes to this topic. Entry positions come from the log.
    * @param check Verifies that the transaction is still open. If it ended in the meantime, this topic was not notified.
    */
-  async appendOp(transaction: string, check: () => Promise<void>): Promise<void> {
+  async appendWriteOp(transaction: string, check: () => Promise<void>): Promise<void> {
     const op = { kind: 'WRITE', segment: this.#topic.name, ledgerId: 0, entryId: 0 } as const;
-    const path = await this.#records.appendOp(transaction, op);
+    const path = await this.#metadataStore.appendOp(transaction, op);
     try {
       await check();
     } catch (error) {
-      if (isEnded(error)) await this.#records.deleteOp(path);
+      if (hasTransactionEndedCode(error)) await this.#metadataStore.deleteOp(path);
       throw error;
     }
   }
@@ -78,7 +78,7 @@ export class BufferRecords {
   }
 
   /** Inherits outcomes that the previous buffer could not record. Their dropped entries are no longer in the log. */
-  inherit(before: BufferRecords): void {
+  inheritUnrecordedOutcomes(before: TransactionBufferRecords): void {
     for (const [transaction, ended] of before.#endedTransactions) this.#endedTransactions.set(transaction, ended);
   }
 
@@ -87,8 +87,8 @@ export class BufferRecords {
    * outcome. Must be retried if it rejects.
    * @param firstHidden Returns the current position of the first entry of any open transaction.
    */
-  write(firstHidden: () => number): Promise<void> {
-    const writing = this.#writeChain.then(() => this.#write(firstHidden));
+  persistEndedTransactions(firstHidden: () => number): Promise<void> {
+    const writing = this.#writeChain.then(() => this.#persistEndedTransactions(firstHidden));
     this.#writeChain = writing.catch(() => undefined);
     return writing;
   }
@@ -100,28 +100,28 @@ export class BufferRecords {
 
   /** Deletes the abort records of trimmed entries. Failed deletions are retried on the next call. */
   onTrimmed(): void {
-    if (this.#abortedLastEntries.size === 0) return;
+    if (this.#lastEntryByAbortedTransaction.size === 0) return;
     const { name, log } = this.#topic;
     // Compare ledgers: if the store rejected the last entry, earlier entries may still exist.
-    const trimmed = [...this.#abortedLastEntries].filter(
+    const trimmed = [...this.#lastEntryByAbortedTransaction].filter(
       ([, { ledgerId }]) => log.ledgerCount === 0 || ledgerId < log.firstLedgerId,
     );
     for (const [transaction, id] of trimmed) {
-      this.#abortedLastEntries.delete(transaction);
+      this.#lastEntryByAbortedTransaction.delete(transaction);
       // Wait until the entries are deleted from storage, or the next broker would treat them as committed.
       this.#writeChain = this.#writeChain
         .then(() => this.#topic.written())
-        .then(() => this.#records.deleteAborted(name, transaction))
-        .catch(() => void this.#abortedLastEntries.set(transaction, id));
+        .then(() => this.#metadataStore.deleteAborted(name, transaction))
+        .catch(() => void this.#lastEntryByAbortedTransaction.set(transaction, id));
     }
   }
 
   /** Removes the records of a deleted topic. If it rejects, some records may remain. */
   async removeAll(): Promise<void> {
-    await removeRecordsOf(this.#topic.name, this.#records);
+    await removeTopicTransactionRecords(this.#topic.name, this.#metadataStore);
   }
 
-  async #write(firstHidden: () => number): Promise<void> {
+  async #persistEndedTransactions(firstHidden: () => number): Promise<void> {
     // Leave transactions that end meanwhile to the next write. An abort must be recorded before its operations are
     // deleted.
     const ended = [...this.#endedTransactions];
@@ -130,15 +130,15 @@ export class BufferRecords {
       const id = this.#topic.log.entryIdAt(last);
       // Until a trimmed entry is deleted from storage, the next broker would treat it as committed.
       if (id === undefined) await this.#topic.written();
-      else if (!this.#abortedLastEntries.has(transaction)) {
-        await this.#records.writeAborted(this.#topic.name, { transaction, ...id });
-        this.#abortedLastEntries.set(transaction, id);
+      else if (!this.#lastEntryByAbortedTransaction.has(transaction)) {
+        await this.#metadataStore.writeAborted(this.#topic.name, { transaction, ...id });
+        this.#lastEntryByAbortedTransaction.set(transaction, id);
       }
     }
     await this.#moveWatermark(firstHidden());
     for (const [transaction, { state, lastPosition: last }] of ended) {
       // Once the header is gone, only the watermark distinguishes a committed transaction from an unknown one.
-      if (state === 'COMMITTED' && (last ?? -1) > this.#watermark) continue;
+      if (state === 'COMMITTED' && (last ?? -1) > this.#watermarkPosition) continue;
       await this.#deleteOps(transaction);
       this.#endedTransactions.delete(transaction);
     }
@@ -149,22 +149,22 @@ export class BufferRecords {
   async #moveWatermark(firstHidden: number): Promise<void> {
     const { name, log } = this.#topic;
     const reached = Math.min(firstHidden, log.end) - 1;
-    if (reached <= this.#watermark) return;
+    if (reached <= this.#watermarkPosition) return;
     const id = log.entryIdAt(reached);
     // Trimmed entries need no watermark.
-    if (id !== undefined) await this.#records.writeWatermark(name, id);
-    this.#watermark = reached;
+    if (id !== undefined) await this.#metadataStore.writeWatermark(name, id);
+    this.#watermarkPosition = reached;
   }
 
   async #deleteOps(transaction: string): Promise<void> {
-    const ops = await this.#records.opsOf(transaction);
+    const ops = await this.#metadataStore.opsOf(transaction);
     const own = ops.filter(({ op }) => op.kind === 'WRITE' && op.segment === this.#topic.name);
-    await settleAllOrThrow(own.map(({ path }) => this.#records.deleteOp(path)));
+    await settleAllOrThrow(own.map(({ path }) => this.#metadataStore.deleteOp(path)));
   }
 }
 
 /** Removes the records of a deleted topic, given its full name. If it rejects, some records may remain. */
-export async function removeRecordsOf(topic: string, records: TxnMetadataStore): Promise<void> {
+export async function removeTopicTransactionRecords(topic: string, records: TxnMetadataStore): Promise<void> {
   const ops = await records.writesTo(topic);
   const aborted = await records.abortedOn(topic);
   await settleAllOrThrow([

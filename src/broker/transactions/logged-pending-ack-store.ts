@@ -1,8 +1,8 @@
 // Stores pending acknowledgements in a per-subscription log, as non-segment topics do (T-43). The coordinator reports
 // each outcome, which is appended as a marker.
-import { pendingAckStoreClosed } from './pending-ack-errors.js';
+import { pendingAckStoreClosedError } from './pending-ack-errors.js';
 import type { PendingAckLog, PendingAckRecord } from './pending-ack-log.js';
-import type { AckedEntry, PendingAckStore, PendingAckTarget } from './pending-ack-store.js';
+import type { AckedEntry, PendingAckStore, PendingAckReplayTarget } from './pending-ack-store.js';
 
 export class LoggedPendingAckStore implements PendingAckStore {
   readonly #log: PendingAckLog;
@@ -13,7 +13,7 @@ export class LoggedPendingAckStore implements PendingAckStore {
   }
 
   /** Replays the records in order. Commit and abort marks are reapplied, since they may not have taken effect. */
-  async replay(target: PendingAckTarget): Promise<void> {
+  async replay(target: PendingAckReplayTarget): Promise<void> {
     this.#checkOpen();
     for (const record of await this.#log.read()) {
       const { transaction } = record;
@@ -44,7 +44,7 @@ export class LoggedPendingAckStore implements PendingAckStore {
 
   async applied(transaction: string): Promise<void> {
     this.#checkOpen();
-    await this.#log.forget(transaction);
+    await this.#log.deleteRecordsOf(transaction);
   }
 
   async reconcile(): Promise<void> {
@@ -54,7 +54,7 @@ export class LoggedPendingAckStore implements PendingAckStore {
   async removeAll(): Promise<void> {
     this.#checkOpen();
     const transactions = new Set((await this.#log.read()).map(({ transaction }) => transaction));
-    for (const transaction of transactions) await this.#log.forget(transaction);
+    for (const transaction of transactions) await this.#log.deleteRecordsOf(transaction);
   }
 
   close(): Promise<void> {
@@ -68,6 +68,6 @@ export class LoggedPendingAckStore implements PendingAckStore {
   }
 
   #checkOpen(): void {
-    if (this.#closing !== undefined) throw pendingAckStoreClosed();
+    if (this.#closing !== undefined) throw pendingAckStoreClosedError();
   }
 }

@@ -2,24 +2,29 @@
 // The store discovers transaction results itself; see `OpenTransactions`.
 import type { SequenceWatch } from '../../ports/metadata-store.js';
 import { OpenTransactions } from './open-transactions.js';
-import { pendingAckStoreClosed } from './pending-ack-errors.js';
-import type { AckedEntry, PendingAckOwner, PendingAckStore, PendingAckTarget } from './pending-ack-store.js';
+import { pendingAckStoreClosedError } from './pending-ack-errors.js';
+import type {
+  AckedEntry,
+  PendingAckSubscriptionId,
+  PendingAckStore,
+  PendingAckReplayTarget,
+} from './pending-ack-store.js';
 import { settleAllOrThrow, deleteAckOps } from './transaction-ending.js';
-import { isEnded } from './transaction-errors.js';
+import { hasTransactionEndedCode } from './transaction-errors.js';
 import type { StoredOp, TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 import type { AckOp, TransactionState } from './txn-records.js';
 
 export class MetadataPendingAckStore implements PendingAckStore {
-  readonly #records: TxnMetadataStore;
-  readonly #owner: PendingAckOwner;
+  readonly #metadataStore: TxnMetadataStore;
+  readonly #owner: PendingAckSubscriptionId;
   readonly #openTransactions: OpenTransactions;
-  #target: PendingAckTarget | undefined;
-  #watch: SequenceWatch | undefined;
+  #replayTarget: PendingAckReplayTarget | undefined;
+  #outcomeEventWatch: SequenceWatch | undefined;
 
   /** @param report Called with background errors. The failed operation is retried later. */
-  constructor(records: TxnMetadataStore, owner: PendingAckOwner, report: (error: Error) => void) {
-    this.#records = records;
+  constructor(records: TxnMetadataStore, owner: PendingAckSubscriptionId, report: (error: Error) => void) {
+    this.#metadataStore = records;
     this.#owner = owner;
     this.#openTransactions = new OpenTransactions({
       records,
@@ -29,18 +34,22 @@ export class MetadataPendingAckStore implements PendingAckStore {
   }
 
   /** Follows the order in T-41: watch, scan, read headers, restore open transactions, apply ended ones. */
-  async replay(target: PendingAckTarget): Promise<void> {
+  async replay(target: PendingAckReplayTarget): Promise<void> {
     this.#checkOpen();
-    this.#target = target;
+    this.#replayTarget = target;
     const { topic, subscription } = this.#owner;
-    this.#watch = await this.#records.watchSubscription(topic, subscription, () => void this.reconcile());
+    this.#outcomeEventWatch = await this.#metadataStore.watchSubscription(
+      topic,
+      subscription,
+      () => void this.reconcile(),
+    );
     try {
       await this.#recover(target);
     } catch (error) {
-      this.#watch.close();
+      this.#outcomeEventWatch.close();
       throw error;
     }
-    if (this.#openTransactions.isClosed) this.#watch.close();
+    if (this.#openTransactions.isClosed) this.#outcomeEventWatch.close();
     this.#openTransactions.markRecovered();
   }
 
@@ -64,7 +73,7 @@ export class MetadataPendingAckStore implements PendingAckStore {
 
   async applied(transaction: string): Promise<void> {
     this.#checkOpen();
-    await deleteAckOps(this.#records, this.#owner, transaction);
+    await deleteAckOps(this.#metadataStore, this.#owner, transaction);
     this.#openTransactions.delete(transaction);
   }
 
@@ -75,17 +84,17 @@ export class MetadataPendingAckStore implements PendingAckStore {
   async removeAll(): Promise<void> {
     this.#checkOpen();
     this.#openTransactions.clear();
-    await deleteAckOps(this.#records, this.#owner);
+    await deleteAckOps(this.#metadataStore, this.#owner);
   }
 
   async close(): Promise<void> {
-    this.#watch?.close();
+    this.#outcomeEventWatch?.close();
     await this.#openTransactions.close();
   }
 
-  async #recover(target: PendingAckTarget): Promise<void> {
+  async #recover(target: PendingAckReplayTarget): Promise<void> {
     const { topic, subscription } = this.#owner;
-    const ops = byTransaction(await this.#records.acksOf(topic, subscription));
+    const ops = groupOpsByTransaction(await this.#metadataStore.acksOf(topic, subscription));
     const states = new Map<string, TransactionState>();
     await Promise.all(
       [...ops.keys()].map(async (each) => states.set(each, await this.#openTransactions.stateOf(each))),
@@ -109,36 +118,39 @@ export class MetadataPendingAckStore implements PendingAckStore {
     await this.#openTransactions.checkOpen(transaction);
     const { topic: segment, subscription } = this.#owner;
     const appends = entries.map((entry) =>
-      this.#records.appendOp(transaction, { kind: 'ACK', segment, subscription, ...entry, cumulative }),
+      this.#metadataStore.appendOp(transaction, { kind: 'ACK', segment, subscription, ...entry, cumulative }),
     );
     await settleAllOrThrow(appends);
     try {
       await this.#openTransactions.checkOpen(transaction);
     } catch (error) {
       // The outcome may already have been applied without these operations.
-      if (isEnded(error)) await settleAllOrThrow(appends.map(async (path) => this.#records.deleteOp(await path)));
+      if (hasTransactionEndedCode(error))
+        await settleAllOrThrow(appends.map(async (path) => this.#metadataStore.deleteOp(await path)));
       throw error;
     }
   }
 
   /** Applies the outcome to the subscription, then deletes the transaction's operations (T-40). */
   async #applyOutcome(transaction: string, state: FinalState): Promise<void> {
-    await (state === 'COMMITTED' ? this.#target?.committed(transaction) : this.#target?.aborted(transaction));
-    await deleteAckOps(this.#records, this.#owner, transaction);
+    await (state === 'COMMITTED'
+      ? this.#replayTarget?.committed(transaction)
+      : this.#replayTarget?.aborted(transaction));
+    await deleteAckOps(this.#metadataStore, this.#owner, transaction);
   }
 
   #checkOpen(): void {
-    if (this.#openTransactions.isClosed) throw pendingAckStoreClosed();
+    if (this.#openTransactions.isClosed) throw pendingAckStoreClosedError();
   }
 }
 
-function restoreAcks(target: PendingAckTarget, transaction: string, ops: readonly StoredOp<AckOp>[]): void {
+function restoreAcks(target: PendingAckReplayTarget, transaction: string, ops: readonly StoredOp<AckOp>[]): void {
   const individual = ops.filter(({ op }) => op.cumulative === null).map(({ op }) => op);
   if (individual.length > 0) target.individual(transaction, individual);
   for (const { op } of ops) if (op.cumulative !== null) target.cumulative(transaction, op);
 }
 
-function byTransaction(ops: readonly StoredOp<AckOp>[]): ReadonlyMap<string, readonly StoredOp<AckOp>[]> {
+function groupOpsByTransaction(ops: readonly StoredOp<AckOp>[]): ReadonlyMap<string, readonly StoredOp<AckOp>[]> {
   const all = new Map<string, StoredOp<AckOp>[]>();
   for (const op of ops) {
     const own = all.get(op.transaction);

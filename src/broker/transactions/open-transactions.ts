@@ -1,8 +1,8 @@
 // Tracks a participant's open transactions. The header is the source of truth for an outcome. Events and other
 // notifications only trigger a reread of the headers (T-38).
 import { toError } from '../../core/base/errors.js';
-import { transactionNotOpen } from './pending-ack-errors.js';
-import { transactionNotFound } from './transaction-errors.js';
+import { transactionNotOpenError } from './pending-ack-errors.js';
+import { transactionNotFoundError } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 import { parseTransactionKey, type FinalState } from './txn-paths.js';
 import type { TransactionState } from './txn-records.js';
@@ -18,7 +18,7 @@ export interface OpenTransactionsDependencies {
 export class OpenTransactions {
   readonly #deps: OpenTransactionsDependencies;
   /** Keys of the transactions that are presumed open or whose outcome is not fully applied. */
-  readonly #openKeys = new Set<string>();
+  readonly #openTransactionKeys = new Set<string>();
   /** Events are ignored until recovery completes, because recovery reads the full state. */
   #isRecovered = false;
   #isClosed = false;
@@ -30,7 +30,7 @@ export class OpenTransactions {
   }
 
   get size(): number {
-    return this.#openKeys.size;
+    return this.#openTransactionKeys.size;
   }
 
   get isClosed(): boolean {
@@ -38,15 +38,15 @@ export class OpenTransactions {
   }
 
   add(transaction: string): void {
-    this.#openKeys.add(transaction);
+    this.#openTransactionKeys.add(transaction);
   }
 
   delete(transaction: string): void {
-    this.#openKeys.delete(transaction);
+    this.#openTransactionKeys.delete(transaction);
   }
 
   clear(): void {
-    this.#openKeys.clear();
+    this.#openTransactionKeys.clear();
   }
 
   /** Marks recovery as complete, which enables `reconcile`. */
@@ -64,7 +64,7 @@ export class OpenTransactions {
     const stored = await this.#deps.records.readHeader(transaction);
     if (stored?.header.state === 'OPEN') return;
     const id = parseTransactionKey(transaction);
-    throw stored === undefined ? transactionNotFound(id) : transactionNotOpen(id, stored.header.state);
+    throw stored === undefined ? transactionNotFoundError(id) : transactionNotOpenError(id, stored.header.state);
   }
 
   /**
@@ -74,7 +74,7 @@ export class OpenTransactions {
   reconcile(): Promise<void> {
     if (!this.#isRecovered || this.#isClosed) return Promise.resolve();
     if (this.#runningReconcile === undefined) {
-      this.#runningReconcile = this.#readHeaders().finally(() => (this.#runningReconcile = undefined));
+      this.#runningReconcile = this.#applyOutcomesOfEnded().finally(() => (this.#runningReconcile = undefined));
       return this.#runningReconcile;
     }
     this.#queuedReconcile ??= this.#runningReconcile.then(() => {
@@ -86,12 +86,12 @@ export class OpenTransactions {
 
   /** Only the caller that removes the transaction from the open set applies the outcome (T-40). */
   async onEnded(transaction: string, state: FinalState): Promise<void> {
-    if (this.#isClosed || !this.#openKeys.delete(transaction)) return;
+    if (this.#isClosed || !this.#openTransactionKeys.delete(transaction)) return;
     try {
       await this.#deps.applyOutcome(transaction, state);
     } catch (error) {
       // Retry even if only the cleanup failed. Nothing else deletes these records, and they keep the header alive.
-      this.#openKeys.add(transaction);
+      this.#openTransactionKeys.add(transaction);
       this.#deps.onError(toError(error));
     }
   }
@@ -102,11 +102,11 @@ export class OpenTransactions {
     await this.#runningReconcile;
   }
 
-  async #readHeaders(): Promise<void> {
-    await Promise.all([...this.#openKeys].map((transaction) => this.#readHeader(transaction)));
+  async #applyOutcomesOfEnded(): Promise<void> {
+    await Promise.all([...this.#openTransactionKeys].map((transaction) => this.#applyOutcomeIfEnded(transaction)));
   }
 
-  async #readHeader(transaction: string): Promise<void> {
+  async #applyOutcomeIfEnded(transaction: string): Promise<void> {
     try {
       const state = await this.stateOf(transaction);
       if (state !== 'OPEN') await this.onEnded(transaction, state);

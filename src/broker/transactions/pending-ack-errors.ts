@@ -1,7 +1,7 @@
 // Errors for transactional acknowledgements, with the wire client's error codes and Pulsar's messages.
 import type { EntryId } from '../log/entry.js';
 import { PulseworkError, TransportError } from '../../core/base/errors.js';
-import { transactionText, type TransactionId } from '../../core/message/transaction-id.js';
+import { formatTransactionId, type TransactionId } from '../../core/message/transaction-id.js';
 import { parseTransactionKey } from './txn-paths.js';
 import type { TransactionState } from './txn-records.js';
 
@@ -13,27 +13,30 @@ export interface AckErrorContext {
   readonly transaction: string;
 }
 
-export function alreadyAcknowledged(subject: AckErrorContext, id: EntryId): TransportError {
-  return conflict(subject, `try to ack message:${entryText(id)} already acked before.`);
+export function alreadyAcknowledgedError(subject: AckErrorContext, id: EntryId): TransportError {
+  return transactionConflictError(subject, `try to ack message:${formatEntryId(id)} already acked before.`);
 }
 
 /** @param ofBatch Whether the acknowledgement was for individual messages of a batch. */
-export function alreadyPending(subject: AckErrorContext, id: EntryId, ofBatch: boolean): TransportError {
-  return conflict(subject, `try to ack ${ofBatch ? 'batch ' : ''}message:${entryText(id)} in pending ack status.`);
+export function ackAlreadyPendingError(subject: AckErrorContext, id: EntryId, ofBatch: boolean): TransportError {
+  return transactionConflictError(
+    subject,
+    `try to ack ${ofBatch ? 'batch ' : ''}message:${formatEntryId(id)} in pending ack status.`,
+  );
 }
 
 export function behindMarkDeleteError(subject: AckErrorContext, id: EntryId, markDelete: EntryId): TransportError {
-  const range = `within range of cursor's markDeletePosition: ${entryText(markDelete)}`;
-  return conflict(subject, `try to cumulative ack position: ${entryText(id)} ${range}`);
+  const range = `within range of cursor's markDeletePosition: ${formatEntryId(markDelete)}`;
+  return transactionConflictError(subject, `try to cumulative ack position: ${formatEntryId(id)} ${range}`);
 }
 
 export function behindCumulativeAckError(subject: AckErrorContext, id: EntryId, current: EntryId): TransportError {
-  const range = `within range of current currentPosition: ${entryText(current)}`;
-  return conflict(subject, `try to cumulative batch ack position: ${entryText(id)} ${range}`);
+  const range = `within range of current currentPosition: ${formatEntryId(current)}`;
+  return transactionConflictError(subject, `try to cumulative batch ack position: ${formatEntryId(id)} ${range}`);
 }
 
-export function multipleCumulativeAcks(subject: AckErrorContext): TransportError {
-  const text = `${prefixOf(subject)} invalid cumulative ack received with multiple message ids.`;
+export function multipleCumulativeAcksError(subject: AckErrorContext): TransportError {
+  const text = `${formatErrorPrefix(subject)} invalid cumulative ack received with multiple message ids.`;
   return new TransportError('NOT_ALLOWED', text, { retriable: false });
 }
 
@@ -42,21 +45,21 @@ export function replayFailedError(cause: unknown): TransportError {
   return new TransportError('BROKER_ERROR', 'PendingAckHandle not replay error!', { retriable: true, cause });
 }
 
-export function pendingAcksClosed(): TransportError {
+export function pendingAcksClosedError(): TransportError {
   return new TransportError('BROKER_ERROR', 'PendingAckHandle have been closed!', { retriable: true });
 }
 
-export function pendingAckStoreClosed(): PulseworkError {
+export function pendingAckStoreClosedError(): PulseworkError {
   return new PulseworkError('ALREADY_CLOSED', 'PendingAckStore is closed');
 }
 
-export function transactionEnding(key: string): TransportError {
-  const text = `Transaction ${transactionText(parseTransactionKey(key))} is being committed or aborted`;
+export function transactionEndingError(key: string): TransportError {
+  const text = `Transaction ${formatTransactionId(parseTransactionKey(key))} is being committed or aborted`;
   return new TransportError('TRANSACTION_ENDED', text, { retriable: false });
 }
 
-export function transactionNotOpen(id: TransactionId, state: TransactionState): TransportError {
-  const text = `Transaction ${transactionText(id)} is ${state} and no longer accepts acknowledgements`;
+export function transactionNotOpenError(id: TransactionId, state: TransactionState): TransportError {
+  const text = `Transaction ${formatTransactionId(id)} is ${state} and no longer accepts acknowledgements`;
   return new TransportError('TRANSACTION_ENDED', text, { retriable: false });
 }
 
@@ -64,14 +67,14 @@ export function isTransactionConflict(error: unknown): boolean {
   return error instanceof PulseworkError && error.code === 'TRANSACTION_CONFLICT';
 }
 
-function conflict(subject: AckErrorContext, what: string): TransportError {
-  return new TransportError('TRANSACTION_CONFLICT', `${prefixOf(subject)} ${what}`, { retriable: false });
+function transactionConflictError(subject: AckErrorContext, what: string): TransportError {
+  return new TransportError('TRANSACTION_CONFLICT', `${formatErrorPrefix(subject)} ${what}`, { retriable: false });
 }
 
-function prefixOf({ topic, subscription, transaction }: AckErrorContext): string {
-  return `[${topic}][${subscription}] Transaction:${transactionText(parseTransactionKey(transaction))}`;
+function formatErrorPrefix({ topic, subscription, transaction }: AckErrorContext): string {
+  return `[${topic}][${subscription}] Transaction:${formatTransactionId(parseTransactionKey(transaction))}`;
 }
 
-function entryText({ ledgerId, entryId }: EntryId): string {
+function formatEntryId({ ledgerId, entryId }: EntryId): string {
   return `${ledgerId}:${entryId}`;
 }

@@ -11,21 +11,21 @@ interface QueuedCall {
   readonly reject: (error: Error) => void;
 }
 
-export interface PendingAckGateHooks {
+export interface PendingAckStoreOpenerHooks {
   open(): Promise<PendingAckStore>;
   /** Restores the pending acks from the store. */
   replay(store: PendingAckStore): Promise<void>;
 }
 
-export class PendingAckGate {
-  readonly #hooks: PendingAckGateHooks;
+export class PendingAckStoreOpener {
+  readonly #hooks: PendingAckStoreOpenerHooks;
   #state: PendingAcksState = 'none';
   #store: PendingAckStore | undefined;
   #opening: Promise<void> | undefined;
-  #failure: unknown;
+  #openError: unknown;
   readonly #queuedCalls: QueuedCall[] = [];
 
-  constructor(hooks: PendingAckGateHooks) {
+  constructor(hooks: PendingAckStoreOpenerHooks) {
     this.#hooks = hooks;
   }
 
@@ -40,7 +40,7 @@ export class PendingAckGate {
 
   /** Resolves when the store is ready. @throws TransportError BROKER_ERROR, retriable. */
   async open(): Promise<void> {
-    if (this.#isClosed) throw errors.pendingAcksClosed();
+    if (this.#isClosed) throw errors.pendingAcksClosedError();
     this.#opening ??= this.#open();
     return this.#opening;
   }
@@ -50,8 +50,8 @@ export class PendingAckGate {
    * @throws TransportError BROKER_ERROR, retriable, in the states `error` and `closed`.
    */
   async runWhenReady(call: (store: PendingAckStore) => Promise<void>): Promise<void> {
-    if (this.#isClosed) throw errors.pendingAcksClosed();
-    if (this.#state === 'error') throw errors.replayFailedError(this.#failure);
+    if (this.#isClosed) throw errors.pendingAcksClosedError();
+    if (this.#state === 'error') throw errors.replayFailedError(this.#openError);
     const { store } = this;
     if (store !== undefined) return call(store);
     const passed = new Promise<void>((resolve, reject) => {
@@ -65,7 +65,7 @@ export class PendingAckGate {
   /** Rejects further calls. @param inProgress Waits for the calls in progress before the store is closed. */
   async close(inProgress: () => Promise<unknown>): Promise<void> {
     this.#state = 'closed';
-    this.#rejectWaiting(errors.pendingAcksClosed());
+    this.#rejectQueuedCalls(errors.pendingAcksClosedError());
     await inProgress();
     await this.#store?.close();
     // Wait for a running replay, so that it cannot modify the subscription after a new instance takes over.
@@ -86,7 +86,7 @@ export class PendingAckGate {
     }
     if (this.#isClosed) {
       await this.#store?.close();
-      throw errors.pendingAcksClosed();
+      throw errors.pendingAcksClosedError();
     }
     this.#state = 'ready';
     for (const { start } of this.#queuedCalls.splice(0)) start();
@@ -97,14 +97,14 @@ export class PendingAckGate {
   async #onOpenFailed(cause: unknown): Promise<void> {
     if (this.#isClosed) return;
     this.#state = 'error';
-    this.#failure = cause;
+    this.#openError = cause;
     const error = errors.replayFailedError(cause);
-    this.#rejectWaiting(error);
+    this.#rejectQueuedCalls(error);
     await this.#store?.close().catch(() => undefined);
     throw error;
   }
 
-  #rejectWaiting(error: Error): void {
+  #rejectQueuedCalls(error: Error): void {
     for (const { reject } of this.#queuedCalls.splice(0)) reject(error);
   }
 }

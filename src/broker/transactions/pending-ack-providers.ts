@@ -2,16 +2,16 @@
 // register their participation in the metadata store.
 import { LoggedPendingAckStore } from './logged-pending-ack-store.js';
 import { MetadataPendingAckStore } from './metadata-pending-ack-store.js';
-import type { PendingAckLogs } from './pending-ack-log.js';
-import type { PendingAckOwner, PendingAckStore, PendingAckStoreProvider } from './pending-ack-store.js';
-import { RegisteredPendingAckStore } from './registered-pending-ack-store.js';
+import type { PendingAckLogFactory } from './pending-ack-log.js';
+import type { PendingAckSubscriptionId, PendingAckStore, PendingAckStoreProvider } from './pending-ack-store.js';
+import { TxnParticipantAckStore } from './registered-pending-ack-store.js';
 import { isSegmentTopic } from '../../core/message/segment-topic-name.js';
 import { isScalableTopic } from '../../core/message/topic-name.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 
 export interface PendingAckBackends {
   readonly records: TxnMetadataStore;
-  readonly logs: PendingAckLogs;
+  readonly logs: PendingAckLogFactory;
   /** Called with background errors. The failed operation is retried later. */
   readonly report: (error: Error) => void;
 }
@@ -23,11 +23,11 @@ export class DispatchingPendingAckStoreProvider implements PendingAckStoreProvid
     this.#backends = backends;
   }
 
-  async open(owner: PendingAckOwner): Promise<PendingAckStore> {
+  async open(owner: PendingAckSubscriptionId): Promise<PendingAckStore> {
     const { records, logs, report } = this.#backends;
     if (isSegmentTopic(owner.topic) || isScalableTopic(owner.topic))
       return new MetadataPendingAckStore(records, owner, report);
     const logged = new LoggedPendingAckStore(await logs.open(owner));
-    return new RegisteredPendingAckStore(logged, records, owner, report);
+    return new TxnParticipantAckStore(logged, records, owner, report);
   }
 }

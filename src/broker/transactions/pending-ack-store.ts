@@ -13,7 +13,7 @@ export interface AckedEntry {
  * Receives state from a store, from `replay` until the store is closed. This state is not written back to the store.
  * Transactions are identified by their keys.
  */
-export interface PendingAckTarget {
+export interface PendingAckReplayTarget {
   /** Restores pending acks, only before the `ready` state. Skips messages that are already acknowledged or pending. */
   individual(transaction: string, entries: readonly AckedEntry[]): void;
   cumulative(transaction: string, entry: AckedEntry): void;
@@ -30,7 +30,7 @@ export interface PendingAckTarget {
  */
 export interface PendingAckStore {
   /** Must be called first. Rejects if the stored state cannot be replayed completely. */
-  replay(target: PendingAckTarget): Promise<void>;
+  replay(target: PendingAckReplayTarget): Promise<void>;
   /**
    * Resolves when the acks are durable.
    * @throws TransportError TRANSACTION_ENDED if the store knows that the transaction is not open.
@@ -54,7 +54,7 @@ export interface PendingAckStore {
 }
 
 /** Identifies the subscription that a store belongs to. */
-export interface PendingAckOwner {
+export interface PendingAckSubscriptionId {
   /** Full name of the topic, with its partition. */
   readonly topic: string;
   readonly subscription: string;
@@ -65,9 +65,9 @@ export interface PendingAckStoreProvider {
    * Whether records may already exist for the subscription. If not, its store is opened only on the first transactional
    * acknowledgement. @default true
    */
-  mayHaveRecords?(owner: PendingAckOwner): boolean;
+  mayHaveRecords?(owner: PendingAckSubscriptionId): boolean;
   /** One store per subscription may be open at a time. */
-  open(owner: PendingAckOwner): Promise<PendingAckStore>;
+  open(owner: PendingAckSubscriptionId): Promise<PendingAckStore>;
   /** Called when the subscription is deleted. A store for the same name is not opened until `removed` settles. */
-  onSubscriptionDeleted?(owner: PendingAckOwner, removed: Promise<void>): void;
+  onSubscriptionDeleted?(owner: PendingAckSubscriptionId, removed: Promise<void>): void;
 }

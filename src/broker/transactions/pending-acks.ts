@@ -5,27 +5,27 @@ import type { AckSet } from '../../core/client/ack-set.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { MessagePosition } from '../log/entry.js';
 import {
-  ackedEntry,
-  cumulativeAckedEntry,
+  toAckedEntry,
+  toCumulativeAckedEntry,
   groupByEntry,
   normalizePosition,
-  partOf,
-  cumulativePositionOf,
+  fromAckedEntry,
+  cumulativeAckPositionOf,
 } from './acked-entries.js';
 import * as errors from './pending-ack-errors.js';
-import { PendingAckGate, type PendingAcksState } from './pending-ack-gate.js';
-import type { PendingAckStore, PendingAckStoreProvider, PendingAckTarget } from './pending-ack-store.js';
-import type { EntryPart } from '../dispatch/pending-positions.js';
-import { PendingState, type CursorView, type TransactionPendingAcks } from './pending-state.js';
-import { isEnded } from './transaction-errors.js';
+import { PendingAckStoreOpener, type PendingAcksState } from './pending-ack-gate.js';
+import type { PendingAckStore, PendingAckStoreProvider, PendingAckReplayTarget } from './pending-ack-store.js';
+import type { EntryOrBatchSubset } from '../dispatch/pending-positions.js';
+import { PendingAckTracker, type SubscriptionCursorView, type TransactionPendingAcks } from './pending-state.js';
+import { hasTransactionEndedCode } from './transaction-errors.js';
 import { TransactionSequencer } from './transaction-sequencer.js';
 
 /** Operations on the subscription. They are called synchronously and must not throw. */
-export interface PendingAckSubscription extends CursorView {
+export interface PendingAckSubscription extends SubscriptionCursorView {
   /** Returns undefined if the entry was trimmed, which means that all subscriptions acknowledged it. */
   positionOf(ledgerId: number, entryId: number): number | undefined;
   /** Removes the messages from their consumer after an ack in a transaction that may still abort (T-19). */
-  removeFromConsumer(part: EntryPart): void;
+  removeFromConsumer(part: EntryOrBatchSubset): void;
   /**
    * Applies a committed ack like a normal one, which also unblocks its key (K-28). Stores the ack even if it is a
    * duplicate, because the earlier write may have failed. Resolves when durable, and is retried if it rejects.
@@ -43,14 +43,14 @@ export interface PendingAckSubscription extends CursorView {
 
 interface AckRecordingSteps {
   /** @throws TransportError TRANSACTION_CONFLICT, without changing any state. */
-  readonly reserve: () => void;
-  readonly append: () => Promise<void>;
+  readonly reserveAck: () => void;
+  readonly appendToStore: () => Promise<void>;
   /** Turns the reservation into a pending ack. */
-  readonly confirm: () => void;
+  readonly confirmReservation: () => void;
   /** Cancels the reservation. */
-  readonly release: () => void;
+  readonly cancelReservation: () => void;
   /** After `confirm`, unless the append failed. */
-  readonly recorded?: () => void;
+  readonly onRecorded?: () => void;
 }
 
 /** The minimum interval between checks for ended transactions that subscription activity triggers. */
@@ -59,32 +59,32 @@ const RECONCILE_INTERVAL_MS = 1_000;
 export class PendingAcks {
   readonly #subscription: PendingAckSubscription;
   readonly #clock: Clock;
-  readonly #pendingState: PendingState;
-  readonly #gate: PendingAckGate;
+  readonly #ackTracker: PendingAckTracker;
+  readonly #storeOpener: PendingAckStoreOpener;
   readonly #sequencer = new TransactionSequencer();
   /** All acks of each transaction. Includes messages since acked outside it, as that write may have failed (T-14). */
-  readonly #acksByTransaction = new Map<string, EntryPart[]>();
+  readonly #acksByTransaction = new Map<string, EntryOrBatchSubset[]>();
   /** Acks that were applied to the cursor in memory but are not yet confirmed as stored. */
-  readonly #unpersistedAcks = new Map<string, TransactionPendingAcks>();
+  readonly #unpersistedAcksByTransaction = new Map<string, TransactionPendingAcks>();
   #reconciledAtMs = -Infinity;
 
   constructor(subscription: PendingAckSubscription, provider: PendingAckStoreProvider, clock: Clock) {
     this.#subscription = subscription;
     this.#clock = clock;
-    this.#pendingState = new PendingState(subscription);
-    this.#gate = new PendingAckGate({
+    this.#ackTracker = new PendingAckTracker(subscription);
+    this.#storeOpener = new PendingAckStoreOpener({
       open: () => provider.open({ topic: subscription.topic, subscription: subscription.subscription }),
-      replay: (store) => store.replay(this.#replayTarget()),
+      replay: (store) => store.replay(this.#createReplayTarget()),
     });
   }
 
   get state(): PendingAcksState {
-    return this.#gate.state;
+    return this.#storeOpener.state;
   }
 
   /** Keys of the transactions with pending acks, so that the caller can look up their outcomes. */
   get transactions(): readonly string[] {
-    return [...new Set([...this.#pendingState.transactions, ...this.#unpersistedAcks.keys()])];
+    return [...new Set([...this.#ackTracker.transactions, ...this.#unpersistedAcksByTransaction.keys()])];
   }
 
   /**
@@ -92,17 +92,17 @@ export class PendingAcks {
    * @throws TransportError BROKER_ERROR, retriable, if the stored acks cannot be read, or after `close`.
    */
   open(): Promise<void> {
-    return this.#gate.open();
+    return this.#storeOpener.open();
   }
 
   /** Whether dispatchers must skip the whole entry (T-15). Only `redeliver` makes it available again. */
-  withholds(position: number): boolean {
-    return this.#pendingState.withholds(position);
+  shouldSkipDispatch(position: number): boolean {
+    return this.#ackTracker.shouldSkipDispatch(position);
   }
 
   /** The dispatchable messages of a batch, or undefined for all. Dispatchers use this instead of the cursor's set. */
   unackedOf(position: number): AckSet | undefined {
-    return this.#pendingState.unackedOf(position);
+    return this.#ackTracker.unackedOf(position);
   }
 
   /**
@@ -114,20 +114,20 @@ export class PendingAcks {
    * `closed`.
    */
   acknowledge(transaction: string, places: readonly MessagePosition[]): Promise<void> {
-    return this.#gate.runWhenReady(async (store) => {
+    return this.#storeOpener.runWhenReady(async (store) => {
       const parts = groupByEntry(places, this.#subscription);
-      const entries = parts.map((part) => ackedEntry(part, this.#subscription));
-      await this.#record(transaction, store, {
-        reserve: () => this.#pendingState.reserve(transaction, parts),
-        append: () => store.appendIndividual(transaction, entries),
-        recorded: () => {
+      const entries = parts.map((part) => toAckedEntry(part, this.#subscription));
+      await this.#recordAckWithRetry(transaction, store, {
+        reserveAck: () => this.#ackTracker.reserveAcks(transaction, parts),
+        appendToStore: () => store.appendIndividual(transaction, entries),
+        onRecorded: () => {
           for (const part of parts) this.#subscription.removeFromConsumer(part);
         },
-        confirm: () => {
-          this.#pendingState.confirm(transaction, parts);
+        confirmReservation: () => {
+          this.#ackTracker.confirmReservedAcks(transaction, parts);
           this.#addPending(transaction, parts);
         },
-        release: () => this.#pendingState.release(parts),
+        cancelReservation: () => this.#ackTracker.cancelReservedAcks(parts),
       });
     });
   }
@@ -137,26 +137,26 @@ export class PendingAcks {
    * @throws TransportError as for `acknowledge`; NOT_ALLOWED unless `places` has exactly one element.
    */
   acknowledgeUpTo(transaction: string, places: readonly MessagePosition[]): Promise<void> {
-    return this.#gate.runWhenReady(async (store) => {
+    return this.#storeOpener.runWhenReady(async (store) => {
       const { topic, subscription } = this.#subscription;
       const [only, ...more] = places;
       if (only === undefined || more.length > 0)
-        throw errors.multipleCumulativeAcks({ topic, subscription, transaction });
+        throw errors.multipleCumulativeAcksError({ topic, subscription, transaction });
       const place = normalizePosition(only, this.#subscription);
-      const entry = cumulativeAckedEntry(place, this.#subscription);
-      await this.#record(transaction, store, {
-        reserve: () => this.#pendingState.reserveUpTo(transaction, place),
-        append: () => store.appendCumulative(transaction, entry),
-        confirm: () => this.#pendingState.confirmUpTo(transaction, place),
-        release: () => this.#pendingState.releaseUpTo(transaction),
+      const entry = toCumulativeAckedEntry(place, this.#subscription);
+      await this.#recordAckWithRetry(transaction, store, {
+        reserveAck: () => this.#ackTracker.reserveCumulativeAck(transaction, place),
+        appendToStore: () => store.appendCumulative(transaction, entry),
+        confirmReservation: () => this.#ackTracker.confirmCumulativeAck(transaction, place),
+        cancelReservation: () => this.#ackTracker.cancelReservedCumulativeAck(transaction),
       });
     });
   }
 
   /** Applies the coordinator's commit. Succeeds for an unknown transaction (T-16). Must be retried if it rejects. */
   commit(transaction: string): Promise<void> {
-    return this.#gate.runWhenReady(async (store) => {
-      await this.#sequencer.end(transaction, () =>
+    return this.#storeOpener.runWhenReady(async (store) => {
+      await this.#sequencer.endAfterPendingWrites(transaction, () =>
         this.#commit(transaction, () => store.appendCommitMark(transaction)),
       );
       await store.applied(transaction);
@@ -165,25 +165,27 @@ export class PendingAcks {
 
   /** Like `commit`, but releases the messages (T-17). Aborting a cumulative ack does not trigger redelivery. */
   abort(transaction: string): Promise<void> {
-    return this.#gate.runWhenReady(async (store) => {
-      await this.#sequencer.end(transaction, () => this.#abort(transaction, () => store.appendAbortMark(transaction)));
+    return this.#storeOpener.runWhenReady(async (store) => {
+      await this.#sequencer.endAfterPendingWrites(transaction, () =>
+        this.#abort(transaction, () => store.appendAbortMark(transaction)),
+      );
       await store.applied(transaction);
     });
   }
 
   /** Notes a non-transactional ack. @param batchIndex -1 for the whole entry. */
   onNonTransactionalAck(position: number, batchIndex: number): void {
-    this.#pendingState.onNonTransactionalAck(position, batchIndex);
+    this.#ackTracker.onNonTransactionalAck(position, batchIndex);
   }
 
   /** Notes a non-transactional ack of the inclusive range. */
   onNonTransactionalAckRange(from: number, to: number): void {
-    this.#pendingState.onNonTransactionalAckRange(from, to);
+    this.#ackTracker.onNonTransactionalAckRange(from, to);
   }
 
   /** Called on subscription activity. Periodically checks for ended transactions whose events were lost. */
   reconcileIfDue(): void {
-    const { store } = this.#gate;
+    const { store } = this.#storeOpener;
     const nowMs = this.#clock.now();
     if (store === undefined || nowMs - this.#reconciledAtMs < RECONCILE_INTERVAL_MS) return;
     this.#reconciledAtMs = nowMs;
@@ -191,8 +193,8 @@ export class PendingAcks {
   }
 
   /** Removes the records of a deleted subscription and closes. If it rejects, some records may remain. */
-  async remove(): Promise<void> {
-    await this.#gate.runWhenReady(async (store) => {
+  async removeRecordsAndClose(): Promise<void> {
+    await this.#storeOpener.runWhenReady(async (store) => {
       await this.#sequencer.whenWritesSettled();
       await store.removeAll();
     });
@@ -201,95 +203,106 @@ export class PendingAcks {
 
   /** Waits for writes in progress. Idempotent. */
   close(): Promise<void> {
-    return this.#gate.close(() => this.#sequencer.whenWritesSettled());
+    return this.#storeOpener.close(() => this.#sequencer.whenWritesSettled());
   }
 
-  async #record(transaction: string, store: PendingAckStore, steps: AckRecordingSteps): Promise<void> {
+  async #recordAckWithRetry(transaction: string, store: PendingAckStore, steps: AckRecordingSteps): Promise<void> {
     try {
-      await this.#recordOnce(transaction, steps);
+      await this.#tryRecordAck(transaction, steps);
     } catch (error) {
       if (!errors.isTransactionConflict(error)) throw error;
       // The conflicting transaction may have ended without a notification.
       await store.reconcile();
-      if (this.#gate.state === 'closed') throw errors.pendingAcksClosed();
-      await this.#recordOnce(transaction, steps);
+      if (this.#storeOpener.state === 'closed') throw errors.pendingAcksClosedError();
+      await this.#tryRecordAck(transaction, steps);
     }
   }
 
-  async #recordOnce(transaction: string, steps: AckRecordingSteps): Promise<void> {
-    if (this.#sequencer.isEnding(transaction) || this.#unpersistedAcks.has(transaction))
-      throw errors.transactionEnding(transaction);
+  async #tryRecordAck(transaction: string, steps: AckRecordingSteps): Promise<void> {
+    if (this.#sequencer.isEnding(transaction) || this.#unpersistedAcksByTransaction.has(transaction))
+      throw errors.transactionEndingError(transaction);
     // Reserve before recording, so that a conflicting ack leaves no record (T-13).
-    steps.reserve();
-    await this.#sequencer.record(transaction, recordReserved(steps));
+    steps.reserveAck();
+    await this.#sequencer.trackWrite(transaction, persistReservedAck(steps));
   }
 
   async #commit(transaction: string, mark: () => Promise<void>): Promise<void> {
-    const unstored = this.#unpersistedAcks.get(transaction);
+    const unstored = this.#unpersistedAcksByTransaction.get(transaction);
     if (unstored === undefined) {
-      if (!this.#pendingState.has(transaction) && !this.#acksByTransaction.has(transaction)) return;
+      if (!this.#ackTracker.has(transaction) && !this.#acksByTransaction.has(transaction)) return;
       await mark();
     }
-    const { parts, cumulative } = unstored ?? this.#removePending(transaction);
-    this.#unpersistedAcks.set(transaction, { parts, cumulative });
-    const stored = parts.flatMap((part) => positionsOf(part)).map((place) => this.#subscription.acknowledge(place));
-    if (cumulative !== undefined) stored.push(this.#subscription.acknowledgeUpTo(cumulative));
+    const { individualAcks, cumulativeAckPosition } = unstored ?? this.#removePending(transaction);
+    this.#unpersistedAcksByTransaction.set(transaction, { individualAcks, cumulativeAckPosition });
+    const stored = individualAcks
+      .flatMap((part) => positionsOf(part))
+      .map((place) => this.#subscription.acknowledge(place));
+    if (cumulativeAckPosition !== undefined) stored.push(this.#subscription.acknowledgeUpTo(cumulativeAckPosition));
     await Promise.all(stored.filter((one) => one !== undefined));
-    this.#unpersistedAcks.delete(transaction);
+    this.#unpersistedAcksByTransaction.delete(transaction);
   }
 
-  #addPending(transaction: string, parts: readonly EntryPart[]): void {
+  #addPending(transaction: string, parts: readonly EntryOrBatchSubset[]): void {
     const known = this.#acksByTransaction.get(transaction);
     if (known === undefined) this.#acksByTransaction.set(transaction, [...parts]);
     else known.push(...parts);
   }
 
   #removePending(transaction: string): TransactionPendingAcks {
-    const { cumulative } = this.#pendingState.take(transaction);
+    const { cumulativeAckPosition } = this.#ackTracker.takePendingAcks(transaction);
     const parts = this.#acksByTransaction.get(transaction) ?? [];
     this.#acksByTransaction.delete(transaction);
-    return { parts, cumulative };
+    return { individualAcks: parts, cumulativeAckPosition };
   }
 
   async #abort(transaction: string, mark: () => Promise<void>): Promise<void> {
     this.#acksByTransaction.delete(transaction);
-    if (!this.#pendingState.has(transaction)) return;
+    if (!this.#ackTracker.has(transaction)) return;
     await mark();
-    const { parts } = this.#pendingState.take(transaction);
-    this.#subscription.redeliver(parts.map(({ position }) => position));
+    const { individualAcks } = this.#ackTracker.takePendingAcks(transaction);
+    this.#subscription.redeliver(individualAcks.map(({ position }) => position));
   }
 
-  #replayTarget(): PendingAckTarget {
+  #createReplayTarget(): PendingAckReplayTarget {
     const unmarked = (): Promise<void> => Promise.resolve();
     return {
       individual: (transaction, entries) => {
-        const parts = entries.map((entry) => partOf(entry, this.#subscription)).filter((part) => part !== undefined);
-        this.#pendingState.restore(transaction, parts);
+        const parts = entries
+          .map((entry) => fromAckedEntry(entry, this.#subscription))
+          .filter((part) => part !== undefined);
+        this.#ackTracker.restoreAcks(transaction, parts);
         this.#addPending(transaction, parts);
       },
       cumulative: (transaction, entry) => {
-        const place = cumulativePositionOf(entry, this.#subscription);
-        if (place !== undefined) this.#pendingState.restoreUpTo(transaction, place);
+        const place = cumulativeAckPositionOf(entry, this.#subscription);
+        if (place !== undefined) this.#ackTracker.restoreCumulativeAck(transaction, place);
       },
-      committed: (transaction) => this.#sequencer.end(transaction, () => this.#commit(transaction, unmarked)),
-      aborted: (transaction) => this.#sequencer.end(transaction, () => this.#abort(transaction, unmarked)),
+      committed: (transaction) =>
+        this.#sequencer.endAfterPendingWrites(transaction, () => this.#commit(transaction, unmarked)),
+      aborted: (transaction) =>
+        this.#sequencer.endAfterPendingWrites(transaction, () => this.#abort(transaction, unmarked)),
     };
   }
 }
 
-async function recordReserved({ append, recorded, confirm, release }: AckRecordingSteps): Promise<void> {
+async function persistReservedAck({
+  appendToStore,
+  onRecorded,
+  confirmReservation,
+  cancelReservation,
+}: AckRecordingSteps): Promise<void> {
   try {
-    await append();
+    await appendToStore();
   } catch (error) {
     // After other errors the ack may be recorded. Keep it pending, or a commit could acknowledge redelivered messages.
-    if (isEnded(error)) release();
-    else confirm();
+    if (hasTransactionEndedCode(error)) cancelReservation();
+    else confirmReservation();
     throw error;
   }
-  confirm();
-  recorded?.();
+  confirmReservation();
+  onRecorded?.();
 }
 
-function positionsOf({ position, indexes }: EntryPart): readonly MessagePosition[] {
+function positionsOf({ position, indexes }: EntryOrBatchSubset): readonly MessagePosition[] {
   return (indexes ?? [-1]).map((batchIndex) => ({ position, batchIndex }));
 }

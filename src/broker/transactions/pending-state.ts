@@ -4,10 +4,10 @@ import { AckSet } from '../../core/client/ack-set.js';
 import type { Cursor } from '../log/cursor.js';
 import type { EntryId, MessagePosition } from '../log/entry.js';
 import * as errors from './pending-ack-errors.js';
-import { PendingPositions, type EntryPart } from '../dispatch/pending-positions.js';
+import { PendingAckPositions, type EntryOrBatchSubset } from '../dispatch/pending-positions.js';
 
 /** The subscription and topic state that conflict checks need. */
-export interface CursorView {
+export interface SubscriptionCursorView {
   readonly topic: string;
   readonly subscription: string;
   readonly cursor: Pick<Cursor, 'isAcked' | 'unackedOf' | 'markDelete'>;
@@ -24,22 +24,22 @@ interface CumulativeAck {
   /** The furthest position that is recorded or being recorded. */
   reservedPosition: MessagePosition;
   /** The number of writes in progress. */
-  writesInProgress: number;
+  pendingWriteCount: number;
 }
 
 /** One transaction's pending acks on this subscription. */
 export interface TransactionPendingAcks {
-  readonly parts: readonly EntryPart[];
-  readonly cumulative: MessagePosition | undefined;
+  readonly individualAcks: readonly EntryOrBatchSubset[];
+  readonly cumulativeAckPosition: MessagePosition | undefined;
 }
 
-export class PendingState {
-  readonly #cursorView: CursorView;
-  readonly #pendingPositions = new PendingPositions();
-  readonly #reservedPositions = new PendingPositions();
+export class PendingAckTracker {
+  readonly #cursorView: SubscriptionCursorView;
+  readonly #pendingPositions = new PendingAckPositions();
+  readonly #reservedPositions = new PendingAckPositions();
   #cumulativeAck: CumulativeAck | undefined;
 
-  constructor(cursorView: CursorView) {
+  constructor(cursorView: SubscriptionCursorView) {
     this.#cursorView = cursorView;
   }
 
@@ -59,7 +59,7 @@ export class PendingState {
   }
 
   /** Whether pending acks leave the entry with no message to dispatch. */
-  withholds(position: number): boolean {
+  shouldSkipDispatch(position: number): boolean {
     if (!this.#hasAnyAck(position)) return false;
     const { cursor } = this.#cursorView;
     const batchSize = this.#cursorView.batchSizeAt(position);
@@ -82,14 +82,14 @@ export class PendingState {
   }
 
   /** Reserves all parts atomically (T-11). @throws TransportError TRANSACTION_CONFLICT on the first conflict (T-10). */
-  reserve(transaction: string, parts: readonly EntryPart[]): void {
+  reserveAcks(transaction: string, parts: readonly EntryOrBatchSubset[]): void {
     for (const part of parts) this.#checkConflict(transaction, part);
     for (const part of parts) this.#reservedPositions.add(transaction, part);
   }
 
   /** Marks the parts as pending, except those acknowledged outside the transaction in the meantime (T-14). */
-  confirm(transaction: string, parts: readonly EntryPart[]): void {
-    this.release(parts);
+  confirmReservedAcks(transaction: string, parts: readonly EntryOrBatchSubset[]): void {
+    this.cancelReservedAcks(parts);
     for (const part of parts) {
       const left = this.#unackedSubset(part);
       if (left !== undefined) this.#pendingPositions.add(transaction, left);
@@ -97,52 +97,53 @@ export class PendingState {
   }
 
   /** Cancels the reservation of these parts. */
-  release(parts: readonly EntryPart[]): void {
+  cancelReservedAcks(parts: readonly EntryOrBatchSubset[]): void {
     for (const part of parts) this.#reservedPositions.remove(part);
   }
 
   /** @throws TransportError TRANSACTION_CONFLICT (T-12). */
-  reserveUpTo(transaction: string, place: MessagePosition): void {
+  reserveCumulativeAck(transaction: string, place: MessagePosition): void {
     this.#checkCumulativeConflict(transaction, place);
     const current = this.#cumulativeAck;
     if (current === undefined) {
-      this.#cumulativeAck = { transaction, pendingPosition: undefined, reservedPosition: place, writesInProgress: 1 };
+      this.#cumulativeAck = { transaction, pendingPosition: undefined, reservedPosition: place, pendingWriteCount: 1 };
     } else {
       current.reservedPosition = place;
-      current.writesInProgress += 1;
+      current.pendingWriteCount += 1;
     }
   }
 
-  confirmUpTo(transaction: string, place: MessagePosition): void {
+  confirmCumulativeAck(transaction: string, place: MessagePosition): void {
     const current = this.#cumulativeAck;
     if (current?.transaction !== transaction) return;
-    current.writesInProgress -= 1;
+    current.pendingWriteCount -= 1;
     if (current.pendingPosition === undefined || isAfter(place, current.pendingPosition))
       current.pendingPosition = place;
   }
 
-  releaseUpTo(transaction: string): void {
+  cancelReservedCumulativeAck(transaction: string): void {
     const current = this.#cumulativeAck;
     if (current?.transaction !== transaction) return;
-    current.writesInProgress -= 1;
-    if (current.writesInProgress > 0) return;
+    current.pendingWriteCount -= 1;
+    if (current.pendingWriteCount > 0) return;
     if (current.pendingPosition === undefined) this.#cumulativeAck = undefined;
     else current.reservedPosition = current.pendingPosition;
   }
 
   /** Restores recorded acks. Skips conflicting acks, which were never confirmed to a client (T-13). */
-  restore(transaction: string, parts: readonly EntryPart[]): void {
+  restoreAcks(transaction: string, parts: readonly EntryOrBatchSubset[]): void {
     for (const part of parts) {
       const left = this.#unackedSubset(part);
-      if (left !== undefined && !this.#pendingPositions.overlaps(left)) this.#pendingPositions.add(transaction, left);
+      if (left !== undefined && !this.#pendingPositions.isAnyPending(left))
+        this.#pendingPositions.add(transaction, left);
     }
   }
 
-  restoreUpTo(transaction: string, place: MessagePosition): void {
+  restoreCumulativeAck(transaction: string, place: MessagePosition): void {
     const current = this.#cumulativeAck;
     if (place.position <= this.#cursorView.cursor.markDelete) return;
     if (current === undefined)
-      this.#cumulativeAck = { transaction, pendingPosition: place, reservedPosition: place, writesInProgress: 0 };
+      this.#cumulativeAck = { transaction, pendingPosition: place, reservedPosition: place, pendingWriteCount: 0 };
     else if (
       current.transaction === transaction &&
       (!current.pendingPosition || isAfter(place, current.pendingPosition))
@@ -163,21 +164,21 @@ export class PendingState {
   }
 
   /** Removes and returns the transaction's pending acks. The transaction must have no reservations. */
-  take(transaction: string): TransactionPendingAcks {
+  takePendingAcks(transaction: string): TransactionPendingAcks {
     const cumulative =
       this.#cumulativeAck?.transaction === transaction ? this.#cumulativeAck.pendingPosition : undefined;
     if (cumulative !== undefined) this.#cumulativeAck = undefined;
-    return { parts: this.#pendingPositions.take(transaction), cumulative };
+    return { individualAcks: this.#pendingPositions.takePendingAcks(transaction), cumulativeAckPosition: cumulative };
   }
 
-  #checkConflict(transaction: string, part: EntryPart): void {
+  #checkConflict(transaction: string, part: EntryOrBatchSubset): void {
     const { topic, subscription, cursor } = this.#cursorView;
     const subject = { topic, subscription, transaction };
     const unacked = cursor.unackedOf(part.position);
     const isAcked = cursor.isAcked(part.position) || part.indexes?.some((index) => unacked?.has(index) === false);
-    if (isAcked === true) throw errors.alreadyAcknowledged(subject, this.#cursorView.idOf(part.position));
-    if (this.#pendingPositions.overlaps(part) || this.#reservedPositions.overlaps(part))
-      throw errors.alreadyPending(subject, this.#cursorView.idOf(part.position), part.indexes !== undefined);
+    if (isAcked === true) throw errors.alreadyAcknowledgedError(subject, this.#cursorView.idOf(part.position));
+    if (this.#pendingPositions.isAnyPending(part) || this.#reservedPositions.isAnyPending(part))
+      throw errors.ackAlreadyPendingError(subject, this.#cursorView.idOf(part.position), part.indexes !== undefined);
   }
 
   #checkCumulativeConflict(transaction: string, place: MessagePosition): void {
@@ -193,7 +194,7 @@ export class PendingState {
   }
 
   /** Returns the subset of `part` that the cursor has not acknowledged, or undefined if it is empty. */
-  #unackedSubset(part: EntryPart): EntryPart | undefined {
+  #unackedSubset(part: EntryOrBatchSubset): EntryOrBatchSubset | undefined {
     const { cursor } = this.#cursorView;
     if (cursor.isAcked(part.position)) return undefined;
     const unacked = cursor.unackedOf(part.position);
@@ -205,13 +206,13 @@ export class PendingState {
   #hasAnyAck(position: number): boolean {
     const upTo = this.#cumulativeAck?.pendingPosition;
     if (upTo !== undefined && position <= upTo.position) return true;
-    return this.#pendingPositions.size > 0 && this.#pendingPositions.pendingAt(position) !== undefined;
+    return this.#pendingPositions.size > 0 && this.#pendingPositions.pendingAcksAt(position) !== undefined;
   }
 
   #isPendingAt(position: number, batchIndex: number): boolean {
     const upTo = this.#cumulativeAck?.pendingPosition;
     if (upTo !== undefined && !isAfter({ position, batchIndex }, upTo)) return true;
-    const pending = this.#pendingPositions.pendingAt(position);
+    const pending = this.#pendingPositions.pendingAcksAt(position);
     return pending === 'whole' || pending?.has(batchIndex) === true;
   }
 }
@@ -219,9 +220,9 @@ export class PendingState {
 /** Whether `place` comes after `other`. Index -1, the whole entry, sorts after the entry's messages. */
 function isAfter(place: MessagePosition, other: MessagePosition): boolean {
   if (place.position !== other.position) return place.position > other.position;
-  return endIndex(place) > endIndex(other);
+  return lastCoveredBatchIndex(place) > lastCoveredBatchIndex(other);
 }
 
-function endIndex({ batchIndex }: MessagePosition): number {
+function lastCoveredBatchIndex({ batchIndex }: MessagePosition): number {
   return batchIndex < 0 ? Infinity : batchIndex;
 }

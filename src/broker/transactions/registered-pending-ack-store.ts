@@ -2,31 +2,36 @@
 // segments do, and transaction headers are retained while it needs them.
 import type { SequenceWatch } from '../../ports/metadata-store.js';
 import { OpenTransactions } from './open-transactions.js';
-import type { AckedEntry, PendingAckOwner, PendingAckStore, PendingAckTarget } from './pending-ack-store.js';
+import type {
+  AckedEntry,
+  PendingAckSubscriptionId,
+  PendingAckStore,
+  PendingAckReplayTarget,
+} from './pending-ack-store.js';
 import { deleteAckOps } from './transaction-ending.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 
-export class RegisteredPendingAckStore implements PendingAckStore {
+export class TxnParticipantAckStore implements PendingAckStore {
   /** The underlying store, which holds the acknowledged positions. */
-  readonly #inner: PendingAckStore;
-  readonly #records: TxnMetadataStore;
-  readonly #owner: PendingAckOwner;
+  readonly #wrappedStore: PendingAckStore;
+  readonly #metadataStore: TxnMetadataStore;
+  readonly #owner: PendingAckSubscriptionId;
   readonly #openTransactions: OpenTransactions;
   /** Paths of operations, by transaction. */
   readonly #opPathByTransaction = new Map<string, Promise<string>>();
-  #target: PendingAckTarget | undefined;
-  #watch: SequenceWatch | undefined;
+  #replayTarget: PendingAckReplayTarget | undefined;
+  #outcomeEventWatch: SequenceWatch | undefined;
 
   /** @param report Called with background errors. The failed operation is retried later. */
   constructor(
-    inner: PendingAckStore,
+    wrappedStore: PendingAckStore,
     records: TxnMetadataStore,
-    owner: PendingAckOwner,
+    owner: PendingAckSubscriptionId,
     report: (error: Error) => void,
   ) {
-    this.#inner = inner;
-    this.#records = records;
+    this.#wrappedStore = wrappedStore;
+    this.#metadataStore = records;
     this.#owner = owner;
     this.#openTransactions = new OpenTransactions({
       records,
@@ -36,45 +41,49 @@ export class RegisteredPendingAckStore implements PendingAckStore {
   }
 
   /** Applies ended transactions before dispatch starts (T-41), so that released messages are delivered in order. */
-  async replay(target: PendingAckTarget): Promise<void> {
-    this.#target = target;
+  async replay(target: PendingAckReplayTarget): Promise<void> {
+    this.#replayTarget = target;
     const { topic, subscription } = this.#owner;
-    this.#watch = await this.#records.watchSubscription(topic, subscription, () => void this.reconcile());
+    this.#outcomeEventWatch = await this.#metadataStore.watchSubscription(
+      topic,
+      subscription,
+      () => void this.reconcile(),
+    );
     try {
-      for (const { transaction, path } of await this.#records.acksOf(topic, subscription)) {
+      for (const { transaction, path } of await this.#metadataStore.acksOf(topic, subscription)) {
         this.#openTransactions.add(transaction);
         this.#opPathByTransaction.set(transaction, Promise.resolve(path));
       }
-      await this.#inner.replay(target);
+      await this.#wrappedStore.replay(target);
     } catch (error) {
-      this.#watch.close();
+      this.#outcomeEventWatch.close();
       throw error;
     }
-    if (this.#openTransactions.isClosed) this.#watch.close();
+    if (this.#openTransactions.isClosed) this.#outcomeEventWatch.close();
     this.#openTransactions.markRecovered();
     await this.#openTransactions.reconcile();
   }
 
   async appendIndividual(transaction: string, entries: readonly AckedEntry[]): Promise<void> {
-    await this.#register(transaction);
-    await this.#inner.appendIndividual(transaction, entries);
+    await this.#registerAsParticipant(transaction);
+    await this.#wrappedStore.appendIndividual(transaction, entries);
   }
 
   async appendCumulative(transaction: string, entry: AckedEntry): Promise<void> {
-    await this.#register(transaction);
-    await this.#inner.appendCumulative(transaction, entry);
+    await this.#registerAsParticipant(transaction);
+    await this.#wrappedStore.appendCumulative(transaction, entry);
   }
 
   appendCommitMark(transaction: string): Promise<void> {
-    return this.#inner.appendCommitMark(transaction);
+    return this.#wrappedStore.appendCommitMark(transaction);
   }
 
   appendAbortMark(transaction: string): Promise<void> {
-    return this.#inner.appendAbortMark(transaction);
+    return this.#wrappedStore.appendAbortMark(transaction);
   }
 
   async applied(transaction: string): Promise<void> {
-    await this.#inner.applied(transaction);
+    await this.#wrappedStore.applied(transaction);
     await this.#deleteOps(transaction);
     this.#openTransactions.delete(transaction);
   }
@@ -85,21 +94,21 @@ export class RegisteredPendingAckStore implements PendingAckStore {
 
   async removeAll(): Promise<void> {
     this.#openTransactions.clear();
-    await this.#inner.removeAll();
-    await deleteAckOps(this.#records, this.#owner);
+    await this.#wrappedStore.removeAll();
+    await deleteAckOps(this.#metadataStore, this.#owner);
   }
 
   async close(): Promise<void> {
-    this.#watch?.close();
+    this.#outcomeEventWatch?.close();
     await this.#openTransactions.close();
-    await this.#inner.close();
+    await this.#wrappedStore.close();
   }
 
   /**
    * Registers the subscription once per transaction, before the first ack is stored.
    * @throws TransportError TRANSACTION_ENDED unless the transaction's header is OPEN.
    */
-  async #register(transaction: string): Promise<void> {
+  async #registerAsParticipant(transaction: string): Promise<void> {
     // Track the transaction first, because an ack that fails here stays pending until the transaction ends.
     this.#openTransactions.add(transaction);
     await this.#openTransactions.checkOpen(transaction);
@@ -107,7 +116,7 @@ export class RegisteredPendingAckStore implements PendingAckStore {
     if (known !== undefined) return void (await known);
     const { topic: segment, subscription } = this.#owner;
     const op = { kind: 'ACK', segment, subscription, ledgerId: 0, entryId: 0, cumulative: null, batch: null } as const;
-    const path = this.#records.appendOp(transaction, op);
+    const path = this.#metadataStore.appendOp(transaction, op);
     this.#opPathByTransaction.set(transaction, path);
     try {
       await path;
@@ -124,18 +133,18 @@ export class RegisteredPendingAckStore implements PendingAckStore {
     // An unregistered transaction has no records, and a mark written now would never be cleaned up.
     const isRegistered = this.#opPathByTransaction.has(transaction);
     if (state === 'COMMITTED') {
-      if (isRegistered) await this.#inner.appendCommitMark(transaction);
-      await this.#target?.committed(transaction);
+      if (isRegistered) await this.#wrappedStore.appendCommitMark(transaction);
+      await this.#replayTarget?.committed(transaction);
     } else {
-      if (isRegistered) await this.#inner.appendAbortMark(transaction);
-      await this.#target?.aborted(transaction);
+      if (isRegistered) await this.#wrappedStore.appendAbortMark(transaction);
+      await this.#replayTarget?.aborted(transaction);
     }
-    if (isRegistered) await this.#inner.applied(transaction);
+    if (isRegistered) await this.#wrappedStore.applied(transaction);
     await this.#deleteOps(transaction);
   }
 
   async #deleteOps(transaction: string): Promise<void> {
-    await deleteAckOps(this.#records, this.#owner, transaction);
+    await deleteAckOps(this.#metadataStore, this.#owner, transaction);
     this.#opPathByTransaction.delete(transaction);
   }
 }

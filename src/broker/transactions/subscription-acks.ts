@@ -4,7 +4,7 @@ import type { TopicLog } from '../log/topic-log.js';
 import type { PendingAckStoreProvider } from './pending-ack-store.js';
 import { PendingAcks, type PendingAckSubscription } from './pending-acks.js';
 
-export interface AckedTopic {
+export interface PendingAcksTopicView {
   readonly name: string;
   readonly log: TopicLog;
   readonly clock: Clock;
@@ -15,14 +15,14 @@ export interface SubscriptionHooks extends Pick<
   'subscription' | 'cursor' | 'removeFromConsumer' | 'acknowledge' | 'acknowledgeUpTo' | 'redeliver'
 > {
   /** Called when the pending acks are recovered and dispatch may start. */
-  ready(): void;
+  onAcksRecovered(): void;
   /** Called when recovery fails. Consumers must reconnect, which retries the recovery. */
-  failed(): void;
+  onAckRecoveryFailed(): void;
 }
 
-export class SubscriptionAcks {
+export class PendingAcksLifecycle {
   /** Replaced by `reopen`. */
-  current: PendingAcks;
+  currentAcks: PendingAcks;
   readonly #subscription: PendingAckSubscription;
   readonly #hooks: SubscriptionHooks;
   readonly #provider: PendingAckStoreProvider;
@@ -30,7 +30,7 @@ export class SubscriptionAcks {
   /** Ensures that a subscription has only one open store at a time. */
   #closing: Promise<void> = Promise.resolve();
 
-  constructor(topic: AckedTopic, hooks: SubscriptionHooks, provider: PendingAckStoreProvider) {
+  constructor(topic: PendingAcksTopicView, hooks: SubscriptionHooks, provider: PendingAckStoreProvider) {
     const { log } = topic;
     this.#subscription = {
       ...hooks,
@@ -42,26 +42,26 @@ export class SubscriptionAcks {
     this.#hooks = hooks;
     this.#provider = provider;
     this.#clock = topic.clock;
-    this.current = this.#open();
+    this.currentAcks = this.#open();
   }
 
   /** Called when a consumer connects. Retries a failed recovery. */
   onConsumerConnecting(): void {
-    if (this.current.state === 'error') this.reopen();
-    else this.current.reconcileIfDue();
+    if (this.currentAcks.state === 'error') this.reopen();
+    else this.currentAcks.reconcileIfDue();
   }
 
   /** Discards the in-memory state and recovers from the store. */
   reopen(): void {
     this.#close();
-    this.current = this.#open();
+    this.currentAcks = this.#open();
   }
 
   /** Called when the subscription is deleted. */
-  remove(): void {
-    const acks = this.current;
+  onSubscriptionDeleted(): void {
+    const acks = this.currentAcks;
     // Leftover records are aborted by a later subscription with this name, or deleted with the log.
-    this.#closing = this.#closing.then(() => acks.remove()).catch(() => acks.close());
+    this.#closing = this.#closing.then(() => acks.removeRecordsAndClose()).catch(() => acks.close());
     const { topic, subscription } = this.#subscription;
     this.#provider.onSubscriptionDeleted?.({ topic, subscription }, this.#closing);
   }
@@ -73,7 +73,7 @@ export class SubscriptionAcks {
   }
 
   #close(): void {
-    const acks = this.current;
+    const acks = this.currentAcks;
     this.#closing = this.#closing.then(() => acks.close()).catch(() => undefined);
   }
 
@@ -85,9 +85,9 @@ export class SubscriptionAcks {
     };
     const acks = new PendingAcks(this.#subscription, { open }, this.#clock);
     void acks.open().then(
-      () => this.#hooks.ready(),
+      () => this.#hooks.onAcksRecovered(),
       () => {
-        if (acks === this.current && acks.state === 'error') this.#hooks.failed();
+        if (acks === this.currentAcks && acks.state === 'error') this.#hooks.onAckRecoveryFailed();
       },
     );
     return acks;

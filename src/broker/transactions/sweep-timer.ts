@@ -13,21 +13,21 @@ export interface SweepTimerDependencies {
   readonly clock: Clock;
   readonly sweeps: readonly Sweep[];
   /** Whether a later sweep may have work to do. */
-  readonly isNeeded: () => Promise<boolean>;
+  readonly isSweepNeeded: () => Promise<boolean>;
   /** Called when a sweep fails. The sweep is retried at its next interval. */
   readonly onFailed: (error: Error) => void;
 }
 
 /** The delay before the final check after the last transaction ends. Participants need time to apply the outcome. */
-const FINAL_CHECK_DELAY_MS = seconds(1);
+const IDLE_CHECK_DELAY_MS = seconds(1);
 
-interface DueSweep extends Sweep {
+interface ScheduledSweep extends Sweep {
   dueMs: number;
 }
 
 export class SweepTimer {
   readonly #deps: SweepTimerDependencies;
-  readonly #sweeps: readonly DueSweep[];
+  readonly #sweeps: readonly ScheduledSweep[];
   #timer: Timer | undefined;
   #timerDueMs = 0;
   #isSweepRequested = false;
@@ -47,8 +47,8 @@ export class SweepTimer {
   }
 
   /** Brings the next check forward when the caller believes that no transaction is open. */
-  checkSoon(): void {
-    const soonMs = this.#deps.clock.now() + FINAL_CHECK_DELAY_MS;
+  scheduleIdleCheck(): void {
+    const soonMs = this.#deps.clock.now() + IDLE_CHECK_DELAY_MS;
     if (this.#timer === undefined || this.#timerDueMs <= soonMs) return;
     this.#timer.cancel();
     this.#setTimer(soonMs);
@@ -57,7 +57,7 @@ export class SweepTimer {
   /** Runs all sweeps now, whether due or not. @throws Any error from a sweep. */
   async runAll(): Promise<void> {
     for (const sweep of this.#sweeps) await this.#run(sweep);
-    if (await this.#deps.isNeeded()) this.scheduleSweeps();
+    if (await this.#deps.isSweepNeeded()) this.scheduleSweeps();
   }
 
   /** Stops scheduling and waits for the running sweep. */
@@ -82,7 +82,7 @@ export class SweepTimer {
     try {
       for (const sweep of this.#sweeps) if (sweep.dueMs <= this.#deps.clock.now()) await this.#run(sweep);
       // Do not assign the result directly, because `scheduleSweeps` may be called during the await.
-      if (await this.#deps.isNeeded()) this.#isSweepRequested = true;
+      if (await this.#deps.isSweepNeeded()) this.#isSweepRequested = true;
     } catch (error) {
       this.#isSweepRequested = true;
       if (!this.#isClosed) this.#deps.onFailed(toError(error));
@@ -92,7 +92,7 @@ export class SweepTimer {
   }
 
   /** A failed sweep is retried at its next interval. */
-  async #run(sweep: DueSweep): Promise<void> {
+  async #run(sweep: ScheduledSweep): Promise<void> {
     sweep.dueMs = this.#deps.clock.now() + sweep.intervalMs;
     if (!this.#isClosed) await sweep.run();
   }

@@ -3,8 +3,8 @@ import { toError } from '../../core/base/errors.js';
 import { transactionsDisabled, notSupported } from '../base/broker-errors.js';
 import type { Stored } from '../../ports/broker-store.js';
 import { PendingCloses } from './pending-closes.js';
-import { TransactionBuffer, type BufferedTopic, type BufferDependencies } from './transaction-buffer.js';
-import { notOpenOnTopic } from './transaction-errors.js';
+import { TransactionBuffer, type TransactionBufferTopic, type BufferDependencies } from './transaction-buffer.js';
+import { notOpenOnTopicError } from './transaction-errors.js';
 
 export class TransactionBuffers {
   readonly mayHaveRecords: (topic: string) => boolean;
@@ -20,7 +20,7 @@ export class TransactionBuffers {
   }
 
   /** @param previous The topic's closed buffer, which may hold outcomes that it could not record. */
-  open(topic: BufferedTopic, previous?: TransactionBuffer): TransactionBuffer {
+  open(topic: TransactionBufferTopic, previous?: TransactionBuffer): TransactionBuffer {
     return new TransactionBuffer(topic, this.#dependencies, this.#pendingCloses.waitFor(topic.name), previous);
   }
 
@@ -36,13 +36,13 @@ export class TransactionBuffers {
 }
 
 export class TopicTransactions {
-  readonly #topic: BufferedTopic;
+  readonly #topic: TransactionBufferTopic;
   readonly #isNonPersistent: boolean;
   readonly #buffers: TransactionBuffers | undefined;
   #buffer: TransactionBuffer | undefined;
 
   /** @param buffers Undefined if transactions are disabled. */
-  constructor(topic: BufferedTopic, isNonPersistent: boolean, buffers: TransactionBuffers | undefined) {
+  constructor(topic: TransactionBufferTopic, isNonPersistent: boolean, buffers: TransactionBuffers | undefined) {
     this.#topic = topic;
     this.#isNonPersistent = isNonPersistent;
     this.#buffers = buffers;
@@ -72,7 +72,7 @@ export class TopicTransactions {
 
   /** @throws TransportError TRANSACTION_ENDED */
   checkJoined(transaction: string): void {
-    if (this.#buffer === undefined) throw notOpenOnTopic(transaction, this.#topic.name);
+    if (this.#buffer === undefined) throw notOpenOnTopicError(transaction, this.#topic.name);
     this.#buffer.checkJoined(transaction);
   }
 

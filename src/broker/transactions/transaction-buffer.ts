@@ -5,14 +5,14 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { SequenceWatch } from '../../ports/metadata-store.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { TopicLog } from '../log/topic-log.js';
-import { BufferRecords } from './buffer-records.js';
+import { TransactionBufferRecords } from './buffer-records.js';
 import { OpenTransactions } from './open-transactions.js';
-import { bufferClosed, notOpenOnTopic } from './transaction-errors.js';
+import { bufferClosedError, notOpenOnTopicError } from './transaction-errors.js';
 import { TransactionSequencer } from './transaction-sequencer.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 
-export interface BufferedTopic {
+export interface TransactionBufferTopic {
   /** Full name, with its partition. */
   readonly name: string;
   readonly log: TopicLog;
@@ -35,20 +35,20 @@ export interface BufferDependencies {
 const RECONCILE_INTERVAL_MS = 1_000;
 
 export class TransactionBuffer {
-  readonly #topic: BufferedTopic;
-  readonly #metadata: TxnMetadataStore;
-  readonly #records: BufferRecords;
+  readonly #topic: TransactionBufferTopic;
+  readonly #metadataStore: TxnMetadataStore;
+  readonly #bufferRecords: TransactionBufferRecords;
   readonly #openTransactions: OpenTransactions;
   readonly #onError: (error: Error) => void;
   readonly #sequencer = new TransactionSequencer();
   /** Resolves when the previous buffer has stopped using this topic's entries and records. */
-  readonly #previousClosed: Promise<unknown>;
+  readonly #whenPreviousBufferClosed: Promise<unknown>;
   /** Transactions whose operation is recorded: entries may follow (T-44). */
   readonly #joinedTransactions = new Set<string>();
-  readonly #pendingJoins = new Map<string, Promise<void>>();
+  readonly #joinPromiseByTransaction = new Map<string, Promise<void>>();
   /** The entry positions of each open transaction, ordered by each transaction's first entry. */
   #positionsByTransaction: Map<string, number[]>;
-  #watch: SequenceWatch | undefined;
+  #outcomeEventWatch: SequenceWatch | undefined;
   #opening: Promise<void> | undefined;
   #retryTimer: Timer | undefined;
   #isReady = false;
@@ -56,22 +56,22 @@ export class TransactionBuffer {
 
   /** Hides the log from its first transactional entry onwards until recovery completes. */
   constructor(
-    topic: BufferedTopic,
+    topic: TransactionBufferTopic,
     { records, report }: BufferDependencies,
     before: Promise<unknown> = Promise.resolve(),
     previous?: TransactionBuffer,
   ) {
     this.#topic = topic;
-    this.#metadata = records;
-    this.#records = new BufferRecords(topic, records);
+    this.#metadataStore = records;
+    this.#bufferRecords = new TransactionBufferRecords(topic, records);
     this.#openTransactions = new OpenTransactions({
       records,
       applyOutcome: (...end) => this.#applyOutcome(...end),
       onError: report,
     });
     this.#onError = report;
-    this.#previousClosed = before.catch(() => undefined).then(() => this.#recoverAfter(previous));
-    this.#positionsByTransaction = transactionalEntries(topic.log);
+    this.#whenPreviousBufferClosed = before.catch(() => undefined).then(() => this.#recoverAfter(previous));
+    this.#positionsByTransaction = collectPositionsByTransaction(topic.log);
     this.#updateMaxReadPosition();
   }
 
@@ -108,10 +108,10 @@ export class TransactionBuffer {
    */
   join(transaction: string): Promise<void> {
     if (this.hasJoined(transaction)) return Promise.resolve();
-    const known = this.#pendingJoins.get(transaction);
+    const known = this.#joinPromiseByTransaction.get(transaction);
     if (known !== undefined) return known;
-    const joining = this.#join(transaction).finally(() => this.#pendingJoins.delete(transaction));
-    this.#pendingJoins.set(transaction, joining);
+    const joining = this.#join(transaction).finally(() => this.#joinPromiseByTransaction.delete(transaction));
+    this.#joinPromiseByTransaction.set(transaction, joining);
     return joining;
   }
 
@@ -119,7 +119,7 @@ export class TransactionBuffer {
   checkJoined(transaction: string): void {
     // A closed buffer could not hide new entries.
     this.#checkOpen();
-    if (!this.hasJoined(transaction)) throw notOpenOnTopic(transaction, this.#topic.name);
+    if (!this.hasJoined(transaction)) throw notOpenOnTopicError(transaction, this.#topic.name);
   }
 
   /** Tracks an entry of a joined transaction. @param stored The entry's write. Applying the outcome waits for it. */
@@ -130,7 +130,7 @@ export class TransactionBuffer {
       this.#positionsByTransaction.set(transaction, [position]);
       if (this.#positionsByTransaction.size === 1) this.#updateMaxReadPosition();
     }
-    if (stored !== undefined) void this.#sequencer.record(transaction, stored).catch(() => undefined);
+    if (stored !== undefined) void this.#sequencer.trackWrite(transaction, stored).catch(() => undefined);
   }
 
   /** Called on topic activity. Periodically checks for ended transactions whose events were lost. */
@@ -143,38 +143,41 @@ export class TransactionBuffer {
 
   /** Deletes the records of trimmed entries. */
   trimmed(): void {
-    this.#records.onTrimmed();
+    this.#bufferRecords.onTrimmed();
   }
 
   /** Waits for operations in progress. Open transactions stay open. Idempotent. */
   async close(): Promise<void> {
     this.#retryTimer?.cancel();
-    this.#watch?.close();
+    this.#outcomeEventWatch?.close();
     await this.#openTransactions.close();
     await this.#opening?.catch(() => undefined);
     await this.#sequencer.whenWritesSettled();
-    await this.#records.whenWritten();
+    await this.#bufferRecords.whenWritten();
   }
 
   /** Closes the buffer of a deleted topic and removes its records. If it rejects, some records may remain. */
   async remove(): Promise<void> {
     await this.close();
-    await this.#previousClosed;
-    await this.#records.removeAll();
+    await this.#whenPreviousBufferClosed;
+    await this.#bufferRecords.removeAll();
   }
 
   /** Uses the same order as pending acks (T-41): watch, read records, restore open transactions, apply ended ones. */
   async #recover(): Promise<void> {
-    await this.#previousClosed;
+    await this.#whenPreviousBufferClosed;
     this.#checkOpen();
     const { name } = this.#topic;
-    this.#watch ??= await this.#metadata.watchSegment(name, () => void this.#openTransactions.reconcile());
-    const { watermark, aborted } = await this.#records.read();
-    for (const { transaction } of await this.#metadata.writesTo(name)) {
+    this.#outcomeEventWatch ??= await this.#metadataStore.watchSegment(
+      name,
+      () => void this.#openTransactions.reconcile(),
+    );
+    const { watermark, aborted } = await this.#bufferRecords.read();
+    for (const { transaction } of await this.#metadataStore.writesTo(name)) {
       this.#openTransactions.add(transaction);
       this.#joinedTransactions.add(transaction);
     }
-    this.#classifyEntries(watermark, aborted);
+    this.#resolveRecoveredTransactions(watermark, aborted);
     for (const transaction of this.#positionsByTransaction.keys()) this.#openTransactions.add(transaction);
     this.#openTransactions.markRecovered();
     await this.#openTransactions.reconcile();
@@ -185,15 +188,15 @@ export class TransactionBuffer {
 
   async #recoverAfter(previous: TransactionBuffer | undefined): Promise<void> {
     if (previous === undefined) return;
-    await previous.#previousClosed;
-    this.#records.inherit(previous.#records);
+    await previous.#whenPreviousBufferClosed;
+    this.#bufferRecords.inheritUnrecordedOutcomes(previous.#bufferRecords);
   }
 
   /**
    * Classifies the transactions in the log. If an operation remains, the header decides. Otherwise the header may be
    * gone, and a transaction without an abort record is committed up to the watermark and unknown beyond it (T-45).
    */
-  #classifyEntries(watermark: number, aborted: ReadonlySet<string>): void {
+  #resolveRecoveredTransactions(watermark: number, aborted: ReadonlySet<string>): void {
     for (const [transaction, positions] of this.#positionsByTransaction) {
       if (aborted.has(transaction)) this.#topic.dropped(positions);
       else if (this.#joinedTransactions.has(transaction) || (positions.at(-1) ?? -1) > watermark) continue;
@@ -207,22 +210,22 @@ export class TransactionBuffer {
     await this.#openTransactions.checkOpen(transaction);
     // Track the transaction before recording the operation, or an end event in between would be lost.
     this.#openTransactions.add(transaction);
-    await this.#records.appendOp(transaction, () => this.#openTransactions.checkOpen(transaction));
+    await this.#bufferRecords.appendWriteOp(transaction, () => this.#openTransactions.checkOpen(transaction));
     this.#checkOpen();
     this.#joinedTransactions.add(transaction);
   }
 
   /** Applies the outcome for readers, then updates the abort record, watermark and operations, in that order (T-45). */
   #applyOutcome(transaction: string, state: FinalState): Promise<void> {
-    return this.#sequencer.end(transaction, async () => {
+    return this.#sequencer.endAfterPendingWrites(transaction, async () => {
       this.#checkOpen();
       const positions = this.#positionsByTransaction.get(transaction) ?? [];
       this.#joinedTransactions.delete(transaction);
       this.#positionsByTransaction.delete(transaction);
       if (state === 'ABORTED' && positions.length > 0) this.#topic.dropped(positions);
-      this.#records.markEnded(transaction, state, positions.at(-1));
+      this.#bufferRecords.markEnded(transaction, state, positions.at(-1));
       if (this.#isReady) this.#updateMaxReadPosition();
-      await this.#records.write(() => this.#firstUncommittedPosition);
+      await this.#bufferRecords.persistEndedTransactions(() => this.#firstUncommittedPosition);
     });
   }
 
@@ -239,12 +242,12 @@ export class TransactionBuffer {
   }
 
   #checkOpen(): void {
-    if (this.#openTransactions.isClosed) throw bufferClosed();
+    if (this.#openTransactions.isClosed) throw bufferClosedError();
   }
 }
 
 /** Returns the positions of the transactional entries in the log, by transaction. */
-function transactionalEntries(log: TopicLog): Map<string, number[]> {
+function collectPositionsByTransaction(log: TopicLog): Map<string, number[]> {
   const entries = new Map<string, number[]>();
   for (let position = log.first; position < log.appendEnd; position++) {
     const transaction = log.entryAt(position)?.transaction;

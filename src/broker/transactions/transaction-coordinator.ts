@@ -11,17 +11,22 @@ import {
 import { SweepTimer } from './sweep-timer.js';
 import { endTransaction } from './transaction-ending.js';
 import {
-  coordinatorClosed,
-  isEnded,
+  coordinatorClosedError,
+  hasTransactionEndedCode,
   isVersionConflict,
-  notTheOwner,
-  storeFailed,
-  unsupportedAction,
+  notTransactionOwnerError,
+  wrapTransientStoreError,
+  unsupportedActionError,
 } from './transaction-errors.js';
 import { transactionKey, type TransactionId } from '../../core/message/transaction-id.js';
 import { parseTransactionKey, type FinalState } from './txn-paths.js';
 import { TransactionIdAllocator } from './transaction-numbers.js';
-import { abortOpen, abortOverdue, cleanUpEndedTransactions, type SweepDependencies } from './transaction-sweeps.js';
+import {
+  abortOpenTransactions,
+  abortTimedOutTransactions,
+  cleanUpEndedTransactions,
+  type SweepDependencies,
+} from './transaction-sweeps.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 
 export type TransactionAction = 'commit' | 'abort';
@@ -36,7 +41,7 @@ export interface CoordinatorDependencies {
   readonly onSweepFailed?: ((error: Error) => void) | undefined;
 }
 
-export interface NewTransaction {
+export interface NewTransactionRequest {
   /** Milliseconds from now. The first sweep after the timeout aborts the transaction if it is still open. */
   readonly timeoutMs: number;
   /** The client that may end the transaction. @default any client */
@@ -56,8 +61,8 @@ export class TransactionCoordinator {
   readonly #options: ResolvedCoordinatorOptions;
   readonly #idAllocator: TransactionIdAllocator;
   readonly #activeTransactions: ActiveTransactions;
-  readonly #timer: SweepTimer;
-  readonly #inFlight = new Set<Promise<unknown>>();
+  readonly #sweepTimer: SweepTimer;
+  readonly #inFlightOperations = new Set<Promise<unknown>>();
   #isClosed = false;
 
   /** @throws ConfigurationError */
@@ -74,22 +79,22 @@ export class TransactionCoordinator {
     this.#options = resolveCoordinatorOptions(options);
     this.#idAllocator = new TransactionIdAllocator(store, coordinator);
     this.#activeTransactions = new ActiveTransactions(store, coordinator, this.#options.maxActiveTransactions);
-    this.#timer = new SweepTimer({
+    this.#sweepTimer = new SweepTimer({
       clock,
       sweeps: [
-        { intervalMs: this.#options.sweepIntervalMs, run: () => this.#abortOverdue() },
+        { intervalMs: this.#options.sweepIntervalMs, run: () => this.#abortTimedOutTransactions() },
         { intervalMs: this.#options.collectionIntervalMs, run: () => this.#collectGarbage() },
       ],
-      isNeeded: async () => (await store.open(1)).length > 0 || (await store.nextWithOps()) !== undefined,
+      isSweepNeeded: async () => (await store.open(1)).length > 0 || (await store.nextWithOps()) !== undefined,
       onFailed: onSweepFailed,
     });
   }
 
   /** Recovers the transactions of earlier coordinators. Otherwise they wait for the sweep after a new transaction. */
   start(): Promise<void> {
-    return this.#runTracked(async () => {
+    return this.#runAndTrackInFlight(async () => {
       await this.#activeTransactions.load();
-      await this.#timer.runAll();
+      await this.#sweepTimer.runAll();
     });
   }
 
@@ -98,8 +103,8 @@ export class TransactionCoordinator {
    * @throws ConfigurationError; TransportError BROKER_ERROR (retriable), including when too many transactions are open
    * (T-06); ALREADY_CLOSED.
    */
-  newTransaction(request: NewTransaction): Promise<TransactionId> {
-    return this.#runTracked(async () => {
+  newTransaction(request: NewTransactionRequest): Promise<TransactionId> {
+    return this.#runAndTrackInFlight(async () => {
       const { timeoutMs, owner = null } = request;
       const check = new OptionChecker('transaction');
       check.required({ timeoutMs }, { timeoutMs: 'a duration in milliseconds' });
@@ -111,7 +116,7 @@ export class TransactionCoordinator {
         );
       } finally {
         // Arm even after a failure. If only the response was lost, a sweep must abort the transaction.
-        this.#timer.scheduleSweeps();
+        this.#sweepTimer.scheduleSweeps();
       }
     });
   }
@@ -125,41 +130,41 @@ export class TransactionCoordinator {
    * for an unknown action; NOT_ALLOWED if another client owns it (T-47); BROKER_ERROR; ALREADY_CLOSED.
    */
   end(id: TransactionId, action: TransactionAction, client: string | null = null): Promise<void> {
-    return this.#runTracked(async () => {
+    return this.#runAndTrackInFlight(async () => {
       const outcome = FINAL_STATE_BY_ACTION.get(action);
-      if (outcome === undefined) throw unsupportedAction(id, action);
+      if (outcome === undefined) throw unsupportedActionError(id, action);
       try {
         await endTransaction(this.#sweepDependencies, id, outcome, ({ owner }) => {
-          if (owner !== null && owner !== client) throw notTheOwner(id, client);
+          if (owner !== null && owner !== client) throw notTransactionOwnerError(id, client);
         });
       } catch (error) {
-        if (isEnded(error)) this.#forget(id);
+        if (hasTransactionEndedCode(error)) this.#markEnded(id);
         throw error;
       }
-      this.#forget(id);
+      this.#markEnded(id);
     });
   }
 
   /** Aborts all open transactions, regardless of owner. Call before `start`, and only if their clients are gone. */
-  abortOpen(): Promise<void> {
-    return this.#runTracked(() => abortOpen(this.#sweepDependencies));
+  abortOpenTransactions(): Promise<void> {
+    return this.#runAndTrackInFlight(() => abortOpenTransactions(this.#sweepDependencies));
   }
 
   /** Aborts timed-out transactions without waiting for the timer. */
-  abortOverdue(): Promise<void> {
-    return this.#runTracked(() => this.#abortOverdue());
+  abortTimedOutTransactions(): Promise<void> {
+    return this.#runAndTrackInFlight(() => this.#abortTimedOutTransactions());
   }
 
   /** Resends unapplied outcomes and deletes obsolete records without waiting for the timer. */
   collectGarbage(): Promise<void> {
-    return this.#runTracked(() => this.#collectGarbage());
+    return this.#runAndTrackInFlight(() => this.#collectGarbage());
   }
 
   /** Waits for calls in progress. Open transactions and the store stay open. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#timer.close();
-    await Promise.allSettled(this.#inFlight);
+    await this.#sweepTimer.close();
+    await Promise.allSettled(this.#inFlightOperations);
   }
 
   async #create(timeoutMs: number, owner: string | null): Promise<string> {
@@ -183,8 +188,8 @@ export class TransactionCoordinator {
     }
   }
 
-  async #abortOverdue(): Promise<void> {
-    await abortOverdue(this.#sweepDependencies);
+  async #abortTimedOutTransactions(): Promise<void> {
+    await abortTimedOutTransactions(this.#sweepDependencies);
     await this.#activeTransactions.forgetEnded();
   }
 
@@ -192,25 +197,25 @@ export class TransactionCoordinator {
     return cleanUpEndedTransactions(this.#sweepDependencies, this.#options.retentionMs);
   }
 
-  #forget(id: TransactionId): void {
+  #markEnded(id: TransactionId): void {
     this.#activeTransactions.markEnded(transactionKey(id));
-    if (this.#activeTransactions.isEmpty) this.#timer.checkSoon();
+    if (this.#activeTransactions.isEmpty) this.#sweepTimer.scheduleIdleCheck();
   }
 
   get #sweepDependencies(): SweepDependencies {
     return { store: this.#store, clock: this.#clock, isClosed: () => this.#isClosed };
   }
 
-  async #runTracked<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#isClosed) throw coordinatorClosed(this.#coordinatorId);
+  async #runAndTrackInFlight<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#isClosed) throw coordinatorClosedError(this.#coordinatorId);
     const working = work();
-    this.#inFlight.add(working);
+    this.#inFlightOperations.add(working);
     try {
       return await working;
     } catch (error) {
-      throw storeFailed(error);
+      throw wrapTransientStoreError(error);
     } finally {
-      this.#inFlight.delete(working);
+      this.#inFlightOperations.delete(working);
     }
   }
 }

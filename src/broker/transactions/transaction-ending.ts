@@ -1,13 +1,13 @@
 // Ends a transaction with one deciding write, then notifies the participants. Only notifications are retried.
 import type { Clock } from '../../ports/clock.js';
-import type { PendingAckOwner } from './pending-ack-store.js';
-import { invalidTransition, isVersionConflict, transactionNotFound } from './transaction-errors.js';
+import type { PendingAckSubscriptionId } from './pending-ack-store.js';
+import { invalidTransitionError, isVersionConflict, transactionNotFoundError } from './transaction-errors.js';
 import { transactionKey, type TransactionId } from '../../core/message/transaction-id.js';
 import type { StoredHeader, TxnMetadataStore } from './txn-metadata-store.js';
 import type { FinalState } from './txn-paths.js';
 import type { TransactionState, TxnHeader, TxnOp } from './txn-records.js';
 
-export interface EndingDependencies {
+export interface EndTransactionDependencies {
   readonly store: TxnMetadataStore;
   readonly clock: Clock;
 }
@@ -26,7 +26,7 @@ const ALLOWED_TRANSITIONS: Readonly<Record<TransactionState, readonly FinalState
  * @throws TransportError TRANSACTION_ENDED, or a store error, after which the call can be retried.
  */
 export async function endTransaction(
-  parts: EndingDependencies,
+  parts: EndTransactionDependencies,
   id: TransactionId,
   to: FinalState,
   check: (header: TxnHeader) => void = () => undefined,
@@ -34,22 +34,26 @@ export async function endTransaction(
   const transaction = transactionKey(id);
   for (;;) {
     const found = await parts.store.readHeader(transaction);
-    if (found === undefined) throw transactionNotFound(id);
+    if (found === undefined) throw transactionNotFoundError(id);
     check(found.header);
     const { state } = found.header;
     if (!ALLOWED_TRANSITIONS[state].includes(to)) {
       const ended = state as FinalState;
       // The first request may have failed after deciding the outcome but before notifying the participants.
       await notifyParticipants(parts, transaction, ended);
-      throw invalidTransition(id, ended, to);
+      throw invalidTransitionError(id, ended, to);
     }
-    if (state === to || (await tryDecide(parts, found, to))) break;
+    if (state === to || (await tryFinalizeHeader(parts, found, to))) break;
   }
   await notifyParticipants(parts, transaction, to);
 }
 
 /** Returns false if a concurrent call decided first. The header must then be read again. */
-async function tryDecide({ store, clock }: EndingDependencies, open: StoredHeader, to: FinalState): Promise<boolean> {
+async function tryFinalizeHeader(
+  { store, clock }: EndTransactionDependencies,
+  open: StoredHeader,
+  to: FinalState,
+): Promise<boolean> {
   try {
     await store.finalizeHeader(open, to, clock.now());
     return true;
@@ -61,7 +65,7 @@ async function tryDecide({ store, clock }: EndingDependencies, open: StoredHeade
 
 /** Publishes one event for each segment and each subscription in the transaction (T-36). */
 export async function notifyParticipants(
-  { store, clock }: EndingDependencies,
+  { store, clock }: EndTransactionDependencies,
   transaction: string,
   decision: FinalState,
 ): Promise<void> {
@@ -82,7 +86,7 @@ export async function notifyParticipants(
 /** Deletes a subscription's operations in one transaction, or in all transactions if none is given. */
 export async function deleteAckOps(
   store: TxnMetadataStore,
-  { topic, subscription }: PendingAckOwner,
+  { topic, subscription }: PendingAckSubscriptionId,
   transaction?: string,
 ): Promise<void> {
   const ops = await (transaction === undefined ? store.acksOf(topic, subscription) : store.opsOf(transaction));

@@ -4,7 +4,7 @@ import { isVersionConflict } from './transaction-errors.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';
 
 /** The number of transaction ids reserved per write. */
-const BLOCK_SIZE = 64n;
+const IDS_PER_RESERVED_BLOCK = 64n;
 
 export class TransactionIdAllocator {
   readonly #store: TxnMetadataStore;
@@ -32,13 +32,13 @@ export class TransactionIdAllocator {
     for (;;) {
       const { last, version } = await this.#store.readCounter(this.#coordinatorId);
       try {
-        await this.#store.writeCounter(this.#coordinatorId, last + BLOCK_SIZE, version);
+        await this.#store.writeCounter(this.#coordinatorId, last + IDS_PER_RESERVED_BLOCK, version);
       } catch (error) {
         if (isVersionConflict(error)) continue;
         throw error;
       }
       this.#nextId = last + 1n;
-      this.#blockEnd = last + 1n + BLOCK_SIZE;
+      this.#blockEnd = last + 1n + IDS_PER_RESERVED_BLOCK;
       return;
     }
   }

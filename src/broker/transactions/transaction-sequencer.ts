@@ -2,33 +2,33 @@
 // writes.
 
 export class TransactionSequencer {
-  readonly #pendingWrites = new Map<string, Set<Promise<void>>>();
-  readonly #pendingEnds = new Map<string, Promise<void>>();
+  readonly #pendingWritesByTransaction = new Map<string, Set<Promise<void>>>();
+  readonly #endPromiseByTransaction = new Map<string, Promise<void>>();
 
   isEnding(transaction: string): boolean {
-    return this.#pendingEnds.has(transaction);
+    return this.#endPromiseByTransaction.has(transaction);
   }
 
   /** @param recorded A write in progress. The transaction must not be ending. */
-  async record(transaction: string, recorded: Promise<void>): Promise<void> {
-    const all = this.#pendingWrites.get(transaction) ?? new Set<Promise<void>>();
-    this.#pendingWrites.set(transaction, all.add(recorded));
+  async trackWrite(transaction: string, recorded: Promise<void>): Promise<void> {
+    const all = this.#pendingWritesByTransaction.get(transaction) ?? new Set<Promise<void>>();
+    this.#pendingWritesByTransaction.set(transaction, all.add(recorded));
     try {
       await recorded;
     } finally {
       all.delete(recorded);
-      if (all.size === 0) this.#pendingWrites.delete(transaction);
+      if (all.size === 0) this.#pendingWritesByTransaction.delete(transaction);
     }
   }
 
-  end(transaction: string, apply: () => Promise<void>): Promise<void> {
-    const before = [...(this.#pendingWrites.get(transaction) ?? [])];
-    const other = this.#pendingEnds.get(transaction);
+  endAfterPendingWrites(transaction: string, apply: () => Promise<void>): Promise<void> {
+    const before = [...(this.#pendingWritesByTransaction.get(transaction) ?? [])];
+    const other = this.#endPromiseByTransaction.get(transaction);
     if (other !== undefined) before.push(other);
     const end = Promise.allSettled(before).then(apply);
-    this.#pendingEnds.set(transaction, end);
+    this.#endPromiseByTransaction.set(transaction, end);
     const ended = (): void => {
-      if (this.#pendingEnds.get(transaction) === end) this.#pendingEnds.delete(transaction);
+      if (this.#endPromiseByTransaction.get(transaction) === end) this.#endPromiseByTransaction.delete(transaction);
     };
     end.then(ended, ended);
     return end;
@@ -36,6 +36,6 @@ export class TransactionSequencer {
 
   /** Resolves when all current writes have settled. */
   async whenWritesSettled(): Promise<void> {
-    await Promise.allSettled([...this.#pendingWrites.values()].flatMap((all) => [...all]));
+    await Promise.allSettled([...this.#pendingWritesByTransaction.values()].flatMap((all) => [...all]));
   }
 }

@@ -1,11 +1,16 @@
 // Aborts timed-out transactions, repeats missed notifications and deletes obsolete records (T-37). Concurrent sweeps
 // are safe, because only one wins each write and notifications are idempotent.
-import { isEnded } from './transaction-errors.js';
-import { settleAllOrThrow, endTransaction, notifyParticipants, type EndingDependencies } from './transaction-ending.js';
+import { hasTransactionEndedCode } from './transaction-errors.js';
+import {
+  settleAllOrThrow,
+  endTransaction,
+  notifyParticipants,
+  type EndTransactionDependencies,
+} from './transaction-ending.js';
 import { parseTransactionKey, type FinalState } from './txn-paths.js';
 import type { StoredHeader } from './txn-metadata-store.js';
 
-export interface SweepDependencies extends EndingDependencies {
+export interface SweepDependencies extends EndTransactionDependencies {
   /** When true, the sweep stops early and leaves the remaining work to a later sweep. */
   readonly isClosed: () => boolean;
 }
@@ -14,29 +19,29 @@ export interface SweepDependencies extends EndingDependencies {
 const PAGE_SIZE = 500;
 
 /** Aborts open transactions that are past their deadline. A concurrent commit may win. */
-export async function abortOverdue(parts: SweepDependencies): Promise<void> {
+export async function abortTimedOutTransactions(parts: SweepDependencies): Promise<void> {
   const nowMs = parts.clock.now();
   for (;;) {
     const overdue = await parts.store.openPastDeadline(nowMs, PAGE_SIZE);
-    await settleAllOrThrow(overdue.map(({ transaction }) => abort(parts, transaction)));
+    await settleAllOrThrow(overdue.map(({ transaction }) => abortUnlessEnded(parts, transaction)));
     if (overdue.length < PAGE_SIZE || parts.isClosed()) return;
   }
 }
 
 /** Aborts all open transactions. Use only when their clients are known to be gone. */
-export async function abortOpen(parts: SweepDependencies): Promise<void> {
+export async function abortOpenTransactions(parts: SweepDependencies): Promise<void> {
   for (;;) {
     const open = await parts.store.open(PAGE_SIZE);
-    await settleAllOrThrow(open.map(({ transaction }) => abort(parts, transaction)));
+    await settleAllOrThrow(open.map(({ transaction }) => abortUnlessEnded(parts, transaction)));
     if (open.length < PAGE_SIZE || parts.isClosed()) return;
   }
 }
 
-async function abort(parts: SweepDependencies, transaction: string): Promise<void> {
+async function abortUnlessEnded(parts: SweepDependencies, transaction: string): Promise<void> {
   try {
     await endTransaction(parts, parseTransactionKey(transaction), 'ABORTED');
   } catch (error) {
-    if (!isEnded(error)) throw error;
+    if (!hasTransactionEndedCode(error)) throw error;
   }
 }
 

@@ -13,7 +13,7 @@ import type { FinalState } from './txn-paths.js';
 import {
   decodeRecord,
   encodeRecord,
-  type AbortedRecord,
+  type AbortedTransactionRecord,
   type AckOp,
   type TxnEvent,
   type TxnHeader,
@@ -21,7 +21,7 @@ import {
   type WriteOp,
 } from './txn-records.js';
 
-const { TXN_INDEXES } = paths;
+const { TXN_SECONDARY_INDEX_NAMES } = paths;
 
 /** A header with the version to use for a conditional update. */
 export interface StoredHeader {
@@ -37,7 +37,7 @@ export interface StoredOp<T extends TxnOp = TxnOp> {
   readonly op: T;
 }
 
-export interface EndedRange {
+export interface EndedTransactionsQuery {
   readonly state: FinalState;
   /** Ended at or before this, epoch milliseconds. */
   readonly untilMs: number;
@@ -58,7 +58,7 @@ export class TxnMetadataStore {
   /** Returns undefined if the header does not exist. For a pending ack, that means ABORTED (T-38). */
   async readHeader(transaction: string): Promise<StoredHeader | undefined> {
     const entry = await this.#store.get(paths.headerPath(transaction));
-    return entry && headerOf(entry);
+    return entry && decodeStoredHeader(entry);
   }
 
   /** @returns The header's version. @throws PulseworkError STORE_VERSION_CONFLICT if the header already exists. */
@@ -88,19 +88,21 @@ export class TxnMetadataStore {
 
   /** Lists open transactions whose deadline is `nowMs` or earlier, earliest first. */
   async openPastDeadline(nowMs: number, limit: number): Promise<readonly StoredHeader[]> {
-    const range = { index: TXN_INDEXES.openByDeadline, to: paths.sortableNumberKey(nowMs + 1), limit };
-    return (await this.#store.scanIndex(range)).map(headerOf);
+    const range = { index: TXN_SECONDARY_INDEX_NAMES.openByDeadline, to: paths.sortableNumberKey(nowMs + 1), limit };
+    return (await this.#store.scanIndex(range)).map(decodeStoredHeader);
   }
 
   /** Lists open transactions, earliest deadline first. @param limit The maximum number of results. @default all */
   async open(limit?: number): Promise<readonly StoredHeader[]> {
-    return (await this.#store.scanIndex({ index: TXN_INDEXES.openByDeadline, limit })).map(headerOf);
+    return (await this.#store.scanIndex({ index: TXN_SECONDARY_INDEX_NAMES.openByDeadline, limit })).map(
+      decodeStoredHeader,
+    );
   }
 
   /** Lists transactions that ended in `state`. */
-  async ended({ state, untilMs, limit, after }: EndedRange): Promise<readonly StoredHeader[]> {
+  async ended({ state, untilMs, limit, after }: EndedTransactionsQuery): Promise<readonly StoredHeader[]> {
     const found = await this.#store.scanIndex({
-      index: TXN_INDEXES.ended,
+      index: TXN_SECONDARY_INDEX_NAMES.ended,
       from: paths.finalStateKey(state, 0),
       to: paths.finalStateKey(state, untilMs + 1),
       after: after && {
@@ -109,7 +111,7 @@ export class TxnMetadataStore {
       },
       limit,
     });
-    return found.map(headerOf);
+    return found.map(decodeStoredHeader);
   }
 
   /**
@@ -118,37 +120,43 @@ export class TxnMetadataStore {
    * @returns The path of the record.
    */
   async appendOp(transaction: string, op: TxnOp): Promise<string> {
-    const indexes = [{ index: TXN_INDEXES.opsByTransaction, key: transaction }, participantIndex(op)];
-    return (await this.#store.append(paths.opPrefix(transaction), encodeRecord(op), { indexes })).path;
+    const indexes = [
+      { index: TXN_SECONDARY_INDEX_NAMES.opsByTransaction, key: transaction },
+      participantIndexKeyOf(op),
+    ];
+    return (await this.#store.append(paths.operationPathPrefix(transaction), encodeRecord(op), { indexes })).path;
   }
 
   async opsOf(transaction: string): Promise<readonly StoredOp[]> {
-    const found = await this.#store.scanIndex({ index: TXN_INDEXES.opsByTransaction, key: transaction });
-    return found.map((entry) => opOf(entry));
+    const found = await this.#store.scanIndex({ index: TXN_SECONDARY_INDEX_NAMES.opsByTransaction, key: transaction });
+    return found.map((entry) => decodeStoredOp(entry));
   }
 
   async hasOps(transaction: string): Promise<boolean> {
-    const range = { index: TXN_INDEXES.opsByTransaction, key: transaction, limit: 1 };
+    const range = { index: TXN_SECONDARY_INDEX_NAMES.opsByTransaction, key: transaction, limit: 1 };
     return (await this.#store.scanIndex(range)).length > 0;
   }
 
   /** Lists the segment's write operations across all transactions. */
   async writesTo(segment: string): Promise<readonly StoredOp<WriteOp>[]> {
-    const range = { index: TXN_INDEXES.writesBySegment, key: paths.segmentKey(segment) };
-    return (await this.#store.scanIndex(range)).map((entry) => opOf<WriteOp>(entry));
+    const range = { index: TXN_SECONDARY_INDEX_NAMES.writesBySegment, key: paths.segmentKey(segment) };
+    return (await this.#store.scanIndex(range)).map((entry) => decodeStoredOp<WriteOp>(entry));
   }
 
   /** Lists the subscription's ack operations across all transactions. */
   async acksOf(segment: string, subscription: string): Promise<readonly StoredOp<AckOp>[]> {
-    const range = { index: TXN_INDEXES.acksBySubscription, key: paths.subscriptionKey(segment, subscription) };
-    return (await this.#store.scanIndex(range)).map((entry) => opOf<AckOp>(entry));
+    const range = {
+      index: TXN_SECONDARY_INDEX_NAMES.acksBySubscription,
+      key: paths.subscriptionKey(segment, subscription),
+    };
+    return (await this.#store.scanIndex(range)).map((entry) => decodeStoredOp<AckOp>(entry));
   }
 
   /** Lists the `segmentKey` of each segment that has write operations or recorded outcomes. */
   async writtenSegments(): Promise<readonly string[]> {
-    const aborted = await this.#store.children(paths.ABORTED_PATH);
+    const aborted = await this.#store.children(paths.ABORTED_RECORDS_PATH);
     return [
-      ...(await this.#keysIn(TXN_INDEXES.writesBySegment)),
+      ...(await this.#listIndexKeys(TXN_SECONDARY_INDEX_NAMES.writesBySegment)),
       ...(await this.#store.children(paths.WATERMARKS_PATH)),
       ...new Set(aborted.map((name) => name.slice(0, name.indexOf(':')))),
     ];
@@ -156,12 +164,12 @@ export class TxnMetadataStore {
 
   /** Lists the `subscriptionKey` of each subscription that has ack operations. */
   acknowledgingSubscriptions(): Promise<readonly string[]> {
-    return this.#keysIn(TXN_INDEXES.acksBySubscription);
+    return this.#listIndexKeys(TXN_SECONDARY_INDEX_NAMES.acksBySubscription);
   }
 
   /** Returns the next transaction in key order that has operations, if any. */
   nextWithOps(after?: string): Promise<string | undefined> {
-    return this.#nextKey(TXN_INDEXES.opsByTransaction, after);
+    return this.#findNextIndexKey(TXN_SECONDARY_INDEX_NAMES.opsByTransaction, after);
   }
 
   /** A participant's last step after applying the outcome (T-40). Returns false if the record did not exist. */
@@ -171,11 +179,11 @@ export class TxnMetadataStore {
 
   /** @param nowMs The publish time, used by `eventsUntil`. */
   async publishSegmentEvent(segment: string, event: TxnEvent, nowMs: number): Promise<void> {
-    await this.#publish(paths.segmentEventsPrefix(segment), event, nowMs);
+    await this.#appendEvent(paths.segmentEventsPrefix(segment), event, nowMs);
   }
 
   async publishSubscriptionEvent(segment: string, subscription: string, event: TxnEvent, nowMs: number): Promise<void> {
-    await this.#publish(paths.subscriptionEventsPrefix(segment, subscription), event, nowMs);
+    await this.#appendEvent(paths.subscriptionEventsPrefix(segment, subscription), event, nowMs);
   }
 
   /**
@@ -194,7 +202,7 @@ export class TxnMetadataStore {
 
   /** Lists the paths of obsolete events, published at or before `untilMs`, oldest first. */
   async eventsUntil(untilMs: number, limit: number): Promise<readonly string[]> {
-    const range = { index: TXN_INDEXES.eventsByTime, to: paths.sortableNumberKey(untilMs + 1), limit };
+    const range = { index: TXN_SECONDARY_INDEX_NAMES.eventsByTime, to: paths.sortableNumberKey(untilMs + 1), limit };
     return (await this.#store.scanIndex(range)).map(({ path }) => path);
   }
 
@@ -218,25 +226,32 @@ export class TxnMetadataStore {
   }
 
   /** Writes an abort record. It lasts as long as the transaction's entries, which may outlive the header. */
-  async writeAborted(segment: string, { transaction, ledgerId, entryId }: AbortedRecord): Promise<void> {
-    const indexes = [{ index: TXN_INDEXES.abortedByPosition, key: paths.abortedKey(segment, ledgerId, entryId) }];
+  async writeAborted(segment: string, { transaction, ledgerId, entryId }: AbortedTransactionRecord): Promise<void> {
+    const indexes = [
+      {
+        index: TXN_SECONDARY_INDEX_NAMES.abortedByPosition,
+        key: paths.abortedRecordIndexKey(segment, ledgerId, entryId),
+      },
+    ];
     const record = { transaction, ledgerId, entryId };
-    await this.#store.put(paths.abortedPath(segment, transaction), encodeRecord(record), { indexes });
+    await this.#store.put(paths.abortedRecordPath(segment, transaction), encodeRecord(record), { indexes });
   }
 
   /** Lists the segment's abort records in entry order. */
-  async abortedOn(segment: string): Promise<readonly AbortedRecord[]> {
-    const range = { index: TXN_INDEXES.abortedByPosition, ...paths.abortedKeysOf(segment) };
-    return (await this.#store.scanIndex(range)).map(({ path, value }) => decodeRecord(path, value) as AbortedRecord);
+  async abortedOn(segment: string): Promise<readonly AbortedTransactionRecord[]> {
+    const range = { index: TXN_SECONDARY_INDEX_NAMES.abortedByPosition, ...paths.abortedRecordKeyRange(segment) };
+    return (await this.#store.scanIndex(range)).map(
+      ({ path, value }) => decodeRecord(path, value) as AbortedTransactionRecord,
+    );
   }
 
   async deleteAborted(segment: string, transaction: string): Promise<void> {
-    await this.#store.delete(paths.abortedPath(segment, transaction));
+    await this.#store.delete(paths.abortedRecordPath(segment, transaction));
   }
 
   /** Returns the last transaction number that the coordinator allocated, or -1n if there is none. */
   async readCounter(coordinator: number): Promise<{ readonly last: bigint; readonly version: number }> {
-    const path = paths.counterPath(coordinator);
+    const path = paths.transactionIdCounterPath(coordinator);
     const entry = await this.#store.get(path);
     if (entry === undefined) return { last: -1n, version: NO_ENTRY };
     return {
@@ -247,49 +262,56 @@ export class TxnMetadataStore {
 
   /** @throws PulseworkError STORE_VERSION_CONFLICT after a concurrent allocation. Read the counter again. */
   async writeCounter(coordinator: number, last: bigint, expectedVersion: number): Promise<void> {
-    await this.#store.put(paths.counterPath(coordinator), encodeRecord({ last: String(last) }), { expectedVersion });
+    await this.#store.put(paths.transactionIdCounterPath(coordinator), encodeRecord({ last: String(last) }), {
+      expectedVersion,
+    });
   }
 
   /** Lists the distinct keys of an index. */
-  async #keysIn(index: string): Promise<readonly string[]> {
+  async #listIndexKeys(index: string): Promise<readonly string[]> {
     const keys: string[] = [];
-    for (let key = await this.#nextKey(index); key !== undefined; key = await this.#nextKey(index, key)) keys.push(key);
+    for (
+      let key = await this.#findNextIndexKey(index);
+      key !== undefined;
+      key = await this.#findNextIndexKey(index, key)
+    )
+      keys.push(key);
     return keys;
   }
 
-  async #nextKey(index: string, after?: string): Promise<string | undefined> {
+  async #findNextIndexKey(index: string, after?: string): Promise<string | undefined> {
     // This path sorts after the paths of all records.
     const behind = after === undefined ? undefined : { key: after, path: '/~' };
     return (await this.#store.scanIndex({ index, after: behind, limit: 1 }))[0]?.key;
   }
 
   #putHeader(transaction: string, header: TxnHeader, expectedVersion: number): Promise<number> {
-    const options = { expectedVersion, indexes: [headerIndex(header)] };
+    const options = { expectedVersion, indexes: [indexKeyOfHeader(header)] };
     return this.#store.put(paths.headerPath(transaction), encodeRecord(header), options);
   }
 
-  async #publish(prefix: string, event: TxnEvent, nowMs: number): Promise<void> {
-    const indexes = [{ index: TXN_INDEXES.eventsByTime, key: paths.sortableNumberKey(nowMs) }];
+  async #appendEvent(prefix: string, event: TxnEvent, nowMs: number): Promise<void> {
+    const indexes = [{ index: TXN_SECONDARY_INDEX_NAMES.eventsByTime, key: paths.sortableNumberKey(nowMs) }];
     await this.#store.append(prefix, encodeRecord(event), { indexes });
   }
 }
 
-function headerIndex({ state, createdAtMs, timeoutMs, finalizedAtMs }: TxnHeader): IndexKey {
+function indexKeyOfHeader({ state, createdAtMs, timeoutMs, finalizedAtMs }: TxnHeader): IndexKey {
   return state === 'OPEN'
-    ? { index: TXN_INDEXES.openByDeadline, key: paths.sortableNumberKey(createdAtMs + timeoutMs) }
-    : { index: TXN_INDEXES.ended, key: paths.finalStateKey(state, finalizedAtMs ?? 0) };
+    ? { index: TXN_SECONDARY_INDEX_NAMES.openByDeadline, key: paths.sortableNumberKey(createdAtMs + timeoutMs) }
+    : { index: TXN_SECONDARY_INDEX_NAMES.ended, key: paths.finalStateKey(state, finalizedAtMs ?? 0) };
 }
 
-function participantIndex(op: TxnOp): IndexKey {
+function participantIndexKeyOf(op: TxnOp): IndexKey {
   return op.kind === 'WRITE'
-    ? { index: TXN_INDEXES.writesBySegment, key: paths.segmentKey(op.segment) }
-    : { index: TXN_INDEXES.acksBySubscription, key: paths.subscriptionKey(op.segment, op.subscription) };
+    ? { index: TXN_SECONDARY_INDEX_NAMES.writesBySegment, key: paths.segmentKey(op.segment) }
+    : { index: TXN_SECONDARY_INDEX_NAMES.acksBySubscription, key: paths.subscriptionKey(op.segment, op.subscription) };
 }
 
-function headerOf({ path, value, version }: MetadataEntry): StoredHeader {
+function decodeStoredHeader({ path, value, version }: MetadataEntry): StoredHeader {
   return { transaction: paths.transactionOfPath(path), header: decodeRecord(path, value) as TxnHeader, version };
 }
 
-function opOf<T extends TxnOp>({ path, value }: MetadataEntry): StoredOp<T> {
+function decodeStoredOp<T extends TxnOp>({ path, value }: MetadataEntry): StoredOp<T> {
   return { path, transaction: paths.transactionOfPath(path), op: decodeRecord(path, value) as T };
 }

@@ -16,7 +16,7 @@ import type { TransactionId } from '../../core/message/transaction-id.js';
 export type FinalState = 'COMMITTED' | 'ABORTED';
 
 /** Names of the secondary indexes (T-33). */
-export const TXN_INDEXES = {
+export const TXN_SECONDARY_INDEX_NAMES = {
   /** Key `segmentKey`: WRITE operations. */
   writesBySegment: 'idx:writes-by-segment',
   /** Key `subscriptionKey`: ACK operations. */
@@ -27,13 +27,13 @@ export const TXN_INDEXES = {
   openByDeadline: 'idx:txn-by-deadline',
   /** Key `finalStateKey`: headers that are not OPEN. */
   ended: 'idx:txn-by-final-state',
-  /** Key `abortedKey`: for the transaction buffer. */
+  /** Key `abortedRecordIndexKey`: for the transaction buffer. */
   abortedByPosition: 'idx:txn-aborted-by-position',
   /** Key `sortableNumberKey` of the time of publishing. Not in the merged layout, which keeps events for ever. */
   eventsByTime: 'idx:txn-event-by-time',
 } as const;
 
-const NUMBER_DIGITS = 20;
+const SORTABLE_NUMBER_WIDTH = 20;
 const MAX_UINT64 = 2n ** 64n - 1n;
 
 /** The inverse of `transactionKey`. @throws PulseworkError STORE_FORMAT_UNKNOWN for a malformed key. */
@@ -54,7 +54,7 @@ export function headerPath(transaction: string): string {
 }
 
 /** Operations are stored at `<prefix>-<number>`. */
-export function opPrefix(transaction: string): string {
+export function operationPathPrefix(transaction: string): string {
   return `/txn/op/${transaction}`;
 }
 
@@ -76,13 +76,13 @@ export function watermarkPath(segment: string): string {
 }
 
 /** The names of this path's children start with a segment key and `:`. */
-export const ABORTED_PATH = '/txn/segment-state/aborted';
+export const ABORTED_RECORDS_PATH = '/txn/segment-state/aborted';
 
-export function abortedPath(segment: string, transaction: string): string {
-  return `${ABORTED_PATH}/${segmentKey(segment)}:${transaction}`;
+export function abortedRecordPath(segment: string, transaction: string): string {
+  return `${ABORTED_RECORDS_PATH}/${segmentKey(segment)}:${transaction}`;
 }
 
-export function counterPath(coordinator: number): string {
+export function transactionIdCounterPath(coordinator: number): string {
   return `/txn/tc-seq/${coordinator}`;
 }
 
@@ -94,12 +94,12 @@ export function transactionOfPath(path: string): string {
 }
 
 export function segmentKey(segment: string): string {
-  return urlEncoded('a segment', segment);
+  return urlEncodeName('a segment', segment);
 }
 
 /** Returns `<segment>:<subscription>`. Both parts are encoded, so neither contains `:`. */
 export function subscriptionKey(segment: string, subscription: string): string {
-  return `${segmentKey(segment)}:${urlEncoded('a subscription', subscription)}`;
+  return `${segmentKey(segment)}:${urlEncodeName('a subscription', subscription)}`;
 }
 
 /** The inverse of `segmentKey`. */
@@ -118,7 +118,7 @@ export function parseSubscriptionKey(
 
 /** Pads a non-negative integer to 20 digits, so that string order matches numeric order. */
 export function sortableNumberKey(value: number): string {
-  return String(value).padStart(NUMBER_DIGITS, '0');
+  return String(value).padStart(SORTABLE_NUMBER_WIDTH, '0');
 }
 
 /** `<STATE>:<milliseconds>`. */
@@ -127,19 +127,19 @@ export function finalStateKey(state: FinalState, finalizedAtMs: number): string 
 }
 
 /** Returns `<segment>:<ledger>:<entry>`, which sorts a segment's entries by position. */
-export function abortedKey(segment: string, ledgerId: number, entryId: number): string {
+export function abortedRecordIndexKey(segment: string, ledgerId: number, entryId: number): string {
   return `${segmentKey(segment)}:${sortableNumberKey(ledgerId)}:${sortableNumberKey(entryId)}`;
 }
 
-/** Returns the range of `abortedKey` values for one segment. */
-export function abortedKeysOf(segment: string): { readonly from: string; readonly to: string } {
+/** Returns the range of `abortedRecordIndexKey` values for one segment. */
+export function abortedRecordKeyRange(segment: string): { readonly from: string; readonly to: string } {
   const key = segmentKey(segment);
   // `;` follows `:` in ASCII.
   return { from: `${key}:`, to: `${key};` };
 }
 
 /** Encodes like Java's URLEncoder, so that paths match Pulsar's. @throws ConfigurationError for an invalid name. */
-function urlEncoded(what: string, name: string): string {
+function urlEncodeName(what: string, name: string): string {
   checkMetadataName(what, name);
   return encodeURIComponent(name)
     .replaceAll('%20', '+')

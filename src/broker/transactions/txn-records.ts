@@ -59,20 +59,27 @@ export interface TxnEvent {
 }
 
 /** Marks a transaction's messages on a segment as aborted. The ids identify its last entry (T-45). */
-export interface AbortedRecord extends EntryId {
+export interface AbortedTransactionRecord extends EntryId {
   readonly transaction: string;
 }
 
 const FORMAT_VERSION = 1;
 
 /** A record of another kind that is kept next to those of transactions. */
-export interface AuxiliaryRecord {
+export interface GenericTransactionRecord {
   readonly kind: string;
   readonly transaction: string;
 }
 
 export function encodeRecord(
-  record: TxnHeader | TxnOp | TxnEvent | EntryId | AbortedRecord | AuxiliaryRecord | { readonly last: string },
+  record:
+    | TxnHeader
+    | TxnOp
+    | TxnEvent
+    | EntryId
+    | AbortedTransactionRecord
+    | GenericTransactionRecord
+    | { readonly last: string },
 ): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ formatVersion: FORMAT_VERSION, ...record }));
 }
@@ -82,7 +89,7 @@ export function decodeRecord(path: string, value: Uint8Array): object {
   const { formatVersion, ...fields } = parseJson(path, value);
   if (formatVersion === FORMAT_VERSION) return fields;
   const found = formatVersion === undefined ? 'no format version' : `format version ${describeValue(formatVersion)}`;
-  throw unknownFormat(
+  throw unknownFormatError(
     path,
     `it has ${found}, but only version ${FORMAT_VERSION} is supported; use the Pulsework release that wrote it`,
   );
@@ -93,11 +100,11 @@ function parseJson(path: string, value: Uint8Array): Readonly<Record<string, unk
     const record: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(value));
     if (typeof record === 'object' && record !== null) return record as Readonly<Record<string, unknown>>;
   } catch (cause) {
-    throw unknownFormat(path, 'invalid JSON', cause);
+    throw unknownFormatError(path, 'invalid JSON', cause);
   }
-  throw unknownFormat(path, 'not a JSON object');
+  throw unknownFormatError(path, 'not a JSON object');
 }
 
-function unknownFormat(path: string, why: string, cause?: unknown): PulseworkError {
+function unknownFormatError(path: string, why: string, cause?: unknown): PulseworkError {
   return new PulseworkError('STORE_FORMAT_UNKNOWN', `transaction record ${JSON.stringify(path)}: ${why}`, { cause });
 }

@@ -11,7 +11,7 @@ import { Runtime } from '../../runtime/runtime.js';
 import { limitHeapGrowth } from '../../system/heap-growth.js';
 import { systemClock } from '../../system/system-clock.js';
 import { WorkflowClient } from '../../workflow/workflow-client.js';
-import { portNumber } from '../arguments.js';
+import { parsePort } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { jsonLogger, readableLogger } from '../logs.js';
 
@@ -21,26 +21,26 @@ interface Flags extends Omit<DashboardOptions, 'token'> {
 
 export function addDashboardCommand(program: Command, cli: Cli): void {
   cli
-    .command(program, 'dashboard', {
+    .addCommand(program, 'dashboard', {
       description: 'Serve the web dashboard for a cluster, without starting a worker.',
       examples: [
         'PULSAR_URL=pulsar://broker:6650 pulsework dashboard --read-only',
         'pulsework dashboard --host 0.0.0.0 --public-url https://ops.example.com/pulsework/',
       ],
-      json: false,
+      hasJsonOption: false,
     })
     .argument('[modules...]', 'files whose exported handlers replace those of the config')
-    .option('--port <port>', 'the port, or 0 for any free port (default: 8090)', portNumber)
+    .option('--port <port>', 'the port, or 0 for any free port (default: 8090)', parsePort)
     .option('--host <address>', 'the address to listen on (default: 127.0.0.1)')
     .option('--read-only', 'reject every change')
     .option('--no-read-only', 'allow changes although the config makes the dashboard read-only')
     .option('--public-url <url>', 'the address in the browser, if it has a host name or a proxy is in between')
     .option('--trace-url <url>', 'a link to a trace, containing {traceId}')
     .option('--no-token', 'require no token; only for use behind a proxy that authenticates users')
-    .action((modules: string[], flags: Flags) => serve(cli, modules, flags));
+    .action((modules: string[], flags: Flags) => serveDashboard(cli, modules, flags));
 }
 
-async function serve(cli: Cli, modules: readonly string[], flags: Flags): Promise<void> {
+async function serveDashboard(cli: Cli, modules: readonly string[], flags: Flags): Promise<void> {
   limitHeapGrowth();
   // Loaded here, so that `pulsework run` does not load the dashboard.
   const { DashboardPlugin } = await import('../../dashboard/dashboard-plugin.js');
@@ -54,15 +54,15 @@ async function serve(cli: Cli, modules: readonly string[], flags: Flags): Promis
   const { port, host, publicUrl, traceUrl = inWorkers?.options.traceUrl } = flags;
   const readOnly = flags.readOnly ?? inWorkers?.options.readOnly;
   const token = flags.token && (cli.host.env[TOKEN_VARIABLE]?.trim() || undefined);
-  const announce = (link: string): void => cli.out.line(`Dashboard at ${link}`);
+  const announce = (link: string): void => cli.out.printLine(`Dashboard at ${link}`);
   const plugins = [new DashboardPlugin({ port, host, readOnly, publicUrl, traceUrl, token }, { config, announce })];
-  const stopped = once(cli.signal, 'abort');
+  const stopped = once(cli.interruptSignal, 'abort');
   const { namespace, topics, workflowCodec } = config;
   // A redrive runs handlers in this process.
-  if (readOnly !== true) await cli.runHooks();
+  if (readOnly !== true) await cli.runLifecycleHooks();
   const transport = await cli.transport();
   const runtime = await Runtime.start({ transport, handlers: [], plugins, logger, namespace, topics, workflowCodec });
-  cli.defer(() => runtime.drain());
+  cli.addCleanup(() => runtime.drain());
   await Promise.race([connectWorkflows(cli, runtime, config), stopped]);
   await stopped;
 }
@@ -75,14 +75,14 @@ async function connectWorkflows(cli: Cli, runtime: Runtime, { workflows, logger 
     logger?.warn('the workflow store is in memory; add the dashboard() plugin to the worker to see its workflows');
     return;
   }
-  for (let delayMs = seconds(1); !cli.signal.aborted; delayMs = Math.min(2 * delayMs, seconds(30))) {
+  for (let delayMs = seconds(1); !cli.interruptSignal.aborted; delayMs = Math.min(2 * delayMs, seconds(30))) {
     try {
       await WorkflowClient.connect({ runtime, store, contracts });
       return;
     } catch (error) {
       if (error instanceof ConfigurationError) throw error;
       logger?.warn('cannot open the workflow store; retrying', { error: toError(error).message });
-      await sleep(systemClock, delayMs, cli.signal);
+      await sleep(systemClock, delayMs, cli.interruptSignal);
     }
   }
 }

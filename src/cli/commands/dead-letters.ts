@@ -6,12 +6,12 @@ import { addFileCommands } from '../dead-letters/file-commands.js';
 import { addReadCommands } from '../dead-letters/read-commands.js';
 
 export function addDeadLettersCommand(program: Command, cli: Cli): void {
-  const group = cli.command(program, 'dead-letters', {
+  const group = cli.addCommand(program, 'dead-letters', {
     description: 'Inspect, redrive and purge dead letters.',
     examples: ['pulsework dead-letters groups', 'pulsework dead-letters redrive --handler charge'],
-    config: false,
-    connects: false,
-    json: false,
+    hasConfigOption: false,
+    connectsToBroker: false,
+    hasJsonOption: false,
   });
   addReadCommands(group, cli);
   addFileCommands(group, cli);

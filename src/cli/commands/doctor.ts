@@ -6,7 +6,7 @@ import { EXIT } from '../exit-codes.js';
 
 export function addDoctorCommand(program: Command, cli: Cli): void {
   cli
-    .command(program, 'doctor', {
+    .addCommand(program, 'doctor', {
       description: 'Check the application against the cluster without changing it.',
       examples: ['PULSAR_ADMIN_URL=http://broker:8080 pulsework doctor', 'pulsework doctor --strict --json'],
     })
@@ -15,12 +15,12 @@ export function addDoctorCommand(program: Command, cli: Cli): void {
     .action(async (modules: string[], options: { readonly strict?: boolean }) => {
       const { out } = cli;
       const config = await cli.loadApplication(modules);
-      const findings = await diagnose(config, await cli.transport(), (topic) => out.progress(`Checking ${topic}`));
+      const findings = await diagnose(config, await cli.transport(), (topic) => out.showProgress(`Checking ${topic}`));
       const failed = findings.filter(({ status }) => (options.strict === true ? status !== 'ok' : status === 'error'));
       cli.printResult({ ok: failed.length === 0, findings }, () => {
         for (const { status, check, message, fix } of findings) {
-          out.line(`${status.padEnd(8)} ${check}: ${message}`);
-          if (fix !== undefined) out.line(`         fix: ${fix}`);
+          out.printLine(`${status.padEnd(8)} ${check}: ${message}`);
+          if (fix !== undefined) out.printLine(`         fix: ${fix}`);
         }
       });
       if (failed.length > 0)

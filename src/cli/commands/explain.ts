@@ -3,7 +3,7 @@ import { basename } from 'node:path';
 import type { Command } from 'commander';
 import { planApplication } from '../../operations/application-plan.js';
 import { asyncApiDocument } from '../../operations/asyncapi.js';
-import { deployedTopic } from '../../operations/config.js';
+import { resolveFullTopicName } from '../../operations/config.js';
 import { WorkflowHandlers } from '../../operations/workflow-handlers.js';
 import { explain } from '../../runtime/explain.js';
 import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
@@ -12,10 +12,10 @@ import { readManifest } from '../manifest.js';
 
 export function addExplainCommand(program: Command, cli: Cli): void {
   cli
-    .command(program, 'explain', {
+    .addCommand(program, 'explain', {
       description: "Describe each handler's topics, retries, ordering and crash behaviour.",
       examples: ['pulsework explain', 'pulsework explain --asyncapi > asyncapi.json'],
-      connects: false,
+      connectsToBroker: false,
     })
     .argument('[modules...]', 'files whose exported handlers replace those of the config')
     .option('--asyncapi', 'print an AsyncAPI 3 document')
@@ -24,7 +24,7 @@ export function addExplainCommand(program: Command, cli: Cli): void {
       if (options.asyncapi === true) {
         const { name: title = basename(cli.host.cwd), version = '0.0.0' } = readManifest(cli.host.cwd);
         const document = asyncApiDocument(config, { title, version });
-        return cli.printResult(document, () => cli.out.text(JSON.stringify(document, undefined, 2)));
+        return cli.printResult(document, () => cli.out.printMultiline(JSON.stringify(document, undefined, 2)));
       }
       const { workflows } = planApplication(config);
       const { namespace, topics, redelivery, attemptStore } = config;
@@ -33,11 +33,13 @@ export function addExplainCommand(program: Command, cli: Cli): void {
       const flows = workflows.map(
         ({ name, version, topic }) => `workflow ${name}, version ${version}: events on ${topic}`,
       );
-      const [statusTopic, controlTopic] = [STATUS_TOPIC, CONTROL_TOPIC].map((name) => deployedTopic(config, name));
+      const [statusTopic, controlTopic] = [STATUS_TOPIC, CONTROL_TOPIC].map((name) =>
+        resolveFullTopicName(config, name),
+      );
       const status = config.status ? { statusTopic, controlTopic } : undefined;
       const channel = status ? [`status: reports on ${statusTopic}, commands on ${controlTopic}`] : [];
       cli.printResult({ handlers, workflows, status }, () =>
-        cli.out.text([text, '', ...flows, ...channel].join('\n').trim()),
+        cli.out.printMultiline([text, '', ...flows, ...channel].join('\n').trim()),
       );
     });
 }

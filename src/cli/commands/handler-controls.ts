@@ -3,8 +3,8 @@ import type { Command } from 'commander';
 import { pluralizeCount } from '../../operations/monitor/handler-status.js';
 import type { HandlerRow } from '../../operations/workers/status-summary.js';
 import { sendCommand } from '../../operations/workers/worker-commands.js';
-import type { CommandAction, KeySelection } from '../../runtime/status/report-types.js';
-import { durationMs } from '../arguments.js';
+import type { CommandAction, BlockedKeySelection } from '../../runtime/status/report-types.js';
+import { parseDurationMs } from '../arguments.js';
 import type { Cli, CommandSpec } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { watchWorkers } from '../worker-watch.js';
@@ -16,7 +16,7 @@ interface ControlFlags {
   readonly all?: boolean;
 }
 
-const PAST_TENSE = { pause: 'Paused', resume: 'Resumed', release: 'Released', skip: 'Skipped' } as const;
+const PAST_TENSE_BY_ACTION = { pause: 'Paused', resume: 'Resumed', release: 'Released', skip: 'Skipped' } as const;
 
 export function addPauseCommand(program: Command, cli: Cli): void {
   addControlCommand(program, cli, 'pause <handler>', {
@@ -48,7 +48,7 @@ export function addReleaseCommand(program: Command, cli: Cli): void {
       if ((key === undefined) !== (flags.all === true)) throw new CliError('pass either a key or --all', EXIT.usage);
       return runControlCommand(cli, handler, flags, (row) => ({
         action: 'release',
-        keys: key === undefined ? { all: true } : selectKey(row, key),
+        keys: key === undefined ? { all: true } : selectBlockedKey(row, key),
       }));
     });
 }
@@ -60,7 +60,7 @@ export function addSkipCommand(program: Command, cli: Cli): void {
     destructive: true,
   }).action((handler: string, key: string, flags: ControlFlags) =>
     runControlCommand(cli, handler, flags, async (row) => {
-      const keys = selectKey(row, key);
+      const keys = selectBlockedKey(row, key);
       const message = 'message' in keys ? `message ${keys.message.messageId}` : `the message that blocks ${key}`;
       await cli.confirm(`Skip ${message}? ${handler} dead-letters or drops it, as its "deadLetter" option says.`);
       return { action: 'skip', keys };
@@ -70,9 +70,9 @@ export function addSkipCommand(program: Command, cli: Cli): void {
 
 function addControlCommand(program: Command, cli: Cli, usage: string, spec: CommandSpec): Command {
   return cli
-    .command(program, usage, spec)
+    .addCommand(program, usage, spec)
     .option('--subscription <name>', "the handler's subscription, if several handlers have its name")
-    .option('--timeout <duration>', 'how long to wait for the workers to confirm (default: 10s)', durationMs);
+    .option('--timeout <duration>', 'how long to wait for the workers to confirm (default: 10s)', parseDurationMs);
 }
 
 async function runControlCommand(
@@ -94,18 +94,18 @@ async function runControlCommand(
       ? `${pluralizeCount(unblocked, action === 'skip' ? 'message' : 'key')} of ${handler}`
       : handler;
     const workers = pluralizeCount(confirmed.length + unconfirmed.length, 'worker');
-    cli.out.line(`${PAST_TENSE[action]} ${subject}. ${confirmed.length} of ${workers} confirmed.`);
-    for (const worker of confirmed) cli.out.line(`  confirmed      ${worker}`);
-    for (const { worker, reason } of unconfirmed) cli.out.line(`  not confirmed  ${worker}: ${reason}`);
+    cli.out.printLine(`${PAST_TENSE_BY_ACTION[action]} ${subject}. ${confirmed.length} of ${workers} confirmed.`);
+    for (const worker of confirmed) cli.out.printLine(`  confirmed      ${worker}`);
+    for (const { worker, reason } of unconfirmed) cli.out.printLine(`  not confirmed  ${worker}: ${reason}`);
   });
   if (!isUnblock && (unconfirmed.length > 0 || confirmed.length === 0))
-    cli.out.note(`The ${action} is stored. A worker applies it when it starts or reconnects.`);
+    cli.out.printToStderr(`The ${action} is stored. A worker applies it when it starts or reconnects.`);
   const foundNothing = isUnblock && unblocked === 0;
-  if (foundNothing) cli.out.note('No worker reported such a blocked key. "pulsework status" lists them.');
+  if (foundNothing) cli.out.printToStderr('No worker reported such a blocked key. "pulsework status" lists them.');
   if (unblocked > 0 && row.pause !== undefined)
-    cli.out.note(`${handler} is paused, so the key continues only after "pulsework resume ${handler}".`);
+    cli.out.printToStderr(`${handler} is paused, so the key continues only after "pulsework resume ${handler}".`);
   if (action === 'resume' && row.pause === undefined)
-    cli.out.note(`${handler} was not paused by "pulsework pause". "pulsework status" shows its state.`);
+    cli.out.printToStderr(`${handler} was not paused by "pulsework pause". "pulsework status" shows its state.`);
   if (foundNothing || unconfirmed.length > 0) cli.exitCode = EXIT.failed;
 }
 
@@ -123,7 +123,7 @@ function findHandler(rows: readonly HandlerRow[], name: string, subscription: st
 }
 
 /** Accepts a key or a message id. The reports list only the first keys, so the workers look up any other key. */
-function selectKey({ blockedKeys }: HandlerRow, text: string): KeySelection {
+function selectBlockedKey({ blockedKeys }: HandlerRow, text: string): BlockedKeySelection {
   const [match, other] = blockedKeys.rows.filter(({ key, messageId }) => key === text || messageId === text);
   if (match === undefined) return { key: text };
   if (other === undefined) return { message: { topic: match.topic, messageId: match.messageId } };

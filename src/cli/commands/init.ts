@@ -14,11 +14,11 @@ const TEMPLATES = { default: DEFAULT_TEMPLATE, minimal: MINIMAL_TEMPLATE };
 
 export function addInitCommand(program: Command, cli: Cli): void {
   cli
-    .command(program, 'init', {
+    .addCommand(program, 'init', {
       description: 'Create a project with a handler, a workflow, a test and deployment files.',
       examples: ['pulsework init', 'pulsework init my-worker --template minimal'],
-      config: false,
-      connects: false,
+      hasConfigOption: false,
+      connectsToBroker: false,
     })
     .argument('[folder]', 'where to create the project', '.')
     .addOption(
@@ -27,16 +27,16 @@ export function addInitCommand(program: Command, cli: Cli): void {
         .default('default'),
     )
     .action((folder: string, { template }: { readonly template: keyof typeof TEMPLATES }) =>
-      init(cli, folder, TEMPLATES[template]),
+      scaffoldProject(cli, folder, TEMPLATES[template]),
     );
 }
 
-function init(cli: Cli, given: string, template: Template): void {
+function scaffoldProject(cli: Cli, given: string, template: Template): void {
   const folder = resolve(cli.host.cwd, given);
   const exists = (file: string): boolean => existsSync(join(folder, file));
   const conflicts = Object.keys(template.sourceFiles).filter(exists);
   if (conflicts.length > 0) throw new CliError(`init would overwrite ${conflicts.join(', ')}; choose another folder`);
-  const manifest = manifestFor(folder, cli.host.program, template);
+  const manifest = buildPackageJson(folder, cli.host.programPath, template);
   const contents = Object.entries({ ...template.sourceFiles, ...template.settingsFiles }).filter(
     ([file]) => !exists(file),
   );
@@ -45,23 +45,23 @@ function init(cli: Cli, given: string, template: Template): void {
     writeFileSync(join(folder, file), text);
   }
   const files = [...contents.map(([file]) => file), 'package.json'];
-  if (files.includes('Dockerfile')) files.push(...copyPackage(cli, folder, manifest.dependencies));
+  if (files.includes('Dockerfile')) files.push(...copyPulseworkTarball(cli, folder, manifest.dependencies));
   writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`);
   if (template === DEFAULT_TEMPLATE && !readTextFile(join(folder, 'tsconfig.json')).includes('experimentalDecorators'))
-    cli.out.note('warning: Inversify needs "experimentalDecorators": true in tsconfig.json');
+    cli.out.printToStderr('warning: Inversify needs "experimentalDecorators": true in tsconfig.json');
   const steps = [...(folder === cli.host.cwd ? [] : [`cd ${given}`]), 'npm install', 'npx pulsework dev'];
   cli.printResult({ folder, files }, () =>
-    cli.out.text(
+    cli.out.printMultiline(
       `Wrote ${files.join(', ')}\n\nNext:\n  ${steps.join('\n  ')}\n\nThen, in a second terminal:\n  npx pulsework publish orders orders.ndjson`,
     ),
   );
 }
 
 /** A Docker build sees only the project folder, so a packed Pulsework is copied there. @returns the new files. */
-function copyPackage({ out }: Cli, folder: string, dependencies: Record<string, string>): string[] {
+function copyPulseworkTarball({ out }: Cli, folder: string, dependencies: Record<string, string>): string[] {
   const source = dependencies['pulsework'] ?? '';
   const warnUnreachable = (location: string): void =>
-    out.note(
+    out.printToStderr(
       `warning: a Docker build cannot reach ${location}; run "npm pack" and install the result from this project`,
     );
   if (source.startsWith('git+file:')) warnUnreachable(source);
@@ -79,7 +79,7 @@ function copyPackage({ out }: Cli, folder: string, dependencies: Record<string, 
   return [name];
 }
 
-function manifestFor(
+function buildPackageJson(
   folder: string,
   program: string,
   template: Template,
@@ -100,13 +100,16 @@ function manifestFor(
     ...(isNew && { name, version: '0.1.0', private: true, type: 'module' }),
     ...existing,
     scripts: { ...template.scripts, ...Object.fromEntries(ownScripts) },
-    dependencies: { ...dependencies, ...missing({ pulsework: installedSource(program), ...template.dependencies }) },
+    dependencies: {
+      ...dependencies,
+      ...missing({ pulsework: pulseworkDependencySpecifier(program), ...template.dependencies }),
+    },
     devDependencies: { ...devDependencies, ...missing(template.devDependencies) },
   };
 }
 
 /** Where this copy of Pulsework was installed from. A version range could resolve to another package of that name. */
-function installedSource(program: string): string {
+function pulseworkDependencySpecifier(program: string): string {
   const at = program.indexOf(`${sep}node_modules${sep}`);
   const installer = program.slice(0, at);
   const { dependencies, devDependencies } = at < 0 ? {} : readManifest(installer);

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { seconds } from '../../core/base/options.js';
 import { provisionCommands } from '../../operations/provision/commands.js';
 import { provision } from '../../operations/provision/provision.js';
-import { positiveInteger } from '../arguments.js';
+import { parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 
 interface Flags {
@@ -14,7 +14,7 @@ interface Flags {
 
 export function addProvisionCommand(program: Command, cli: Cli): void {
   cli
-    .command(program, 'provision', {
+    .addCommand(program, 'provision', {
       description: 'Create the topics and subscriptions that the application needs. Never deletes.',
       examples: [
         'PULSAR_ADMIN_URL=http://broker:8080 pulsework provision',
@@ -23,22 +23,22 @@ export function addProvisionCommand(program: Command, cli: Cli): void {
     })
     .argument('[modules...]', 'files whose exported handlers replace those of the config')
     .option('--role <role>', "also grant the workers' role the permissions that it needs")
-    .option('--partitions <count>', 'partition new source, output and workflow topics', positiveInteger)
+    .option('--partitions <count>', 'partition new source, output and workflow topics', parsePositiveInteger)
     .option('--print', 'print the pulsar-admin commands and change nothing')
     .action(async (modules: string[], { role, partitions, print }: Flags) => {
       const { out } = cli;
       const config = await cli.loadApplication(modules);
       if (print === true) {
-        const transport = cli.url === undefined ? undefined : await cli.transport();
+        const transport = cli.brokerUrl === undefined ? undefined : await cli.transport();
         const commands = await provisionCommands(config, { role, partitions }, transport);
-        return cli.printResult({ commands }, () => commands.forEach((command) => out.line(command)));
+        return cli.printResult({ commands }, () => commands.forEach((command) => out.printLine(command)));
       }
       // A broker can take a while to load the first topic of a namespace.
       const transport = await cli.transport({ operationTimeoutMs: seconds(10), requestTimeoutMs: seconds(60) });
       await provision(config, transport, { role, partitions }, (step) => {
         const { status, kind, target, detail } = step;
         cli.printResult(step, () =>
-          out.line(`${status.padEnd(8)} ${kind.padEnd(12)} ${target}${detail ? `: ${detail}` : ''}`),
+          out.printLine(`${status.padEnd(8)} ${kind.padEnd(12)} ${target}${detail ? `: ${detail}` : ''}`),
         );
       });
     });

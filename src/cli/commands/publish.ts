@@ -7,7 +7,7 @@ import { TransportError } from '../../core/base/errors.js';
 import { closestOptionName } from '../../core/base/options.js';
 import { localName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import { declaredTopic, planApplication, type ApplicationPlan } from '../../operations/application-plan.js';
+import { findDeclaredTopic, planApplication, type ApplicationPlan } from '../../operations/application-plan.js';
 import {
   publishJson,
   type PublishJsonOptions,
@@ -16,7 +16,7 @@ import {
 } from '../../operations/publish-json.js';
 import { InputError } from '../../operations/text-lines.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
-import { collectNameValue, positiveInteger } from '../arguments.js';
+import { collectNameValue, parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT, exitCodeOf } from '../exit-codes.js';
 
@@ -27,7 +27,7 @@ interface Options extends Pick<PublishJsonOptions, 'key' | 'keyField' | 'split' 
 
 export function addPublishCommand(program: Command, cli: Cli): void {
   cli
-    .command(program, 'publish', {
+    .addCommand(program, 'publish', {
       description: 'Publish JSON or NDJSON from a file or standard input.',
       examples: [
         'pulsework publish orders orders.ndjson --key-field id',
@@ -41,7 +41,7 @@ export function addPublishCommand(program: Command, cli: Cli): void {
     .addOption(new Option('-k, --key <key>', 'the key of every message').conflicts('keyField'))
     .option('--key-field <path>', "the field that holds each message's key, such as customer.id")
     .option('-p, --property <name=value>', 'a property of every message; can be repeated', collectNameValue)
-    .option('--skip <count>', 'leave out the first records, to continue an earlier run', positiveInteger)
+    .option('--skip <count>', 'leave out the first records, to continue an earlier run', parsePositiveInteger)
     .option('--no-split', 'publish a JSON array as one message')
     .option('--no-validate', "skip the topic's validator in the config")
     .option('--dry-run', 'check the input and publish nothing')
@@ -51,34 +51,42 @@ export function addPublishCommand(program: Command, cli: Cli): void {
 async function publish(cli: Cli, name: string, file: string, options: Options): Promise<void> {
   const { key, keyField, split, skip, dryRun = false, validate, property: properties } = options;
   const open = createInputOpener(cli, file, options.data);
-  const topic = await cli.topic(name);
+  const topic = await cli.resolveTopicName(name);
   const application = planApplication(await cli.config());
-  const declaration = declaredTopic(application, topic);
+  const declaration = findDeclaredTopic(application, topic);
   const transport = await cli.transport();
-  if (declaration === undefined) await warnIfUnknown(cli, topic, application, transport);
-  const { signal } = cli;
-  const input = { [Symbol.asyncIterator]: () => addAbortSignal(signal, open())[Symbol.asyncIterator]() };
-  const onProgress = (count: number): void => cli.out.progress(`${dryRun ? 'Checked' : 'Published'} ${count}`);
+  if (declaration === undefined) await warnIfTopicUnknown(cli, topic, application, transport);
+  const { interruptSignal } = cli;
+  const input = { [Symbol.asyncIterator]: () => addAbortSignal(interruptSignal, open())[Symbol.asyncIterator]() };
+  const onProgress = (count: number): void => cli.out.showProgress(`${dryRun ? 'Checked' : 'Published'} ${count}`);
   const settings = { key, keyField, split, skip, dryRun, validate, properties };
-  const report = await publishJson({ transport, topic, declaration, input, signal, onProgress, ...settings });
+  const report = await publishJson({
+    transport,
+    topic,
+    declaration,
+    input,
+    signal: interruptSignal,
+    onProgress,
+    ...settings,
+  });
   const { failure } = report;
   const shown = { ...report, dryRun, failure: failure && { line: failure.line, message: failure.error.message } };
   cli.printResult(shown, () => printReport(cli, report, dryRun));
   if (failure === undefined) {
-    if (report.count === 0) cli.out.note('warning: the input has no records to publish');
+    if (report.count === 0) cli.out.printToStderr('warning: the input has no records to publish');
     return;
   }
   const { error, line } = failure;
   const place = line === undefined || error instanceof InputError ? '' : `line ${line}: `;
-  if (signal.aborted) throw new CliError(`interrupted${resumeHint(report, skip)}`, EXIT.interrupted);
+  if (interruptSignal.aborted) throw new CliError(`interrupted${formatResumeHint(report, skip)}`, EXIT.interrupted);
   const isBadRecord =
     error instanceof InputError || (error instanceof TransportError && error.code === 'MESSAGE_TOO_LARGE');
-  const hint = resumeHint(report, skip, isBadRecord ? `fix line ${line}, then ` : '');
+  const hint = formatResumeHint(report, skip, isBadRecord ? `fix line ${line}, then ` : '');
   throw new CliError(place + error.message + hint, exitCodeOf(error));
 }
 
 /** With automatic creation, a misspelled name gives a new topic that nothing reads. */
-async function warnIfUnknown(
+async function warnIfTopicUnknown(
   { out }: Cli,
   topic: string,
   { plans, topics }: ApplicationPlan,
@@ -87,7 +95,11 @@ async function warnIfUnknown(
   const isConsumed = plans.some(({ spec, retry }) =>
     [spec, retry?.spec ?? spec].some((each) => subscribesTo(each, topic)),
   );
-  if (isConsumed || topic.startsWith('non-persistent:') || (await transport.client.inspector.exists(topic)) !== false)
+  if (
+    isConsumed ||
+    topic.startsWith('non-persistent:') ||
+    (await transport.client.inspector.topicExists(topic)) !== false
+  )
     return;
   // The role may be allowed to publish but not to list.
   const existing = await transport.listTopics(topic.split('/').slice(2, 4).join('/')).catch(() => []);
@@ -95,7 +107,7 @@ async function warnIfUnknown(
   const closest = closestOptionName(localName(topic), known.map(localName));
   const suggestion = known.find((name) => localName(name) === closest);
   const hint = suggestion === undefined ? 'check its name and namespace' : `did you mean ${suggestion}?`;
-  out.note(`warning: ${topic} does not exist and the config does not use it; ${hint}`);
+  out.printToStderr(`warning: ${topic} does not exist and the config does not use it; ${hint}`);
 }
 
 function createInputOpener({ host, out }: Cli, file: string, data: string | undefined): () => Readable {
@@ -104,7 +116,7 @@ function createInputOpener({ host, out }: Cli, file: string, data: string | unde
     return () => Readable.from([Buffer.from(data)]);
   }
   if (file === '-') {
-    if (host.stdin.isTTY === true) out.note('Type one JSON value per line. Press Ctrl+D to finish.');
+    if (host.stdin.isTTY === true) out.printToStderr('Type one JSON value per line. Press Ctrl+D to finish.');
     return () => host.stdin;
   }
   const path = resolve(host.cwd, file);
@@ -118,12 +130,13 @@ function printReport(
   dryRun: boolean,
 ): void {
   const messages = `${count} ${count === 1 ? 'message' : 'messages'}`;
-  const which = failure === undefined || published.length === 0 ? '' : `: ${rangesText(published)}`;
-  out.line(`${dryRun ? 'Would publish' : 'Published'} ${messages} to ${topic}${which}`);
-  if (unconfirmed.length > 0) out.line(`Sent without confirmation, so possibly stored: ${rangesText(unconfirmed)}`);
+  const which = failure === undefined || published.length === 0 ? '' : `: ${formatRecordRanges(published)}`;
+  out.printLine(`${dryRun ? 'Would publish' : 'Published'} ${messages} to ${topic}${which}`);
+  if (unconfirmed.length > 0)
+    out.printLine(`Sent without confirmation, so possibly stored: ${formatRecordRanges(unconfirmed)}`);
 }
 
-function rangesText(ranges: readonly RecordRange[]): string {
+function formatRecordRanges(ranges: readonly RecordRange[]): string {
   const span = (noun: string, first: number, last: number): string =>
     first === last ? `${noun} ${first}` : `${noun}s ${first}-${last}`;
   return ranges
@@ -135,7 +148,7 @@ function rangesText(ranges: readonly RecordRange[]): string {
 }
 
 /** Only if the published records have no gap, so that continuing repeats none of them. */
-function resumeHint({ published, count }: PublishReport, skip = 0, firstStep = ''): string {
+function formatResumeHint({ published, count }: PublishReport, skip = 0, firstStep = ''): string {
   return published.at(-1)?.lastRecord === skip + count
     ? `\nTo continue, ${firstStep}run the command again with --skip ${skip + count}`
     : '';

@@ -6,7 +6,7 @@ import { startApplication } from '../../operations/start-application.js';
 import { drainOnSignals } from '../../plugins/drain-on-signals.js';
 import { healthEndpoint } from '../../plugins/health-endpoint.js';
 import type { Plugin } from '../../ports/plugin.js';
-import { durationMs, portNumber } from '../arguments.js';
+import { parseDurationMs, parsePort } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { withDevDashboard } from '../dev-dashboard.js';
 import { CliError, EXIT } from '../exit-codes.js';
@@ -27,21 +27,21 @@ const DEFAULT_HEALTH_PORT = 8081;
 
 export function addRunCommand(program: Command, cli: Cli): void {
   cli
-    .command(program, 'run', {
+    .addCommand(program, 'run', {
       description: 'Run the handlers and workflows until SIGTERM or SIGINT.',
       examples: [
         'PULSAR_URL=pulsar://broker:6650 pulsework run --health-host 0.0.0.0',
         'pulsework run src/billing.ts --pretty',
       ],
-      json: false,
+      hasJsonOption: false,
     })
     .argument('[modules...]', 'files whose exported handlers replace those of the config')
-    .option('--health-port <port>', `the port of the health probes (default: ${DEFAULT_HEALTH_PORT})`, portNumber)
+    .option('--health-port <port>', `the port of the health probes (default: ${DEFAULT_HEALTH_PORT})`, parsePort)
     .option('--health-host <address>', 'the address of the health endpoint (default: 127.0.0.1)')
     .option('--no-health', 'serve no health endpoint')
-    .option('--drain-deadline <duration>', 'how long a shutdown waits for running handlers', durationMs)
+    .option('--drain-deadline <duration>', 'how long a shutdown waits for running handlers', parseDurationMs)
     .option('--pretty', 'log readable lines instead of JSON, including successes')
-    .addOption(new Option('--dev-dashboard [port]').argParser(portNumber).hideHelp())
+    .addOption(new Option('--dev-dashboard [port]').argParser(parsePort).hideHelp())
     .action((modules: string[], options: RunOptions) => run(cli, modules, options));
 }
 

@@ -12,7 +12,7 @@ const NUMBER_FORMAT = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 
 
 export function addStatusCommand(program: Command, cli: Cli): void {
   cli
-    .command(program, 'status', {
+    .addCommand(program, 'status', {
       description: 'Show every worker and the state of each handler. Needs "status" in the config.',
       examples: ['pulsework status', 'pulsework status --strict --json'],
     })
@@ -33,43 +33,47 @@ export function addStatusCommand(program: Command, cli: Cli): void {
 }
 
 function printWorkers(out: Output, workers: readonly WorkerRow[]): void {
-  if (workers.length === 0) return out.line('No worker has reported in the last 5 minutes.');
-  out.table(
+  if (workers.length === 0) return out.printLine('No worker has reported in the last 5 minutes.');
+  out.printTable(
     ['WORKER', 'STATE', 'VERSION', 'PULSEWORK', 'STARTED', 'LAST REPORT', 'PROBLEM'],
     workers.map((each) => [
       ...[each.id, each.state, each.version, each.pulseworkVersion],
-      ...[timeText(each.startedMs), timeText(each.reportedMs), each.problem],
+      ...[formatIsoTime(each.startedMs), formatIsoTime(each.reportedMs), each.problem],
     ]),
   );
 }
 
 function printHandlers(out: Output, handlers: readonly HandlerRow[]): void {
   if (handlers.length === 0) return;
-  out.line();
-  out.table(
+  out.printLine();
+  out.printTable(
     ['HANDLER', 'STATUS', 'WORKERS', 'RUNS/S', 'FAILURES/S', 'P99 MS', 'WAITING RETRIES', 'BLOCKED KEYS'],
     handlers.map(({ handler, status, figures }) => [
       ...[handler, status.label.toLowerCase(), figures?.workers ?? 0],
-      ...[figures && runRate(figures.perSecond), figures && figures.perSecond.retried + figures.perSecond.failed]
+      ...[
+        figures && sumOutcomeCounts(figures.perSecond),
+        figures && figures.perSecond.retried + figures.perSecond.failed,
+      ]
         .concat(figures?.latency?.p99Ms, figures?.waitingRetries, figures?.blockedKeys)
         .map((value) => (value === undefined ? undefined : NUMBER_FORMAT.format(value))),
     ]),
   );
   for (const { handler, status, pause, blockedKeys } of handlers.filter((each) => each.status.level !== 'ok')) {
-    out.line();
-    out.line(`${handler}: ${status.cause ?? status.label}`);
-    if (pause !== undefined) out.line(`  paused at ${timeText(pause.atMs)}: ${pause.reason ?? 'no reason given'}`);
+    out.printLine();
+    out.printLine(`${handler}: ${status.cause ?? status.label}`);
+    if (pause !== undefined)
+      out.printLine(`  paused at ${formatIsoTime(pause.atMs)}: ${pause.reason ?? 'no reason given'}`);
     for (const { key, messageId, worker, reason } of blockedKeys.rows)
-      out.line(`  key ${key} is blocked by message ${messageId} on ${worker ?? '-'}: ${reason}`);
+      out.printLine(`  key ${key} is blocked by message ${messageId} on ${worker ?? '-'}: ${reason}`);
     const others = blockedKeys.total - blockedKeys.rows.length;
-    if (others > 0) out.line(`  and ${NUMBER_FORMAT.format(others)} more`);
+    if (others > 0) out.printLine(`  and ${NUMBER_FORMAT.format(others)} more`);
   }
 }
 
-function runRate({ succeeded, skipped, deferred, retried, failed }: OutcomeCounts): number {
+function sumOutcomeCounts({ succeeded, skipped, deferred, retried, failed }: OutcomeCounts): number {
   return succeeded + skipped + deferred + retried + failed;
 }
 
-function timeText(ms: number): string {
+function formatIsoTime(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 }

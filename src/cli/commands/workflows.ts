@@ -4,24 +4,24 @@ import { Option, type Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { WORKFLOW_STATUSES, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import {
-  parseValue,
+  parseWorkflowValue,
   performAction,
   type ActionResult,
   type WorkflowAction,
 } from '../../operations/workflows/actions.js';
-import { stateText } from '../../operations/workflows/descriptions.js';
+import { describeErrorOrWait } from '../../operations/workflows/descriptions.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { decodeTextFile } from '../../system/text-file.js';
-import { referencedName } from '../../workflow/define/definition.js';
-import { describeKey, notRegistered } from '../../workflow/define/workflow-errors.js';
+import { workflowNameOf } from '../../workflow/define/definition.js';
+import { describeKey, notRegisteredError } from '../../workflow/define/workflow-errors.js';
 import { workflowTimeline } from '../../workflow/timeline.js';
 import type { WorkflowClient } from '../../workflow/workflow-client.js';
-import { durationMs, collectNameValue, parsePointInTime, positiveInteger } from '../arguments.js';
+import { parseDurationMs, collectNameValue, parsePointInTime, parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { toJson } from '../../operations/json-text.js';
 import { addBulkCommands } from '../workflow-bulk-commands.js';
-import { workflowClient, workflowReader } from '../workflow-client.js';
+import { openWorkflowClient, openStoreOnlyWorkflowClient } from '../workflow-client.js';
 
 interface Flags {
   readonly status?: WorkflowStatus;
@@ -38,7 +38,7 @@ interface Flags {
   readonly fork?: string;
 }
 
-const DEFAULT_LIMIT = 50;
+const DEFAULT_LIST_LIMIT = 50;
 
 export function addWorkflowsCommand(program: Command, cli: Cli): void {
   const group = program.command('workflows').description('inspect and control workflows');
@@ -50,54 +50,56 @@ export function addWorkflowsCommand(program: Command, cli: Cli): void {
 
 function addReadCommands(group: Command, cli: Cli): void {
   cli
-    .command(group, 'list [name]', {
+    .addCommand(group, 'list [name]', {
       description: 'list workflows, newest first',
       examples: ['pulsework workflows list checkout --status failed --since 2h'],
-      connects: false,
+      connectsToBroker: false,
     })
     .addOption(new Option('--status <status>', 'only this status').choices(WORKFLOW_STATUSES))
     .option('--attribute <name=value>', 'only with this search attribute (repeatable)', collectNameValue)
     .option('--since <time>', 'only started since this time or age', parsePointInTime)
     .option('--until <time>', 'only started before this time or age', parsePointInTime)
-    .option('--limit <count>', 'the maximum number of workflows', positiveInteger, DEFAULT_LIMIT)
+    .option('--limit <count>', 'the maximum number of workflows', parsePositiveInteger, DEFAULT_LIST_LIMIT)
     .option('--oldest', 'list the oldest first')
     .action((name: string | undefined, flags: Flags) => list(cli, name, flags));
   cli
-    .command(group, 'show <name> <id>', {
+    .addCommand(group, 'show <name> <id>', {
       description: 'print the timeline and state of a workflow',
       examples: ['pulsework workflows show checkout order-1'],
-      connects: false,
+      connectsToBroker: false,
     })
     .action((name: string, id: string) => show(cli, name, id));
   cli
-    .command(group, 'export <name> <id>', {
+    .addCommand(group, 'export <name> <id>', {
       description: 'print the history as JSON, for replayHistory()',
       examples: ['pulsework workflows export checkout order-1 > order-1.json'],
-      connects: false,
+      connectsToBroker: false,
     })
-    .action(async (name: string, id: string) => cli.out.json(await (await workflowReader(cli)).history(name, id)));
+    .action(async (name: string, id: string) =>
+      cli.out.printJson(await (await openStoreOnlyWorkflowClient(cli)).history(name, id)),
+    );
 }
 
 function addSendCommands(group: Command, cli: Cli): void {
   const startCommand = cli
-    .command(group, 'start <name> <id> [input]', {
+    .addCommand(group, 'start <name> <id> [input]', {
       description: 'start a workflow; the input is JSON, or - for standard input',
       examples: [`pulsework workflows start checkout order-1 '{"cents":500}' --wait`],
     })
     .option('--attribute <name=value>', 'a search attribute (repeatable)', collectNameValue);
   addWaitOptions(startCommand).action(async (name: string, id: string, json: string | undefined, flags: Flags) => {
-    const input = await readValue(cli, json);
-    await performAndReport(cli, { name, id }, { kind: 'start', input, attributes: flags.attribute }, flags);
+    const input = await readJsonArgument(cli, json);
+    await performAndReportAction(cli, { name, id }, { kind: 'start', input, attributes: flags.attribute }, flags);
   });
   const signalCommand = cli
-    .command(group, 'signal <name> <id> <signal> [payload]', {
+    .addCommand(group, 'signal <name> <id> <signal> [payload]', {
       description: 'send a signal; the payload is JSON, or - for standard input',
       examples: [`pulsework workflows signal expense E-7 approved '{"by":"ann"}'`],
     })
     .option('--event-id <id>', 'ignore the signal if one with this id was already sent');
   signalCommand.action(async (name: string, id: string, signal: string, json: string | undefined) => {
-    const payload = await readValue(cli, json);
-    await performAndReport(
+    const payload = await readJsonArgument(cli, json);
+    await performAndReportAction(
       cli,
       { name, id },
       { kind: 'signal', signal, payload, eventId: signalCommand.opts<Flags>().eventId },
@@ -107,7 +109,7 @@ function addSendCommands(group: Command, cli: Cli): void {
 
 function addRepairCommands(group: Command, cli: Cli): void {
   cli
-    .command(group, 'cancel <name> <id>', {
+    .addCommand(group, 'cancel <name> <id>', {
       description: 'cancel a workflow and run its compensations',
       examples: ['pulsework workflows cancel checkout order-1'],
       destructive: true,
@@ -117,10 +119,10 @@ function addRepairCommands(group: Command, cli: Cli): void {
       const confirm = (): Promise<void> =>
         cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${describeKey({ name, id })}?`);
       const action = { kind: terminate ? 'terminate' : 'cancel' } as const;
-      await reportAction(cli, await performAction(await workflowClient(cli), { name, id }, action, confirm));
+      await reportAction(cli, await performAction(await openWorkflowClient(cli), { name, id }, action, confirm));
     });
   const retryCommand = cli
-    .command(group, 'retry <name> <id>', {
+    .addCommand(group, 'retry <name> <id>', {
       description: 'retry a failed workflow, resume a stuck one, or fork any',
       examples: [
         'pulsework workflows retry checkout order-1 --wait',
@@ -131,61 +133,64 @@ function addRepairCommands(group: Command, cli: Cli): void {
     .option('--fork <id>', 'start a copy with this id and leave the original unchanged');
   addWaitOptions(retryCommand).action((name: string, id: string, flags: Flags) => retry(cli, name, id, flags));
   cli
-    .command(group, 'delete <name> <id>', {
+    .addCommand(group, 'delete <name> <id>', {
       description: 'delete an ended workflow and its history',
       examples: ['pulsework workflows delete checkout order-1'],
       destructive: true,
-      connects: false,
+      connectsToBroker: false,
     })
     .action(async (name: string, id: string) => {
       const confirm = (record: WorkflowRecord): Promise<void> =>
         cli.confirm(`Delete the ${record.status} workflow ${describeKey(record)}?`);
       await reportAction(
         cli,
-        await performAction(await workflowReader(cli), { name, id }, { kind: 'delete' }, confirm),
+        await performAction(await openStoreOnlyWorkflowClient(cli), { name, id }, { kind: 'delete' }, confirm),
       );
     });
 }
 
 function addWaitOptions(command: Command): Command {
-  const timeout = new Option('--timeout <duration>', 'wait for at most this time').argParser(durationMs);
+  const timeout = new Option('--timeout <duration>', 'wait for at most this time').argParser(parseDurationMs);
   return command.option('--wait', 'wait for the result and print it').addOption(timeout.implies({ wait: true }));
 }
 
 async function list(cli: Cli, name: string | undefined, flags: Flags): Promise<void> {
-  const { status, attribute: attributes, since, until, limit = DEFAULT_LIMIT } = flags;
-  const canReverse = (await cli.workflows()).store.capabilities?.listsNewestFirst === true;
-  if (!canReverse && !flags.oldest) cli.out.note('This store lists the oldest workflows first.');
+  const { status, attribute: attributes, since, until, limit = DEFAULT_LIST_LIMIT } = flags;
+  const canReverse = (await cli.loadWorkflowsConfig()).store.capabilities?.listsNewestFirst === true;
+  if (!canReverse && !flags.oldest) cli.out.printToStderr('This store lists the oldest workflows first.');
   const order = canReverse && !flags.oldest ? 'newest' : 'oldest';
   const times = { createdFromMs: since?.getTime(), createdBeforeMs: until?.getTime() };
-  const client = await workflowReader(cli);
+  const client = await openStoreOnlyWorkflowClient(cli);
   const found = await client.list({ name, status, attributes, order, limit: limit + 1, ...times });
-  if (name !== undefined && found.length === 0) await checkName(cli, client, name);
+  if (name !== undefined && found.length === 0) await checkWorkflowNameIsKnown(cli, client, name);
   const records = found.slice(0, limit);
-  if (cli.json) for (const record of records) cli.out.json(record);
-  else if (records.length === 0) cli.out.note('No workflows found.');
-  else cli.out.table(['NAME', 'ID', 'STATUS', 'STARTED', 'DETAIL'], records.map(rowOf));
-  if (found.length > limit) cli.out.note(`Showing the first ${limit}; raise --limit to see more.`);
+  if (cli.isJsonOutput) for (const record of records) cli.out.printJson(record);
+  else if (records.length === 0) cli.out.printToStderr('No workflows found.');
+  else cli.out.printTable(['NAME', 'ID', 'STATUS', 'STARTED', 'DETAIL'], records.map(toTableRow));
+  if (found.length > limit) cli.out.printToStderr(`Showing the first ${limit}; raise --limit to see more.`);
 }
 
 /** A name without a definition is still known if the store has workflows with it. */
-async function checkName(cli: Cli, client: WorkflowClient, name: string): Promise<void> {
-  const names = new Set((await cli.workflows()).definitions.flatMap((definition) => referencedName(definition) ?? []));
-  if (!names.has(name) && (await client.list({ name, limit: 1 })).length === 0) throw notRegistered(name, [...names]);
+async function checkWorkflowNameIsKnown(cli: Cli, client: WorkflowClient, name: string): Promise<void> {
+  const names = new Set(
+    (await cli.loadWorkflowsConfig()).definitions.flatMap((definition) => workflowNameOf(definition) ?? []),
+  );
+  if (!names.has(name) && (await client.list({ name, limit: 1 })).length === 0)
+    throw notRegisteredError(name, [...names]);
 }
 
-function rowOf(record: WorkflowRecord): (string | undefined)[] {
+function toTableRow(record: WorkflowRecord): (string | undefined)[] {
   const { name, id, status, createdMs } = record;
-  return [name, id, status, new Date(createdMs).toISOString(), stateText(record)?.slice(0, 100)];
+  return [name, id, status, new Date(createdMs).toISOString(), describeErrorOrWait(record)?.slice(0, 100)];
 }
 
 async function show(cli: Cli, name: string, id: string): Promise<void> {
-  const history = await (await workflowReader(cli)).history(name, id);
+  const history = await (await openStoreOnlyWorkflowClient(cli)).history(name, id);
   const { input, attributes, parent, result } = history.record;
   cli.printResult(history.record, () => {
-    cli.out.text(`${workflowTimeline(history)}\n`);
+    cli.out.printMultiline(`${workflowTimeline(history)}\n`);
     for (const [label, value] of Object.entries({ input, attributes, parent, result }))
-      if (value !== undefined) cli.out.line(`${label}: ${toJson(value)}`);
+      if (value !== undefined) cli.out.printLine(`${label}: ${toJson(value)}`);
   });
 }
 
@@ -193,11 +198,16 @@ function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<void> 
   const from = /^\d+$/.test(flags.from ?? '') ? Number(flags.from) : flags.from;
   const action: WorkflowAction =
     flags.fork === undefined ? { kind: 'retry', from } : { kind: 'fork', id: flags.fork, from };
-  return performAndReport(cli, { name, id }, action, flags);
+  return performAndReportAction(cli, { name, id }, action, flags);
 }
 
-async function performAndReport(cli: Cli, key: WorkflowKey, action: WorkflowAction, flags?: Flags): Promise<void> {
-  await reportAction(cli, await performAction(await workflowClient(cli), key, action), flags);
+async function performAndReportAction(
+  cli: Cli,
+  key: WorkflowKey,
+  action: WorkflowAction,
+  flags?: Flags,
+): Promise<void> {
+  await reportAction(cli, await performAction(await openWorkflowClient(cli), key, action), flags);
 }
 
 async function reportAction(
@@ -208,18 +218,18 @@ async function reportAction(
   const about = { name: handle.name, id: handle.id, action };
   const message = `Workflow ${describeKey(handle)}: ${action}.`;
   if (!wait) {
-    cli.printResult(about, () => cli.out.line(message));
+    cli.printResult(about, () => cli.out.printLine(message));
     return;
   }
-  cli.out.note(`${message} Waiting for its result.`);
+  cli.out.printToStderr(`${message} Waiting for its result.`);
   const result = await handle.result({ timeoutMs: timeout });
-  cli.printResult({ ...about, result }, () => cli.out.line(toJson(result)));
+  cli.printResult({ ...about, result }, () => cli.out.printLine(toJson(result)));
 }
 
-async function readValue(cli: Cli, json: string | undefined): Promise<unknown> {
+async function readJsonArgument(cli: Cli, json: string | undefined): Promise<unknown> {
   if (json === undefined) return undefined;
   try {
-    return parseValue(json === '-' ? decodeTextFile(await buffer(cli.host.stdin)) : json);
+    return parseWorkflowValue(json === '-' ? decodeTextFile(await buffer(cli.host.stdin)) : json);
   } catch (error) {
     throw new CliError(`the value is not valid JSON: ${toError(error).message}`, EXIT.usage);
   }

@@ -5,14 +5,21 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { REDRIVE_ROUTES } from '../../operations/dead-letters/query.js';
 import type { DeadLetterResult, PurgeOptions, RedriveRoute } from '../../operations/dead-letters/types.js';
-import { decodeText, jsonProblem } from '../../operations/json-input.js';
+import { readAllText, describeJsonSyntaxError } from '../../operations/json-input.js';
 import { parseLossless } from '../../schemas/lossless-json-codec.js';
 import { limitHeapGrowth } from '../../system/heap-growth.js';
 import { systemClock } from '../../system/system-clock.js';
-import { positiveInteger } from '../arguments.js';
+import { parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { countText, filtersOf, openDeadLetters, queryOf, addFilterOptions, type SelectionFlags } from './selection.js';
+import {
+  formatDeadLetterCount,
+  filtersFromFlags,
+  openDeadLetters,
+  queryFromFlags,
+  addFilterOptions,
+  type SelectionFlags,
+} from './selection.js';
 
 interface ChangeFlags extends SelectionFlags {
   readonly dryRun?: boolean;
@@ -47,7 +54,7 @@ const ROUTE_DESCRIPTIONS: Readonly<Record<RedriveRoute, string>> = {
 export function addChangeCommands(group: Command, cli: Cli): void {
   const command = (name: string, description: string, uses: readonly string[]): Command => {
     const examples = uses.map((text) => `pulsework dead-letters ${name} ${text}`);
-    const added = cli.command(group, `${name} [ids...]`, { description, examples, destructive: true });
+    const added = cli.addCommand(group, `${name} [ids...]`, { description, examples, destructive: true });
     return addFilterOptions(added)
       .option('--all', 'select every letter')
       .option('--dry-run', 'count the letters and change nothing');
@@ -59,21 +66,21 @@ export function addChangeCommands(group: Command, cli: Cli): void {
     '12:7:-1 --payload-file corrected.json',
   ])
     .addOption(new Option('--via <route>', routeHelp).choices(REDRIVE_ROUTES))
-    .option('--rate <number>', 'letters per second', positiveNumber)
-    .option('--attempts <count>', 'attempts per letter in this process (default: maxDeliveries)', positiveInteger)
+    .option('--rate <number>', 'letters per second', parsePositiveNumber)
+    .option('--attempts <count>', 'attempts per letter in this process (default: maxDeliveries)', parsePositiveInteger)
     .option('--payload <json>', 'replace the payload of a single letter')
     .addOption(new Option('--payload-file <file>', 'read that payload from a JSON file').conflicts('payload'))
     .action(async (ids: string[], flags: RedriveFlags) => {
-      const payload = await editedPayload(cli, flags);
+      const payload = await readReplacementPayload(cli, flags);
       const own = { via: flags.via, ratePerSecond: flags.rate, maxDeliveries: flags.attempts, payload };
       const letters = await openDeadLetters(cli);
       const run: DeadLetterOperation['run'] = async (options) => {
-        if (options.dryRun !== true) await cli.runHooks();
+        if (options.dryRun !== true) await cli.runLifecycleHooks();
         return letters.redrive({ ...options, ...own });
       };
       await runOperation(
         cli,
-        { verb: 'redrive', pastTenseVerb: 'Redrove', run, showProgress: progressLines(cli) },
+        { verb: 'redrive', pastTenseVerb: 'Redrove', run, showProgress: createProgressPrinter(cli) },
         ids,
         flags,
       );
@@ -82,10 +89,12 @@ export function addChangeCommands(group: Command, cli: Cli): void {
     async (ids: string[], flags: ChangeFlags) => {
       const letters = await openDeadLetters(cli);
       const run: DeadLetterOperation['run'] = (options) => letters.purge(options);
-      const selectsNothing = Object.keys(filtersOf(flags, ids)).length === 0 && flags.topic === undefined;
+      const selectsNothing = Object.keys(filtersFromFlags(flags, ids)).length === 0 && flags.topic === undefined;
       if (selectsNothing && flags.yes === true && flags.all !== true && flags.dryRun !== true)
-        cli.out.note('warning: nothing is selected, so this purges the letters of all handlers; pass --all to say so');
-      const showProgress = (text: string): void => cli.out.progress(text);
+        cli.out.printToStderr(
+          'warning: nothing is selected, so this purges the letters of all handlers; pass --all to say so',
+        );
+      const showProgress = (text: string): void => cli.out.showProgress(text);
       await runOperation(cli, { verb: 'permanently delete', pastTenseVerb: 'Purged', run, showProgress }, ids, flags);
     },
   );
@@ -93,19 +102,19 @@ export function addChangeCommands(group: Command, cli: Cli): void {
 
 async function runOperation(cli: Cli, steps: DeadLetterOperation, ids: string[], flags: ChangeFlags): Promise<void> {
   const { verb, pastTenseVerb, run, showProgress } = steps;
-  if (flags.all === true && Object.keys(filtersOf(flags, ids)).length > 0)
+  if (flags.all === true && Object.keys(filtersFromFlags(flags, ids)).length > 0)
     throw new CliError('--all selects every letter; remove it, or remove the ids and filters', EXIT.usage);
   // Letters that wait for the broker outlive the young generation, so only a full collection frees them.
   limitHeapGrowth();
-  const query = queryOf(cli, flags, ids);
+  const query = queryFromFlags(cli, flags, ids);
   const expected = Math.min(new Set(ids).size, flags.limit ?? Infinity);
   const preview = flags.dryRun === true || flags.yes !== true ? await run({ ...query, dryRun: true }) : undefined;
   if (preview !== undefined) {
-    cli.signal.throwIfAborted();
-    const action = `${verb} ${countText(preview.selected)}${routesText(preview)}`;
-    if (!cli.json || flags.dryRun !== true) printReasons(cli, preview);
+    cli.interruptSignal.throwIfAborted();
+    const action = `${verb} ${formatDeadLetterCount(preview.selected)}${formatRedriveRoutes(preview)}`;
+    if (!cli.isJsonOutput || flags.dryRun !== true) printReasons(cli, preview);
     if (flags.dryRun === true || preview.selected === 0) {
-      report(cli, preview, `Would ${action}.`, expected);
+      reportOperationResult(cli, preview, `Would ${action}.`, expected);
       return;
     }
     await cli.confirm(`This will ${action}. Continue?`);
@@ -120,59 +129,62 @@ async function runOperation(cli: Cli, steps: DeadLetterOperation, ids: string[],
     },
   }).catch((error: unknown) => {
     if (done > 0)
-      cli.out.note(`${pastTenseVerb} ${countText(done)} before the error. Run the command again to continue.`);
+      cli.out.printToStderr(
+        `${pastTenseVerb} ${formatDeadLetterCount(done)} before the error. Run the command again to continue.`,
+      );
     throw error;
   });
-  report(cli, result, `${pastTenseVerb} ${countText(result.completed)}.`, expected);
+  reportOperationResult(cli, result, `${pastTenseVerb} ${formatDeadLetterCount(result.completed)}.`, expected);
 }
 
 /** Handlers write to the same terminal during a redrive, and would continue a status line that has no line break. */
-function progressLines({ host, out }: Cli): DeadLetterOperation['showProgress'] {
+function createProgressPrinter({ host, out }: Cli): DeadLetterOperation['showProgress'] {
   let printedMs: number | undefined;
   return (text) => {
     const nowMs = systemClock.elapsedMs();
     if (host.stderr.isTTY !== true || nowMs - (printedMs ??= nowMs) < PROGRESS_LINE_INTERVAL_MS) return;
     printedMs = nowMs;
-    out.note(text);
+    out.printToStderr(text);
   };
 }
 
 function printReasons({ out }: Cli, { reasons = [], selected }: DeadLetterResult): void {
   const others = reasons.reduce((rest, { count }) => rest - count, selected);
   const print = (count: number, text: string): void =>
-    out.note(`  ${String(count).padStart(String(selected).length)}  ${text.replaceAll('\n', ' ')}`);
-  if (selected > 0) out.note('The selected letters failed for these reasons:');
+    out.printToStderr(`  ${String(count).padStart(String(selected).length)}  ${text.replaceAll('\n', ' ')}`);
+  if (selected > 0) out.printToStderr('The selected letters failed for these reasons:');
   for (const { reason, count, isExample } of reasons)
     print(count, `${reason || '(no reason recorded)'}${isExample ? ' (and similar)' : ''}`);
   if (others > 0) print(others, '(other reasons; "dead-letters groups" lists them)');
 }
 
 /** @param expected how many letters the user named by id. */
-function report(cli: Cli, result: DeadLetterResult, summary: string, expected: number): void {
+function reportOperationResult(cli: Cli, result: DeadLetterResult, summary: string, expected: number): void {
   const { selected, failed, skipped, problems, interrupted } = result;
   const missing = expected - selected - skipped;
-  cli.printResult({ ...result, snapshot: undefined }, () => cli.out.line(summary));
-  if (failed > 0) cli.out.note(`${countText(failed)} failed again. "dead-letters list" shows the new failures.`);
-  if (skipped > 0) cli.out.note(`Skipped ${countText(skipped)}:`);
-  for (const { id, reason } of problems) cli.out.note(`  ${reason} (first: ${id})`);
+  cli.printResult({ ...result, snapshot: undefined }, () => cli.out.printLine(summary));
+  if (failed > 0)
+    cli.out.printToStderr(`${formatDeadLetterCount(failed)} failed again. "dead-letters list" shows the new failures.`);
+  if (skipped > 0) cli.out.printToStderr(`Skipped ${formatDeadLetterCount(skipped)}:`);
+  for (const { id, reason } of problems) cli.out.printToStderr(`  ${reason} (first: ${id})`);
   if (interrupted) throw new CliError('interrupted; run the command again to continue', EXIT.interrupted);
   if (missing > 0) throw new CliError(`found no matching dead letter for ${missing} of the ids`);
   if (failed + skipped > 0) cli.exitCode = EXIT.failed;
 }
 
-function routesText({ routes }: DeadLetterResult): string {
+function formatRedriveRoutes({ routes }: DeadLetterResult): string {
   const used = REDRIVE_ROUTES.filter((route) => routes[route] !== undefined);
   return used
     .map((route) => ` ${ROUTE_DESCRIPTIONS[route]}${used.length > 1 ? ` (${routes[route]})` : ''}`)
     .join(' and');
 }
 
-async function editedPayload(cli: Cli, { payload, payloadFile }: RedriveFlags): Promise<unknown> {
+async function readReplacementPayload(cli: Cli, { payload, payloadFile }: RedriveFlags): Promise<unknown> {
   try {
     const text =
-      payloadFile === undefined ? payload : await decodeText(createReadStream(resolve(cli.host.cwd, payloadFile)));
+      payloadFile === undefined ? payload : await readAllText(createReadStream(resolve(cli.host.cwd, payloadFile)));
     if (text === undefined) return undefined;
-    const problem = jsonProblem(text);
+    const problem = describeJsonSyntaxError(text);
     if (problem !== undefined) throw new SyntaxError(problem);
     return parseLossless(text, true);
   } catch (error) {
@@ -180,7 +192,7 @@ async function editedPayload(cli: Cli, { payload, payloadFile }: RedriveFlags): 
   }
 }
 
-function positiveNumber(text: string): number {
+function parsePositiveNumber(text: string): number {
   if (!/^\d+(\.\d+)?$/.test(text) || Number(text) === 0) throw new InvalidArgumentError('Use a number above 0.');
   return Number(text);
 }

@@ -9,7 +9,13 @@ import { rejectRepeatedOptions } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { escapeText } from '../output.js';
-import { countText, openDeadLetters, queryOf, addFilterOptions, type SelectionFlags } from './selection.js';
+import {
+  formatDeadLetterCount,
+  openDeadLetters,
+  queryFromFlags,
+  addFilterOptions,
+  type SelectionFlags,
+} from './selection.js';
 
 interface ImportFlags {
   readonly subscription?: string;
@@ -18,10 +24,10 @@ interface ImportFlags {
 
 export function addFileCommands(group: Command, cli: Cli): void {
   const command = (usage: string, description: string, example: string): Command =>
-    cli.command(group, usage, { description, examples: [`pulsework dead-letters ${example}`] });
+    cli.addCommand(group, usage, { description, examples: [`pulsework dead-letters ${example}`] });
   addFilterOptions(command('export [ids...]', 'Write complete letters as NDJSON.', 'export --output letters.ndjson'))
     .option('-o, --output <file>', 'a new file to write (default: standard output)')
-    .action((ids: string[], flags: SelectionFlags) => exportLetters(cli, ids, flags));
+    .action((ids: string[], flags: SelectionFlags) => exportDeadLetters(cli, ids, flags));
   const importCommand = command(
     'import <file>',
     'Restore exported letters; - reads standard input.',
@@ -29,14 +35,16 @@ export function addFileCommands(group: Command, cli: Cli): void {
   )
     .option('--subscription <name>', 'the subscription that retains the letters (default: the original one)')
     .option('--dry-run', 'check and count the letters and change nothing');
-  rejectRepeatedOptions(importCommand).action((file: string, flags: ImportFlags) => importLetters(cli, file, flags));
+  rejectRepeatedOptions(importCommand).action((file: string, flags: ImportFlags) =>
+    importDeadLetters(cli, file, flags),
+  );
 }
 
-async function exportLetters(cli: Cli, ids: string[], flags: SelectionFlags & { output?: string }): Promise<void> {
+async function exportDeadLetters(cli: Cli, ids: string[], flags: SelectionFlags & { output?: string }): Promise<void> {
   const letters = await openDeadLetters(cli);
   let exported = 0;
   async function* lines(): AsyncGenerator<string> {
-    for await (const line of letters.export(queryOf(cli, flags, ids))) {
+    for await (const line of letters.export(queryFromFlags(cli, flags, ids))) {
       exported += 1;
       yield `${escapeText(line.trimEnd())}\n`;
     }
@@ -55,34 +63,42 @@ async function exportLetters(cli: Cli, ids: string[], flags: SelectionFlags & { 
     throw new CliError(`cannot create the export: ${toError(error).message}; choose another --output`, EXIT.usage);
   });
   await pipeline(lines, file.createWriteStream({ flush: true })).catch((error: unknown) => {
-    cli.out.note(`${path} is incomplete. Delete it and export again.`);
+    cli.out.printToStderr(`${path} is incomplete. Delete it and export again.`);
     throw error;
   });
-  cli.printResult({ exported, path }, () => cli.out.line(`Exported ${countText(exported)} to ${path}`));
+  cli.printResult({ exported, path }, () =>
+    cli.out.printLine(`Exported ${formatDeadLetterCount(exported)} to ${path}`),
+  );
 }
 
-async function importLetters(cli: Cli, file: string, { subscription, dryRun = false }: ImportFlags): Promise<void> {
-  const input = await inputOf(cli, file);
+async function importDeadLetters(cli: Cli, file: string, { subscription, dryRun = false }: ImportFlags): Promise<void> {
+  const input = await openFileOrStdin(cli, file);
   const letters = await openDeadLetters(cli);
-  const { imported, existing, failure } = await letters.import({ input, subscription, dryRun, signal: cli.signal });
+  const { imported, existing, failure } = await letters.import({
+    input,
+    subscription,
+    dryRun,
+    signal: cli.interruptSignal,
+  });
   const skipped = existing === 0 ? '' : ` Skipped ${existing} that ${existing === 1 ? 'is' : 'are'} already there.`;
   cli.printResult(
     { imported, existing, dryRun, failure: failure && { line: failure.line, message: failure.error.message } },
-    () => cli.out.line(`${dryRun ? 'Would import' : 'Imported'} ${countText(imported)}.${skipped}`),
+    () => cli.out.printLine(`${dryRun ? 'Would import' : 'Imported'} ${formatDeadLetterCount(imported)}.${skipped}`),
   );
-  if (failure === undefined && imported + existing === 0) cli.out.note('warning: the export is empty');
+  if (failure === undefined && imported + existing === 0) cli.out.printToStderr('warning: the export is empty');
   if (failure === undefined) return;
-  if (imported > 0 && !dryRun) cli.out.note('You can repeat the import. It skips the letters that are already there.');
+  if (imported > 0 && !dryRun)
+    cli.out.printToStderr('You can repeat the import. It skips the letters that are already there.');
   const { error, line } = failure;
   if (line === undefined) throw error;
   throw new CliError(`line ${line}: ${error instanceof InputError ? error.problem : error.message}`);
 }
 
-async function inputOf(cli: Cli, file: string): Promise<ByteSource> {
+async function openFileOrStdin(cli: Cli, file: string): Promise<ByteSource> {
   if (file === '-') return cli.host.stdin;
   const handle = await open(resolve(cli.host.cwd, file)).catch((error: unknown) => {
     throw new CliError(`cannot read the export: ${toError(error).message}`, EXIT.usage);
   });
-  cli.defer(() => handle.close());
+  cli.addCleanup(() => handle.close());
   return handle.createReadStream();
 }

@@ -2,15 +2,15 @@
 import type { Command } from 'commander';
 import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
 import type { DeadLetter } from '../../operations/dead-letters/types.js';
-import { userFramesFirst } from '../../operations/stack-trace.js';
+import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { Cli } from '../cli.js';
 import { CliError } from '../exit-codes.js';
 import { toJson } from '../../operations/json-text.js';
 import type { Output } from '../output.js';
 import {
-  countText,
+  formatDeadLetterCount,
   openDeadLetters,
-  queryOf,
+  queryFromFlags,
   addFilterOptions,
   addTopicOptions,
   type SelectionFlags,
@@ -19,12 +19,12 @@ import {
 const LIST_LIMIT = 50;
 const ROWS_PER_TABLE = 1_000;
 const MAX_CELL_LENGTH = 60;
-const MAX_NAME_LENGTH = 300;
+const MAX_HANDLER_NAME_LENGTH = 300;
 const NO_MATCHES_TEXT = 'No dead letters match.';
 
 export function addReadCommands(group: Command, cli: Cli): void {
   const command = (usage: string, description: string, examples: readonly string[]): Command =>
-    cli.command(group, usage, { description, examples: examples.map((text) => `pulsework dead-letters ${text}`) });
+    cli.addCommand(group, usage, { description, examples: examples.map((text) => `pulsework dead-letters ${text}`) });
   addFilterOptions(
     command('list', 'List dead letters without removing them.', [
       'list --handler charge --since 2h',
@@ -36,15 +36,15 @@ export function addReadCommands(group: Command, cli: Cli): void {
     (id: string, flags: SelectionFlags) => show(cli, id, flags),
   );
   addFilterOptions(command('groups', 'Count letters by handler, cause and fingerprint.', ['groups --since 1d'])).action(
-    (flags: SelectionFlags) => printGroups(cli, flags),
+    (flags: SelectionFlags) => printDeadLetterGroups(cli, flags),
   );
 }
 
 async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
   const rows: (string | undefined)[][] = [];
-  const flush = (): void => cli.out.table(['ID', 'FAILED', 'HANDLER', 'CAUSE', 'KEY', 'REASON'], rows.splice(0));
+  const flush = (): void => cli.out.printTable(['ID', 'FAILED', 'HANDLER', 'CAUSE', 'KEY', 'REASON'], rows.splice(0));
   let count = 0;
-  for await (const letter of (await openDeadLetters(cli)).list(queryOf(cli, flags))) {
+  for await (const letter of (await openDeadLetters(cli)).list(queryFromFlags(cli, flags))) {
     const { id, failedAtMs, handler, cause, key, reason } = letter;
     count += 1;
     cli.printResult(
@@ -52,8 +52,8 @@ async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
       () =>
         void rows.push([
           id,
-          timeText(failedAtMs),
-          truncateCell(handler, MAX_NAME_LENGTH),
+          formatIsoTime(failedAtMs),
+          truncateCell(handler, MAX_HANDLER_NAME_LENGTH),
           truncateCell(cause),
           truncateCell(key),
           truncateCell(reason),
@@ -63,12 +63,13 @@ async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
     await cli.out.waitForDrain();
   }
   if (rows.length > 0) flush();
-  if (count === 0) cli.out.note(NO_MATCHES_TEXT);
-  if (count === flags.limit) cli.out.note(`Stopped after ${countText(count)}. Raise --limit, or use "groups".`);
+  if (count === 0) cli.out.printToStderr(NO_MATCHES_TEXT);
+  if (count === flags.limit)
+    cli.out.printToStderr(`Stopped after ${formatDeadLetterCount(count)}. Raise --limit, or use "groups".`);
 }
 
 async function show(cli: Cli, id: string, flags: SelectionFlags): Promise<void> {
-  const letter = await (await openDeadLetters(cli)).get(id, queryOf(cli, flags));
+  const letter = await (await openDeadLetters(cli)).get(id, queryFromFlags(cli, flags));
   if (letter === undefined) throw new CliError(`found no dead letter ${id}; it may have been redriven or purged`);
   cli.printResult(letter, () => printLetter(cli.out, letter));
 }
@@ -82,7 +83,7 @@ function printLetter(out: Output, letter: DeadLetter): void {
     'Original id': letter.originId,
     Handler: letter.handler,
     Subscription: letter.subscription,
-    Failed: timeText(letter.failedAtMs),
+    Failed: formatIsoTime(letter.failedAtMs),
     Cause: letter.cause,
     Reason: letter.reason,
     'Caused by': letter.properties['pulsework-cause-chain'],
@@ -94,40 +95,41 @@ function printLetter(out: Output, letter: DeadLetter): void {
     Properties: own.length === 0 ? undefined : toJson(Object.fromEntries(own)),
     Schema: letter.schema?.type,
     'Payload error': letter.payloadError,
-    Payload: letter.payloadError === undefined ? toJson(letter.payload) : bytesText(letter.bytes),
+    Payload: letter.payloadError === undefined ? toJson(letter.payload) : formatBytesAsText(letter.bytes),
   };
   for (const [name, value] of Object.entries(fields))
-    if (value !== undefined) out.line(name.padEnd(16) + String(value));
-  if (letter.stack !== undefined) out.text(`\n${userFramesFirst(letter.stack)}`);
+    if (value !== undefined) out.printLine(name.padEnd(16) + String(value));
+  if (letter.stack !== undefined) out.printMultiline(`\n${moveUserFramesFirst(letter.stack)}`);
 }
 
-async function printGroups(cli: Cli, flags: SelectionFlags): Promise<void> {
-  const { groups: found, ungrouped } = await (await openDeadLetters(cli)).groups(queryOf(cli, flags));
-  if (found.length === 0) cli.out.note(NO_MATCHES_TEXT);
-  else if (cli.json) for (const group of found) cli.out.json(group);
+async function printDeadLetterGroups(cli: Cli, flags: SelectionFlags): Promise<void> {
+  const { groups: found, ungrouped } = await (await openDeadLetters(cli)).groups(queryFromFlags(cli, flags));
+  if (found.length === 0) cli.out.printToStderr(NO_MATCHES_TEXT);
+  else if (cli.isJsonOutput) for (const group of found) cli.out.printJson(group);
   else
-    cli.out.table(
+    cli.out.printTable(
       ['COUNT', 'HANDLER', 'CAUSE', 'LAST FAILED', 'EXAMPLE', 'FINGERPRINT', 'REASON'],
       found.map(({ count, handler, cause, lastFailedAtMs, exampleId, fingerprint, reason }) => [
         count,
-        truncateCell(handler, MAX_NAME_LENGTH),
+        truncateCell(handler, MAX_HANDLER_NAME_LENGTH),
         truncateCell(cause),
-        timeText(lastFailedAtMs),
+        formatIsoTime(lastFailedAtMs),
         exampleId,
         fingerprint,
         truncateCell(reason),
       ]),
     );
-  if (ungrouped > 0) cli.out.note(`Too many groups: ${countText(ungrouped)} not shown. Add a filter.`);
+  if (ungrouped > 0)
+    cli.out.printToStderr(`Too many groups: ${formatDeadLetterCount(ungrouped)} not shown. Add a filter.`);
 }
 
 /** Shows the bytes as text if they are valid UTF-8. */
-function bytesText(bytes: Uint8Array | null): string {
+function formatBytesAsText(bytes: Uint8Array | null): string {
   const text = Buffer.from(bytes ?? []).toString();
   return text.includes('\uFFFD') ? toJson(bytes) : text;
 }
 
-function timeText(epochMs: number): string {
+function formatIsoTime(epochMs: number): string {
   return new Date(epochMs).toISOString().replace(/\.\d+Z$/, 'Z');
 }
 

@@ -5,7 +5,7 @@ import { withoutUndefined } from '../../core/base/options.js';
 import { DeadLetters } from '../../operations/dead-letters/dead-letters.js';
 import type { DeadLetterQuery } from '../../operations/dead-letters/types.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
-import { parsePointInTime, positiveInteger, rejectRepeatedOptions } from '../arguments.js';
+import { parsePointInTime, parsePositiveInteger, rejectRepeatedOptions } from '../arguments.js';
 import type { Cli } from '../cli.js';
 
 export type SelectionFlags = Omit<DeadLetterQuery, 'ids' | 'snapshot' | 'signal' | 'onProgress'>;
@@ -25,12 +25,12 @@ export function addFilterOptions(command: Command, defaultLimit?: number): Comma
     .option('--search <text>', 'only with this text in the id, key or reason')
     .option('--since <time>', 'only failures from this time on: 2h, or 2025-03-01T14:00Z', parsePointInTime)
     .option('--until <time>', 'only failures before this time', parsePointInTime)
-    .option('--limit <count>', 'stop after this many letters', positiveInteger, defaultLimit);
+    .option('--limit <count>', 'stop after this many letters', parsePositiveInteger, defaultLimit);
   return rejectRepeatedOptions(command);
 }
 
 /** The flags that have a value. A purge rejects filters without one. */
-export function filtersOf(flags: SelectionFlags, ids: readonly string[]): DeadLetterQuery {
+export function filtersFromFlags(flags: SelectionFlags, ids: readonly string[]): DeadLetterQuery {
   const { handler, cause, fingerprint, key, search, since, until } = flags;
   return withoutUndefined({
     handler,
@@ -44,31 +44,36 @@ export function filtersOf(flags: SelectionFlags, ids: readonly string[]): DeadLe
   });
 }
 
-export function queryOf(cli: Cli, flags: SelectionFlags, ids: readonly string[] = []): DeadLetterQuery {
+export function queryFromFlags(cli: Cli, flags: SelectionFlags, ids: readonly string[] = []): DeadLetterQuery {
   const { topic, subscription, limit } = flags;
   return {
-    ...filtersOf(flags, ids),
+    ...filtersFromFlags(flags, ids),
     ...withoutUndefined({ topic, subscription, limit }),
-    signal: cli.signal,
-    onProgress: ({ scanned, total, selected }) => cli.out.progress(`Scanned ${scanned} of ${total}; ${selected} match`),
+    signal: cli.interruptSignal,
+    onProgress: ({ scanned, total, selected }) =>
+      cli.out.showProgress(`Scanned ${scanned} of ${total}; ${selected} match`),
   };
 }
 
 export async function openDeadLetters(cli: Cli): Promise<DeadLetters> {
-  return new DeadLetters({ ...(await cli.config()), transport: await cli.transport(), logger: failureLogger(cli) });
+  return new DeadLetters({
+    ...(await cli.config()),
+    transport: await cli.transport(),
+    logger: createStderrFailureLogger(cli),
+  });
 }
 
-export function countText(count: number): string {
+export function formatDeadLetterCount(count: number): string {
   return count === 1 ? '1 dead letter' : `${count} dead letters`;
 }
 
 /** Shows warnings and the failures of handlers on standard error. */
-function failureLogger({ out }: Cli): Logger {
+function createStderrFailureLogger({ out }: Cli): Logger {
   const print = (message: string, { handler, reason, error, delayMs }: LogFields = {}): void => {
     const when = typeof delayMs === 'number' ? ` in ${delayMs / 1_000} s` : '';
     const parts = [handler, message + when, reason ?? (isError(error) ? error.message : undefined)];
     const line = parts.filter((part) => typeof part === 'string').join(': ');
-    out.note(line.replaceAll('\n', ' '));
+    out.printToStderr(line.replaceAll('\n', ' '));
   };
   return {
     isEnabled: (level) => level !== 'debug',

@@ -2,7 +2,7 @@
 import { DEPLOYMENT_FILES } from './deployment.js';
 import { SAMPLE_ORDERS, TSCONFIG, type Template } from './template.js';
 
-const SOURCES = {
+const SOURCE_TEXT_BY_PATH = {
   'pulsework.config.ts': `import 'reflect-metadata';
 import { inversifyResolver } from 'pulsework/inversify';
 import { defineConfig } from 'pulsework/operations';
@@ -150,7 +150,7 @@ export const DEFAULT_TEMPLATE: Template = {
     zod: '4.6.7',
   },
   devDependencies: { '@types/node': '20.19.43', '@types/pg': '8.23.1', tsx: '4.23.15', typescript: '7.0.2' },
-  sourceFiles: SOURCES,
+  sourceFiles: SOURCE_TEXT_BY_PATH,
   settingsFiles: {
     '.gitignore': 'node_modules\ndist\n.env\n.pulsework\n',
     'tsconfig.json': TSCONFIG,

@@ -1,7 +1,7 @@
 // The project of `pulsework init --template minimal`: one function handler and its test.
 import { SAMPLE_ORDERS, TSCONFIG, type Template } from './template.js';
 
-const SOURCES = {
+const SOURCE_TEXT_BY_PATH = {
   'pulsework.config.ts': `import { defineConfig } from 'pulsework/operations';
 import { charge } from './src/billing.js';
 
@@ -53,6 +53,6 @@ export const MINIMAL_TEMPLATE: Template = {
   scripts: { dev: 'pulsework dev', start: 'pulsework run', test: 'tsx --test src/*.test.ts', check: 'tsc' },
   dependencies: { tsx: '4.23.15', zod: '4.6.7' },
   devDependencies: { '@types/node': '20.19.43', libsql: '0.5.29', typescript: '7.0.2' },
-  sourceFiles: SOURCES,
+  sourceFiles: SOURCE_TEXT_BY_PATH,
   settingsFiles: { '.gitignore': 'node_modules\n.env\n.pulsework\n', 'tsconfig.json': TSCONFIG },
 };

@@ -1,16 +1,16 @@
 // The shape of a project that `pulsework init` creates, and the parts that all projects share.
 
-type Strings = Readonly<Record<string, string>>;
+type StringMap = Readonly<Record<string, string>>;
 
 export interface Template {
-  readonly scripts: Strings;
+  readonly scripts: StringMap;
   /** The versions that Pulsework is tested with, as in `devDependencies`. */
-  readonly dependencies: Strings;
-  readonly devDependencies: Strings;
+  readonly dependencies: StringMap;
+  readonly devDependencies: StringMap;
   /** By path. `init` fails if one exists. */
-  readonly sourceFiles: Strings;
+  readonly sourceFiles: StringMap;
   /** By path. Created only if the project lacks them. */
-  readonly settingsFiles: Strings;
+  readonly settingsFiles: StringMap;
 }
 
 export const TSCONFIG = `{

@@ -7,7 +7,7 @@ const DURATION_UNITS = [
 ] as const;
 
 /** `100 ms`, `1.5 s`, `17 min 4 s`, `2 d 1 h`. Nothing is rounded away. @param durationMs milliseconds, 0 or more, finite. */
-export function durationText(durationMs: number): string {
+export function formatDuration(durationMs: number): string {
   if (durationMs < 1_000) return `${durationMs} ms`;
   const parts: string[] = [];
   let restMs = durationMs;

@@ -89,7 +89,7 @@ export class ConfigurationError extends PulseworkError {
   readonly problems: readonly string[];
 
   constructor(problems: readonly string[]) {
-    super('CONFIGURATION_INVALID', configurationMessage(problems));
+    super('CONFIGURATION_INVALID', formatConfigurationProblems(problems));
     this.problems = problems;
   }
 }
@@ -113,7 +113,7 @@ export class TransportError extends PulseworkError {
 }
 
 /** Copies a TransportError with `sent: false`. Other errors are returned unchanged. */
-export function markNotSent(error: unknown): unknown {
+export function copyErrorAsNotSent(error: unknown): unknown {
   if (!(error instanceof TransportError)) return error;
   const { code, message, retriable, cause } = error;
   return new TransportError(code, message, { retriable, sent: false, cause });
@@ -174,7 +174,7 @@ export function isErrorClass(value: unknown): boolean {
 
 /** A value as short text for an error message: never longer than 80 characters, never throws. */
 export function describeValue(value: unknown): string {
-  const text = rawDescription(value);
+  const text = describeValueUntruncated(value);
   return text.length > 80 ? `${text.slice(0, 77)}...` : text;
 }
 
@@ -186,7 +186,7 @@ function withoutCredentials(text: string): string {
     .replace(/(password|secret|token)=.*/is, '$1=[redacted]');
 }
 
-function rawDescription(value: unknown): string {
+function describeValueUntruncated(value: unknown): string {
   try {
     if (typeof value === 'string') return JSON.stringify(withoutCredentials(value));
     if (typeof value === 'function') return value.name === '' ? 'a function' : `function ${value.name}`;
@@ -202,7 +202,7 @@ function rawDescription(value: unknown): string {
   }
 }
 
-function configurationMessage(problems: readonly string[]): string {
+function formatConfigurationProblems(problems: readonly string[]): string {
   if (problems.length === 1) return problems[0] ?? '';
   return `${problems.length} configuration problems:\n${problems.map((problem) => `- ${problem}`).join('\n')}`;
 }

@@ -2,6 +2,6 @@
 
 const RESOLVED_PROMISE = Promise.resolve();
 
-export function inMicrotask(run: () => void): void {
+export function runInMicrotask(run: () => void): void {
   void RESOLVED_PROMISE.then(run);
 }

@@ -11,16 +11,16 @@ interface OptionSettings<D> {
   readonly required?: string;
 }
 
-export interface OptionRow<D> {
+export interface OptionDefinition<D> {
   readonly check: OptionValidator;
   readonly default: D;
   readonly required: string | undefined;
 }
 
 /** Declare a table with `satisfies OptionTable<Options>`, so that `WithDefaults` knows which rows have a default. */
-export type OptionTable<T> = { readonly [K in keyof T]-?: OptionRow<T[K] | undefined> };
+export type OptionTable<T> = { readonly [K in keyof T]-?: OptionDefinition<T[K] | undefined> };
 
-type AnyTable = Readonly<Record<string, OptionRow<unknown>>>;
+type AnyOptionTable = Readonly<Record<string, OptionDefinition<unknown>>>;
 
 export type WithDefaults<T, Table extends OptionTable<T>> = {
   readonly [K in keyof Required<T>]: undefined extends Table[K]['default'] ? T[K] : NonNullable<T[K]>;
@@ -28,7 +28,10 @@ export type WithDefaults<T, Table extends OptionTable<T>> = {
 
 /** Creates the rows of option tables. */
 export const option = {
-  custom: <const D = undefined>(check: OptionValidator, settings: OptionSettings<D> = {}): OptionRow<NoInfer<D>> => ({
+  custom: <const D = undefined>(
+    check: OptionValidator,
+    settings: OptionSettings<D> = {},
+  ): OptionDefinition<NoInfer<D>> => ({
     check,
     default: settings.default as D,
     required: settings.required,
@@ -55,7 +58,7 @@ export const option = {
   methods: <const D = undefined>(methods: readonly string[], hint: string, settings?: OptionSettings<D>) =>
     option.custom((check, name, value) => check.methods(name, value, methods, hint), settings),
   /** An object of further options. @param checkTogether checks the rules that involve several of them. */
-  nested: (table: AnyTable, hint: string, checkTogether?: (check: OptionChecker, options: object) => void) =>
+  nested: (table: AnyOptionTable, hint: string, checkTogether?: (check: OptionChecker, options: object) => void) =>
     option.custom((check, name, value) => {
       if (!check.object(name, value, hint)) return;
       checkOptions(table, value, check, `${name}.`);
@@ -64,24 +67,29 @@ export const option = {
 };
 
 /** A test for `option.satisfying`. Both bounds are inclusive. */
-export function between(min: number, max: number): (value: unknown) => boolean {
+export function numberRangePredicate(min: number, max: number): (value: unknown) => boolean {
   return (value) => typeof value === 'number' && value >= min && value <= max;
 }
 
-export function optionNames<Table extends AnyTable>(table: Table): readonly (keyof Table & string)[] {
+export function optionNames<Table extends AnyOptionTable>(table: Table): readonly (keyof Table & string)[] {
   return Object.keys(table);
 }
 
 /** Reports missing, unknown and invalid options. @param prefix the path of nested options, e.g. `redelivery.`. */
-export function checkOptions(table: AnyTable, options: object, check: OptionChecker, prefix = ''): void {
+export function checkOptions(table: AnyOptionTable, options: object, check: OptionChecker, prefix = ''): void {
   for (const [name, { required }] of Object.entries(table))
     if (required !== undefined) check.required(options, { [name]: required }, prefix);
   check.unknownOptions(options, optionNames(table), prefix);
-  checkValues(table, options, check, prefix);
+  checkKnownOptionValues(table, options, check, prefix);
 }
 
 /** Reports invalid values, and ignores properties that the table does not list. */
-export function checkValues(table: AnyTable, options: object, check: OptionChecker, prefix = ''): void {
+export function checkKnownOptionValues(
+  table: AnyOptionTable,
+  options: object,
+  check: OptionChecker,
+  prefix = '',
+): void {
   for (const [name, row] of Object.entries(table)) {
     const value = (options as Readonly<Record<string, unknown>>)[name];
     if (value !== undefined) row.check(check, prefix + name, value);
@@ -90,13 +98,15 @@ export function checkValues(table: AnyTable, options: object, check: OptionCheck
 
 /** Returns a value for every row of the table. */
 export function withDefaults<T, Table extends OptionTable<T>>(table: Table, options: T): WithDefaults<T, Table> {
-  const rows = Object.entries(table as AnyTable);
+  const rows = Object.entries(table as AnyOptionTable);
   const values = rows.map(([name, row]) => [name, options[name as keyof T] ?? row.default]);
   return Object.fromEntries(values) as WithDefaults<T, Table>;
 }
 
 /** The defaults of the rows that have one. */
-export function defaultsOf<Table extends AnyTable>(table: Table): { readonly [K in keyof Table]: Table[K]['default'] } {
+export function defaultsOf<Table extends AnyOptionTable>(
+  table: Table,
+): { readonly [K in keyof Table]: Table[K]['default'] } {
   const rows = Object.entries(table).filter(([, row]) => row.default !== undefined);
   return Object.fromEntries(rows.map(([name, row]) => [name, row.default])) as never;
 }

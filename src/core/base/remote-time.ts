@@ -9,19 +9,19 @@ interface LocalClock {
   elapsedMs(): number;
 }
 
-export class RemoteTime {
+export class RemoteClockEstimate {
   readonly #clock: LocalClock;
   /** The remote time minus the local monotonic time. */
-  #offsetMs: number;
+  #remoteMinusMonotonicMs: number;
 
   constructor(clock: LocalClock) {
     this.#clock = clock;
-    this.#offsetMs = clock.now() - clock.elapsedMs();
+    this.#remoteMinusMonotonicMs = clock.now() - clock.elapsedMs();
   }
 
   /** Epoch milliseconds. May decrease after `sync`. */
   now(): number {
-    return this.#clock.elapsedMs() + this.#offsetMs;
+    return this.#clock.elapsedMs() + this.#remoteMinusMonotonicMs;
   }
 
   /** How far the local clock is ahead, or behind if negative. Zero within the tolerance. */
@@ -35,6 +35,9 @@ export class RemoteTime {
     const sentMs = this.#clock.elapsedMs();
     const remoteMs = await read();
     if (!Number.isFinite(remoteMs)) throw new TypeError(`expected epoch milliseconds, got ${String(remoteMs)}`);
-    this.#offsetMs = Math.min(Math.max(this.#offsetMs, remoteMs - this.#clock.elapsedMs()), remoteMs - sentMs);
+    this.#remoteMinusMonotonicMs = Math.min(
+      Math.max(this.#remoteMinusMonotonicMs, remoteMs - this.#clock.elapsedMs()),
+      remoteMs - sentMs,
+    );
   }
 }

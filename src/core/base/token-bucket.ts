@@ -22,7 +22,7 @@ export class TokenBucket {
   }
 
   /** Returns the number of whole tokens. */
-  available(nowMs: number): number {
+  availableTokens(nowMs: number): number {
     this.#refill(nowMs);
     return Math.floor(this.#tokens + TOKEN_EPSILON);
   }

@@ -17,9 +17,9 @@ export class EntryIndex {
   /** The three numbers of each slot; NaN as the first marks a free one. */
   #keys = new Float64Array(INITIAL_CAPACITY * NUMBERS_PER_KEY).fill(NaN);
   /** Used slots: the next one in the same bucket. Free slots: the next free one. */
-  #nextSlot = new Int32Array(INITIAL_CAPACITY);
+  #nextSlotBySlot = new Int32Array(INITIAL_CAPACITY);
   /** First slot of each bucket. The length is a power of two, so masking the hash selects a bucket. */
-  #buckets = new Int32Array(INITIAL_CAPACITY).fill(NO_SLOT);
+  #firstSlotByBucket = new Int32Array(INITIAL_CAPACITY).fill(NO_SLOT);
   #firstFreeSlot = NO_SLOT;
   /** Slots from here on have never been used. */
   #firstUnusedSlot = 0;
@@ -36,8 +36,8 @@ export class EntryIndex {
 
   find(entry: EntryPosition): number {
     if (this.#size === 0) return NO_SLOT;
-    let slot = this.#buckets[this.#bucketOf(entry.ledgerId, entry.entryId, entry.partition)] as number;
-    while (slot !== NO_SLOT && !this.#slotHoldsEntry(slot, entry)) slot = this.#nextSlot[slot] as number;
+    let slot = this.#firstSlotByBucket[this.#bucketOf(entry.ledgerId, entry.entryId, entry.partition)] as number;
+    while (slot !== NO_SLOT && !this.#slotHoldsEntry(slot, entry)) slot = this.#nextSlotBySlot[slot] as number;
     return slot;
   }
 
@@ -48,22 +48,22 @@ export class EntryIndex {
     this.#keys[slot * NUMBERS_PER_KEY] = ledgerId;
     this.#keys[slot * NUMBERS_PER_KEY + 1] = entryId;
     this.#keys[slot * NUMBERS_PER_KEY + 2] = partition;
-    this.#link(slot);
+    this.#linkIntoBucket(slot);
     this.#size++;
     return slot;
   }
 
   /** Frees a slot that is in use. */
   remove(slot: number): void {
-    this.#unlink(slot);
+    this.#unlinkFromBucket(slot);
     this.#keys[slot * NUMBERS_PER_KEY] = NaN;
-    this.#nextSlot[slot] = this.#firstFreeSlot;
+    this.#nextSlotBySlot[slot] = this.#firstFreeSlot;
     this.#firstFreeSlot = slot;
     this.#size--;
   }
 
   /** The entry in a slot that is in use. */
-  position(slot: number): EntryPosition {
+  positionAt(slot: number): EntryPosition {
     const at = slot * NUMBERS_PER_KEY;
     return {
       ledgerId: this.#keys[at] as number,
@@ -93,7 +93,7 @@ export class EntryIndex {
   #allocateSlot(): number {
     const free = this.#firstFreeSlot;
     if (free !== NO_SLOT) {
-      this.#firstFreeSlot = this.#nextSlot[free] as number;
+      this.#firstFreeSlot = this.#nextSlotBySlot[free] as number;
       return free;
     }
     if (this.#firstUnusedSlot === this.#capacity) this.#grow();
@@ -101,7 +101,7 @@ export class EntryIndex {
   }
 
   #bucketOf(ledgerId: number, entryId: number, partition: number): number {
-    return hash(ledgerId, entryId, partition) & (this.#buckets.length - 1);
+    return hash(ledgerId, entryId, partition) & (this.#firstSlotByBucket.length - 1);
   }
 
   #bucketOfSlot(slot: number): number {
@@ -109,22 +109,22 @@ export class EntryIndex {
     return this.#bucketOf(this.#keys[at] as number, this.#keys[at + 1] as number, this.#keys[at + 2] as number);
   }
 
-  #link(slot: number): void {
+  #linkIntoBucket(slot: number): void {
     const bucket = this.#bucketOfSlot(slot);
-    this.#nextSlot[slot] = this.#buckets[bucket] as number;
-    this.#buckets[bucket] = slot;
+    this.#nextSlotBySlot[slot] = this.#firstSlotByBucket[bucket] as number;
+    this.#firstSlotByBucket[bucket] = slot;
   }
 
-  #unlink(slot: number): void {
+  #unlinkFromBucket(slot: number): void {
     const bucket = this.#bucketOfSlot(slot);
-    const after = this.#nextSlot[slot] as number;
-    let previous = this.#buckets[bucket] as number;
+    const after = this.#nextSlotBySlot[slot] as number;
+    let previous = this.#firstSlotByBucket[bucket] as number;
     if (previous === slot) {
-      this.#buckets[bucket] = after;
+      this.#firstSlotByBucket[bucket] = after;
       return;
     }
-    while (this.#nextSlot[previous] !== slot) previous = this.#nextSlot[previous] as number;
-    this.#nextSlot[previous] = after;
+    while (this.#nextSlotBySlot[previous] !== slot) previous = this.#nextSlotBySlot[previous] as number;
+    this.#nextSlotBySlot[previous] = after;
   }
 
   /** Called when every slot is in use. */
@@ -132,10 +132,10 @@ export class EntryIndex {
     const used = this.#capacity;
     this.#capacity = Math.ceil(used * GROWTH_FACTOR);
     this.#keys = copyInto(this.#keys, new Float64Array(this.#capacity * NUMBERS_PER_KEY).fill(NaN));
-    this.#nextSlot = copyInto(this.#nextSlot, new Int32Array(this.#capacity));
-    if (this.#capacity <= this.#buckets.length) return;
-    this.#buckets = new Int32Array(this.#buckets.length * 2).fill(NO_SLOT);
-    for (let slot = 0; slot < used; slot++) this.#link(slot);
+    this.#nextSlotBySlot = copyInto(this.#nextSlotBySlot, new Int32Array(this.#capacity));
+    if (this.#capacity <= this.#firstSlotByBucket.length) return;
+    this.#firstSlotByBucket = new Int32Array(this.#firstSlotByBucket.length * 2).fill(NO_SLOT);
+    for (let slot = 0; slot < used; slot++) this.#linkIntoBucket(slot);
   }
 }
 

@@ -48,6 +48,6 @@ export class EntryMap<V> {
 
   /** Positions and values at the time of the call, in no particular order. */
   entries(): (readonly [EntryPosition, V])[] {
-    return this.#index.slots().map((slot) => [this.#index.position(slot), this.#values[slot] as V] as const);
+    return this.#index.slots().map((slot) => [this.#index.positionAt(slot), this.#values[slot] as V] as const);
   }
 }

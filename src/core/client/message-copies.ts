@@ -8,21 +8,21 @@ import { SCHEMA_PROPERTY, hasAvroOffset, schemaIdentity, type SchemaInfo } from 
 import type { SchemaRegistry } from './writer-schemas.js';
 
 /** A subset of `Publisher`, because core must not import ports. */
-interface CopyProducer {
+interface MessageCopyProducer {
   nextSequenceId(): number;
   publish(message: EncodedMessage, sequenceId: number): Promise<unknown>;
   close(): Promise<void>;
 }
 
-interface CopyRequest extends ProducerOptions {
+interface MessageCopyProducerOptions extends ProducerOptions {
   readonly schema: SchemaInfo | undefined;
   readonly initialSubscription: string | undefined;
   readonly chunking: true;
 }
 
 /** A subset of `Transport`. */
-export interface CopyTransport extends SchemaRegistry {
-  publisher(topic: string, request: CopyRequest): Promise<CopyProducer>;
+export interface MessageCopyTransport extends SchemaRegistry {
+  publisher(topic: string, request: MessageCopyProducerOptions): Promise<MessageCopyProducer>;
 }
 
 /** A retry or dead letter topic, which must store a copy even if it rejects the schema. */
@@ -33,7 +33,7 @@ interface RetryOrDeadLetterTopic {
   readonly newProducerName?: (() => string) | undefined;
 }
 
-export function copyOf(
+export function copyMessageWithContent(
   original: EncodedMessage,
   content: EncodedPayload,
   properties: MessageProperties,
@@ -76,12 +76,12 @@ export async function withSchemaFallback<T>(
 }
 
 /** Owns the producers for copies that are published outside a runtime. */
-export class CopyPublisher {
-  readonly #transport: CopyTransport;
+export class MessageCopyPublisher {
+  readonly #transport: MessageCopyTransport;
   /** Includes schema rejections, so that each copy does not ask the broker again. */
-  readonly #producers: Map<string, Promise<CopyProducer>> = new Map();
+  readonly #producers: Map<string, Promise<MessageCopyProducer>> = new Map();
 
-  constructor(transport: CopyTransport) {
+  constructor(transport: MessageCopyTransport) {
     this.#transport = transport;
   }
 
@@ -89,7 +89,7 @@ export class CopyPublisher {
    * Opens the producer, and returns a function that publishes the copy and waits for its receipt.
    * @param letterTopic undefined for a source topic, whose consumers rely on the schema.
    */
-  async prepare(
+  async preparePublish(
     topic: string,
     copy: EncodedMessage,
     letterTopic?: RetryOrDeadLetterTopic,
@@ -97,10 +97,10 @@ export class CopyPublisher {
     const initialSubscription = letterTopic?.subscription;
     const named = (): ProducerOptions =>
       letterTopic?.newProducerName ? { producerName: letterTopic.newProducerName() } : {};
-    const used = new Map<string, Promise<CopyProducer>>();
+    const used = new Map<string, Promise<MessageCopyProducer>>();
     // The broker may have closed a producer permanently, or may accept the schema later.
     const discardProducers = (error: unknown): never => {
-      for (const [key, opening] of used) if (this.#producers.get(key) === opening) void this.#close(key);
+      for (const [key, opening] of used) if (this.#producers.get(key) === opening) void this.#closeProducer(key);
       throw error;
     };
     const open = async (message: EncodedMessage): Promise<() => Promise<unknown>> => {
@@ -118,11 +118,11 @@ export class CopyPublisher {
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.#producers.keys()].map((key) => this.#close(key)));
+    await Promise.all([...this.#producers.keys()].map((key) => this.#closeProducer(key)));
   }
 
-  /** Never rejects. A failure to open was already reported by `prepare`. */
-  async #close(key: string): Promise<void> {
+  /** Never rejects. A failure to open was already reported by `preparePublish`. */
+  async #closeProducer(key: string): Promise<void> {
     const opening = this.#producers.get(key);
     this.#producers.delete(key);
     await opening?.then((publisher) => publisher.close()).catch(() => undefined);

@@ -78,7 +78,7 @@ export class ReceiveQueue {
 }
 
 /** Validates the signal passed to `receive`. Accepts any AbortSignal-like object. */
-export function signalProblem(signal: unknown): PulseworkError | undefined {
+export function invalidAbortSignalError(signal: unknown): PulseworkError | undefined {
   if (typeof signal === 'object' && signal !== null && 'aborted' in signal) return undefined;
   return new PulseworkError('CONFIGURATION_INVALID', `receive needs an AbortSignal, got ${describeValue(signal)}`);
 }

@@ -8,7 +8,7 @@ export type WriterSchema = SchemaInfo | undefined | 'deleted';
 
 interface TopicSchemaCache {
   readonly connectionGeneration: number;
-  readonly versions: Map<string, WriterSchema | Promise<WriterSchema>>;
+  readonly schemaByVersion: Map<string, WriterSchema | Promise<WriterSchema>>;
 }
 
 /** Bounds the cache of a pattern subscription whose topics come and go. */
@@ -29,13 +29,13 @@ export class WriterSchemas {
   }
 
   /** Returns a promise only if the schema is not cached. A failed lookup rejects and is not cached. */
-  of(message: ReceivedMessage): WriterSchema | Promise<WriterSchema> {
+  schemaOfMessage(message: ReceivedMessage): WriterSchema | Promise<WriterSchema> {
     const { id, schema, schemaVersion: version, properties } = message;
     if (message.unreadable !== undefined) return undefined;
     const original = properties[SCHEMA_PROPERTY];
     if (original !== undefined) return parseSchema(original);
     if (schema !== undefined || version === undefined) return schema;
-    const versions = this.#versionsOf(message);
+    const versions = this.#schemaCacheFor(message);
     const known = versions.get(version);
     if (known !== undefined) return known;
     const lookup = this.#registry.schemaOf?.(withoutPartition(id.topic), version).then((found) => found ?? 'deleted');
@@ -48,13 +48,13 @@ export class WriterSchemas {
   }
 
   /** A reconnect empties the cache, because a topic that is deleted and created again reuses version numbers. */
-  #versionsOf({ id: { topic }, connection }: ReceivedMessage): TopicSchemaCache['versions'] {
+  #schemaCacheFor({ id: { topic }, connection }: ReceivedMessage): TopicSchemaCache['schemaByVersion'] {
     let known = this.#cacheByTopic.get(topic);
     if (known?.connectionGeneration !== connection) {
       if (this.#cacheByTopic.size >= MAX_CACHED_TOPICS) this.#cacheByTopic.clear();
-      this.#cacheByTopic.set(topic, (known = { connectionGeneration: connection, versions: new Map() }));
+      this.#cacheByTopic.set(topic, (known = { connectionGeneration: connection, schemaByVersion: new Map() }));
     }
-    return known.versions;
+    return known.schemaByVersion;
   }
 }
 

@@ -9,12 +9,12 @@ export class CircuitBreaker {
   readonly #policy: DeliveryPausePolicy;
   #state: CircuitState = 'closed';
   /** Ring buffer of recent results; true is a failure. */
-  #results: boolean[] = [];
+  #recentFailureFlags: boolean[] = [];
   /** Index of the oldest result once the buffer is full. */
   #oldestResultIndex = 0;
   #failureCount = 0;
-  #delayMs = 0;
-  #openCount = 0;
+  #openDurationMs = 0;
+  #timesOpened = 0;
 
   constructor(policy: DeliveryPausePolicy) {
     this.#policy = policy;
@@ -25,31 +25,31 @@ export class CircuitBreaker {
   }
 
   /** Length of the current pause, or of the last one when half-open. 0 when closed. */
-  get delayMs(): number {
-    return this.#delayMs;
+  get openDurationMs(): number {
+    return this.#openDurationMs;
   }
 
   /** How often it has opened. */
-  get openCount(): number {
-    return this.#openCount;
+  get timesOpened(): number {
+    return this.#timesOpened;
   }
 
   /** Results recorded in the current state, up to the window size. */
   get resultCount(): number {
-    return this.#results.length;
+    return this.#recentFailureFlags.length;
   }
 
   /** Results that are missing before the window is full. */
-  get missingResultCount(): number {
-    return this.#policy.windowSize - this.#results.length;
+  get resultsUntilWindowFull(): number {
+    return this.#policy.windowSize - this.#recentFailureFlags.length;
   }
 
   /** Records a result. Results that arrive while the breaker is open are stale and ignored. */
-  add(failed: boolean): void {
+  recordResult(failed: boolean): void {
     if (this.#state === 'open') return;
-    this.#record(failed);
-    if (this.missingResultCount > 0) return;
-    if (this.#state === 'half-open') this.evaluateTrial();
+    this.#addResultToWindow(failed);
+    if (this.resultsUntilWindowFull > 0) return;
+    if (this.#state === 'half-open') this.evaluateHalfOpenResults();
     else if (this.#exceedsFailureRatio()) this.#open(this.#policy.initialDelayMs);
   }
 
@@ -60,39 +60,39 @@ export class CircuitBreaker {
   }
 
   /** Closes or reopens a half-open breaker using the results so far. Does nothing without results. */
-  evaluateTrial(): void {
+  evaluateHalfOpenResults(): void {
     if (this.#state !== 'half-open' || this.resultCount === 0) return;
     const { multiplier, maxDelayMs } = this.#policy;
-    if (this.#exceedsFailureRatio()) return this.#open(Math.min(this.#delayMs * multiplier, maxDelayMs));
+    if (this.#exceedsFailureRatio()) return this.#open(Math.min(this.#openDurationMs * multiplier, maxDelayMs));
     this.#state = 'closed';
-    this.#delayMs = 0;
+    this.#openDurationMs = 0;
     this.#clear();
   }
 
   #open(delayMs: number): void {
     this.#state = 'open';
-    this.#openCount++;
-    this.#delayMs = delayMs;
+    this.#timesOpened++;
+    this.#openDurationMs = delayMs;
     this.#clear();
   }
 
   #exceedsFailureRatio(): boolean {
-    return this.#failureCount / this.#results.length >= this.#policy.failureRatio;
+    return this.#failureCount / this.#recentFailureFlags.length >= this.#policy.failureRatio;
   }
 
-  #record(failed: boolean): void {
+  #addResultToWindow(failed: boolean): void {
     if (failed) this.#failureCount++;
-    if (this.missingResultCount > 0) {
-      this.#results.push(failed);
+    if (this.resultsUntilWindowFull > 0) {
+      this.#recentFailureFlags.push(failed);
       return;
     }
-    if (this.#results[this.#oldestResultIndex] === true) this.#failureCount--;
-    this.#results[this.#oldestResultIndex] = failed;
+    if (this.#recentFailureFlags[this.#oldestResultIndex] === true) this.#failureCount--;
+    this.#recentFailureFlags[this.#oldestResultIndex] = failed;
     this.#oldestResultIndex = (this.#oldestResultIndex + 1) % this.#policy.windowSize;
   }
 
   #clear(): void {
-    this.#results = [];
+    this.#recentFailureFlags = [];
     this.#oldestResultIndex = 0;
     this.#failureCount = 0;
   }

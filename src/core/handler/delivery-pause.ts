@@ -1,5 +1,11 @@
 // Options of the circuit breaker that pauses delivery when most messages fail.
-import { between, option, withDefaults, type OptionTable, type WithDefaults } from '../base/option-table.js';
+import {
+  numberRangePredicate,
+  option,
+  withDefaults,
+  type OptionTable,
+  type WithDefaults,
+} from '../base/option-table.js';
 import { minutes, seconds } from '../base/options.js';
 
 /** Circuit breaker options. The defaults follow the Pulsar proposal for a delivery pause on nacks. */
@@ -18,8 +24,8 @@ export interface DeliveryPauseOptions {
 
 export const DELIVERY_PAUSE_OPTIONS = {
   windowSize: option.positiveInteger({ default: 100 }),
-  failureRatio: option.satisfying('above 0 and at most 1', between(Number.MIN_VALUE, 1), { default: 1 }),
-  multiplier: option.satisfying('a number of 1 or more', between(1, Number.MAX_VALUE), { default: 2 }),
+  failureRatio: option.satisfying('above 0 and at most 1', numberRangePredicate(Number.MIN_VALUE, 1), { default: 1 }),
+  multiplier: option.satisfying('a number of 1 or more', numberRangePredicate(1, Number.MAX_VALUE), { default: 2 }),
   initialDelayMs: option.durationMs({ minMs: 1, default: seconds(1) }),
   maxDelayMs: option.durationMs({ minMs: 1, default: minutes(1) }),
 } satisfies OptionTable<DeliveryPauseOptions>;

@@ -1,6 +1,6 @@
 // Options that limit one key's or tenant's use of a handler.
 import type { Delivery } from './delivery.js';
-import { between, option, type OptionTable } from '../base/option-table.js';
+import { numberRangePredicate, option, type OptionTable } from '../base/option-table.js';
 
 /** The fields available before decoding. For a retry letter, they describe the original message. */
 export type FairnessMessage = Pick<Delivery, 'topic' | 'key' | 'orderingKey' | 'properties'>;
@@ -26,7 +26,7 @@ export interface FairnessOptions {
 export const FAIRNESS_OPTIONS = {
   by: option.function({ hint: '({ properties }) => properties.tenant' }),
   maxConcurrent: option.positiveInteger(),
-  ratePerSecond: option.satisfying('a finite number above 0', between(Number.MIN_VALUE, Number.MAX_VALUE)),
+  ratePerSecond: option.satisfying('a finite number above 0', numberRangePredicate(Number.MIN_VALUE, Number.MAX_VALUE)),
 } satisfies OptionTable<FairnessOptions>;
 
 export const fairnessOption = option.nested(

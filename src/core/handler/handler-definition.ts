@@ -8,7 +8,7 @@ import type { DeadLetterCause } from '../outcome/failure-report.js';
 import type { Delivery } from './delivery.js';
 import type { DeliveryPauseOptions } from './delivery-pause.js';
 import type { FairnessOptions } from './fairness.js';
-import type { NoOutcome, TypeCheckResult } from './method-checks.js';
+import type { MissingOutcomeMessage, TypeCheckResult } from './method-checks.js';
 import type { EncodedMessage } from '../message/message.js';
 import type { ErrorRule, Outcome } from '../outcome/outcome.js';
 import type { Redact } from '../outcome/redaction.js';
@@ -285,12 +285,12 @@ interface SingleHandlerOptions<S extends Source, P> extends Omit<HandlerDefiniti
   readonly handle: HandlerFunction<P> | (() => Promise<BatchOutcome>);
 }
 
-type HandleOf<P, Batch> = Batch extends BatchOptions ? BatchHandlerFunction<P> : HandlerFunction<P>;
-type CheckedHandle<Handle, Expected extends (...args: never[]) => unknown> = unknown extends Handle
+type HandlerFunctionFor<P, Batch> = Batch extends BatchOptions ? BatchHandlerFunction<P> : HandlerFunction<P>;
+type TypeCheckedHandlerFunction<Handle, Expected extends (...args: never[]) => unknown> = unknown extends Handle
   ? Expected
   : Handle extends Expected
     ? Handle
-    : TypeCheckResult<Handle, Expected, NoOutcome, never>['type'];
+    : TypeCheckResult<Handle, Expected, MissingOutcomeMessage, never>['type'];
 
 interface AnyHandlerOptions<S extends Source, T, Schema, Batch, Handle> extends Omit<
   HandlerDefinitionOptions<S, never>,
@@ -300,9 +300,12 @@ interface AnyHandlerOptions<S extends Source, T, Schema, Batch, Handle> extends 
   readonly codec?: Codec<T> | undefined;
   // The first branch lets the compiler infer `Batch`, and the second rejects unknown limits.
   readonly batch?: (Batch extends undefined ? Batch : BatchOptions) | undefined;
-  readonly handle: CheckedHandle<
+  readonly handle: TypeCheckedHandlerFunction<
     Handle,
-    HandleOf<Schema extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<Schema> : PayloadOf<S, NoInfer<T>>, Batch>
+    HandlerFunctionFor<
+      Schema extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<Schema> : PayloadOf<S, NoInfer<T>>,
+      Batch
+    >
   >;
 }
 

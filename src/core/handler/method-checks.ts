@@ -12,17 +12,17 @@ type AnyFunction = (...args: never[]) => unknown;
 /** Has `type: IfValid` if `Given` is an `Expected`. An index into it accepts generic code that cannot be checked yet. */
 export type TypeCheckResult<Given, Expected extends AnyFunction, WrongResult, IfValid> = Given extends Expected
   ? { readonly type: IfValid }
-  : Given extends AcceptsArguments<Expected>
+  : Given extends FunctionWithSameArguments<Expected>
     ? { readonly type: WrongResult }
     : Given extends AnyFunction
       ? { readonly type: ParameterMustAccept<Parameters<Expected>[0]> }
       : { readonly type: 'expected a method or function' };
 
-type AcceptsArguments<Expected> = Expected extends (...args: infer Args) => unknown
+type FunctionWithSameArguments<Expected> = Expected extends (...args: infer Args) => unknown
   ? (...args: Args) => unknown
   : never;
 
-export type NoOutcome = 'a handler must return an outcome on every path, such as success()';
+export type MissingOutcomeMessage = 'a handler must return an outcome on every path, such as success()';
 
 /** The second argument of a method decorator: the name with `experimentalDecorators`, otherwise the context. */
 type PublicMethod = string | symbol | { readonly kind: 'method'; readonly static: false; readonly private: false };
@@ -31,12 +31,15 @@ type PublicMethod = string | symbol | { readonly kind: 'method'; readonly static
  * Decorates a public instance method, in both decorator modes. It is one signature, because overloads hide the cause.
  * @advanced
  */
-export type CheckedDecorator<Expected extends AnyFunction, WrongResult = NoOutcome> = <Target, Method = Target>(
+export type CheckedDecorator<Expected extends AnyFunction, WrongResult = MissingOutcomeMessage> = <
+  Target,
+  Method = Target,
+>(
   target: Target,
-  name: TypeCheckResult<Method, Expected, WrongResult, InstanceOnly<Target>['type']>['type'],
+  name: TypeCheckResult<Method, Expected, WrongResult, NonStaticMethodCheck<Target>['type']>['type'],
   descriptor?: { readonly value?: Method },
 ) => void;
 
-type InstanceOnly<Target> = Target extends abstract new (...args: never[]) => unknown
+type NonStaticMethodCheck<Target> = Target extends abstract new (...args: never[]) => unknown
   ? { readonly type: 'the method must not be static' }
   : { readonly type: PublicMethod };

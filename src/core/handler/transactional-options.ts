@@ -31,13 +31,13 @@ export const TRANSACTIONAL_OPTIONS = {
   group: option.boolean({ default: false }),
 } satisfies OptionTable<TransactionalOptions>;
 
-export const DEFAULT_TRANSACTIONAL = defaultsOf(TRANSACTIONAL_OPTIONS);
-export type TransactionalPlan = WithDefaults<TransactionalOptions, typeof TRANSACTIONAL_OPTIONS>;
+export const DEFAULT_TRANSACTIONAL_OPTIONS = defaultsOf(TRANSACTIONAL_OPTIONS);
+export type ResolvedTransactionalOptions = WithDefaults<TransactionalOptions, typeof TRANSACTIONAL_OPTIONS>;
 
 /** Returns undefined if transactions are disabled. */
-export function resolveTransactional(value: boolean | TransactionalOptions): TransactionalPlan | undefined {
+export function resolveTransactional(value: boolean | TransactionalOptions): ResolvedTransactionalOptions | undefined {
   if (typeof value === 'object') return withDefaults(TRANSACTIONAL_OPTIONS, value);
-  return value ? DEFAULT_TRANSACTIONAL : undefined;
+  return value ? DEFAULT_TRANSACTIONAL_OPTIONS : undefined;
 }
 
 export const transactionalOption = option.custom(

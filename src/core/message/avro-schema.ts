@@ -132,7 +132,7 @@ function shortName(name: string): string {
   return name.slice(name.lastIndexOf('.') + 1);
 }
 
-const PROMOTIONS: Readonly<Record<string, readonly string[]>> = {
+const TYPE_PROMOTIONS: Readonly<Record<string, readonly string[]>> = {
   int: ['long', 'float', 'double'],
   long: ['float', 'double'],
   float: ['double'],
@@ -140,13 +140,13 @@ const PROMOTIONS: Readonly<Record<string, readonly string[]>> = {
   bytes: ['string'],
 };
 
-export function branchesOf(type: AvroType): readonly AvroType[] {
+export function unionBranchesOf(type: AvroType): readonly AvroType[] {
   return type.type === 'union' ? type.branches : [type];
 }
 
 /** The type or union branch of `reader` that reads a value of `writer`, which is not a union. */
 export function matchingReaderType(writer: AvroType, reader: AvroType): AvroType | undefined {
-  const branches = branchesOf(reader);
+  const branches = unionBranchesOf(reader);
   const alike = branches.filter(({ type }) => type === writer.type);
   // Outside a union, Java ignores type names too.
   if (reader.type !== 'union' && alike.length === 1) return reader;
@@ -154,7 +154,7 @@ export function matchingReaderType(writer: AvroType, reader: AvroType): AvroType
     alike.find(({ name }) => name === writer.name) ??
     alike.find(({ aliases = [] }) => aliases.some((alias) => [writer.name, shortName(writer.name)].includes(alias))) ??
     alike.find(({ name }) => shortName(name) === shortName(writer.name)) ??
-    branches.find(({ type }) => PROMOTIONS[writer.type]?.includes(type))
+    branches.find(({ type }) => TYPE_PROMOTIONS[writer.type]?.includes(type))
   );
 }
 
@@ -165,7 +165,7 @@ export function writerFieldIndex({ fields }: AvroRecord, { name, aliases }: Avro
 }
 
 /** The reasons why `reader` cannot read every value of `writer`. */
-export function resolutionProblems(writer: AvroType, reader: AvroType): string[] {
+export function schemaResolutionProblems(writer: AvroType, reader: AvroType): string[] {
   const visited = new Set<string>();
   const ofRecord = (from: AvroRecord, to: AvroRecord, path: string): string[] => {
     if (visited.has(`${from.name} ${to.name}`)) return [];

@@ -80,7 +80,7 @@ export const bytesCodec: Codec<Uint8Array> = {
 };
 
 /** Like `codec.encode`, but JSON is written to Node's buffer pool, which is three times faster than a new buffer. */
-export function encodePooled(codec: Codec, value: unknown): Uint8Array {
+export function encodeIntoPooledBuffer(codec: Codec, value: unknown): Uint8Array {
   if (codec !== jsonCodec) return codec.encode(value);
   const { buffer, byteOffset, length } = Buffer.from(stringifyJson(value));
   return new Uint8Array(buffer, byteOffset, length);

@@ -1,5 +1,5 @@
 // Pulsar consumer settings of a handler, and their validation.
-import { checkValues, option, optionNames, type OptionTable } from '../base/option-table.js';
+import { checkKnownOptionValues, option, optionNames, type OptionTable } from '../base/option-table.js';
 import type { OptionChecker } from '../base/options.js';
 
 export interface ConsumerOptions {
@@ -47,7 +47,7 @@ export function checkConsumerFields(
     check.problem(`"${prefix}readCompacted" requires the type "exclusive" or "failover"`);
   if (options.stickyRanges !== undefined && type !== 'key-shared')
     check.problem(`"${prefix}stickyRanges" requires the type "key-shared"`);
-  checkValues(CONSUMER_OPTIONS, options, check, prefix);
+  checkKnownOptionValues(CONSUMER_OPTIONS, options, check, prefix);
 }
 
 function areDisjointRanges(ranges: unknown): boolean {

@@ -3,15 +3,15 @@
 import { boostHash } from './boost-hash.js';
 import type { MessageKey } from './message.js';
 
-export const KEY_HASHES = { java: javaStringHash, murmur3, boost: boostHash } as const;
-export type KeyHash = keyof typeof KEY_HASHES;
+export const KEY_HASH_FUNCTIONS = { java: javaStringHash, murmur3, boost: boostHash } as const;
+export type KeyHashFunctionName = keyof typeof KEY_HASH_FUNCTIONS;
 
 const encoder = new TextEncoder();
 /** Reused for short keys to avoid an allocation per message. Valid within one call only. */
 const scratchBuffer = new Uint8Array(1024);
 
 /** Binary keys are sent as base64, and producers hash that string to choose the partition. */
-export function keyText(key: MessageKey): string {
+export function keyToStringOrBase64(key: MessageKey): string {
   return typeof key === 'string' ? key : Buffer.from(key.buffer, key.byteOffset, key.length).toString('base64');
 }
 

@@ -1,5 +1,5 @@
 // The layout of Pulsar's KeyValue schemas and inline payloads.
-import { definitionBytes, definitionText, type SchemaInfo } from './schema-info.js';
+import { encodeSchemaDefinition, decodeSchemaDefinition, type SchemaInfo } from './schema-info.js';
 
 export interface KeyValueSchemas {
   readonly key: SchemaInfo;
@@ -42,7 +42,10 @@ export function keyValueSchema({ key, value, isSeparated }: KeyValueSchemas): Sc
     properties[`${side}.schema.type`] = schema.type.toUpperCase().replaceAll('-', '_');
     properties[`${side}.schema.properties`] = JSON.stringify(schema.properties ?? {});
   }
-  const definition = definitionText('key-value', encodeKeyValuePair(definitionBytes(key), definitionBytes(value)));
+  const definition = decodeSchemaDefinition(
+    'key-value',
+    encodeKeyValuePair(encodeSchemaDefinition(key), encodeSchemaDefinition(value)),
+  );
   return { type: 'key-value', definition, properties };
 }
 
@@ -54,11 +57,11 @@ export function splitKeyValueSchema(schema: SchemaInfo): KeyValueSchemas {
     const own = properties[`${side}.schema.properties`] ?? '';
     return {
       type,
-      definition: bytes === null ? '' : definitionText(type, bytes),
+      definition: bytes === null ? '' : decodeSchemaDefinition(type, bytes),
       properties: own.startsWith('{') ? (JSON.parse(own) as Record<string, string>) : {},
     };
   };
-  const [key, value] = decodeKeyValuePair(definitionBytes(schema));
+  const [key, value] = decodeKeyValuePair(encodeSchemaDefinition(schema));
   const isSeparated = properties['kv.encoding.type'] === 'SEPARATED';
   return { key: part('key', key), value: part('value', value), isSeparated };
 }

@@ -5,24 +5,24 @@ import { isValidProperties, propertyProblems } from './properties.js';
 import { sequenceIdProblem } from './sequence-id.js';
 
 /** Returns an error for an invalid message or sequence id. Runs on every publish, so the valid case is fast. */
-export function publishProblem(message: unknown, sequenceId: unknown): ConfigurationError | undefined {
+export function invalidPublishError(message: unknown, sequenceId: unknown): ConfigurationError | undefined {
   const wrongId = sequenceIdProblem(sequenceId);
   if (wrongId === undefined && isMessage(message)) return undefined;
-  const problems = problemsOf(message);
+  const problems = listMessageProblems(message);
   if (wrongId !== undefined) problems.push(wrongId);
   return new ConfigurationError(problems);
 }
 
-/** Like `publishProblem`, for a message without its own sequence id. */
-export function messageProblem(message: unknown): ConfigurationError | undefined {
-  return isMessage(message) ? undefined : new ConfigurationError(problemsOf(message));
+/** Like `invalidPublishError`, for a message without its own sequence id. */
+export function invalidMessageError(message: unknown): ConfigurationError | undefined {
+  return isMessage(message) ? undefined : new ConfigurationError(listMessageProblems(message));
 }
 
-type Fields = Readonly<Record<string, unknown>>;
+type UncheckedMessageFields = Readonly<Record<string, unknown>>;
 
 function isMessage(message: unknown): boolean {
   if (typeof message !== 'object' || message === null) return false;
-  const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message as Fields;
+  const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message as UncheckedMessageFields;
   return (
     (payload === null || isBytes(payload)) &&
     isKey(key) &&
@@ -33,13 +33,13 @@ function isMessage(message: unknown): boolean {
   );
 }
 
-function problemsOf(message: unknown): string[] {
-  if (typeof message === 'object' && message !== null) return fieldProblems(message);
+function listMessageProblems(message: unknown): string[] {
+  if (typeof message === 'object' && message !== null) return listFieldProblems(message);
   return [`a message must be an object with "payload" and "properties", got ${describeValueType(message)}`];
 }
 
-function fieldProblems(message: object): string[] {
-  const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message as Fields;
+function listFieldProblems(message: object): string[] {
+  const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message as UncheckedMessageFields;
   const problems: string[] = [];
   if (payload !== null && !isBytes(payload)) {
     problems.push(`"payload" must be bytes (Uint8Array) or null, got ${describeValueType(payload)}`);

@@ -80,7 +80,7 @@ export function checkMessageIdList(ids: readonly MessageId[]): void {
 }
 
 /** Formats ledger, entry and batch index as a fixed-width string that sorts in order within a partition. */
-export function sortablePosition({ ledgerId, entryId, batchIndex }: MessageId): string {
+export function formatSortablePosition({ ledgerId, entryId, batchIndex }: MessageId): string {
   return `${padDigits(ledgerId, 16)}-${padDigits(entryId, 16)}-${padDigits(batchIndex + 1, 8)}`;
 }
 

@@ -2,7 +2,10 @@
 import type { EncodedMessage, MessageKey } from './message.js';
 
 /** Returns the ordering key, else the key, else undefined. An empty key counts as a key. */
-export function orderKeyOf({ orderingKey, key }: Pick<EncodedMessage, 'orderingKey' | 'key'>): string | undefined {
+export function effectiveOrderingKey({
+  orderingKey,
+  key,
+}: Pick<EncodedMessage, 'orderingKey' | 'key'>): string | undefined {
   const given = orderingKey ?? key;
   return given === undefined ? undefined : toByteString(given);
 }

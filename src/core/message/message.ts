@@ -64,7 +64,7 @@ export interface ReceivedMessage extends EncodedMessage {
 }
 
 /** A copy of a received message to publish again, with other properties. */
-export function republishedMessage(message: ReceivedMessage, properties: MessageProperties): EncodedMessage {
+export function copyForRepublish(message: ReceivedMessage, properties: MessageProperties): EncodedMessage {
   const { payload, key, orderingKey, eventTimeMs, producer } = message;
   return { payload, key, orderingKey, eventTimeMs, properties, ...(producer && { producer }) };
 }

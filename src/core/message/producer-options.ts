@@ -1,6 +1,6 @@
 // Producer settings of a topic. They are plain data, so that a stored message can keep them until it is published.
 import {
-  checkValues,
+  checkKnownOptionValues,
   option,
   optionNames,
   withDefaults,
@@ -88,13 +88,13 @@ export const producerOption = option.nested(
 
 /** Validates the known fields except `chunking`, whose rules depend on the topic. */
 export function checkProducerFields(options: object, check: OptionChecker): void {
-  checkValues(PRODUCER_OPTIONS, { ...options, chunking: undefined }, check);
+  checkKnownOptionValues(PRODUCER_OPTIONS, { ...options, chunking: undefined }, check);
 }
 
 export function checkBatching(name: string, batching: unknown, check: OptionChecker): void {
   if (batching === undefined || !check.object(name, batching)) return;
   check.unknownOptions(batching, optionNames(BATCHING_OPTIONS));
-  checkValues(BATCHING_OPTIONS, batching, check, `${name}.`);
+  checkKnownOptionValues(BATCHING_OPTIONS, batching, check, `${name}.`);
 }
 
 export type ResolvedBatching = WithDefaults<ProducerBatching, typeof BATCHING_OPTIONS>;

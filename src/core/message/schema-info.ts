@@ -19,16 +19,16 @@ export function schemaIdentity(schema: SchemaInfo): string {
 }
 
 /** The definition as it is sent to a broker. */
-export function definitionBytes({ type, definition }: SchemaInfo): Buffer {
-  return Buffer.from(definition, encodingOf(type));
+export function encodeSchemaDefinition({ type, definition }: SchemaInfo): Buffer {
+  return Buffer.from(definition, definitionEncodingOf(type));
 }
 
-/** The inverse of `definitionBytes`. */
-export function definitionText(type: string, bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString(encodingOf(type));
+/** The inverse of `encodeSchemaDefinition`. */
+export function decodeSchemaDefinition(type: string, bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString(definitionEncodingOf(type));
 }
 
-function encodingOf(type: string): BufferEncoding {
+function definitionEncodingOf(type: string): BufferEncoding {
   return type === 'key-value' ? 'base64' : 'utf8';
 }
 

@@ -11,7 +11,7 @@ const DOMAINS = ['persistent', 'non-persistent', 'topic'];
 /** `-partition-0`, `-partition-12`; not `-partition-01` or `-partition--1`. */
 const PARTITION_SUFFIX = /-partition-(0|[1-9]\d*)$/;
 /** A segment in a message id: its topic's name and `/0000-7fff-3`. A `segment://` name is a topic of its own. */
-const SEGMENT_PART = /^((?:topic|persistent):\/\/[^/]+\/[^/]+\/[^/]+)\/[\da-f]{4}-[\da-f]{4}-\d+$/;
+const SEGMENT_SUFFIXED_NAME_PATTERN = /^((?:topic|persistent):\/\/[^/]+\/[^/]+\/[^/]+)\/[\da-f]{4}-[\da-f]{4}-\d+$/;
 
 /**
  * The full name `persistent://tenant/namespace/topic` of a topic (`t` and `tenant/ns/t` are short forms).
@@ -21,15 +21,15 @@ const SEGMENT_PART = /^((?:topic|persistent):\/\/[^/]+\/[^/]+\/[^/]+)\/[\da-f]{4
 export function fullTopicName(name: string, namespace: string = DEFAULT_NAMESPACE): string {
   const [domain, path] = splitDomain(name);
   const parts = path.split('/');
-  if (parts.some((part) => part.trim() === '')) throw invalidName(name, 'no part of it may be empty');
+  if (parts.some((part) => part.trim() === '')) throw invalidTopicNameError(name, 'no part of it may be empty');
   if (domain === 'topic' && (parts.length !== 3 || PARTITION_SUFFIX.test(path)))
-    throw invalidName(
+    throw invalidTopicNameError(
       name,
       'name a scalable topic as "topic://tenant/namespace/topic", without a partition or segment',
     );
   if (parts.length === 3) return `${domain}://${path}`;
   if (parts.length === 1 && !name.includes('://')) return `persistent://${namespace}/${path}`;
-  throw invalidName(name, 'use "topic", "tenant/namespace/topic" or "persistent://tenant/namespace/topic"');
+  throw invalidTopicNameError(name, 'use "topic", "tenant/namespace/topic" or "persistent://tenant/namespace/topic"');
 }
 
 /** Like `fullTopicName`, but also accepts `segment://` names, which only the embedded broker serves. */
@@ -51,7 +51,7 @@ export function partitionOf(topic: string): number {
 
 /** The topic that a partition, or a segment of a scalable topic, belongs to. */
 export function withoutPartition(topic: string): string {
-  return SEGMENT_PART.exec(topic)?.[1] ?? topic.replace(PARTITION_SUFFIX, '');
+  return SEGMENT_SUFFIXED_NAME_PATTERN.exec(topic)?.[1] ?? topic.replace(PARTITION_SUFFIX, '');
 }
 
 /** Whether a full name has the domain of Pulsar 5's scalable topics. */
@@ -60,8 +60,8 @@ export function isScalableTopic(topic: string): boolean {
 }
 
 /** Whether the topic of a message id is a segment. A migrated topic has segments under its classic name too. */
-export function isSegmentPart(topic: string): boolean {
-  return SEGMENT_PART.test(topic);
+export function hasSegmentSuffix(topic: string): boolean {
+  return SEGMENT_SUFFIXED_NAME_PATTERN.test(topic);
 }
 
 /** Replaces the domain of a full name. */
@@ -103,16 +103,19 @@ function retryAndDlqTopicPrefix(topic: TopicOrName): string {
 }
 
 function splitDomain(name: string): [domain: string, path: string] {
-  if (typeof (name as unknown) !== 'string') throw invalidName(name, 'it must be a string');
+  if (typeof (name as unknown) !== 'string') throw invalidTopicNameError(name, 'it must be a string');
   const at = name.indexOf('://');
   if (at < 0) return ['persistent', name];
   const domain = name.slice(0, at);
   if (isSegmentTopic(name))
-    throw invalidName(name, 'only the embedded broker supports segment topics; on Pulsar 5, use the "topic://" name');
-  if (!DOMAINS.includes(domain)) throw invalidName(name, `the domain must be one of ${DOMAINS.join(', ')}`);
+    throw invalidTopicNameError(
+      name,
+      'only the embedded broker supports segment topics; on Pulsar 5, use the "topic://" name',
+    );
+  if (!DOMAINS.includes(domain)) throw invalidTopicNameError(name, `the domain must be one of ${DOMAINS.join(', ')}`);
   return [domain, name.slice(at + 3)];
 }
 
-function invalidName(name: unknown, rule: string): PulseworkError {
+function invalidTopicNameError(name: unknown, rule: string): PulseworkError {
   return new PulseworkError('TOPIC_NAME_INVALID', `topic name ${describeValue(name)} is not valid: ${rule}`);
 }

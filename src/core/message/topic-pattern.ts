@@ -9,7 +9,7 @@ export const PATTERN_DOMAINS: readonly PatternDomain[] = ['persistent', 'non-per
 
 export interface TopicPattern {
   /** For logs and errors. */
-  readonly text: string;
+  readonly displayText: string;
   /** `tenant/namespace`. */
   readonly namespace: string;
   readonly domain: PatternDomain;
@@ -21,12 +21,12 @@ export interface TopicPattern {
   includingDlqAndRetryTopics(): TopicPattern;
 }
 
-const PATTERN_FORMAT = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([-=:.\w]+)\/)?(.+)$/s;
+const TOPIC_PATTERN_PARTS_REGEX = /^(?:(persistent|non-persistent):\/\/)?(?:([-=:.\w]+)\/([-=:.\w]+)\/)?(.+)$/s;
 /**
  * Syntax that means the same in JavaScript, Java and RE2. For other patterns (lookahead, flags, `/`), the client lists
  * the whole namespace and filters it, because a broker disconnects on a pattern that it cannot parse.
  */
-const PORTABLE_SYNTAX =
+const BROKER_SAFE_REGEX_SYNTAX =
   /^(?:[-\w =~!@#%&,;'"<>]|\\[dDwW]|\\[-.*+?()[\]{}|$^\\]|\.|[*+?]|\{\d{1,3}(?:,\d{0,3})?\}|\((?:\?:|(?!\?))|\)|\||\[\^?(?:[-\w.=]|\\[-dDwW.])+\])+$/;
 /** Local names of the broker's system topics, and of the topics of the `status` option. */
 const SYSTEM_TOPIC_PATTERN =
@@ -52,7 +52,7 @@ export function topicPattern(
   if (typeof expression === 'string') return expression;
   const means = { namespace, domain: domain ?? asked ?? 'persistent' };
   const create = (allLetterTopics: boolean): TopicPattern => ({
-    text: `${namespace}/${regex}`,
+    displayText: `${namespace}/${regex}`,
     ...means,
     brokerPatterns: brokerPatterns(namespace, flags === '' ? regex : undefined),
     matches: createTopicMatcher({ ...means, expression, subscription, includesDlqAndRetryTopics: allLetterTopics }),
@@ -81,7 +81,7 @@ export function subscribesTo(spec: SubscriptionSpec, topic: string): boolean {
 }
 
 /** Adds the namespace to a pattern that lacks one. Invalid patterns are returned unchanged. */
-export function qualifiedPattern(pattern: RegExp, namespace: string): RegExp {
+export function addNamespaceToPattern(pattern: RegExp, namespace: string): RegExp {
   const parts = parsePattern(pattern, namespace);
   if (typeof parts === 'string') return pattern;
   const domain = parts.domain === undefined ? '' : `${parts.domain}://`;
@@ -89,9 +89,10 @@ export function qualifiedPattern(pattern: RegExp, namespace: string): RegExp {
 }
 
 function parsePattern(pattern: string | RegExp, ownNamespace: string): ParsedPattern | string {
-  const [source, flags] = typeof pattern === 'string' ? [pattern, ''] : [unescapedSource(pattern), pattern.flags];
+  const [source, flags] =
+    typeof pattern === 'string' ? [pattern, ''] : [sourceWithUnescapedSlashes(pattern), pattern.flags];
   if (withoutAnchors(source).startsWith('topic://')) return 'cannot match scalable topics; name each of them instead';
-  const [, domain, tenant, space, regex = ''] = PATTERN_FORMAT.exec(withoutAnchors(source)) ?? [];
+  const [, domain, tenant, space, regex = ''] = TOPIC_PATTERN_PARTS_REGEX.exec(withoutAnchors(source)) ?? [];
   const namesSpace = tenant !== undefined && space !== undefined;
   // A domain or a slash is valid only together with a namespace.
   if (regex === '' || (!namesSpace && (domain !== undefined || regex.includes('/')))) {
@@ -107,7 +108,7 @@ function parsePattern(pattern: string | RegExp, ownNamespace: string): ParsedPat
 }
 
 /** Without the backslashes that a RegExp literal needs before a slash. */
-function unescapedSource({ source }: RegExp): string {
+function sourceWithUnescapedSlashes({ source }: RegExp): string {
   return source.replaceAll('\\/', '/');
 }
 
@@ -137,12 +138,12 @@ function createTopicMatcher({
     if (SYSTEM_TOPIC_PATTERN.test(local) || !expression.test(local)) return false;
     if (includesDlqAndRetryTopics || !DLQ_OR_RETRY_SUFFIX.test(local)) return true;
     // Two readers of dead letter topics must not pass a message back and forth either.
-    return spellsOutDlqOrRetrySuffix(expression, local) && !own.some((part) => local.includes(`${part}-`));
+    return targetsDlqOrRetryTopic(expression, local) && !own.some((part) => local.includes(`${part}-`));
   };
 }
 
 /** Whether a matching pattern spells out the suffix of a retry or dead letter topic, or does not read its source topic. */
-function spellsOutDlqOrRetrySuffix(expression: RegExp, name: string): boolean {
+function targetsDlqOrRetryTopic(expression: RegExp, name: string): boolean {
   const at = name.lastIndexOf('-');
   const source = expression.ignoreCase ? expression.source.toUpperCase() : expression.source;
   const stem = name.slice(0, at);
@@ -154,7 +155,7 @@ function spellsOutDlqOrRetrySuffix(expression: RegExp, name: string): boolean {
 function brokerPatterns(namespace: string, regex: string | undefined): readonly string[] {
   const prefix = `persistent://${namespace}/`;
   const all = `${prefix}.*`;
-  if (regex === undefined || regex === '.*' || !PORTABLE_SYNTAX.test(regex)) return [all];
+  if (regex === undefined || regex === '.*' || !BROKER_SAFE_REGEX_SYNTAX.test(regex)) return [all];
   return [`${prefix}${regex.includes('|') ? `(?:${regex})` : regex}`, all];
 }
 

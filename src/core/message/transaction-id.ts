@@ -14,6 +14,6 @@ export function transactionKey({ mostBits, leastBits }: TransactionId): string {
 }
 
 /** `(most,least)`, unsigned, as Pulsar writes it in messages. */
-export function transactionText({ mostBits, leastBits }: TransactionId): string {
+export function formatTransactionId({ mostBits, leastBits }: TransactionId): string {
   return `(${BigInt.asUintN(64, mostBits)},${BigInt.asUintN(64, leastBits)})`;
 }

@@ -1,8 +1,8 @@
 // Builds a dead letter from the original message, its origin and the failure. DeadLetterPublisher sends it.
 import {
-  causeChain,
+  formatCauseChain,
   truncateStack,
-  truncateText,
+  truncateErrorText,
   errorMessage,
   errorName,
   errorStack,
@@ -12,7 +12,7 @@ import {
   type Failure,
 } from './failure-report.js';
 import { bytesWithoutProperties, propertyBytes } from '../message/message-bytes.js';
-import { republishedMessage, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
+import { copyForRepublish, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import { copyProperties } from '../message/properties.js';
 import type { Redact } from './redaction.js';
 import { truncateToBytes } from '../base/text.js';
@@ -70,21 +70,25 @@ const ESSENTIAL_PROPERTIES = ['pulsework-dead-letter-version', 'ORIGIN_MESSAGE_I
 export const DEAD_LETTER_PROPERTIES: readonly string[] = [...PROPERTY_DROP_ORDER, ...ESSENTIAL_PROPERTIES];
 
 /** Set on a letter that an operation published again: its first id, and the only subscription that it is meant for. */
-export const MOVED_FROM_PROPERTY = 'pulsework-moved-from';
-export const MOVED_FOR_PROPERTY = 'pulsework-moved-for';
+export const MOVED_FROM_ID_PROPERTY = 'pulsework-moved-from';
+export const TARGET_SUBSCRIPTION_PROPERTY = 'pulsework-moved-for';
 /** Holds the exported id of a letter that was imported under a new id. */
 export const IMPORTED_FROM_PROPERTY = 'pulsework-imported-from';
-export const MOVE_PROPERTIES: readonly string[] = [MOVED_FROM_PROPERTY, MOVED_FOR_PROPERTY, IMPORTED_FROM_PROPERTY];
+export const MOVE_AND_IMPORT_PROPERTIES: readonly string[] = [
+  MOVED_FROM_ID_PROPERTY,
+  TARGET_SUBSCRIPTION_PROPERTY,
+  IMPORTED_FROM_PROPERTY,
+];
 
 /** The properties that describe a raw entry which the client could not read. */
-const RAW_ENTRY_PROPERTIES = ['pulsework-entry', 'pulsework-chunks'];
+const UNREADABLE_ENTRY_PROPERTIES = ['pulsework-entry', 'pulsework-chunks'];
 
 /** Properties are not encrypted, and a reason or an error may quote the payload. */
-export const WITHHELD_REASON = 'withheld because the message is encrypted; see the worker log';
-const ENCRYPTED_MESSAGE_FAILURE: Failure = { reason: WITHHELD_REASON, error: undefined };
+export const ENCRYPTED_REASON_PLACEHOLDER = 'withheld because the message is encrypted; see the worker log';
+const ENCRYPTED_MESSAGE_FAILURE: Failure = { reason: ENCRYPTED_REASON_PLACEHOLDER, error: undefined };
 
 /** The message to publish: original payload, key, ordering key, event time and properties, and the reasons. */
-export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterDetails): EncodedMessage {
+export function buildDeadLetterMessage(message: ReceivedMessage, facts: DeadLetterDetails): EncodedMessage {
   const properties = copyProperties(message.properties);
   // Set by the first dead letter or retry letter of a message and kept by later ones, as Java does (D-11).
   properties['REAL_TOPIC'] ??= facts.originTopic;
@@ -92,20 +96,20 @@ export function deadLetterMessage(message: ReceivedMessage, facts: DeadLetterDet
   // Internal properties of an earlier dead letter, or from a producer, would be taken for facts about this letter.
   const stale = [
     ...PROPERTY_DROP_ORDER,
-    ...MOVE_PROPERTIES,
-    ...(message.unreadable === undefined ? RAW_ENTRY_PROPERTIES : []),
+    ...MOVE_AND_IMPORT_PROPERTIES,
+    ...(message.unreadable === undefined ? UNREADABLE_ENTRY_PROPERTIES : []),
   ];
   // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
   for (const name of stale) delete properties[name];
   const originals = Object.keys(properties);
   Object.assign(
     properties,
-    reasonProperties(
+    buildFailureProperties(
       message.producer?.encryptWith === undefined ? facts : { ...facts, failure: ENCRYPTED_MESSAGE_FAILURE },
     ),
   );
   dropPropertiesToFit(properties, originals, propertyByteBudget(message, facts.maxMessageBytes));
-  return republishedMessage(message, properties);
+  return copyForRepublish(message, properties);
 }
 
 /**
@@ -118,15 +122,15 @@ function propertyByteBudget(message: ReceivedMessage, maxMessageBytes: number): 
   return mayBeChunked ? Math.max(room, maxMessageBytes / 2) : room;
 }
 
-function reasonProperties(facts: DeadLetterDetails): Record<string, string> {
+function buildFailureProperties(facts: DeadLetterDetails): Record<string, string> {
   const { error, reason } = facts.failure;
   const redacted = redactorFor(error, facts.redact);
-  const truncated = (text: string): string => truncateText(redacted(text));
+  const truncated = (text: string): string => truncateErrorText(redacted(text));
   const common = {
     'pulsework-dead-letter-version': DEAD_LETTER_VERSION,
     'pulsework-cause': facts.cause,
     'pulsework-reason': truncated(reason),
-    'pulsework-fingerprint': truncateText(failureFingerprint(facts.failure, facts.redact)),
+    'pulsework-fingerprint': truncateErrorText(failureFingerprint(facts.failure, facts.redact)),
     'pulsework-handler': facts.handler,
     'pulsework-subscription': facts.subscription,
     'pulsework-attempt': String(facts.attempt),
@@ -137,7 +141,7 @@ function reasonProperties(facts: DeadLetterDetails): Record<string, string> {
     'pulsework-version': VERSION,
   };
   if (error === undefined) return common;
-  const chain = causeChain(error);
+  const chain = formatCauseChain(error);
   return {
     ...common,
     'pulsework-error-name': truncated(errorName(error)),

@@ -14,7 +14,7 @@ export type DeadLetterCause = 'poison' | 'redeliveries-exhausted' | 'undecodable
 /** Covers real cause chains and stops cyclic ones. */
 const MAX_CAUSES = 10;
 /** Size limits for dead letters, spans and logs. An error message can be megabytes long. */
-const MAX_TEXT_BYTES = 2 * 1024;
+const MAX_ERROR_TEXT_BYTES = 2 * 1024;
 const MAX_STACK_BYTES = 8 * 1024;
 
 /**
@@ -37,8 +37,8 @@ export function redactorFor(error: unknown, redact: Redact | undefined): (text: 
 }
 
 /** Truncates a reason or an error message. */
-export function truncateText(text: string): string {
-  return truncateToBytes(text, MAX_TEXT_BYTES);
+export function truncateErrorText(text: string): string {
+  return truncateToBytes(text, MAX_ERROR_TEXT_BYTES);
 }
 
 export function truncateStack(stack: string): string {
@@ -46,15 +46,15 @@ export function truncateStack(stack: string): string {
 }
 
 export function errorName(error: Error): string {
-  const name = readString(() => error.name, 'Error');
+  const name = readStringOrFallback(() => error.name, 'Error');
   // `class CardDeclined extends Error {}` inherits the name "Error". The class name is more useful.
-  return name === 'Error' ? readString(() => error.constructor.name, name) || name : name;
+  return name === 'Error' ? readStringOrFallback(() => error.constructor.name, name) || name : name;
 }
 
 /** Node reports a refused connection as an AggregateError without a message, so its `errors` are listed. */
 export function errorMessage(error: Error): string {
-  const message = readString(() => error.message, '');
-  const inner = innerErrors(error).map((member) => readString(() => member.message, '') || errorName(member));
+  const message = readStringOrFallback(() => error.message, '');
+  const inner = innerErrors(error).map((member) => readStringOrFallback(() => member.message, '') || errorName(member));
   const details = [...new Set(inner)].filter((text) => !message.includes(text)).join('; ');
   return message === '' || details === '' ? message + details : `${message}: ${details}`;
 }
@@ -79,11 +79,11 @@ export function errorReason(error: Error): string {
 }
 
 export function errorStack(error: Error): string {
-  return readString(() => error.stack, '');
+  return readStringOrFallback(() => error.stack, '');
 }
 
 /** `Name: message` of each cause, outermost first, joined by ` <- `; '' when there is none. */
-export function causeChain(error: Error): string {
+export function formatCauseChain(error: Error): string {
   const chain: string[] = [];
   let cause = causeOf(error);
   while (cause !== undefined && chain.length < MAX_CAUSES) {
@@ -101,7 +101,7 @@ export function causeChain(error: Error): string {
 export function failureFingerprint(failure: Failure, redact?: Redact): string {
   const { error, reason } = failure;
   const redacted = redactorFor(error, redact);
-  const normalized = (text: string): string => maskNumbersAndIds(truncateText(redacted(text)));
+  const normalized = (text: string): string => maskNumbersAndIds(truncateErrorText(redacted(text)));
   if (error === undefined) return normalized(reason);
   const name = redacted(errorName(error));
   const frame = topUserFrame(redacted(errorStack(error)));
@@ -109,18 +109,18 @@ export function failureFingerprint(failure: Failure, redact?: Redact): string {
 }
 
 /** A stack starts with the error's message, whose lines can be megabytes long. */
-const MAX_FRAME_LENGTH = 2_000;
+const MAX_STACK_FRAME_LENGTH = 2_000;
 
 /** Node's own files, packages, built-in functions, and the `index 0` of `async Promise.all (index 0)`. */
-const LIBRARY_FRAME = /^node:|node_modules|^<anonymous>$|^native$|^index \d+$/;
+const LIBRARY_STACK_FRAME_PATTERN = /^node:|node_modules|^<anonymous>$|^native$|^index \d+$/;
 
 /** `function (file)` of the first frame outside Node and node_modules; undefined when the stack shows none. */
 function topUserFrame(stack: string): string | undefined {
   for (const line of stack.split('\n')) {
-    if (line.length > MAX_FRAME_LENGTH) continue;
+    if (line.length > MAX_STACK_FRAME_LENGTH) continue;
     const match = /^\s+at (?:async )?(?:(.*) \()?([^()]+?)(?::\d+)?(?::\d+)?\)?$/.exec(line);
     const file = match?.[2];
-    if (file === undefined || LIBRARY_FRAME.test(file)) continue;
+    if (file === undefined || LIBRARY_STACK_FRAME_PATTERN.test(file)) continue;
     const base = file.slice(Math.max(file.lastIndexOf('/'), file.lastIndexOf('\\')) + 1).replace(/\?.*$/, '');
     return maskNumbersAndIds(match?.[1] === undefined ? base : `${match[1]} (${base})`);
   }
@@ -144,7 +144,7 @@ export function causeOf(error: Error): unknown {
   }
 }
 
-function readString(read: () => unknown, fallback: string): string {
+function readStringOrFallback(read: () => unknown, fallback: string): string {
   try {
     const value = read();
     return typeof value === 'string' ? value : fallback;
@@ -166,13 +166,13 @@ export interface ErrorLogFields {
 /** Redacts each string before it is truncated. */
 export function errorLogFields(error: Error, redact?: Redact): ErrorLogFields {
   const shown = redactorFor(error, redact);
-  const code = readString(() => (error as { readonly code?: unknown }).code ?? '', '');
-  const chain = causeChain(error);
+  const code = readStringOrFallback(() => (error as { readonly code?: unknown }).code ?? '', '');
+  const chain = formatCauseChain(error);
   return {
-    name: truncateText(shown(errorName(error))),
-    message: truncateText(shown(errorMessage(error))),
-    ...(code === '' ? {} : { code: truncateText(shown(code)) }),
+    name: truncateErrorText(shown(errorName(error))),
+    message: truncateErrorText(shown(errorMessage(error))),
+    ...(code === '' ? {} : { code: truncateErrorText(shown(code)) }),
     stack: truncateStack(shown(errorStack(error))),
-    ...(chain === '' ? {} : { causes: truncateText(shown(chain)) }),
+    ...(chain === '' ? {} : { causes: truncateErrorText(shown(chain)) }),
   };
 }

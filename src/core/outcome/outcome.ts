@@ -5,7 +5,7 @@ import { errorReason, type DeadLetterCause, type Failure } from './failure-repor
 import { describeValue, isErrorClass, toError } from '../base/errors.js';
 import { isTopic, type OutgoingMessage } from '../message/topic.js';
 import { OptionChecker, isDurationMs } from '../base/options.js';
-import { backoffHint } from './redelivery-policy.js';
+import { suggestBackoffCall } from './redelivery-policy.js';
 
 const OUTCOME_BRAND: unique symbol = Symbol.for('pulsework.outcome') as never;
 /** Records invalid arguments. Outcome functions never throw, because they are often called in a `catch`. */
@@ -109,11 +109,15 @@ export interface RetryOptions {
  * if (!response.ok) return retry('payment gateway error');
  */
 export function retry(reason?: string | Error, options?: RetryOptions): Retry {
-  const outcome = retryWith(failureOf(reason ?? 'retry requested'), 'redeliveries-exhausted', options?.backoff);
+  const outcome = createRetryOutcome(
+    failureOf(reason ?? 'retry requested'),
+    'redeliveries-exhausted',
+    options?.backoff,
+  );
   return markInvalid(outcome, optionsProblem('retry()', options, ['backoff']));
 }
 
-function retryWith(failure: Failure, cause: DeadLetterCause, backoff?: Backoff): Retry {
+function createRetryOutcome(failure: Failure, cause: DeadLetterCause, backoff?: Backoff): Retry {
   return { [OUTCOME_BRAND]: true, kind: 'retry', failure, cause, backoff };
 }
 
@@ -194,19 +198,19 @@ export function fatal(reason: string | Error): Fatal {
 const UNSPECIFIED_FAILURE: Failure = { reason: 'no reason given' };
 
 /** Dead-letters a message whose payload cannot be decoded. @internal */
-export function undecodable(error: Error): Poison {
+export function undecodableOutcome(error: Error): Poison {
   return { [OUTCOME_BRAND]: true, kind: 'poison', failure: failureOf(error), cause: 'undecodable' };
 }
 
 /** Dead-letters a message that crashed the process when run in isolation. @internal */
-export function processCrashed(attempts: number, deaths: number): Poison {
+export function processCrashedOutcome(attempts: number, deaths: number): Poison {
   const reason = `the process crashed in ${deaths} of ${attempts} deliveries while handling only this message`;
   return { [OUTCOME_BRAND]: true, kind: 'poison', failure: failureOf(reason), cause: 'process-died' };
 }
 
 /** Fails a run whose outgoing message was permanently rejected. @internal */
-export function publishRefused(error: Error): Retry {
-  return retryWith(failureOf(error), 'publish-refused');
+export function publishRejectedOutcome(error: Error): Retry {
+  return createRetryOutcome(failureOf(error), 'publish-refused');
 }
 
 /** Whether a value was made by one of the functions above (also by another copy of this package). */
@@ -219,10 +223,12 @@ export function outcomeProblem(outcome: Outcome): string | undefined {
   const { messages, failure } = outcome as { messages?: unknown; failure?: unknown };
   const isWellFormed =
     outcome.kind === 'success' ? Array.isArray(messages) : typeof failure === 'object' && failure !== null;
-  return isWellFormed ? (outcome[INVALID_ARGUMENTS_KEY] ?? valueProblem(outcome)) : describeMalformedOutcome(outcome);
+  return isWellFormed
+    ? (outcome[INVALID_ARGUMENTS_KEY] ?? outcomeArgumentProblem(outcome))
+    : describeMalformedOutcome(outcome);
 }
 
-function valueProblem(outcome: Outcome): string | undefined {
+function outcomeArgumentProblem(outcome: Outcome): string | undefined {
   switch (outcome.kind) {
     case 'success':
       return outcome.messages.every(isMessage)
@@ -241,7 +247,7 @@ function valueProblem(outcome: Outcome): string | undefined {
     case 'retry':
       return outcome.backoff === undefined || typeof outcome.backoff === 'function'
         ? undefined
-        : `retry() expects a "backoff" function such as ${backoffHint(outcome.backoff)}, got ${describeValue(outcome.backoff)}`;
+        : `retry() expects a "backoff" function such as ${suggestBackoffCall(outcome.backoff)}, got ${describeValue(outcome.backoff)}`;
     case 'skip':
     case 'poison':
     case 'fatal':

@@ -2,7 +2,7 @@
 import { PulseworkError } from '../base/errors.js';
 import { hasErrorClass } from '../base/error-class.js';
 import {
-  causeChain,
+  formatCauseChain,
   errorMessage,
   errorName,
   errorStack,
@@ -16,7 +16,7 @@ import type { Redact } from './redaction.js';
 export function redactedError(error: Error, redact: Redact | undefined): Error {
   if (redact === undefined) return error;
   const redacted = redactorFor(error, redact);
-  const texts = [errorMessage(error), errorStack(error), causeChain(error), errorName(error)];
+  const texts = [errorMessage(error), errorStack(error), formatCauseChain(error), errorName(error)];
   if (texts.every((text) => redacted(text) === text)) return error;
   const { message, causes, ...rest } = errorLogFields(error, redact);
   const cause = causes === undefined ? {} : { cause: new Error(causes) };

@@ -19,7 +19,7 @@ export function redactText(text: string, redact: Redact | undefined): string {
       return REDACTION_FAILED_TEXT;
     }
   }
-  return redact.reduce((result, pattern) => result.replace(globalPattern(pattern), REDACTED_TEXT), text);
+  return redact.reduce((result, pattern) => result.replace(withGlobalFlag(pattern), REDACTED_TEXT), text);
 }
 
 export function checkRedact(value: unknown, check: OptionChecker): void {
@@ -28,12 +28,15 @@ export function checkRedact(value: unknown, check: OptionChecker): void {
   check.problem(`"redact" must be an array of regular expressions or a function, got ${describeValue(value)}`);
 }
 
-const globalPatterns: WeakMap<RegExp, RegExp> = new WeakMap();
+const globalFlagPatternCache: WeakMap<RegExp, RegExp> = new WeakMap();
 
 /** A pattern that finds every match: with `g`, and without `y`, which would end the search at the first gap. */
-function globalPattern(pattern: RegExp): RegExp {
-  let global = globalPatterns.get(pattern);
+function withGlobalFlag(pattern: RegExp): RegExp {
+  let global = globalFlagPatternCache.get(pattern);
   if (global === undefined)
-    globalPatterns.set(pattern, (global = new RegExp(pattern.source, `${pattern.flags.replace(/[gy]/g, '')}g`)));
+    globalFlagPatternCache.set(
+      pattern,
+      (global = new RegExp(pattern.source, `${pattern.flags.replace(/[gy]/g, '')}g`)),
+    );
   return global;
 }

@@ -30,11 +30,11 @@ export function checkRedeliveryPolicy(options: unknown, check: OptionChecker): v
   check.unknownOptions(options, ['maxDeliveries', 'backoff'], 'redelivery.');
   check.positiveInteger('redelivery.maxDeliveries', options['maxDeliveries']);
   const { backoff } = options;
-  check.function('redelivery.backoff', backoff, backoffHint(backoff));
+  check.function('redelivery.backoff', backoff, suggestBackoffCall(backoff));
 }
 
 /** Suggests the backoff that a non-function value probably meant. */
-export function backoffHint(backoff: unknown): string {
+export function suggestBackoffCall(backoff: unknown): string {
   if (typeof backoff === 'number') return `fixedBackoff(${backoff})`;
   return Array.isArray(backoff) ? `steppedBackoff([${backoff.join(', ')}])` : 'exponentialBackoff()';
 }

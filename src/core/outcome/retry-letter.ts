@@ -1,6 +1,6 @@
 // Builds and reads retry letters: the original message, its attempt count and its due time. Property names match the
 // Java client (D-21), so each can read the other's letters.
-import { republishedMessage, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
+import { copyForRepublish, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import { formatMessageId } from '../message/message-id.js';
 import { copyProperties, type MessageProperties } from '../message/properties.js';
 import { fullTopicOrSegmentName, withoutPartition } from '../message/topic-name.js';
@@ -23,7 +23,7 @@ export interface RetryLetter {
 
 export interface RetryDetails {
   /** Failed deliveries so far. */
-  readonly attempts: number;
+  readonly failedAttemptCount: number;
   readonly delayMs: number;
   /** Epoch milliseconds. */
   readonly now: number;
@@ -49,7 +49,7 @@ const RETRY_LETTER_PROPERTIES = [
 const ORIGINAL_PROPERTY_PREFIX = 'pulsework-original.';
 
 /** Builds the message for the retry topic. @param letter its metadata, if it arrived as a retry letter. */
-export function retryLetterMessage(
+export function buildRetryLetterMessage(
   message: ReceivedMessage,
   letter: RetryLetter | undefined,
   facts: RetryDetails,
@@ -68,11 +68,11 @@ export function retryLetterMessage(
   properties['RECONSUMETIMES'] = republished;
   properties['pulsework-republished'] = republished;
   properties['DELAY_TIME'] = String(facts.delayMs);
-  properties['pulsework-attempt'] = String(facts.attempts);
+  properties['pulsework-attempt'] = String(facts.failedAttemptCount);
   properties['pulsework-not-before'] = String(dueMs);
   if (facts.firstFailureMs !== undefined)
     properties['pulsework-first-failure-time'] = new Date(facts.firstFailureMs).toISOString();
-  return { ...republishedMessage(message, properties), deliverAtMs: dueMs };
+  return { ...copyForRepublish(message, properties), deliverAtMs: dueMs };
 }
 
 /** Reads retry metadata and restores the original properties. Tolerates missing and invalid values. */
@@ -85,7 +85,7 @@ export function readRetryLetter(message: ReceivedMessage): {
   const firstFailureMs = Date.parse(stored['pulsework-first-failure-time'] ?? '');
   const letter = {
     originId: stored['ORIGIN_MESSAGE_ID'] ?? formatMessageId(message.id),
-    originTopic: validTopicName(stored['REAL_TOPIC']),
+    originTopic: parseTopicNameIfValid(stored['REAL_TOPIC']),
     // Add the retries made by Java clients, which update only RECONSUMETIMES. Our own letters may be deferrals.
     attempts:
       parseCount(stored['pulsework-attempt']) + Math.max(0, republished - parseCount(stored['pulsework-republished'])),
@@ -97,7 +97,7 @@ export function readRetryLetter(message: ReceivedMessage): {
 }
 
 /** Ignores an invalid name, because retry and dead letter topic names are derived from it. */
-function validTopicName(name: string | undefined): string | undefined {
+function parseTopicNameIfValid(name: string | undefined): string | undefined {
   try {
     return name === undefined ? undefined : withoutPartition(fullTopicOrSegmentName(name));
   } catch {

@@ -16,24 +16,24 @@ import { redeliveryDelayMs, type RedeliveryPolicy } from './redelivery-policy.js
 export type RedeliveryStrategy = 'hold' | 'local' | 'republish';
 
 /** Publish `messages`, await every receipt, then acknowledge. */
-export interface Acknowledge {
+export interface AcknowledgeSettlement {
   readonly kind: 'acknowledge';
   readonly messages: readonly OutgoingMessage[];
 }
-export interface Outage {
+export interface DependencyOutage {
   readonly dependency: string;
   readonly scope: 'subscription' | 'key';
 }
 
 /** Wait `delayMs`, then deliver to the handler again. */
-export interface Redeliver {
+export interface RedeliverSettlement {
   readonly kind: 'redeliver';
   readonly strategy: RedeliveryStrategy;
   readonly delayMs: number;
   readonly spendsAttempt: boolean;
   readonly failure: Failure;
   /** If set, the subscription or key pauses until a retry of this delivery succeeds. */
-  readonly outage: Outage | undefined;
+  readonly outage: DependencyOutage | undefined;
 }
 /** Publish the dead letter, await its receipt, then acknowledge. */
 export interface DeadLetterSettlement {
@@ -51,12 +51,17 @@ export interface PermanentFailure {
   readonly failure: Failure;
 }
 /** Leave unsettled: the broker delivers it again after the subscription closes. */
-export interface LeaveUnacked {
+export interface LeaveUnackedSettlement {
   readonly kind: 'leave';
   readonly failure: Failure;
 }
 
-export type Settlement = Acknowledge | Redeliver | DeadLetterSettlement | PermanentFailure | LeaveUnacked;
+export type Settlement =
+  | AcknowledgeSettlement
+  | RedeliverSettlement
+  | DeadLetterSettlement
+  | PermanentFailure
+  | LeaveUnackedSettlement;
 
 /** The action for a message that failed permanently. */
 export type DeadLetterChoice = 'publish' | 'block' | 'skip';
@@ -72,21 +77,21 @@ export interface SettlementContext {
   readonly canRedeliver: boolean;
   /** With `ordering: 'key'`, whether the broker withholds the key's later messages until the ack (PIP-493). */
   readonly brokerKeepsOrder: boolean;
-  readonly deadLetter: DeadLetterChoice;
+  readonly deadLetterChoice: DeadLetterChoice;
   /** Whether a permanent failure blocks the key (`onDeadLetter: 'block-key'`). */
   readonly blocksKeyOnFailure: boolean;
   /** Whether there is a retry letter topic to publish to. */
   readonly republishes: boolean;
   /** Whether the limit on waiting deliveries is reached. */
-  readonly isWaitLimitReached: boolean;
+  readonly hasTooManyWaitingDeliveries: boolean;
   /** Epoch milliseconds. */
   readonly now: number;
   readonly random: () => number;
 }
 
 /** How long a probe waits after `dependencyDown` without `retryAfterMs`, doubling each time up to a minute. */
-const MIN_PROBE_DELAY_MS = 1_000;
-const MAX_PROBE_DELAY_MS = 60_000;
+const MIN_OUTAGE_PROBE_DELAY_MS = 1_000;
+const MAX_OUTAGE_PROBE_DELAY_MS = 60_000;
 
 /** Longer deferrals use the retry topic, if any, because an unacknowledged message pins the backlog. */
 const MAX_NACK_DELAY_MS = minutes(10);
@@ -99,7 +104,7 @@ export function settlementFor(outcome: Outcome, facts: SettlementContext): Settl
     case 'success':
       return settlementOfSuccess(outcome);
     case 'skip':
-      return ACKNOWLEDGE;
+      return PLAIN_ACK_SETTLEMENT;
     case 'retry':
     case 'retry-after':
       return settlementOfFailedRun(outcome, facts);
@@ -107,7 +112,7 @@ export function settlementFor(outcome: Outcome, facts: SettlementContext): Settl
       return settlementOfDeferral(outcome, facts);
     case 'dependency-down':
       return {
-        ...inMemoryRetry(outcome.failure, outcome.retryAfterMs ?? MIN_PROBE_DELAY_MS),
+        ...inMemoryRetry(outcome.failure, outcome.retryAfterMs ?? MIN_OUTAGE_PROBE_DELAY_MS),
         outage: outageOf(outcome),
       };
     case 'poison':
@@ -117,17 +122,17 @@ export function settlementFor(outcome: Outcome, facts: SettlementContext): Settl
   }
 }
 
-const ACKNOWLEDGE: Acknowledge = { kind: 'acknowledge', messages: [] };
+const PLAIN_ACK_SETTLEMENT: AcknowledgeSettlement = { kind: 'acknowledge', messages: [] };
 
 /** A success depends on no facts, so the hot path need not gather them. */
-export function settlementOfSuccess({ messages }: Success): Acknowledge {
-  return messages.length === 0 ? ACKNOWLEDGE : { kind: 'acknowledge', messages };
+export function settlementOfSuccess({ messages }: Success): AcknowledgeSettlement {
+  return messages.length === 0 ? PLAIN_ACK_SETTLEMENT : { kind: 'acknowledge', messages };
 }
 
 /** Delay before a recovery probe (`probes` is 0 for the first). At least 1 ms, to avoid a busy loop. */
-export function probeDelayMs(delayMs: number, probes: number): number {
+export function outageProbeDelayMs(delayMs: number, probes: number): number {
   const first = Math.max(delayMs, 1);
-  return Math.max(first, Math.min(first * 2 ** Math.min(probes, 30), MAX_PROBE_DELAY_MS));
+  return Math.max(first, Math.min(first * 2 ** Math.min(probes, 30), MAX_OUTAGE_PROBE_DELAY_MS));
 }
 
 /** `maxDeliveries` counts deliveries to the handler, the first included: attempt 3 of 3 failed means dead letter. */
@@ -139,19 +144,19 @@ function settlementOfFailedRun(outcome: Retry | RetryAfter, facts: SettlementCon
   const delayMs =
     outcome.kind === 'retry-after'
       ? outcome.delayMs
-      : redeliveryDelayMs(policyOf(outcome, facts), facts.attempt, facts.random);
+      : redeliveryDelayMs(policyWithOutcomeBackoff(outcome, facts), facts.attempt, facts.random);
   const strategy = redeliveryStrategy(facts);
   return { kind: 'redeliver', strategy, delayMs, spendsAttempt: true, failure, outage: undefined };
 }
 
-function policyOf({ backoff }: Retry, { policy }: SettlementContext): RedeliveryPolicy {
+function policyWithOutcomeBackoff({ backoff }: Retry, { policy }: SettlementContext): RedeliveryPolicy {
   return backoff === undefined ? policy : { ...policy, backoff };
 }
 
 function permanentFailure(cause: DeadLetterCause, failure: Failure, facts: SettlementContext): Settlement {
   return facts.blocksKeyOnFailure
     ? { kind: 'block', cause, failure }
-    : settlementOfPermanentFailure({ cause, failure }, facts.deadLetter);
+    : settlementOfPermanentFailure({ cause, failure }, facts.deadLetterChoice);
 }
 
 /** The settlement for a permanent failure, or for a blocked message that an operator skips. */
@@ -162,7 +167,7 @@ export function settlementOfPermanentFailure(
   return deadLetter === 'publish' ? { kind: 'dead-letter', cause, failure } : { kind: deadLetter, cause, failure };
 }
 
-export type StrategyContext = Pick<
+export type RedeliveryStrategyContext = Pick<
   SettlementContext,
   'type' | 'ordering' | 'canRedeliver' | 'brokerKeepsOrder' | 'republishes'
 >;
@@ -172,14 +177,17 @@ export type StrategyContext = Pick<
  * Broker redelivery raises the redelivery count and lets later messages overtake. Exclusive and Failover therefore
  * retry in memory, as do ordered handlers unless the broker preserves order.
  */
-export function redeliveryStrategy(facts: StrategyContext): RedeliveryStrategy {
+export function redeliveryStrategy(facts: RedeliveryStrategyContext): RedeliveryStrategy {
   if (facts.republishes) return 'republish';
   const preservesOrder = facts.ordering === 'none' || facts.brokerKeepsOrder;
   return facts.canRedeliver && supportsIndividualRedelivery(facts.type) && preservesOrder ? 'hold' : 'local';
 }
 
-function needsRetryTopic(delayMs: number, { type, republishes, isWaitLimitReached }: SettlementContext): boolean {
-  return republishes && (isWaitLimitReached || delayMs > maxNackDelayMs(type));
+function needsRetryTopic(
+  delayMs: number,
+  { type, republishes, hasTooManyWaitingDeliveries }: SettlementContext,
+): boolean {
+  return republishes && (hasTooManyWaitingDeliveries || delayMs > maxNackDelayMs(type));
 }
 
 /** Longer deferrals use the retry topic, if there is one. */
@@ -188,19 +196,19 @@ export function maxNackDelayMs(type: SubscriptionType): number {
 }
 
 /** A deferral must not raise the broker's redelivery count, so it waits in memory or on the retry topic. */
-function settlementOfDeferral({ until, failure }: Defer, facts: SettlementContext): Redeliver {
-  const retry = inMemoryRetry(failure, deferMs(until, facts.now));
+function settlementOfDeferral({ until, failure }: Defer, facts: SettlementContext): RedeliverSettlement {
+  const retry = inMemoryRetry(failure, deferralDelayMs(until, facts.now));
   return needsRetryTopic(retry.delayMs, facts) ? { ...retry, strategy: 'republish' } : retry;
 }
 
-function inMemoryRetry(failure: Failure, delayMs: number): Redeliver {
+function inMemoryRetry(failure: Failure, delayMs: number): RedeliverSettlement {
   return { kind: 'redeliver', strategy: 'local', delayMs, spendsAttempt: false, failure, outage: undefined };
 }
 
-function outageOf({ dependency, scope }: DependencyDown): Outage {
+function outageOf({ dependency, scope }: DependencyDown): DependencyOutage {
   return { dependency, scope };
 }
 
-function deferMs(until: number | Date, now: number): number {
+function deferralDelayMs(until: number | Date, now: number): number {
   return until instanceof Date ? Math.min(Math.max(0, until.getTime() - now), MAX_DURATION_MS) : until;
 }

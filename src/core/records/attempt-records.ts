@@ -51,11 +51,14 @@ export function attemptKey(topic: string, subscription: string, originId: string
 }
 
 /** Never lowers the count, because a duplicate delivery may have recorded a higher one. */
-function afterAttemptEnd(before: StoredAttempt | undefined, { attempts, notBeforeMs }: AttemptEnd): StoredAttempt {
+function recordAfterAttemptEnd(
+  before: StoredAttempt | undefined,
+  { attempts, notBeforeMs }: AttemptEnd,
+): StoredAttempt {
   return { state: 'closed', attempts: Math.max(before?.attempts ?? 0, attempts), deaths: 0, notBeforeMs };
 }
 
-function afterAttemptStart(before: StoredAttempt | undefined, { attempt, alone }: AttemptStart): StoredAttempt {
+function recordAfterAttemptStart(before: StoredAttempt | undefined, { attempt, alone }: AttemptStart): StoredAttempt {
   return {
     state: alone ? 'alone' : 'open',
     attempts: Math.max(before?.attempts ?? 0, attempt - 1),
@@ -65,7 +68,7 @@ function afterAttemptStart(before: StoredAttempt | undefined, { attempt, alone }
 }
 
 /** A crash makes every running message a suspect, but counts as an attempt only for an isolated run. */
-export function afterCrash(stored: StoredAttempt): StoredAttempt {
+export function recordAfterCrash(stored: StoredAttempt): StoredAttempt {
   if (stored.state !== 'open' && stored.state !== 'alone') return stored;
   const crashes = stored.state === 'alone' ? 1 : 0;
   return {
@@ -82,17 +85,17 @@ export function isRunning({ state }: StoredAttempt): boolean {
 
 /** Records by key. Above `maxRecords`, the least recently updated are evicted unless they are running. */
 export class AttemptRecords {
-  readonly #byKey: Map<string, StoredAttempt>;
+  readonly #attemptByKey: Map<string, StoredAttempt>;
   readonly #maxRecords: number;
   #evictedCount = 0;
 
   constructor(maxRecords: number, stored: Iterable<readonly [string, StoredAttempt]> = []) {
     this.#maxRecords = maxRecords;
-    this.#byKey = new Map(stored);
+    this.#attemptByKey = new Map(stored);
   }
 
   get size(): number {
-    return this.#byKey.size;
+    return this.#attemptByKey.size;
   }
 
   /** Number of evicted records. */
@@ -101,54 +104,54 @@ export class AttemptRecords {
   }
 
   entries(): IterableIterator<[string, StoredAttempt]> {
-    return this.#byKey.entries();
+    return this.#attemptByKey.entries();
   }
 
   get(key: string): StoredAttempt | undefined {
-    return this.#byKey.get(key);
+    return this.#attemptByKey.get(key);
   }
 
   begin(key: string, start: AttemptStart): AttemptChange {
-    return this.#put(key, afterAttemptStart(this.#byKey.get(key), start));
+    return this.#put(key, recordAfterAttemptStart(this.#attemptByKey.get(key), start));
   }
 
   end(key: string, end: AttemptEnd): AttemptChange {
-    return this.#put(key, afterAttemptEnd(this.#byKey.get(key), end));
+    return this.#put(key, recordAfterAttemptEnd(this.#attemptByKey.get(key), end));
   }
 
   /** Returns undefined if there was no record, so there is nothing to persist. */
   delete(key: string): AttemptChange | undefined {
-    const before = this.#byKey.get(key);
+    const before = this.#attemptByKey.get(key);
     if (before === undefined) return undefined;
-    this.#byKey.delete(key);
+    this.#attemptByKey.delete(key);
     return { key, before, after: undefined };
   }
 
   /** Marks running messages as suspects after a crash. Returns the total number of suspects. */
-  markRunningAsSuspects(): number {
+  markRunningAsCrashSuspects(): number {
     let suspects = 0;
-    for (const [key, stored] of this.#byKey) {
-      const after = afterCrash(stored);
-      this.#byKey.set(key, after);
+    for (const [key, stored] of this.#attemptByKey) {
+      const after = recordAfterCrash(stored);
+      this.#attemptByKey.set(key, after);
       if (after.state === 'suspect') suspects += 1;
     }
     return suspects;
   }
 
   /** On a clean shutdown, closes running records without counting an attempt. */
-  closeRunning(): AttemptChange[] {
-    const running = [...this.#byKey].filter(([, stored]) => isRunning(stored));
+  closeRunningAttempts(): AttemptChange[] {
+    const running = [...this.#attemptByKey].filter(([, stored]) => isRunning(stored));
     return running.map(([key, { attempts }]) => this.end(key, { attempts }));
   }
 
   /** Evicts records above the limit, oldest first. */
   evictExcess(): AttemptChange[] {
     const changes: AttemptChange[] = [];
-    if (this.#byKey.size <= this.#maxRecords) return changes;
-    for (const [key, stored] of this.#byKey) {
-      if (this.#byKey.size <= this.#maxRecords) break;
+    if (this.#attemptByKey.size <= this.#maxRecords) return changes;
+    for (const [key, stored] of this.#attemptByKey) {
+      if (this.#attemptByKey.size <= this.#maxRecords) break;
       if (isRunning(stored)) continue;
-      this.#byKey.delete(key);
+      this.#attemptByKey.delete(key);
       this.#evictedCount += 1;
       changes.push({ key, before: stored, after: undefined });
     }
@@ -157,16 +160,16 @@ export class AttemptRecords {
 
   /** Reverts a change that could not be persisted, unless the record has changed again. */
   undo({ key, before, after }: AttemptChange): void {
-    if (this.#byKey.get(key) !== after) return;
-    if (before === undefined) this.#byKey.delete(key);
-    else this.#byKey.set(key, before);
+    if (this.#attemptByKey.get(key) !== after) return;
+    if (before === undefined) this.#attemptByKey.delete(key);
+    else this.#attemptByKey.set(key, before);
   }
 
   /** Moves the record to the end of the eviction order. */
   #put(key: string, after: StoredAttempt): AttemptChange {
-    const before = this.#byKey.get(key);
-    if (before !== undefined) this.#byKey.delete(key);
-    this.#byKey.set(key, after);
+    const before = this.#attemptByKey.get(key);
+    if (before !== undefined) this.#attemptByKey.delete(key);
+    this.#attemptByKey.set(key, after);
     return { key, before, after };
   }
 }

@@ -1,7 +1,7 @@
 // Maps file system errors to store error codes and remedies.
 import type { ErrorCode } from '../base/errors.js';
 
-export const FILE_SYSTEM_CODES: Readonly<Record<string, ErrorCode>> = {
+export const ERROR_CODE_BY_ERRNO: Readonly<Record<string, ErrorCode>> = {
   ENOSPC: 'STORE_FULL',
   EDQUOT: 'STORE_FULL',
   EFBIG: 'STORE_FULL',
@@ -13,7 +13,7 @@ export const FILE_SYSTEM_CODES: Readonly<Record<string, ErrorCode>> = {
   EISDIR: 'STORE_NOT_WRITABLE',
 };
 
-export const FILE_SYSTEM_REMEDIES: Readonly<Partial<Record<ErrorCode, string>>> = {
+export const FILE_SYSTEM_ADVICE_BY_CODE: Readonly<Partial<Record<ErrorCode, string>>> = {
   STORE_FULL: 'free up disk space',
   STORE_NOT_WRITABLE: 'check that the directory exists and is writable by this process',
 };

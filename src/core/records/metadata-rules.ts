@@ -11,7 +11,7 @@ interface IndexKey {
 }
 
 /** Sequence numbers are zero-padded so that they sort as strings. */
-const SEQUENCE_DIGITS = 20;
+const SEQUENCE_NUMBER_WIDTH = 20;
 /** Maximum length of a path, index name or key, in UTF-16 units. */
 const MAX_NAME_LENGTH = 4_096;
 
@@ -62,8 +62,8 @@ function codePointRank(unit: number): number {
 }
 
 /** The path of the entry that got `number` in the sequence `prefix`. */
-export function sequencePath(prefix: string, number: number): string {
-  return `${prefix}-${String(number).padStart(SEQUENCE_DIGITS, '0')}`;
+export function formatSequentialPath(prefix: string, number: number): string {
+  return `${prefix}-${String(number).padStart(SEQUENCE_NUMBER_WIDTH, '0')}`;
 }
 
 /** Validates the arguments of a write. @throws ConfigurationError */

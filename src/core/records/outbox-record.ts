@@ -2,7 +2,12 @@
 import { describeValue, PulseworkError } from '../base/errors.js';
 import { murmur3 } from '../message/key-hash.js';
 import type { EncodedMessage } from '../message/message.js';
-import { PreparedMessage, recordedMessage, restoredMessage, type RecordedMessage } from './recorded-outcome.js';
+import {
+  PreEncodedMessage,
+  toRecordedMessage,
+  restoreMessageWithPayload,
+  type RecordedMessage,
+} from './recorded-outcome.js';
 
 /** @advanced */
 export interface OutboxRecord {
@@ -21,7 +26,7 @@ export interface OutboxRecord {
  * deduplicating broker would drop a failed message that had been overtaken. Never change this number: a message could
  * be resent by a different producer and escape deduplication.
  */
-export const OUTBOX_LANES = 16;
+export const OUTBOX_BASE_PRODUCERS_PER_TOPIC = 16;
 
 /**
  * During a backlog, a lane sends through this many extra producers at once. Only a backlog opens them, because each costs
@@ -29,12 +34,12 @@ export const OUTBOX_LANES = 16;
  * dropped as a duplicate.
  */
 export const EXTRA_BACKLOG_PRODUCERS = 4;
-const BACKLOG_AFTER_MS = 1_000;
+const BACKLOG_AGE_THRESHOLD_MS = 1_000;
 
 /** Caps the cost of counting waiting rows, which happens once a second. */
-export const MAX_WAITING_COUNTED = 100_000;
+export const PENDING_ROW_COUNT_LIMIT = 100_000;
 
-type Headers = Omit<RecordedMessage, 'topic' | 'payload'> & {
+type OutboxRowHeaders = Omit<RecordedMessage, 'topic' | 'payload'> & {
   readonly version: unknown;
   readonly addedMs?: number | undefined;
   readonly hasFullName?: boolean | undefined;
@@ -46,12 +51,17 @@ const HEADERS_VERSION = 1;
 const HEADERS_VERSION_WITH_PRODUCER = 2;
 
 /** @param replyTo full name of the reply topic chosen by the requester. */
-export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: string, addedMs?: number): OutboxRecord {
+export function encodeOutboxRecord(
+  topic: string,
+  message: EncodedMessage,
+  replyTo?: string,
+  addedMs?: number,
+): OutboxRecord {
   const {
     topic: _topic,
     payload: _payload,
     ...rest
-  } = recordedMessage(new PreparedMessage(topic, { ...message, payload: null }));
+  } = toRecordedMessage(new PreEncodedMessage(topic, { ...message, payload: null }));
   const { key, orderingKey } = rest;
   const order = key ?? (orderingKey === undefined ? undefined : { ordering: orderingKey });
   const version =
@@ -68,7 +78,7 @@ export function outboxRecord(topic: string, message: EncodedMessage, replyTo?: s
 export interface OutboxMessage {
   readonly message: EncodedMessage;
   /** Whether the row's `topic` is a full name that the runtime must not remap. */
-  readonly hasFullName: boolean;
+  readonly hasFullTopicName: boolean;
 }
 
 /** @throws PulseworkError STORE_FORMAT_UNKNOWN if the format version is unsupported. */
@@ -76,19 +86,27 @@ export function decodeOutboxRow({
   payload,
   headers,
 }: Pick<OutboxRecord, 'topic' | 'payload' | 'headers'>): OutboxMessage {
-  const recorded = JSON.parse(headers) as Headers;
+  const recorded = JSON.parse(headers) as OutboxRowHeaders;
   const { version, hasFullName } = recorded;
   if (version !== HEADERS_VERSION && version !== HEADERS_VERSION_WITH_PRODUCER)
     throw new PulseworkError(
       'STORE_FORMAT_UNKNOWN',
       `an outbox message has unsupported format version ${describeValue(version)}; upgrade Pulsework`,
     );
-  return { message: restoredMessage(recorded, payload), hasFullName: hasFullName === true };
+  return { message: restoreMessageWithPayload(recorded, payload), hasFullTopicName: hasFullName === true };
 }
 
 /** Chooses a stable lane by key, or by row id for a message without a key. */
-export function outboxLane({ id, orderedBy }: { readonly id: number; readonly orderedBy: string | undefined }): number {
-  return orderedBy === undefined ? id % OUTBOX_LANES : murmur3(orderedBy) % OUTBOX_LANES;
+export function outboxBaseProducerIndex({
+  id,
+  orderedBy,
+}: {
+  readonly id: number;
+  readonly orderedBy: string | undefined;
+}): number {
+  return orderedBy === undefined
+    ? id % OUTBOX_BASE_PRODUCERS_PER_TOPIC
+    : murmur3(orderedBy) % OUTBOX_BASE_PRODUCERS_PER_TOPIC;
 }
 
 /**
@@ -99,13 +117,16 @@ export function backlogProducerIndex(
   row: OutboxRecord & { readonly id: number; readonly number: number },
 ): number | undefined {
   const { id, number, orderedBy, headers } = row;
-  if (number / 1_000 - addedMsOf(headers) <= BACKLOG_AFTER_MS) return undefined;
-  return Math.floor((orderedBy === undefined ? id : murmur3(orderedBy)) / OUTBOX_LANES) % EXTRA_BACKLOG_PRODUCERS;
+  if (number / 1_000 - readAddedAtMs(headers) <= BACKLOG_AGE_THRESHOLD_MS) return undefined;
+  return (
+    Math.floor((orderedBy === undefined ? id : murmur3(orderedBy)) / OUTBOX_BASE_PRODUCERS_PER_TOPIC) %
+    EXTRA_BACKLOG_PRODUCERS
+  );
 }
 
-function addedMsOf(headers: string): number {
+function readAddedAtMs(headers: string): number {
   try {
-    return (JSON.parse(headers) as Headers).addedMs ?? Infinity;
+    return (JSON.parse(headers) as OutboxRowHeaders).addedMs ?? Infinity;
   } catch {
     // Publishing the row reports the problem.
     return Infinity;
@@ -116,6 +137,6 @@ function addedMsOf(headers: string): number {
  * Returns the next sequence id. It follows the clock in microseconds, so that a database restored from a backup does
  * not reuse ids that the broker would drop as duplicates.
  */
-export function nextOutboxNumber(last: number, nowMs: number): number {
+export function nextOutboxSequenceId(last: number, nowMs: number): number {
   return Math.max(last + 1, Math.floor(nowMs) * 1_000);
 }

@@ -2,7 +2,7 @@
 import { utf8Length } from '../base/text.js';
 import type { OutboxRecord } from './outbox-record.js';
 
-export function outboxBytes({ payload, headers }: OutboxRecord): number {
+export function outboxRecordBytes({ payload, headers }: OutboxRecord): number {
   return (payload?.byteLength ?? 0) + utf8Length(headers);
 }
 
@@ -12,7 +12,7 @@ export function takeRowsUpToBytes<Row extends OutboxRecord>(rows: Iterable<Row>,
   let bytes = 0;
   for (const row of rows) {
     taken.push(row);
-    bytes += outboxBytes(row);
+    bytes += outboxRecordBytes(row);
     if (bytes >= maxBytes) break;
   }
   return taken;

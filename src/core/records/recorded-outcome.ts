@@ -62,7 +62,7 @@ export interface RecordedError {
 const MAX_CAUSES = 10;
 
 /** An already encoded message, published unchanged. */
-export class PreparedMessage implements OutgoingMessage {
+export class PreEncodedMessage implements OutgoingMessage {
   readonly topic: Topic<never>;
   readonly payload: Uint8Array | null;
   readonly options: MessageOptions;
@@ -85,47 +85,53 @@ export function isFinalOutcome(outcome: Outcome): outcome is FinalOutcome {
 }
 
 /** @param messages the outcome's encoded messages. */
-export function recordedOutcome(
+export function toRecordedOutcome(
   outcome: FinalOutcome,
-  messages: readonly PreparedMessage[],
+  messages: readonly PreEncodedMessage[],
   redact?: Redact,
 ): RecordedOutcome {
   switch (outcome.kind) {
     case 'success':
-      return { version: 1, kind: 'success', messages: messages.map(recordedMessage) };
+      return { version: 1, kind: 'success', messages: messages.map(toRecordedMessage) };
     case 'skip':
       return { version: 1, kind: 'skip', reason: redactedReason(outcome.failure, redact) };
     case 'poison': {
       const failure = redactedFailure(outcome.failure, redact);
-      return { version: 1, kind: 'poison', reason: failure.reason, cause: outcome.cause, ...recordedFailure(failure) };
+      return {
+        version: 1,
+        kind: 'poison',
+        reason: failure.reason,
+        cause: outcome.cause,
+        ...toRecordedFailure(failure),
+      };
     }
   }
 }
 
 /** @throws PulseworkError STORE_FORMAT_UNKNOWN if the version or kind is unsupported. */
-export function outcomeOf(recorded: RecordedOutcome): FinalOutcome {
+export function fromRecordedOutcome(recorded: RecordedOutcome): FinalOutcome {
   const { version, kind } = recorded as { version?: unknown; kind?: unknown };
-  if (version !== 1) throw unknownFormat(`version ${describeValue(version)}`);
+  if (version !== 1) throw unknownFormatError(`version ${describeValue(version)}`);
   switch (recorded.kind) {
     case 'success':
-      return success(...recorded.messages.map(preparedMessage));
+      return success(...recorded.messages.map(fromRecordedMessage));
     case 'skip':
       return skip(recorded.reason);
     case 'poison': {
       const { reason, cause, error } = recorded;
-      const failure = error === undefined ? { reason } : { reason, error: restoredError(error) };
+      const failure = error === undefined ? { reason } : { reason, error: fromRecordedError(error) };
       return { ...poison(reason), failure, cause };
     }
     default:
-      throw unknownFormat(`kind ${describeValue(kind)}`);
+      throw unknownFormatError(`kind ${describeValue(kind)}`);
   }
 }
 
-function unknownFormat(what: string): PulseworkError {
+function unknownFormatError(what: string): PulseworkError {
   return new PulseworkError('STORE_FORMAT_UNKNOWN', `a stored outcome has unsupported ${what}; upgrade Pulsework`);
 }
 
-export function recordedMessage({ topic: { name }, message }: PreparedMessage): RecordedMessage {
+export function toRecordedMessage({ topic: { name }, message }: PreEncodedMessage): RecordedMessage {
   const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message;
   return {
     topic: name,
@@ -141,14 +147,14 @@ export function recordedMessage({ topic: { name }, message }: PreparedMessage): 
   };
 }
 
-/** The inverse of `recordedMessage`. */
-export function preparedMessage(recorded: RecordedMessage): PreparedMessage {
+/** The inverse of `toRecordedMessage`. */
+export function fromRecordedMessage(recorded: RecordedMessage): PreEncodedMessage {
   const payload = recorded.payload === null ? null : fromBase64(recorded.payload);
-  return new PreparedMessage(recorded.topic, restoredMessage(recorded, payload));
+  return new PreEncodedMessage(recorded.topic, restoreMessageWithPayload(recorded, payload));
 }
 
 /** Restores a message whose payload is stored separately. */
-export function restoredMessage(
+export function restoreMessageWithPayload(
   recorded: Omit<RecordedMessage, 'topic' | 'payload'>,
   payload: Uint8Array | null,
 ): EncodedMessage {
@@ -157,7 +163,7 @@ export function restoredMessage(
     payload,
     producer: recorded.producer,
     schema: recorded.schema,
-    key: keyOf(key),
+    key: fromRecordedKey(key),
     orderingKey: orderingKey === undefined ? undefined : fromBase64(orderingKey),
     properties: copyProperties(properties),
     eventTimeMs,
@@ -165,26 +171,26 @@ export function restoredMessage(
   };
 }
 
-function keyOf(key: RecordedMessage['key']): MessageKey | undefined {
+function fromRecordedKey(key: RecordedMessage['key']): MessageKey | undefined {
   return typeof key === 'object' ? fromBase64(key.base64) : key;
 }
 
-function recordedFailure({ error }: Failure): { readonly error?: RecordedError } {
+function toRecordedFailure({ error }: Failure): { readonly error?: RecordedError } {
   if (error === undefined) return {};
-  return { error: { ...recordedError(error, MAX_CAUSES), stack: truncateStack(errorStack(error)) } };
+  return { error: { ...toRecordedError(error, MAX_CAUSES), stack: truncateStack(errorStack(error)) } };
 }
 
-function recordedError(error: Error, causesLeft: number): RecordedError {
+function toRecordedError(error: Error, causesLeft: number): RecordedError {
   const cause = causesLeft === 0 ? undefined : causeOf(error);
   const shown = { name: errorName(error), message: errorMessage(error) };
   if (cause === undefined) return shown;
   return isError(cause)
-    ? { ...shown, cause: recordedError(cause, causesLeft - 1) }
+    ? { ...shown, cause: toRecordedError(cause, causesLeft - 1) }
     : { ...shown, cause: { name: 'Error', message: describeValue(cause) } };
 }
 
-function restoredError({ name, message, stack, cause }: RecordedError): Error {
-  const error = new Error(message, cause === undefined ? undefined : { cause: restoredError(cause) });
+function fromRecordedError({ name, message, stack, cause }: RecordedError): Error {
+  const error = new Error(message, cause === undefined ? undefined : { cause: fromRecordedError(cause) });
   for (const [field, value] of Object.entries({ name, stack: stack ?? '' }))
     Object.defineProperty(error, field, { value, configurable: true, writable: true });
   return error;

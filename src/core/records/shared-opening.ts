@@ -6,7 +6,7 @@ export class RefCountedResource {
   #state: 'new' | 'open' | 'closed' = 'new';
   #referenceCount = 0;
   /** The most recently queued open or close. */
-  #lastOperation: Promise<unknown> = Promise.resolve();
+  #openCloseChain: Promise<unknown> = Promise.resolve();
 
   /** @param subject for errors, e.g. `attempt store "file attempts.log"` */
   constructor(subject: string) {
@@ -15,7 +15,7 @@ export class RefCountedResource {
 
   /** Runs `first` if the resource is not open yet, then returns `opened()`. @throws any error from `first`. */
   open<T>(first: () => Promise<void>, opened: () => T): Promise<T> {
-    return this.#serialize(async () => {
+    return this.#runSequentially(async () => {
       if (this.#referenceCount === 0) await first();
       this.#referenceCount += 1;
       this.#state = 'open';
@@ -25,7 +25,7 @@ export class RefCountedResource {
 
   /** Runs `last` when the last user closes the resource. Extra calls are ignored. */
   close(last: () => Promise<void>): Promise<void> {
-    return this.#serialize(async () => {
+    return this.#runSequentially(async () => {
       if (this.#referenceCount === 0) return;
       this.#referenceCount -= 1;
       if (this.#referenceCount > 0) return;
@@ -47,9 +47,9 @@ export class RefCountedResource {
   }
 
   /** Runs `act` after the previous operation, even if that failed. */
-  #serialize<T>(act: () => Promise<T>): Promise<T> {
-    const done = this.#lastOperation.then(act, act);
-    this.#lastOperation = done.catch(() => undefined);
+  #runSequentially<T>(act: () => Promise<T>): Promise<T> {
+    const done = this.#openCloseChain.then(act, act);
+    this.#openCloseChain = done.catch(() => undefined);
     return done;
   }
 }

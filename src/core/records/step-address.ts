@@ -5,7 +5,7 @@ import { fullTopicName } from '../message/topic-name.js';
 import type { JournalError } from './workflow-journal.js';
 
 /** The message property that holds a remote step's `StepAddress` as JSON. */
-export const STEP_PROPERTY = 'pulsework-workflow-step';
+export const STEP_ADDRESS_PROPERTY = 'pulsework-workflow-step';
 
 /** Identifies a remote step and its reply topic. */
 export interface StepAddress {
@@ -23,7 +23,7 @@ export interface StepAddress {
 }
 
 /** The payload of a `step-done` event. The step succeeded unless `error` is set. */
-export interface StepDone {
+export interface StepDonePayload {
   readonly run: number;
   readonly at: number;
   readonly attempt: number;
@@ -38,7 +38,7 @@ export interface StepDone {
   readonly onlyFor?: string | undefined;
 }
 
-export function isStepDone(value: unknown): value is StepDone {
+export function isStepDonePayload(value: unknown): value is StepDonePayload {
   const { run, at, attempt, error, retry } = (value ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof run !== 'number' || typeof at !== 'number' || typeof attempt !== 'number') return false;
   if (error !== undefined && !isJournalError(error)) return false;
@@ -51,17 +51,17 @@ export function isJournalError(value: unknown): value is JournalError {
 }
 
 /** @throws PulseworkError WORKFLOW_VALUE_INVALID if `text` is not a valid step address */
-export function stepAddress(text: string): StepAddress {
+export function parseStepAddress(text: string): StepAddress {
   try {
     const address = JSON.parse(text) as Readonly<Partial<Record<keyof StepAddress, unknown>>>;
     const { v, replyTo, id } = address;
-    if (v === 1 && typeof replyTo === 'string' && typeof id === 'string' && isStepDone(address)) {
+    if (v === 1 && typeof replyTo === 'string' && typeof id === 'string' && isStepDonePayload(address)) {
       fullTopicName(replyTo);
       return address as unknown as StepAddress;
     }
     throw new TypeError(`expected "v": 1 and all required fields; "v" is ${describeValue(v)}`);
   } catch (error) {
-    const rule = `the property ${STEP_PROPERTY} is not a valid workflow step address: ${toError(error).message}`;
+    const rule = `the property ${STEP_ADDRESS_PROPERTY} is not a valid workflow step address: ${toError(error).message}`;
     throw new PulseworkError('WORKFLOW_VALUE_INVALID', rule);
   }
 }

@@ -46,31 +46,31 @@ export function decodeValue(value: unknown, codec: WorkflowCodec | undefined): u
   }
 }
 
-interface PlainEvent {
+interface UnencodedEvent {
   readonly v: 1;
   readonly id: string;
   readonly kind: string;
 }
 
 /** @param topic the name that was passed to `topic()` */
-export function isWorkflowEvent(topic: string, payload: unknown): payload is PlainEvent {
+export function isWorkflowEvent(topic: string, payload: unknown): payload is UnencodedEvent {
   const { v, id, kind } = (payload ?? {}) as Readonly<Record<string, unknown>>;
   return topic.includes(EVENT_TOPIC_PREFIX) && v === 1 && typeof id === 'string' && typeof kind === 'string';
 }
 
 /** The payload of a message on a workflow's event topic. */
-export function eventPayload(event: PlainEvent, codec: WorkflowCodec | undefined): Uint8Array {
+export function encodeEventPayload(event: UnencodedEvent, codec: WorkflowCodec | undefined): Uint8Array {
   if (codec === undefined) return jsonCodec.encode(event);
   const encoded: EncodedEvent = { v: 2, id: event.id, kind: event.kind, encoded: encodeValue(event, codec) };
   return jsonCodec.encode(encoded);
 }
 
-/** Reverses `eventPayload`. An event that cannot be decoded stays encoded, and gains a `problem`. */
-export function readEventPayload(payload: Uint8Array, codec: WorkflowCodec | undefined): unknown {
+/** Reverses `encodeEventPayload`. An event that cannot be decoded stays encoded, and gains a `problem`. */
+export function decodeEventPayload(payload: Uint8Array, codec: WorkflowCodec | undefined): unknown {
   return decodeEventJson(jsonCodec.decode(payload), codec);
 }
 
-/** Like `readEventPayload`, for a parsed payload. Returns a plain event unchanged. */
+/** Like `decodeEventPayload`, for a parsed payload. Returns a plain event unchanged. */
 export function decodeEventJson(json: unknown, codec: WorkflowCodec | undefined): unknown {
   const event = json as Partial<EncodedEvent> | null;
   if (event?.v !== 2 || !isEncoded(event.encoded)) return event;

@@ -1,5 +1,5 @@
 // The workflow journal: append-only, JSON-safe entries. Replaying the workflow method against it restores the state.
-import { truncateText, errorLogFields } from '../outcome/failure-report.js';
+import { truncateErrorText, errorLogFields } from '../outcome/failure-report.js';
 import { redactText, type Redact } from '../outcome/redaction.js';
 import { isError } from '../base/errors.js';
 
@@ -129,7 +129,7 @@ export type JournalEntry =
     };
 
 /** The format of new runs. */
-export const JOURNAL_FORMAT = 3;
+export const JOURNAL_FORMAT_VERSION = 3;
 
 export type CommandEntry = Extract<JournalEntry, { kind: 'command' }>;
 
@@ -153,10 +153,10 @@ export interface UnreadSignal {
   readonly name: string;
   readonly payload?: unknown;
   /** The start that came with the signal, if the workflow's id can be reused. */
-  readonly start?: SignalStart | undefined;
+  readonly start?: SignalWithStartRequest | undefined;
 }
 
-export interface SignalStart {
+export interface SignalWithStartRequest {
   readonly version: number;
   readonly input?: unknown;
   readonly attributes: Readonly<Record<string, string>>;
@@ -189,13 +189,13 @@ export interface UpdateAnswer {
 }
 
 /** A command of an earlier run. `place` identifies it across retries. */
-export interface EarlierCommand {
+export interface PreviousRunCommand {
   readonly place: number;
   readonly command: CommandKind;
   readonly name: string;
 }
 
-export interface ReusedResult extends EarlierCommand {
+export interface PreviousRunResult extends PreviousRunCommand {
   /** Absent if the step was compensated and runs again. */
   readonly entry?: Extract<JournalEntry, { kind: 'completed' | 'failed' }> | undefined;
   /** A scope compensated the step, and the result of that compensation is reused too. */
@@ -211,7 +211,7 @@ export interface RunOrigin {
   /** The first value of `flow.now()`. Absent if nothing is kept. */
   readonly startedMs?: number | undefined;
   /** In their original order, so that parallel branches receive their own results. */
-  readonly results: readonly ((ReusedResult | UpdateRequest | HandledSignal) & {
+  readonly results: readonly ((PreviousRunResult | UpdateRequest | HandledSignal) & {
     readonly issues: readonly number[];
   })[];
   /** The places of the commands before the first result. Each result likewise lists the commands that it caused. */
@@ -220,11 +220,11 @@ export interface RunOrigin {
   readonly nextPlace: number;
   /** The number of leading results that unchanged code is certain to request. */
   readonly certain: number;
-  readonly published: readonly EarlierCommand[];
+  readonly published: readonly PreviousRunCommand[];
   /** Children that failed or had no result. They are retried with their parent. */
-  readonly children: readonly (EarlierCommand & { readonly id: string })[];
+  readonly children: readonly (PreviousRunCommand & { readonly id: string })[];
   /** Steps and children that were running at the point where the new run takes over. */
-  readonly running?: readonly EarlierCommand[] | undefined;
+  readonly running?: readonly PreviousRunCommand[] | undefined;
   readonly patches: readonly string[];
   /** The seeds of the random values that are drawn before command `upTo`. The first match applies. */
   readonly seeds: readonly { readonly upTo: number; readonly seed: string }[];
@@ -255,7 +255,7 @@ export interface StepHeartbeat {
  * A marker looks like a command that no code can issue. A worker that predates markers therefore blocks the workflow,
  * and reports the marker's name, instead of misreading the journal.
  */
-export function formatMarker(format: number, atMs: number): CommandEntry {
+export function createFormatVersionEntry(format: number, atMs: number): CommandEntry {
   return {
     kind: 'command',
     at: -1,
@@ -267,30 +267,33 @@ export function formatMarker(format: number, atMs: number): CommandEntry {
 }
 
 /** Notes exist since format 2. They are stored on markers, so they do not affect the numbering of commands. */
-export function noteEntry(note: JournalNote, atMs: number): CommandEntry {
+export function createNoteEntry(note: JournalNote, atMs: number): CommandEntry {
   // An origin is the first entry of its run, and so determines the run's format.
-  return { ...formatMarker(note.kind === 'origin' ? JOURNAL_FORMAT : 2, atMs), note };
+  return { ...createFormatVersionEntry(note.kind === 'origin' ? JOURNAL_FORMAT_VERSION : 2, atMs), note };
 }
 
 export function noteOf(entry: JournalEntry | undefined): JournalNote | undefined {
   return entry?.kind === 'command' ? entry.note : undefined;
 }
 
-export function originOf([first]: readonly JournalEntry[]): RunOrigin | undefined {
+export function readRunOrigin([first]: readonly JournalEntry[]): RunOrigin | undefined {
   const note = noteOf(first);
   return note?.kind === 'origin' ? note : undefined;
 }
 
 /** Returns undefined unless the entry is a format marker. */
-export function formatOfMarker(entry: JournalEntry): number | undefined {
+export function readFormatVersion(entry: JournalEntry): number | undefined {
   return entry.kind === 'command' ? entry.format : undefined;
 }
 
 /** Redacts and truncates an error. */
-export function journalError(error: unknown, redact?: Redact): JournalError {
+export function toRedactedJournalError(error: unknown, redact?: Redact): JournalError {
   const shown = (text: string): string => redactText(text, redact);
   if (!isError(error))
-    return { name: 'Error', message: truncateText(shown(`a value that is not an Error was thrown: ${String(error)}`)) };
+    return {
+      name: 'Error',
+      message: truncateErrorText(shown(`a value that is not an Error was thrown: ${String(error)}`)),
+    };
   const { name, message, code, stack } = errorLogFields(error, redact);
   return { name, message, ...(code !== undefined && { code }), stack };
 }

@@ -12,23 +12,23 @@ const HOST_HEADER_ADVICE =
 
 export class AccessControl {
   /** The path of `publicUrl` without its last slash. A proxy may forward or remove it. */
-  readonly prefix: string;
+  readonly publicPathPrefix: string;
   readonly #tokenHash: Buffer | undefined;
   readonly #publicOrigin: string | undefined;
-  readonly #hostNames: readonly (string | undefined)[];
+  readonly #allowedHostNames: readonly (string | undefined)[];
 
   constructor(token: string | false, { publicUrl, host }: DashboardOptions) {
     const url = publicUrl === undefined ? undefined : new URL(publicUrl);
-    this.prefix = url?.pathname.replace(/\/$/, '') ?? '';
+    this.publicPathPrefix = url?.pathname.replace(/\/$/, '') ?? '';
     this.#tokenHash = token === false ? undefined : hash(token);
     this.#publicOrigin = url?.origin;
-    this.#hostNames = ['localhost', host?.toLowerCase(), url?.hostname];
+    this.#allowedHostNames = ['localhost', host?.toLowerCase(), url?.hostname];
   }
 
   /** Stops DNS rebinding, which needs a host name. Any port is accepted, so that port forwards work. */
   checkHost({ host = '' }: IncomingHttpHeaders): void {
     const [, ipv6, name = ipv6 ?? ''] = HOST_HEADER_PATTERN.exec(host.toLowerCase()) ?? [];
-    if (isIP(name) !== 0 || this.#hostNames.includes(name)) return;
+    if (isIP(name) !== 0 || this.#allowedHostNames.includes(name)) return;
     const remedy =
       this.#publicOrigin === undefined
         ? `${PUBLIC_URL_ADVICE}, and make any proxy pass on the Host header`
@@ -40,7 +40,7 @@ export class AccessControl {
    * The token is not a cookie, because browsers send a cookie to every port of a host. It has its own header, which
    * leaves Authorization to proxies.
    */
-  checkCaller(headers: IncomingHttpHeaders): void {
+  checkOriginAndToken(headers: IncomingHttpHeaders): void {
     const { origin, host = '', 'sec-fetch-site': site, 'x-pulsework-token': token = '' } = headers;
     const isOwnOrigin = origin === undefined || origin === this.#publicOrigin || origin === `http://${host}`;
     const remedy =

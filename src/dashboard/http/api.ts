@@ -1,13 +1,13 @@
 // Runs the views' routes. Read-only mode, the change log and downloads are implemented here for all of them.
 import type { IncomingMessage } from 'node:http';
 import { ConfigurationError, toError } from '../../core/base/errors.js';
-import { renderValueInTurns, type RenderedValue } from '../../operations/render-value.js';
+import { renderValueNonBlocking, type RenderedValue } from '../../operations/render-value.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { DashboardContext } from '../context.js';
 import { previewText } from '../present.js';
 import { HttpError, type Route } from '../route.js';
-import { parameters, readBody } from './parameters.js';
-import { Previews } from './previews.js';
+import { createParameterReaders, readBody } from './parameters.js';
+import { ValuePreviewCache } from './previews.js';
 
 export interface Reply {
   readonly status: number;
@@ -20,10 +20,12 @@ type ApiContext = Pick<DashboardContext, 'logger' | 'readOnly'>;
 export class Api {
   readonly #routes: ReadonlyMap<string, Route>;
   readonly #context: ApiContext;
-  readonly #previews = new Previews();
+  readonly #previewCache = new ValuePreviewCache();
 
   constructor(routes: readonly Route[], context: ApiContext) {
-    this.#routes = new Map(routes.map((each) => [`${each.action === undefined ? 'GET' : 'POST'} ${each.path}`, each]));
+    this.#routes = new Map(
+      routes.map((each) => [`${each.loggedActionName === undefined ? 'GET' : 'POST'} ${each.path}`, each]),
+    );
     this.#context = context;
   }
 
@@ -31,7 +33,7 @@ export class Api {
     const name = `${request.method ?? ''} ${path}`;
     const route = this.#routes.get(name);
     if (route === undefined) throw new HttpError(404, `the dashboard has no route ${name}; reload the page`);
-    return route.action === undefined
+    return route.loggedActionName === undefined
       ? this.#handleGet(route, query, signal)
       : this.#handlePost(route, request, signal);
   }
@@ -40,16 +42,16 @@ export class Api {
     const { download, ...params } = Object.fromEntries(query);
     let whole: RenderedValue | undefined;
     const result = await route.handle({
-      ...parameters(params),
+      ...createParameterReaders(params),
       signal,
-      log: () => undefined,
-      present: async (name, value, redact, maxLength) => {
-        if (name === download) whole = await renderValueInTurns(value, redact);
+      addLogFields: () => undefined,
+      createPreview: async (name, value, redact, maxLength) => {
+        if (name === download) whole = await renderValueNonBlocking(value, redact);
         const link = `${route.path}?${new URLSearchParams({ ...params, download: name }).toString()}`;
-        return this.#previews.previewOf(link, value, redact, maxLength);
+        return this.#previewCache.previewOf(link, value, redact, maxLength);
       },
     });
-    if (download === undefined) return json(200, result);
+    if (download === undefined) return jsonReply(200, result);
     if (whole === undefined) throw new HttpError(404, 'the value is no longer available; reload the page');
     return {
       status: 200,
@@ -60,20 +62,20 @@ export class Api {
 
   async #handlePost(route: Route, request: IncomingMessage, signal: AbortSignal): Promise<Reply> {
     const { logger, readOnly } = this.#context;
-    const line: Record<string, unknown> = { action: route.action, ...clientOf(request) };
+    const line: Record<string, unknown> = { action: route.loggedActionName, ...clientLogFields(request) };
     try {
       if (readOnly) throw new HttpError(403, 'the dashboard is read-only');
       const result = await route.handle({
-        ...parameters(await readBody(request)),
+        ...createParameterReaders(await readBody(request)),
         signal,
-        log: (fields) => {
+        addLogFields: (fields) => {
           for (const [name, value] of Object.entries(fields))
             line[name] = typeof value === 'string' ? previewText(value) : value;
         },
-        present: (_, value, redact, maxLength) => this.#previews.previewOf('', value, redact, maxLength),
+        createPreview: (_, value, redact, maxLength) => this.#previewCache.previewOf('', value, redact, maxLength),
       });
       logger.info('dashboard change', line);
-      return json(200, result);
+      return jsonReply(200, result);
     } catch (error) {
       // The message about invalid input may quote a payload.
       const reason = statusOf(error) === 400 ? 'invalid input' : previewText(toError(error).message);
@@ -84,7 +86,7 @@ export class Api {
 }
 
 /** Behind a proxy, only `forwardedFor` tells callers apart. Any caller can set it. */
-export function clientOf({ socket, headers }: IncomingMessage): LogFields {
+export function clientLogFields({ socket, headers }: IncomingMessage): LogFields {
   const forwarded = headers['x-forwarded-for'];
   return {
     client: socket.remoteAddress,
@@ -93,7 +95,7 @@ export function clientOf({ socket, headers }: IncomingMessage): LogFields {
 }
 
 export function errorReply(error: unknown): Reply {
-  return json(statusOf(error), { error: previewText(toError(error).message) });
+  return jsonReply(statusOf(error), { error: previewText(toError(error).message) });
 }
 
 function statusOf(error: unknown): number {
@@ -101,6 +103,6 @@ function statusOf(error: unknown): number {
   return error instanceof ConfigurationError ? 400 : 500;
 }
 
-function json(status: number, body: unknown): Reply {
+function jsonReply(status: number, body: unknown): Reply {
   return { status, headers: { 'content-type': 'application/json; charset=utf-8' }, body: JSON.stringify(body ?? {}) };
 }

@@ -4,13 +4,13 @@
 /** The text of each file, by name. */
 type Assets = Readonly<Record<string, string>>;
 
-let assets: Promise<Assets> | undefined;
+let assetsPromise: Promise<Assets> | undefined;
 
 export function loadAssets(): Promise<Assets> {
-  return (assets ??= bundle());
+  return (assetsPromise ??= bundleAssetsFromSource());
 }
 
-async function bundle(): Promise<Assets> {
+async function bundleAssetsFromSource(): Promise<Assets> {
   const script = new URL('../../../scripts/dashboard-assets.mjs', import.meta.url).href;
   const { bundleAssets } = (await import(script)) as { bundleAssets: () => Promise<Assets> };
   return bundleAssets();

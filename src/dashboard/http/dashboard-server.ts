@@ -12,7 +12,7 @@ import { DEFAULT_HOST, DEFAULT_PORT, type DashboardOptions } from '../dashboard-
 import { previewText } from '../present.js';
 import { HttpError } from '../route.js';
 import type { AccessControl } from './access.js';
-import { clientOf, errorReply, type Api, type Reply } from './api.js';
+import { clientLogFields, errorReply, type Api, type Reply } from './api.js';
 import { loadAssets } from './assets.js';
 
 const SECURITY_HEADERS = {
@@ -103,13 +103,13 @@ export class DashboardServer {
 
   async #reply(request: IncomingMessage, signal: AbortSignal): Promise<Reply> {
     this.#checkRequest(request, () => this.#access.checkHost(request.headers));
-    const { prefix } = this.#access;
+    const { publicPathPrefix } = this.#access;
     const [fullPath = '', query] = (request.url ?? '').split(/\?(.*)/);
     // The page uses relative URLs, so its own must end in a slash.
-    if (fullPath === prefix) return { status: 307, headers: { location: `${prefix}/` }, body: '' };
-    const path = fullPath.slice(fullPath.startsWith(`${prefix}/`) ? prefix.length + 1 : 1);
-    if (!path.startsWith('api/')) return asset(request, path || 'index.html');
-    this.#checkRequest(request, () => this.#access.checkCaller(request.headers));
+    if (fullPath === publicPathPrefix) return { status: 307, headers: { location: `${publicPathPrefix}/` }, body: '' };
+    const path = fullPath.slice(fullPath.startsWith(`${publicPathPrefix}/`) ? publicPathPrefix.length + 1 : 1);
+    if (!path.startsWith('api/')) return replyWithAsset(request, path || 'index.html');
+    this.#checkRequest(request, () => this.#access.checkOriginAndToken(request.headers));
     return this.#api.reply(request, path.slice('api/'.length), new URLSearchParams(query), signal);
   }
 
@@ -128,7 +128,7 @@ export class DashboardServer {
       if (method !== 'GET' || headers['x-pulsework-token'])
         this.#logger.warn(`dashboard ${method === 'GET' ? 'read' : 'change'} rejected`, {
           ...fields,
-          ...clientOf(request),
+          ...clientLogFields(request),
         });
       throw error;
     }
@@ -136,7 +136,7 @@ export class DashboardServer {
 }
 
 /** Assets contain no application data, and the sign-in page needs them, so they require no token. */
-async function asset({ method }: IncomingMessage, name: string): Promise<Reply> {
+async function replyWithAsset({ method }: IncomingMessage, name: string): Promise<Reply> {
   const body = (await loadAssets())[name];
   if (typeof body !== 'string' || (method !== 'GET' && method !== 'HEAD')) throw new HttpError(404, 'not found');
   const type = CONTENT_TYPES[extname(name)] ?? 'text/plain';

@@ -27,7 +27,9 @@ export async function readBody(request: IncomingMessage): Promise<Params> {
   throw new HttpError(400, 'the body must be a JSON object');
 }
 
-export function parameters(params: Params): Pick<RouteRequest, 'params' | 'text' | 'optionalText' | 'optionalNumber'> {
+export function createParameterReaders(
+  params: Params,
+): Pick<RouteRequest, 'params' | 'text' | 'optionalText' | 'optionalNumber'> {
   const optionalText = (name: string): string | undefined => {
     const value = params[name];
     if (value === undefined || typeof value === 'string') return value;

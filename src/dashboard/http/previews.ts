@@ -3,12 +3,12 @@ import { createHash } from 'node:crypto';
 import { serialize } from 'node:v8';
 import { evictOldest } from '../../core/base/bounded.js';
 import type { Redact } from '../../core/outcome/redaction.js';
-import { renderValueInTurns } from '../../operations/render-value.js';
+import { renderValueNonBlocking } from '../../operations/render-value.js';
 import { previewValue, type ValuePreview } from '../present.js';
 
-const MAX_PREVIEWS = 32;
+const MAX_CACHED_PREVIEWS = 32;
 
-export class Previews {
+export class ValuePreviewCache {
   readonly #cache = new Map<string, { readonly redact: Redact | undefined; readonly preview: ValuePreview }>();
 
   async previewOf(
@@ -17,19 +17,19 @@ export class Previews {
     redact: Redact | undefined,
     maxLength: number | undefined,
   ): Promise<ValuePreview> {
-    const key = digest([download, maxLength, value]);
+    const key = hashValue([download, maxLength, value]);
     const known = key === undefined ? undefined : this.#cache.get(key);
     if (known !== undefined && known.redact === redact) return known.preview;
-    const preview = previewValue(await renderValueInTurns(value, redact), download, maxLength);
+    const preview = previewValue(await renderValueNonBlocking(value, redact), download, maxLength);
     // Without the copy, the truncated text would keep the whole text in memory.
     if (key !== undefined && preview.truncated) this.#cache.set(key, { redact, preview: structuredClone(preview) });
-    evictOldest(this.#cache, MAX_PREVIEWS);
+    evictOldest(this.#cache, MAX_CACHED_PREVIEWS);
     return preview;
   }
 }
 
 /** Undefined for a value that V8 cannot serialize, such as one that contains a function. */
-function digest(value: unknown): string | undefined {
+function hashValue(value: unknown): string | undefined {
   try {
     return createHash('sha256').update(serialize(value)).digest('base64');
   } catch {

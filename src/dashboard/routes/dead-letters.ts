@@ -1,15 +1,15 @@
 // The routes of the Dead letters view.
 import { PulseworkError } from '../../core/base/errors.js';
-import { changeLogFields } from '../../operations/dead-letters/browsing/letter-changes.js';
+import { jobLogFields } from '../../operations/dead-letters/browsing/letter-changes.js';
 import type {
-  LetterChange,
+  RedriveOrPurgeJob,
   LetterDetail,
   LetterGroup,
   LetterRow,
   Page,
 } from '../../operations/dead-letters/browsing/types.js';
 import type { DashboardContext } from '../context.js';
-import { deadLettersOf, type DeadLetterService } from '../dead-letter-service.js';
+import { deadLetterServiceOf, type DeadLetterService } from '../dead-letter-service.js';
 import type { ValuePreview } from '../present.js';
 import { HttpError, postRoute, getRoute, type Route, type RouteRequest } from '../route.js';
 
@@ -34,45 +34,48 @@ export function deadLetterRoutes(context: DashboardContext): Route[] {
 function readRoutes(context: DashboardContext): Route[] {
   return [
     getRoute('dead-letters/groups', (request) =>
-      serviceOf(context).browser.groups(request.optionalText('handler'), ...pageRangeOf(request)),
+      requireDeadLetterService(context).browser.listGroups(request.optionalText('handler'), ...pageRangeOf(request)),
     ),
     getRoute('dead-letters/letters', async (request): Promise<LettersResponse> => {
-      const { browser } = serviceOf(context);
+      const { browser } = requireDeadLetterService(context);
       const [id, group, handler, search] = ['id', 'group', 'handler', 'search'].map((name) =>
         request.optionalText(name),
       );
-      const page = await browser.letters({ id, group, handler, search }, ...pageRangeOf(request));
-      return { ...page, group: group === undefined ? undefined : browser.group(group)?.group };
+      const page = await browser.listLetters({ id, group, handler, search }, ...pageRangeOf(request));
+      return { ...page, group: group === undefined ? undefined : browser.findGroup(group)?.group };
     }),
     getRoute('dead-letters/letter', async (request): Promise<LetterResponse> => {
-      const opened = await serviceOf(context).browser.open(request.text('id'));
+      const opened = await requireDeadLetterService(context).browser.fetchLetter(request.text('id'));
       if (opened === undefined)
         throw new HttpError(404, 'the letter was not found; it may have been redriven or purged');
       const detail = await opened.detail();
       return {
         ...detail,
         payload: {
-          ...(await request.present('payload', opened.content())),
+          ...(await request.createPreview('payload', opened.redactedPayload())),
           redacted: detail.isRedacted,
           ...(detail.isJson && { format: 'json' }),
         },
-        stack: detail.stack === undefined ? undefined : await request.present('stack', detail.stack),
+        stack: detail.stack === undefined ? undefined : await request.createPreview('stack', detail.stack),
         traceUrl: detail.traceId && context.traceUrl?.replaceAll('{traceId}', detail.traceId),
       };
     }),
-    getRoute('dead-letters/changes', () => deadLettersOf(context)?.changes.list() ?? []),
+    getRoute('dead-letters/changes', () => deadLetterServiceOf(context)?.changes.list() ?? []),
     getRoute('dead-letters/change', (request) =>
-      mapConflictErrors(() => serviceOf(context).changes.get(request.text('change'))),
+      mapConflictErrors(() => requireDeadLetterService(context).changes.get(request.text('change'))),
     ),
   ];
 }
 
 function changeRoutes(context: DashboardContext): Route[] {
-  type Step = (changes: DeadLetterService['changes'], request: RouteRequest) => LetterChange | Promise<LetterChange>;
+  type Step = (
+    changes: DeadLetterService['changes'],
+    request: RouteRequest,
+  ) => RedriveOrPurgeJob | Promise<RedriveOrPurgeJob>;
   const step = (path: string, name: string, run: Step): Route =>
     postRoute(`dead-letters/${path}`, name, async (request) => {
-      const result = await mapConflictErrors(() => run(serviceOf(context).changes, request));
-      request.log(changeLogFields(result));
+      const result = await mapConflictErrors(() => run(requireDeadLetterService(context).changes, request));
+      request.addLogFields(jobLogFields(result));
       return result;
     });
   return [
@@ -83,9 +86,9 @@ function changeRoutes(context: DashboardContext): Route[] {
       const [id, group, handler, search] = ['id', 'group', 'handler', 'search'].map((name) =>
         request.optionalText(name),
       );
-      const selection = { id, ids: idsOf(request), group, handler, search };
-      request.log({ operation: action, letter: id, ids: selection.ids, group, handler, search });
-      return changes.prepare({ action, payload, ...selection });
+      const selection = { id, ids: parseSelectedIds(request), group, handler, search };
+      request.addLogFields({ operation: action, letter: id, ids: selection.ids, group, handler, search });
+      return changes.startDryRun({ action, payload, ...selection });
     }),
     step('confirm', 'redrive or purge dead letters', (changes, request) =>
       changes.confirm(request.text('change'), {
@@ -97,14 +100,14 @@ function changeRoutes(context: DashboardContext): Route[] {
   ];
 }
 
-function idsOf({ params: { ids } }: RouteRequest): readonly string[] | undefined {
+function parseSelectedIds({ params: { ids } }: RouteRequest): readonly string[] | undefined {
   const isId = (id: unknown): id is string => typeof id === 'string' && id.length <= MAX_ID_LENGTH;
   if (ids === undefined || (Array.isArray(ids) && ids.length <= MAX_SELECTED_IDS && ids.every(isId))) return ids;
   throw new HttpError(400, `"ids" must be an array of at most ${MAX_SELECTED_IDS} dead letter ids`);
 }
 
-function serviceOf(context: DashboardContext): DeadLetterService {
-  const service = deadLettersOf(context);
+function requireDeadLetterService(context: DashboardContext): DeadLetterService {
+  const service = deadLetterServiceOf(context);
   if (service !== undefined) return service;
   throw new HttpError(
     501,

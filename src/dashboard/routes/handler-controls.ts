@@ -1,35 +1,38 @@
 // The routes that pause and resume a handler and unblock its keys: on all workers with the `status` option, otherwise in
 // this process.
-import type { AllWorkers } from '../../operations/monitor/worker-sources.js';
+import type { WorkerReportCollector } from '../../operations/monitor/worker-sources.js';
 import { sendCommand, type CommandResult } from '../../operations/workers/worker-commands.js';
-import { unblock } from '../../runtime/status/handler-controls.js';
-import { identityOf } from '../../runtime/status/observed-runner.js';
+import { unblockKeys } from '../../runtime/status/handler-controls.js';
+import { handlerIdentityOf } from '../../runtime/status/observed-runner.js';
 import type { CommandAction } from '../../runtime/status/report-types.js';
 import type { DashboardContext } from '../context.js';
 import { HttpError, postRoute, type Route, type RouteRequest } from '../route.js';
 
-export function handlerControlRoutes(context: DashboardContext, allWorkers: AllWorkers | undefined): Route[] {
+export function handlerControlRoutes(
+  context: DashboardContext,
+  allWorkers: WorkerReportCollector | undefined,
+): Route[] {
   const control = async (request: RouteRequest, command: CommandAction): Promise<Partial<CommandResult>> => {
     const handler = request.text('handler');
-    request.log({ handler });
-    if (allWorkers === undefined) return controlLocally(context, handler, command);
-    const plan = context.plans().find(({ name }) => name === handler);
+    request.addLogFields({ handler });
+    if (allWorkers === undefined) return controlLocalHandler(context, handler, command);
+    const plan = context.getHandlerPlans().find(({ name }) => name === handler);
     if (plan === undefined) throw new HttpError(404, `There is no handler "${handler}".`);
-    const result = await sendCommand(allWorkers.watch(), { ...identityOf(plan), ...command });
-    request.log({ confirmed: result.confirmed.length, unconfirmed: result.unconfirmed.length });
+    const result = await sendCommand(allWorkers.ensureWatching(), { ...handlerIdentityOf(plan), ...command });
+    request.addLogFields({ confirmed: result.confirmed.length, unconfirmed: result.unconfirmed.length });
     return result;
   };
   return [
     postRoute('handler/pause', 'pause a handler', (request) => {
       const reason = request.optionalText('reason')?.trim() || undefined;
-      if (reason !== undefined) request.log({ reason });
+      if (reason !== undefined) request.addLogFields({ reason });
       return control(request, { action: 'pause', reason });
     }),
     postRoute('handler/resume', 'resume a handler', (request) => control(request, { action: 'resume' })),
     ...(['release', 'skip'] as const).map((action) =>
       postRoute(`handler/${action}`, `${action} a blocked message`, async (request) => {
         const message = { topic: request.text('topic'), messageId: request.text('messageId') };
-        request.log(message);
+        request.addLogFields(message);
         const result = await control(request, { action, keys: { message } });
         if (result.unblocked !== 0) return result;
         const silent = result.unconfirmed?.[0]?.worker;
@@ -41,11 +44,11 @@ export function handlerControlRoutes(context: DashboardContext, allWorkers: AllW
   ];
 }
 
-function controlLocally(context: DashboardContext, name: string, command: CommandAction): Partial<CommandResult> {
+function controlLocalHandler(context: DashboardContext, name: string, command: CommandAction): Partial<CommandResult> {
   const runner = context.runners().find(({ plan }) => plan.name === name);
   if (runner === undefined)
     throw new HttpError(404, `No handler "${name}" runs in this process. Set "status" to control all workers.`);
-  if ('keys' in command) return { unblocked: unblock(runner, command.action, command.keys) };
+  if ('keys' in command) return { unblocked: unblockKeys(runner, command.action, command.keys) };
   runner[command.action]();
   return {};
 }

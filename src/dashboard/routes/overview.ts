@@ -1,27 +1,29 @@
 // The routes of the overview, the handler view and the list of workers.
 import { Monitor } from '../../operations/monitor/monitor.js';
-import { AllWorkers } from '../../operations/monitor/worker-sources.js';
+import { WorkerReportCollector } from '../../operations/monitor/worker-sources.js';
 import type { DashboardContext } from '../context.js';
-import { deadLettersOf } from '../dead-letter-service.js';
+import { deadLetterServiceOf } from '../dead-letter-service.js';
 import { HttpError, getRoute, type Route } from '../route.js';
 import { handlerControlRoutes } from './handler-controls.js';
 import { brokerProbeFor } from './session.js';
 import { workflowOperations } from './workflows.js';
 
 export function overviewRoutes(context: DashboardContext): Route[] {
-  const { config, transport, clock, plans } = context;
+  const { config, transport, clock, getHandlerPlans } = context;
   const { options, fullName } = context.startPlan();
   const worker = config === undefined ? context : undefined;
   const hasStatus = Boolean((config ?? options).status);
-  const allWorkers = hasStatus ? new AllWorkers({ transport, clock, fullName }, plans, worker) : undefined;
+  const allWorkers = hasStatus
+    ? new WorkerReportCollector({ transport, clock, fullName }, getHandlerPlans, worker)
+    : undefined;
   const monitor = new Monitor({
-    application: () => ({ ...context.startPlan(), plans: context.plans() }),
+    getStartPlan: () => ({ ...context.startPlan(), plans: context.getHandlerPlans() }),
     runners: context.runners,
     worker,
     allWorkers,
-    probe: context.service(brokerProbeFor),
-    countDeadLetters: async () => deadLettersOf(context)?.browser.counts() ?? [],
-    workflowProblems: () => context.service(workflowOperations).attention(),
+    brokerProbe: context.getOrCreateService(brokerProbeFor),
+    countDeadLetters: async () => deadLetterServiceOf(context)?.browser.countLettersByQueue() ?? [],
+    workflowProblems: () => context.getOrCreateService(workflowOperations).listProblemGroups(),
   });
   context.onClose(() => monitor.close());
   context.onClose(() => allWorkers?.close());
@@ -29,7 +31,7 @@ export function overviewRoutes(context: DashboardContext): Route[] {
     getRoute('overview', () => monitor.overview()),
     getRoute('handler', async (request) => {
       const name = request.text('handler');
-      const detail = await monitor.handler(name);
+      const detail = await monitor.handlerDetail(name);
       if (detail === undefined) throw new HttpError(404, `There is no handler "${name}".`);
       return detail;
     }),

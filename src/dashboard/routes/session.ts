@@ -1,6 +1,6 @@
 // Tells the browser which dashboard it has signed in to.
 import { VERSION } from '../../core/base/version.js';
-import { brokerProbe } from '../../operations/monitor/broker-probe.js';
+import { createBrokerProbe } from '../../operations/monitor/broker-probe.js';
 import type { CachedRead } from '../../operations/monitor/cached-read.js';
 import type { DashboardContext } from '../context.js';
 import { getRoute, type Route } from '../route.js';
@@ -18,15 +18,22 @@ export interface Session {
 }
 
 export function brokerProbeFor({ transport, clock, startPlan }: DashboardContext): CachedRead<true> {
-  return brokerProbe(transport, clock, startPlan().options.namespace);
+  return createBrokerProbe(transport, clock, startPlan().options.namespace);
 }
 
-export function sessionRoutes({ readOnly, config, clock, startPlan, runtime, service }: DashboardContext): Route[] {
+export function sessionRoutes({
+  readOnly,
+  config,
+  clock,
+  startPlan,
+  runtime,
+  getOrCreateService,
+}: DashboardContext): Route[] {
   const { namespace, environment } = startPlan().options;
   const { host, processId } = environment;
   const session = { readOnly, standalone: config !== undefined, namespace, host, processId, version: VERSION };
   const brokerState = async (): Promise<Session['broker']> => {
-    const { value, error } = await service(brokerProbeFor).get();
+    const { value, error } = await getOrCreateService(brokerProbeFor).get();
     if (error !== undefined || runtime.stalls().some(({ kind }) => kind === 'connection')) return 'unreachable';
     return value === undefined ? 'connecting' : 'connected';
   };

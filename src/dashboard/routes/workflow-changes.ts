@@ -1,22 +1,22 @@
 // The routes that change workflows, one at a time or in bulk.
 import { toError } from '../../core/base/errors.js';
 import {
-  parseValue,
+  parseWorkflowValue,
   performAction,
   type WorkflowAction,
   type WorkflowTarget,
 } from '../../operations/workflows/actions.js';
-import { BULK_ACTIONS, performOnAll } from '../../operations/workflows/bulk-actions.js';
+import { BULK_ACTIONS, performBulkAction } from '../../operations/workflows/bulk-actions.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import { isStringMap } from '../../workflow/events/event-message.js';
-import { parameters } from '../http/parameters.js';
+import { createParameterReaders } from '../http/parameters.js';
 import { HttpError, postRoute, type Route, type RouteRequest } from '../route.js';
 
 /** Keeps a request short and its log line readable. The browser sends a larger selection in parts. */
-const MAX_TARGETS = 100;
+const MAX_WORKFLOWS_PER_REQUEST = 100;
 
 /** The type requires a route for every action. */
-const ACTIONS: Readonly<Record<WorkflowAction['kind'], (request: RouteRequest) => WorkflowAction>> = {
+const ACTION_PARSER_BY_KIND: Readonly<Record<WorkflowAction['kind'], (request: RouteRequest) => WorkflowAction>> = {
   start: (request) => ({
     kind: 'start',
     input: parseJsonValue(request, 'input'),
@@ -24,13 +24,13 @@ const ACTIONS: Readonly<Record<WorkflowAction['kind'], (request: RouteRequest) =
   }),
   signal: (request) => {
     const [signal, eventId] = [request.text('signal'), request.optionalText('eventId') || undefined];
-    request.log({ signal });
+    request.addLogFields({ signal });
     return { kind: 'signal', signal, eventId, payload: parseJsonValue(request, 'payload') };
   },
   retry: (request) => ({ kind: 'retry', from: parseResumePoint(request) }),
   fork: (request) => {
     const id = request.text('forkId');
-    request.log({ forkId: id });
+    request.addLogFields({ forkId: id });
     return { kind: 'fork', id, from: parseResumePoint(request) };
   },
   cancel: () => ({ kind: 'cancel' }),
@@ -39,40 +39,44 @@ const ACTIONS: Readonly<Record<WorkflowAction['kind'], (request: RouteRequest) =
 };
 
 export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
-  const single = Object.entries(ACTIONS).map(([kind, actionOf]) =>
+  const single = Object.entries(ACTION_PARSER_BY_KIND).map(([kind, actionOf]) =>
     postRoute(`workflows/${kind}`, `${kind} workflow`, async (request) => {
       const target = parseTarget(request);
-      return { action: (await performAction(operations.client(target.name), target, actionOf(request))).outcome };
+      return { action: (await performAction(operations.clientFor(target.name), target, actionOf(request))).outcome };
     }),
   );
   const bulk = BULK_ACTIONS.map((action) =>
     postRoute(`workflows/${action}-all`, `${action} workflows`, async (request) => {
       const targets = parseTargets(request);
       const keys = (list: readonly WorkflowTarget[]): string[] => list.map(({ name, id }) => `${name}/${id}`);
-      request.log({ workflows: keys(targets) });
-      const result = await performOnAll(operations, action, targets, (done) => request.log({ done }));
-      request.log({ skipped: keys(result.skipped) });
+      request.addLogFields({ workflows: keys(targets) });
+      const result = await performBulkAction(operations, action, targets, (done) => request.addLogFields({ done }));
+      request.addLogFields({ skipped: keys(result.skipped) });
       return result;
     }),
   );
   return [...single, ...bulk];
 }
 
-function parseTarget({ text, optionalText, optionalNumber }: ReturnType<typeof parameters>): WorkflowTarget {
+function parseTarget({
+  text,
+  optionalText,
+  optionalNumber,
+}: ReturnType<typeof createParameterReaders>): WorkflowTarget {
   return { name: text('name'), id: text('id'), status: optionalText('status'), createdMs: optionalNumber('createdMs') };
 }
 
 function parseTargets({ params: { workflows } }: RouteRequest): WorkflowTarget[] {
-  if (!Array.isArray(workflows) || workflows.length > MAX_TARGETS)
-    throw new HttpError(400, `"workflows" must be an array of at most ${MAX_TARGETS} workflows`);
-  return workflows.map((each: RouteRequest['params'] | null) => parseTarget(parameters(each ?? {})));
+  if (!Array.isArray(workflows) || workflows.length > MAX_WORKFLOWS_PER_REQUEST)
+    throw new HttpError(400, `"workflows" must be an array of at most ${MAX_WORKFLOWS_PER_REQUEST} workflows`);
+  return workflows.map((each: RouteRequest['params'] | null) => parseTarget(createParameterReaders(each ?? {})));
 }
 
 function parseResumePoint(request: RouteRequest): string | number | undefined {
   const given = request.params['from'];
   const isName = typeof given === 'string' && !/^\d*$/.test(given);
   const from = isName ? given : request.optionalNumber('from');
-  request.log({ from });
+  request.addLogFields({ from });
   return from;
 }
 
@@ -85,7 +89,7 @@ function parseAttributes(request: RouteRequest): Readonly<Record<string, string>
 function parseJsonValue(request: RouteRequest, name: string): unknown {
   const json = request.optionalText(name) ?? '';
   try {
-    return json.trim() === '' ? undefined : parseValue(json);
+    return json.trim() === '' ? undefined : parseWorkflowValue(json);
   } catch (error) {
     throw new HttpError(400, `the ${name} field is not valid JSON: ${toError(error).message}`);
   }

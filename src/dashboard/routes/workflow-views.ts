@@ -2,9 +2,9 @@
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { JournalError } from '../../core/records/workflow-journal.js';
 import { canRetry } from '../../operations/workflows/actions.js';
-import { stateText, timingText } from '../../operations/workflows/descriptions.js';
+import { describeErrorOrWait, describeScheduleTiming } from '../../operations/workflows/descriptions.js';
 import type { Span, SpanAttempt } from '../../operations/workflows/spans.js';
-import { userFramesFirst } from '../../operations/stack-trace.js';
+import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
@@ -12,7 +12,7 @@ import { previewText, renderValue, type ValuePreview } from '../present.js';
 import type { RouteRequest } from '../route.js';
 
 /** Only the latest attempts of a step are sent. */
-const MAX_ATTEMPTS = 50;
+const MAX_ATTEMPTS_SHOWN = 50;
 const MAX_LINE_LENGTH = 200;
 
 export interface WorkflowRow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs' | 'endedMs'> {
@@ -66,7 +66,7 @@ export interface ScheduleView extends ScheduleRow {
 
 export function workflowRow(record: WorkflowRecord, redact: Redact | undefined): WorkflowRow {
   const { name, id, status, createdMs, endedMs } = record;
-  const detail = stateText(record);
+  const detail = describeErrorOrWait(record);
   return {
     name,
     id,
@@ -93,12 +93,12 @@ export async function workflowView(
     .filter((name) => declaredSignals?.includes(name) ?? previewText(name, redact) === name);
   return {
     ...workflowRow(record, redact),
-    ...(await valuesOf(record, request, redact)),
+    ...(await previewRecordValues(record, request, redact)),
     version,
     run,
     retries,
     parent,
-    attributes: attributesOf(record, redact),
+    attributes: redactAttributes(record, redact),
     signals: [...new Set([...awaited, ...(declaredSignals ?? [])])],
   };
 }
@@ -106,14 +106,14 @@ export async function workflowView(
 export function spanRow(span: Span, redact: Redact | undefined): SpanRow {
   const { kind, at, childId, state, startMs, endMs, dueMs } = span;
   const name = kind === 'child' ? span.name : previewText(span.name, redact, MAX_LINE_LENGTH);
-  const attempts = span.attempts.slice(-MAX_ATTEMPTS).map(({ error: _error, ...attempt }) => attempt);
+  const attempts = span.attempts.slice(-MAX_ATTEMPTS_SHOWN).map(({ error: _error, ...attempt }) => attempt);
   return { kind, name, at, childId, state, startMs, endMs, dueMs, attempts, attemptCount: span.attempts.length };
 }
 
 export async function spanView(span: Span, request: RouteRequest, redact: Redact | undefined): Promise<SpanView> {
-  const skipped = Math.max(0, span.attempts.length - MAX_ATTEMPTS);
+  const skipped = Math.max(0, span.attempts.length - MAX_ATTEMPTS_SHOWN);
   return {
-    ...(await valuesOf({ ...span, result: span.value }, request, redact)),
+    ...(await previewRecordValues({ ...span, result: span.value }, request, redact)),
     attempts: span.attempts.slice(skipped).map(({ error, ...attempt }, index) => ({
       ...attempt,
       number: skipped + index + 1,
@@ -126,11 +126,11 @@ export async function spanView(span: Span, request: RouteRequest, redact: Redact
 
 export function scheduleRow(schedule: ScheduleDescription, redact: Redact | undefined): ScheduleRow {
   const { input: _input, attributes: _attributes, error, ...rest } = schedule;
-  return { ...rest, timing: timingText(schedule), error: error && previewText(error, redact) };
+  return { ...rest, timing: describeScheduleTiming(schedule), error: error && previewText(error, redact) };
 }
 
 /** Redacts them as an object, so that a rule for a payload's field also hides the attribute of that name. */
-function attributesOf({ attributes }: WorkflowRecord, redact: Redact | undefined): WorkflowView['attributes'] {
+function redactAttributes({ attributes }: WorkflowRecord, redact: Redact | undefined): WorkflowView['attributes'] {
   const shown = JSON.parse(renderValue(attributes, redact).text) as string | Record<string, string>;
   return Object.entries(typeof shown === 'string' ? { [shown]: shown } : shown).map((entry) => {
     const [name = '', value = ''] = entry.map((text) => previewText(text));
@@ -138,7 +138,7 @@ function attributesOf({ attributes }: WorkflowRecord, redact: Redact | undefined
   });
 }
 
-async function valuesOf(
+async function previewRecordValues(
   { input, result, error }: Pick<WorkflowRecord, 'input' | 'result' | 'error'>,
   request: RouteRequest,
   redact: Redact | undefined,
@@ -146,7 +146,7 @@ async function valuesOf(
   return {
     input: await previewStoredValue('input', input, request, redact),
     result: await previewStoredValue('result', result, request, redact),
-    error: error && (await request.present('error', errorText(error), redact)),
+    error: error && (await request.createPreview('error', formatJournalError(error), redact)),
   };
 }
 
@@ -156,12 +156,12 @@ async function previewStoredValue(
   request: RouteRequest,
   redact?: Redact,
 ): Promise<ValuePreviews['input']> {
-  return value === undefined ? undefined : request.present(name, fromStoredValue(value), redact);
+  return value === undefined ? undefined : request.createPreview(name, fromStoredValue(value), redact);
 }
 
-function errorText({ name, message, stack = '', cause }: JournalError): string {
-  const text = userFramesFirst(
+function formatJournalError({ name, message, stack = '', cause }: JournalError): string {
+  const text = moveUserFramesFirst(
     stack.includes(message) && stack !== '' ? stack : `${name}: ${message}\n${stack}`.trimEnd(),
   );
-  return cause === undefined ? text : `${text}\nCaused by: ${errorText(cause)}`;
+  return cause === undefined ? text : `${text}\nCaused by: ${formatJournalError(cause)}`;
 }

@@ -1,9 +1,9 @@
 // The routes for workflows and schedules. Reads need only the store.
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
-import { recordOf, type Handle } from '../../operations/workflows/actions.js';
+import { requireWorkflowRecord, type UntypedWorkflowHandle } from '../../operations/workflows/actions.js';
 import { selectWorkflows } from '../../operations/workflows/bulk-actions.js';
-import { workflowSpans, type Span } from '../../operations/workflows/spans.js';
+import { buildWorkflowSpans, type Span } from '../../operations/workflows/spans.js';
 import { WorkflowOperations, type WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { DashboardContext } from '../context.js';
@@ -36,22 +36,23 @@ export function workflowOperations({ runtime, config }: DashboardContext): Workf
 }
 
 export function workflowRoutes(context: DashboardContext): Route[] {
-  const operations = context.service(workflowOperations);
+  const operations = context.getOrCreateService(workflowOperations);
   const reads = new ReadCache(context.clock);
   context.onClose(() => reads.clear());
-  const serve = async ({ action, handle }: Route, request: RouteRequest): Promise<unknown> => {
+  const serve = async ({ loggedActionName, handle }: Route, request: RouteRequest): Promise<unknown> => {
     const name = request.optionalText('name') ?? '';
     try {
-      if (action !== undefined) request.log({ workflow: name || undefined, id: request.optionalText('id') });
+      if (loggedActionName !== undefined)
+        request.addLogFields({ workflow: name || undefined, id: request.optionalText('id') });
       checkStoreIsOpen(operations, context);
       return (await handle(request)) ?? {};
     } catch (error) {
       if (!(error instanceof PulseworkError)) throw error;
       const status = STATUS_BY_CODE[error.code];
-      const redact = operations.names.includes(name) ? operations.redact(name) : undefined;
+      const redact = operations.workflowNames.includes(name) ? operations.redactRuleFor(name) : undefined;
       throw status === undefined ? error : new HttpError(status, previewText(error.message, redact));
     } finally {
-      if (action !== undefined || context.signal.aborted) reads.clear();
+      if (loggedActionName !== undefined || context.signal.aborted) reads.clear();
     }
   };
   return [
@@ -62,8 +63,8 @@ export function workflowRoutes(context: DashboardContext): Route[] {
 }
 
 /** `pulsework dashboard` opens the store in the background. An empty list would be misleading until then. */
-function checkStoreIsOpen({ names }: WorkflowOperations, { config }: DashboardContext): void {
-  if (config?.workflows === undefined || names.length > 0) return;
+function checkStoreIsOpen({ workflowNames }: WorkflowOperations, { config }: DashboardContext): void {
+  if (config?.workflows === undefined || workflowNames.length > 0) return;
   throw new HttpError(
     503,
     config.workflows.store.name === 'memory'
@@ -74,45 +75,50 @@ function checkStoreIsOpen({ names }: WorkflowOperations, { config }: DashboardCo
 
 function readRoutes(operations: WorkflowOperations, reads: ReadCache, { clock }: DashboardContext): Route[] {
   const spansOf = async (request: RouteRequest): Promise<WorkflowRecord & { readonly spans: readonly Span[] }> => {
-    const handle = handleOf(operations, request);
-    const { name, id, seed, status } = await recordOf(handle);
+    const handle = workflowHandleOf(operations, request);
+    const { name, id, seed, status } = await requireWorkflowRecord(handle);
     return reads.get(['spans', name, id, seed, status], async () => {
       const history = await handle.history();
-      return { ...history.record, spans: workflowSpans(history) };
+      return { ...history.record, spans: buildWorkflowSpans(history) };
     });
   };
   return [
-    getRoute('workflows/names', () => operations.names),
+    getRoute('workflows/names', () => operations.workflowNames),
     getRoute('workflows', (request) => {
-      const search = searchOf(request);
+      const search = parseWorkflowSearch(request);
       return reads.get(['search', search], async (): Promise<WorkflowList> => {
         const { records, ...page } = await operations.search(search);
-        return { ...page, rows: records.map((record) => workflowRow(record, operations.redact(record.name))) };
+        return { ...page, rows: records.map((record) => workflowRow(record, operations.redactRuleFor(record.name))) };
       });
     }),
     getRoute('workflows/selection', (request) => {
       const action = request.text('action');
       if (action !== 'retry' && action !== 'cancel') throw new HttpError(400, '"action" must be "retry" or "cancel"');
-      return selectWorkflows(operations, action, searchOf(request));
+      return selectWorkflows(operations, action, parseWorkflowSearch(request));
     }),
     getRoute('workflows/export', async (request) => {
-      const history = await handleOf(operations, request).history();
-      return request.present('history', history, operations.redact(history.record.name));
+      const history = await workflowHandleOf(operations, request).history();
+      return request.createPreview('history', history, operations.redactRuleFor(history.record.name));
     }),
     getRoute('workflows/show', async (request) => {
-      const record = await recordOf(handleOf(operations, request));
-      return workflowView(record, operations.signals(record.name), request, operations.redact(record.name));
+      const record = await requireWorkflowRecord(workflowHandleOf(operations, request));
+      return workflowView(
+        record,
+        operations.signalNamesOf(record.name),
+        request,
+        operations.redactRuleFor(record.name),
+      );
     }),
     getRoute('workflows/timeline', async (request): Promise<TimelineView> => {
       const { name, run, runStartedMs, endedMs, spans } = await spansOf(request);
-      const redact = operations.redact(name);
+      const redact = operations.redactRuleFor(name);
       return { run, runStartedMs, endedMs, nowMs: clock.now(), spans: spans.map((span) => spanRow(span, redact)) };
     }),
     getRoute('workflows/span', async (request) => {
       const { name, run, spans } = await spansOf(request);
       const span = run === request.optionalNumber('run') ? spans[Number(request.text('index'))] : undefined;
       if (span === undefined) throw new HttpError(404, 'this step is not part of the current run');
-      return spanView(span, request, operations.redact(name));
+      return spanView(span, request, operations.redactRuleFor(name));
     }),
   ];
 }
@@ -121,33 +127,36 @@ function scheduleRoutes(operations: WorkflowOperations, reads: ReadCache): Route
   return [
     getRoute('schedules', () =>
       reads.get(['schedules'], async () =>
-        (await operations.schedules()).map((schedule) => scheduleRow(schedule, operations.redact(schedule.workflow))),
+        (await operations.listSchedules()).map((schedule) =>
+          scheduleRow(schedule, operations.redactRuleFor(schedule.workflow)),
+        ),
       ),
     ),
     getRoute('schedules/show', async (request): Promise<ScheduleView> => {
       const [name, id] = [request.text('name'), request.text('id')];
-      const schedule = await operations.client(name).schedules.describe(name, id);
+      const schedule = await operations.clientFor(name).schedules.describe(name, id);
       if (schedule === undefined) throw new HttpError(404, `workflow "${name}" has no schedule "${id}"`);
-      const redact = operations.redact(name);
-      const input = schedule.input === undefined ? undefined : await request.present('input', schedule.input, redact);
+      const redact = operations.redactRuleFor(name);
+      const input =
+        schedule.input === undefined ? undefined : await request.createPreview('input', schedule.input, redact);
       return { ...scheduleRow(schedule, redact), input };
     }),
     ...(['pause', 'resume', 'trigger', 'delete'] as const).map((verb) =>
       postRoute(`schedules/${verb}`, `${verb} schedule`, async (request) => {
         const name = request.text('name');
-        const result = await operations.client(name).schedules[verb](name, request.text('id'));
+        const result = await operations.clientFor(name).schedules[verb](name, request.text('id'));
         return verb === 'trigger' ? { workflowId: result } : {};
       }),
     ),
   ];
 }
 
-function handleOf(operations: WorkflowOperations, request: RouteRequest): Handle {
+function workflowHandleOf(operations: WorkflowOperations, request: RouteRequest): UntypedWorkflowHandle {
   const name = request.text('name');
-  return operations.client(name).handle(name, request.text('id'));
+  return operations.clientFor(name).handle(name, request.text('id'));
 }
 
-function searchOf({ params, text, optionalText, optionalNumber }: RouteRequest): WorkflowSearch {
+function parseWorkflowSearch({ params, text, optionalText, optionalNumber }: RouteRequest): WorkflowSearch {
   const createdMs = optionalNumber('afterMs');
   const attributes = Object.entries(params)
     .filter(([key]) => key.startsWith(ATTRIBUTE_PREFIX))

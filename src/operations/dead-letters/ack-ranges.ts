@@ -2,28 +2,28 @@
 import type { MessageId } from '../../core/message/message-id.js';
 
 /** By default a broker persists 10,000 ranges. Letters in further ranges would return when the topic is reloaded. */
-const MAX_RANGES = 9_000;
+const MAX_ACK_RANGES = 9_000;
 
-export class AckRanges {
+export class AckRangeCounter {
   #rangeCount = 0;
-  #hasRemoved = false;
+  #hasRemovedAnyEntry = false;
   /** The previous entry, if it stays. */
-  #lastRetained: MessageId | undefined;
+  #lastRetainedId: MessageId | undefined;
 
   /** Whether further entries must be moved instead of staying in place. */
-  get isFull(): boolean {
-    return this.#hasRemoved && this.#rangeCount >= MAX_RANGES;
+  get isAtRangeLimit(): boolean {
+    return this.#hasRemovedAnyEntry && this.#rangeCount >= MAX_ACK_RANGES;
   }
 
   recordRetained(id: MessageId): void {
     // A gap is a range from an earlier sweep.
-    if (this.#lastRetained !== undefined && this.#lastRetained.entryId + 1 !== id.entryId) this.#rangeCount += 1;
-    this.#lastRetained = id;
+    if (this.#lastRetainedId !== undefined && this.#lastRetainedId.entryId + 1 !== id.entryId) this.#rangeCount += 1;
+    this.#lastRetainedId = id;
   }
 
   recordRemoved(): void {
-    if (this.#lastRetained !== undefined) this.#rangeCount += 1;
-    this.#lastRetained = undefined;
-    this.#hasRemoved = true;
+    if (this.#lastRetainedId !== undefined) this.#rangeCount += 1;
+    this.#lastRetainedId = undefined;
+    this.#hasRemovedAnyEntry = true;
   }
 }

@@ -14,10 +14,10 @@ import type { DeadLetterSnapshot } from './types.js';
 import { retryOnTransientError } from './waiting.js';
 
 /** Outlasts the scans of several dashboards. */
-const BUSY_TIMEOUT_MS = seconds(60);
-const TICK_MS = seconds(1);
+const CONSUMER_BUSY_TIMEOUT_MS = seconds(60);
+const IDLE_CHECK_INTERVAL_MS = seconds(1);
 /** The backlog count can include entries that never arrive, for example because they expire during the scan. */
-const MAX_IDLE_TICKS = 15;
+const MAX_IDLE_CHECKS = 15;
 /** The wire transport raises this as far as the size of the letters allows. */
 const MIN_PREFETCH = 10;
 
@@ -27,34 +27,34 @@ export interface CursorDependencies {
   readonly signal: AbortSignal;
   readonly consumerName: string;
   /** How long to wait for another operation to release the queue. @default 60 s */
-  readonly busyLimitMs?: number;
+  readonly consumerBusyTimeoutMs?: number;
 }
 
 /** The messages of one entry: a single message, or a producer batch. */
-export type Entry = [ReceivedMessage, ...ReceivedMessage[]];
+export type EntryMessages = [ReceivedMessage, ...ReceivedMessage[]];
 
-export type BacklogExtents = ReadonlyMap<string, BacklogExtent>;
+export type BacklogExtentByPartition = ReadonlyMap<string, BacklogExtent>;
 
-interface PartitionRemainder {
+interface PartitionScanState {
   readonly lastMessageId: MessageId;
-  entries: number;
-  position?: MessageId;
+  remainingEntryCount: number;
+  lastReadId?: MessageId;
 }
 
 export class BacklogCursor {
   readonly queue: DeadLetterQueue;
   readonly subscription: BrowsingSubscription;
-  readonly snapshot: Record<string, string> = {};
+  readonly endIdByPartition: Record<string, string> = {};
   /** The size of the backlog at the start, in entries. */
   totalEntries = 0;
   /** The state of each partition at the start. */
-  extents: BacklogExtents = new Map();
+  initialBacklogByPartition: BacklogExtentByPartition = new Map();
   readonly #deps: CursorDependencies;
   /** The partitions that are not finished. */
-  readonly #unfinishedPartitions: Map<string, PartitionRemainder> = new Map();
-  #tickController: AbortController = new AbortController();
-  #timer: Timer | undefined;
-  #idleTicks = 0;
+  readonly #unfinishedPartitions: Map<string, PartitionScanState> = new Map();
+  #idleCheckController: AbortController = new AbortController();
+  #idleCheckTimer: Timer | undefined;
+  #idleCheckCount = 0;
   #lookahead: ReceivedMessage | undefined;
 
   private constructor(queue: DeadLetterQueue, subscription: BrowsingSubscription, deps: CursorDependencies) {
@@ -62,7 +62,7 @@ export class BacklogCursor {
     this.subscription = subscription;
     this.#deps = deps;
     subscription.readAhead?.();
-    subscription.onState(() => (this.#idleTicks = 0));
+    subscription.onState(() => (this.#idleCheckCount = 0));
   }
 
   static async open(
@@ -72,7 +72,7 @@ export class BacklogCursor {
   ): Promise<BacklogCursor> {
     const cursor = new BacklogCursor(queue, await subscribe(queue, services, MIN_PREFETCH), services);
     try {
-      await cursor.#findEnd(snapshot);
+      await cursor.#loadEndPositions(snapshot);
       return cursor;
     } catch (error) {
       await cursor.close();
@@ -81,59 +81,63 @@ export class BacklogCursor {
   }
 
   /** Returns undefined at the end, or within a second of an abort. */
-  async next(): Promise<Entry | undefined> {
+  async next(): Promise<EntryMessages | undefined> {
     while (this.#unfinishedPartitions.size > 0 && !this.#deps.signal.aborted) {
       const message = this.#lookahead ?? (await this.#receive());
       this.#lookahead = undefined;
       if (message === undefined) await this.#checkIdle();
-      else if (this.#advance(message)) return message.id.batchSize > 1 ? this.#readBatch(message) : [message];
+      else if (this.#tryAdvancePosition(message))
+        return message.id.batchSize > 1 ? this.#readBatch(message) : [message];
     }
     return undefined;
   }
 
   async close(): Promise<void> {
-    this.#timer?.cancel();
+    this.#idleCheckTimer?.cancel();
     await this.subscription.close();
   }
 
-  async #findEnd(snapshot: DeadLetterSnapshot | undefined): Promise<void> {
-    this.extents = await retryOnTransientError(() => this.subscription.backlogExtents(), this.#deps);
-    for (const [topic, { last, entries }] of this.extents) {
+  async #loadEndPositions(snapshot: DeadLetterSnapshot | undefined): Promise<void> {
+    this.initialBacklogByPartition = await retryOnTransientError(() => this.subscription.backlogExtents(), this.#deps);
+    for (const [topic, { last, entries }] of this.initialBacklogByPartition) {
       const end = snapshot === undefined ? last && formatMessageId(last) : snapshot[topic];
       if (end === undefined || entries === 0) continue;
-      this.snapshot[topic] = end;
+      this.endIdByPartition[topic] = end;
       this.totalEntries += entries ?? 0;
-      this.#unfinishedPartitions.set(topic, { lastMessageId: parseMessageId(end), entries: entries ?? Infinity });
+      this.#unfinishedPartitions.set(topic, {
+        lastMessageId: parseMessageId(end),
+        remainingEntryCount: entries ?? Infinity,
+      });
     }
   }
 
   /** Returns undefined at the next tick. A timer per message would slow the scan. */
   #receive(): Promise<ReceivedMessage | undefined> {
-    this.#timer ??= this.#deps.clock.setTimer(TICK_MS, () => {
-      this.#timer = undefined;
-      this.#tickController.abort();
-      this.#tickController = new AbortController();
+    this.#idleCheckTimer ??= this.#deps.clock.setTimer(IDLE_CHECK_INTERVAL_MS, () => {
+      this.#idleCheckTimer = undefined;
+      this.#idleCheckController.abort();
+      this.#idleCheckController = new AbortController();
     });
-    return this.subscription.receive(this.#tickController.signal);
+    return this.subscription.receive(this.#idleCheckController.signal);
   }
 
   /** Returns false for an entry beyond the end, or one that a reconnect repeats. */
-  #advance(message: ReceivedMessage): boolean {
+  #tryAdvancePosition(message: ReceivedMessage): boolean {
     const { id } = message;
     const remainder = this.#unfinishedPartitions.get(id.topic);
     if (remainder === undefined) return false;
-    this.#idleTicks = 0;
-    if (remainder.position !== undefined && comparePositions(id, remainder.position) <= 0) return false;
-    remainder.position = id;
+    this.#idleCheckCount = 0;
+    if (remainder.lastReadId !== undefined && comparePositions(id, remainder.lastReadId) <= 0) return false;
+    remainder.lastReadId = id;
     const order = comparePositions(id, remainder.lastMessageId);
-    remainder.entries -= minEntryCount(message, this.#deps.transport);
-    if (remainder.entries === 0 || order >= 0) this.#unfinishedPartitions.delete(id.topic);
+    remainder.remainingEntryCount -= minEntriesOccupiedBy(message, this.#deps.transport);
+    if (remainder.remainingEntryCount === 0 || order >= 0) this.#unfinishedPartitions.delete(id.topic);
     return order <= 0;
   }
 
   /** A broker with batch index acknowledgement may omit the last messages of a batch. */
-  async #readBatch(first: ReceivedMessage): Promise<Entry> {
-    const entry: Entry = [first];
+  async #readBatch(first: ReceivedMessage): Promise<EntryMessages> {
+    const entry: EntryMessages = [first];
     for (let { id } = first; id.batchIndex + 1 < id.batchSize;) {
       const message = await this.#receive();
       if (message === undefined || !sameEntry(message.id, id) || message.id.batchIndex <= id.batchIndex) {
@@ -150,7 +154,7 @@ export class BacklogCursor {
   async #checkIdle(): Promise<void> {
     const extents = await retryOnTransientError(() => this.subscription.backlogExtents(), this.#deps);
     for (const [topic, { entries }] of extents) if (entries === 0) this.#unfinishedPartitions.delete(topic);
-    if (this.#unfinishedPartitions.size === 0 || ++this.#idleTicks < MAX_IDLE_TICKS) return;
+    if (this.#unfinishedPartitions.size === 0 || ++this.#idleCheckCount < MAX_IDLE_CHECKS) return;
     const topics = [...this.#unfinishedPartitions.keys()].join(', ');
     const message = `the result is incomplete: the broker delivered fewer dead letters than it counts on ${topics}; run the operation again`;
     throw new TransportError('CALL_TIMED_OUT', message, { retriable: true });
@@ -158,14 +162,20 @@ export class BacklogCursor {
 }
 
 /** A lower bound, because counting too many would end a scan early. Only other clients compress dead letters. */
-export function minEntryCount({ id, payload, properties }: ReceivedMessage, transport: BrowsingTransport): number {
+export function minEntriesOccupiedBy(
+  { id, payload, properties }: ReceivedMessage,
+  transport: BrowsingTransport,
+): number {
   if (id.firstChunk === undefined || sameEntry(id.firstChunk, id)) return 1;
   const bytes = properties['pulsework-cause'] === undefined ? 0 : (payload?.length ?? 0);
   return Math.max(2, Math.ceil(bytes / transport.maxMessageBytes));
 }
 
 /** Holds the queue for a few round trips, and receives no letter. */
-export async function measureBacklog(queue: DeadLetterQueue, services: CursorDependencies): Promise<BacklogExtents> {
+export async function measureBacklog(
+  queue: DeadLetterQueue,
+  services: CursorDependencies,
+): Promise<BacklogExtentByPartition> {
   const subscription = await subscribe(queue, services, 0);
   try {
     return await subscription.backlogExtents();
@@ -191,7 +201,7 @@ async function subscribe(
       consumerName: services.consumerName,
     });
   try {
-    return await retryOnTransientError(open, services, services.busyLimitMs ?? BUSY_TIMEOUT_MS);
+    return await retryOnTransientError(open, services, services.consumerBusyTimeoutMs ?? CONSUMER_BUSY_TIMEOUT_MS);
   } catch (cause) {
     if (!(cause instanceof PulseworkError && cause.code === 'CONSUMER_BUSY')) throw cause;
     const message = `subscription "${subscription}" on ${topic} is in use; wait for the other dead letter operation to finish, or stop the consumer that is connected`;

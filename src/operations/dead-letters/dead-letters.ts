@@ -3,19 +3,19 @@ import { ConfigurationError } from '../../core/base/errors.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
-import { installedAutoCodec } from '../installed-codec.js';
+import { loadAutoCodec } from '../installed-codec.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
-import { exportLine } from './export-format.js';
+import { formatExportLine } from './export-format.js';
 import { LetterImport } from './letter-import.js';
-import { Grouping } from './grouping.js';
+import { LetterGrouper } from './grouping.js';
 import { LocalHandlers } from './local-handlers.js';
-import { Payloads } from './payloads.js';
+import { LetterPayloadCodec } from './payloads.js';
 import { checkQuery } from './query.js';
 import { Redrive } from './redrive.js';
-import { CopyPublisher } from '../../core/client/message-copies.js';
+import { MessageCopyPublisher } from '../../core/client/message-copies.js';
 import { Scan } from './scan.js';
 import { StoredLetter } from './stored-letter.js';
-import { Sweep, type SweepDependencies } from './sweep.js';
+import { LetterRemovalSweep, type SweepDependencies } from './sweep.js';
 import type {
   DeadLetter,
   DeadLetterGroups,
@@ -64,12 +64,12 @@ export class DeadLetters {
    * @throws the reason of `signal` if it aborts.
    */
   async *list(query: DeadLetterQuery = {}): AsyncGenerator<DeadLetter, void, undefined> {
-    for await (const [, letter] of this.#decode(query)) yield letter;
+    for await (const [, letter] of this.#readDecodedLetters(query)) yield letter;
   }
 
   /** Like `list`, but yields each letter as a line of NDJSON for `import`, with its line break. Payloads are decrypted. */
   async *export(query: DeadLetterQuery = {}): AsyncGenerator<string, void, undefined> {
-    for await (const [stored, letter] of this.#decode(query)) yield `${exportLine(stored, letter)}\n`;
+    for await (const [stored, letter] of this.#readDecodedLetters(query)) yield `${formatExportLine(stored, letter)}\n`;
   }
 
   /**
@@ -89,8 +89,8 @@ export class DeadLetters {
   /** Counts letters by handler, cause and fingerprint. @throws the reason of `signal` if it aborts. */
   async groups(query: DeadLetterQuery = {}): Promise<DeadLetterGroups> {
     checkQuery('groups', query);
-    const grouping = new Grouping();
-    for await (const letter of this.#select(query)) grouping.add(letter);
+    const grouping = new LetterGrouper();
+    for await (const letter of this.#readMatchingLetters(query)) grouping.add(letter);
     return grouping.result();
   }
 
@@ -100,7 +100,7 @@ export class DeadLetters {
    */
   async redrive(options: RedriveOptions = {}): Promise<DeadLetterResult> {
     checkQuery('redrive', options);
-    const parts = await this.#sweepDependencies(options);
+    const parts = await this.#createSweepDependencies(options);
     return new Redrive(
       parts,
       new LocalHandlers(this.#config, this.#transport, parts.scan, options.maxDeliveries),
@@ -110,22 +110,28 @@ export class DeadLetters {
   /** Removes letters permanently. Without a filter, it removes all of them. @throws ConfigurationError if every named filter lacks a value. */
   async purge(options: PurgeOptions = {}): Promise<DeadLetterResult> {
     checkQuery('purge', options);
-    const sweep = new Sweep(await this.#sweepDependencies(options), async ({ queue, originTopic }) => {
-      // Retry letters record their origin too, but are still waiting to run.
-      if (!queue.isRecognized && queue.topic.endsWith('-RETRY')) return 'the message is waiting in a retry topic';
-      return queue.isRecognized || originTopic !== undefined ? async () => 'completed' : NOT_A_DEAD_LETTER_TEXT;
-    });
+    const sweep = new LetterRemovalSweep(
+      await this.#createSweepDependencies(options),
+      async ({ queue, originTopic }) => {
+        // Retry letters record their origin too, but are still waiting to run.
+        if (!queue.isKnownDeadLetterTopic && queue.topic.endsWith('-RETRY'))
+          return 'the message is waiting in a retry topic';
+        return queue.isKnownDeadLetterTopic || originTopic !== undefined
+          ? async () => 'completed'
+          : NOT_A_DEAD_LETTER_TEXT;
+      },
+    );
     return { ...(await sweep.run()), routes: {} };
   }
 
-  async *#decode(query: DeadLetterQuery): AsyncGenerator<[StoredLetter, DeadLetter]> {
+  async *#readDecodedLetters(query: DeadLetterQuery): AsyncGenerator<[StoredLetter, DeadLetter]> {
     checkQuery('list', query);
-    const payloads = new Payloads(this.#transport, await installedAutoCodec());
-    for await (const letter of this.#select(query))
-      yield [letter, { ...letter.describe(), ...(await payloads.decode(letter)) }];
+    const payloads = new LetterPayloadCodec(this.#transport, await loadAutoCodec());
+    for await (const letter of this.#readMatchingLetters(query))
+      yield [letter, { ...letter.toLetterMetadata(), ...(await payloads.decode(letter)) }];
   }
 
-  async *#select(query: DeadLetterQuery): AsyncGenerator<StoredLetter> {
+  async *#readMatchingLetters(query: DeadLetterQuery): AsyncGenerator<StoredLetter> {
     const scan = new Scan(this.#startPlan, this.#transport, query);
     try {
       await scan.open();
@@ -133,7 +139,7 @@ export class DeadLetters {
         for (let entry = await scan.next(cursor); entry !== undefined; entry = await scan.next(cursor))
           for (const message of entry) {
             const letter = new StoredLetter(message, cursor.queue);
-            if (scan.select(letter)) yield letter;
+            if (scan.countAndMatch(letter)) yield letter;
           }
       scan.signal.throwIfAborted();
     } finally {
@@ -141,12 +147,12 @@ export class DeadLetters {
     }
   }
 
-  async #sweepDependencies(options: RedriveOptions): Promise<SweepDependencies> {
+  async #createSweepDependencies(options: RedriveOptions): Promise<SweepDependencies> {
     return {
       options,
       scan: new Scan(this.#startPlan, this.#transport, options),
-      payloads: new Payloads(this.#transport, await installedAutoCodec()),
-      copies: new CopyPublisher(this.#transport),
+      payloadCodec: new LetterPayloadCodec(this.#transport, await loadAutoCodec()),
+      copyPublisher: new MessageCopyPublisher(this.#transport),
     };
   }
 }

@@ -4,15 +4,15 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import { isValidProperties, copyProperties } from '../../core/message/properties.js';
 import { isSchemaInfo } from '../../core/message/schema-info.js';
 import { fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
-import { WITHHELD_REASON } from '../../core/outcome/dead-letter.js';
+import { ENCRYPTED_REASON_PLACEHOLDER } from '../../core/outcome/dead-letter.js';
 import { isJson } from '../json-input.js';
 import { toJson } from '../json-text.js';
 import type { StoredLetter } from './stored-letter.js';
 import type { DeadLetter } from './types.js';
 
-/** A line without a format is a `DeadLetter`. Format 1 adds the fields of `exportLine`. */
+/** A line without a format is a `DeadLetter`. Format 1 adds the fields of `formatExportLine`. */
 const FORMAT_VERSION = 1;
-const MAX_TIME_MS = 8.64e15;
+const MAX_DATE_EPOCH_MS = 8.64e15;
 
 export interface ExportedLetter extends Pick<DeadLetter, 'id' | 'topic' | 'subscription' | 'failedAtMs'> {
   /** The subscription of the dead letter topic from which the letter was exported. */
@@ -22,7 +22,7 @@ export interface ExportedLetter extends Pick<DeadLetter, 'id' | 'topic' | 'subsc
   readonly payload: unknown;
 }
 
-export function exportLine({ message, queue }: StoredLetter, letter: DeadLetter): string {
+export function formatExportLine({ message, queue }: StoredLetter, letter: DeadLetter): string {
   return toJson({
     format: FORMAT_VERSION,
     ...letter,
@@ -33,7 +33,7 @@ export function exportLine({ message, queue }: StoredLetter, letter: DeadLetter)
 }
 
 /** @param text valid JSON. @throws an error that says what is wrong with the letter. */
-export function readExportLine(text: string): ExportedLetter {
+export function parseExportLine(text: string): ExportedLetter {
   const line: unknown = JSON.parse(text);
   if (typeof line !== 'object' || line === null || !('topic' in line && 'bytes' in line))
     throw new TypeError('this is not a dead letter; import a file that "pulsework dead-letters export" wrote');
@@ -50,8 +50,8 @@ export function readExportLine(text: string): ExportedLetter {
     topic: withoutPartition(fullTopicName(fields.required('topic', 'a string', isString))),
     subscription: fields.optional('subscription', 'a string', isString),
     retainedBy: fields.optional('retainedBy', 'a string', isString),
-    failedAtMs: fields.required('failedAtMs', 'epoch milliseconds', isTime),
-    message: messageOf(fields),
+    failedAtMs: fields.required('failedAtMs', 'epoch milliseconds', isEpochMs),
+    message: readEncodedMessage(fields),
     payload: 'payload' in line ? line.payload : undefined,
   };
 }
@@ -67,12 +67,12 @@ export function checkPayloadUnedited({ message, payload }: ExportedLetter): void
   );
 }
 
-function messageOf(fields: LineFieldReader): EncodedMessage {
+function readEncodedMessage(fields: LineFieldReader): EncodedMessage {
   const properties = copyProperties(fields.required('properties', 'an object with string values', isValidProperties));
   const key = fields.optional('key', 'a string', isString);
   const isBinary = fields.optional('keyIsBinary', 'true or false', (value) => typeof value === 'boolean') === true;
-  const encryptWith = fields.optional('encryptWith', 'an array of key names', isStrings);
-  if (encryptWith === undefined && properties['pulsework-reason'] === WITHHELD_REASON)
+  const encryptWith = fields.optional('encryptWith', 'an array of key names', isStringArray);
+  if (encryptWith === undefined && properties['pulsework-reason'] === ENCRYPTED_REASON_PLACEHOLDER)
     throw new TypeError(
       'the letter was encrypted, but the export does not name its keys; add "encryptWith": ["key-name"] to the line, or [] to import it unencrypted',
     );
@@ -109,7 +109,7 @@ class LineFieldReader {
   }
 
   bytes(name: string): Uint8Array | undefined {
-    const value = this.optional(name, 'an object with valid "base64" text', isBytes);
+    const value = this.optional(name, 'an object with valid "base64" text', isBase64Object);
     return value && Buffer.from(value.base64, 'base64');
   }
 }
@@ -118,7 +118,7 @@ function isString(value: unknown): value is string {
   return typeof value === 'string';
 }
 
-function isStrings(value: unknown): value is readonly string[] {
+function isStringArray(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every(isString);
 }
 
@@ -126,12 +126,12 @@ function isNumber(value: unknown): value is number {
   return typeof value === 'number';
 }
 
-function isTime(value: unknown): value is number {
-  return isNumber(value) && Math.abs(value) <= MAX_TIME_MS;
+function isEpochMs(value: unknown): value is number {
+  return isNumber(value) && Math.abs(value) <= MAX_DATE_EPOCH_MS;
 }
 
 /** Node skips invalid characters, which would silently change the payload. */
-function isBytes(value: unknown): value is { readonly base64: string } {
+function isBase64Object(value: unknown): value is { readonly base64: string } {
   const { base64 } = value as { readonly base64?: unknown };
   return isString(base64) && Buffer.from(base64, 'base64').toString('base64') === base64;
 }

@@ -4,13 +4,13 @@ import type { MessageProperties } from '../../core/message/properties.js';
 /** Pulsework stores at most this much of a reason. Other producers may store megabytes. */
 const MAX_REASON_LENGTH = 2_048;
 const WORD_PATTERN = /[^\s"'`<>()[\]{},;=]+/g;
-const ID_CHARACTERS = /(?<![a-z\d#])[a-z\d#]{6,}/gi;
+const ID_CANDIDATE_PATTERN = /(?<![a-z\d#])[a-z\d#]{6,}/gi;
 
 /**
  * The stored fingerprint of an error names only its class and function, so the normalised reason is added. The result
  * never equals the stored fingerprint of another group, because both work as filters.
  */
-export function groupFingerprint(properties: MessageProperties): string {
+export function computeGroupFingerprint(properties: MessageProperties): string {
   const stored = properties['pulsework-fingerprint']?.slice(0, MAX_REASON_LENGTH);
   const reason = properties['pulsework-reason'];
   const errorName = properties['pulsework-error-name'];
@@ -32,7 +32,9 @@ export function normalizeReason(reason: string): string {
   const text = reason.slice(0, MAX_REASON_LENGTH);
   return (text.includes('@') ? text.replace(WORD_PATTERN, (word) => (isEmailAddress(word) ? '#' : word)) : text)
     .replace(/[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi, '#')
-    .replace(ID_CHARACTERS, (run: string, at: number, whole: string) => (isId(run, whole[at - 1]) ? '#' : run))
+    .replace(ID_CANDIDATE_PATTERN, (run: string, at: number, whole: string) =>
+      looksLikeId(run, whole[at - 1]) ? '#' : run,
+    )
     .replace(/[\d#]+(?:[.,:-][\d#]+)*/g, '#');
 }
 
@@ -42,7 +44,7 @@ function isEmailAddress(word: string): boolean {
 }
 
 /** Accepts `7f3c9a2b` and the end of `cus_NffrFeUfNVHib`, but not `Base64Error`. */
-function isId(run: string, before: string | undefined): boolean {
+function looksLikeId(run: string, before: string | undefined): boolean {
   if (/[\d#][a-z]+[\d#]/i.test(run) || /^(?=.*[\d#])[\da-f#]{8,}$/i.test(run)) return true;
   return before === '_' && run.length >= 12 && /[A-Z]/.test(run) && /[a-z]/.test(run);
 }

@@ -1,11 +1,11 @@
 // Counts dead letters by topic, handler, cause and fingerprint.
-import { truncateText } from '../../core/outcome/failure-report.js';
+import { truncateErrorText } from '../../core/outcome/failure-report.js';
 import type { StoredLetter } from './stored-letter.js';
 import type { DeadLetterGroup, DeadLetterGroups } from './types.js';
 
 const MAX_GROUPS = 10_000;
 
-export class Grouping {
+export class LetterGrouper {
   readonly #groups: Map<string, { -readonly [K in keyof DeadLetterGroup]: DeadLetterGroup[K] }> = new Map();
   #ungroupedCount = 0;
 
@@ -20,7 +20,7 @@ export class Grouping {
       group.firstFailedAtMs = Math.min(group.firstFailedAtMs, failedAtMs);
       group.lastFailedAtMs = Math.max(group.lastFailedAtMs, failedAtMs);
     } else if (this.#groups.size < MAX_GROUPS) {
-      const [reason, exampleId] = [letter.reason && truncateText(letter.reason), letter.id];
+      const [reason, exampleId] = [letter.reason && truncateErrorText(letter.reason), letter.id];
       const times = { firstFailedAtMs: failedAtMs, lastFailedAtMs: failedAtMs };
       this.#groups.set(key, { topic, handler, cause, fingerprint, count: 1, ...times, reason, exampleId });
     } else this.#ungroupedCount += 1;

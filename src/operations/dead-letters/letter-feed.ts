@@ -20,10 +20,10 @@ interface InFlightLetter {
   readonly resolveOutcome: (fate: LetterOutcome) => void;
 }
 
-export class LetterFeed implements Subscription {
+export class RedriveSubscription implements Subscription {
   readonly #queue: ReceiveQueue = new ReceiveQueue();
   readonly #inFlightLetters: Map<string, InFlightLetter> = new Map();
-  readonly #topics: Set<string> = new Set();
+  readonly #topicsReportedConnected: Set<string> = new Set();
   readonly #onFailure: (error: Error) => void;
   #stateListener: ((state: SubscriptionState) => void) | undefined;
   #onEmpty: (() => void) | undefined;
@@ -39,16 +39,16 @@ export class LetterFeed implements Subscription {
   }
 
   /** Resolves once the outgoing messages or the new dead letter are confirmed. */
-  async run(
+  async deliverToHandler(
     message: Omit<ReceivedMessage, 'connection' | 'redeliveryCount'>,
     origin: Pick<RetryLetter, 'originId' | 'originTopic'>,
     source: Subscription,
   ): Promise<LetterOutcome> {
     if (this.#isClosed) return 'unprocessed';
     const { topic } = message.id;
-    if (!this.#topics.has(topic))
+    if (!this.#topicsReportedConnected.has(topic))
       this.#stateListener?.({ topic, connection: CONNECTION_GENERATION, state: 'connected' });
-    this.#topics.add(topic);
+    this.#topicsReportedConnected.add(topic);
     const letter = { ...origin, attempts: 0, republished: 0, dueMs: 0, firstFailureMs: undefined };
     const arrived: ArrivedMessage = { ...message, letter, connection: CONNECTION_GENERATION, redeliveryCount: 0 };
     return new Promise((end) => {
@@ -61,7 +61,7 @@ export class LetterFeed implements Subscription {
     });
   }
 
-  settled({ id, settlement }: SettlementReport): void {
+  recordSettlement({ id, settlement }: SettlementReport): void {
     if (settlement !== 'acknowledge' && settlement !== 'dead-letter') return;
     const key = formatMessageId(id);
     this.#inFlightLetters.get(key)?.resolveOutcome(settlement === 'acknowledge' ? 'completed' : 'failed');
@@ -87,11 +87,11 @@ export class LetterFeed implements Subscription {
   }
 
   acknowledgeCumulative(): Promise<void> {
-    return unsupported('cumulative acknowledgement');
+    return rejectAsUnsupported('cumulative acknowledgement');
   }
 
   seek(): Promise<void> {
-    return unsupported('seeking');
+    return rejectAsUnsupported('seeking');
   }
 
   pause(): void {
@@ -113,11 +113,11 @@ export class LetterFeed implements Subscription {
   }
 
   /** Call after the runtime has closed. */
-  abandon(): void {
+  markInFlightUnprocessed(): void {
     for (const { resolveOutcome } of this.#inFlightLetters.values()) resolveOutcome('unprocessed');
   }
 }
 
-async function unsupported(feature: string): Promise<never> {
+async function rejectAsUnsupported(feature: string): Promise<never> {
   throw new TransportError('NOT_SUPPORTED', `a redrive does not support ${feature}`, { retriable: false });
 }

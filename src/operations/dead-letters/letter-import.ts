@@ -1,7 +1,7 @@
 // Returns exported letters to their dead letter topics. A letter that is still there is not published again.
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { CopyPublisher } from '../../core/client/message-copies.js';
+import { MessageCopyPublisher } from '../../core/client/message-copies.js';
 import { jsonCodec } from '../../core/message/codec.js';
 import { parseMessageId } from '../../core/message/message-id.js';
 import { IMPORTED_FROM_PROPERTY } from '../../core/outcome/dead-letter.js';
@@ -10,13 +10,13 @@ import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import { readJsonRecords, type JsonRecord } from '../json-input.js';
 import { InputError } from '../text-lines.js';
 import { BacklogCursor, type CursorDependencies } from './backlog-cursor.js';
-import { checkPayloadUnedited, readExportLine, type ExportedLetter } from './export-format.js';
-import { prepareMove } from './moved-letters.js';
-import { TopicDirectory, importQueues, type DeadLetterQueue } from './queues.js';
+import { checkPayloadUnedited, parseExportLine, type ExportedLetter } from './export-format.js';
+import { prepareMoveToEndOfTopic } from './moved-letters.js';
+import { TopicDirectory, findQueuesForImport, type DeadLetterQueue } from './queues.js';
 import { StoredLetter } from './stored-letter.js';
 import type { DeadLetterImportOptions, DeadLetterImportResult } from './types.js';
 
-const MAX_PENDING = 500;
+const MAX_PENDING_PUBLISHES = 500;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 
 type LetterIdentity = Pick<ExportedLetter, 'id' | 'failedAtMs'>;
@@ -24,16 +24,16 @@ type LetterIdentity = Pick<ExportedLetter, 'id' | 'failedAtMs'>;
 /** Another broker may have given the same id to another letter, so a letter's identity includes more. */
 class StoredLetterSet {
   readonly #ids: Set<string> = new Set();
-  readonly #identities: Set<string> = new Set();
+  readonly #idAndFailureTimeKeys: Set<string> = new Set();
 
   /** @param importedId the id in an export, if the letter was imported under another one. */
   add({ id, failedAtMs }: LetterIdentity, importedId: string = id): void {
     this.#ids.add(id);
-    for (const each of [id, importedId]) this.#identities.add(`${each} ${failedAtMs}`);
+    for (const each of [id, importedId]) this.#idAndFailureTimeKeys.add(`${each} ${failedAtMs}`);
   }
 
   has({ id, failedAtMs }: LetterIdentity): boolean {
-    return this.#identities.has(`${id} ${failedAtMs}`);
+    return this.#idAndFailureTimeKeys.has(`${id} ${failedAtMs}`);
   }
 
   hasId(id: string): boolean {
@@ -42,53 +42,53 @@ class StoredLetterSet {
 }
 
 export class LetterImport {
-  readonly #start: StartPlan;
+  readonly #startPlan: StartPlan;
   readonly #options: DeadLetterImportOptions;
-  readonly #services: CursorDependencies;
-  readonly #directory: TopicDirectory;
-  readonly #copyPublisher: CopyPublisher;
+  readonly #cursorDeps: CursorDependencies;
+  readonly #topicDirectory: TopicDirectory;
+  readonly #copyPublisher: MessageCopyPublisher;
   readonly #queues: Map<string, readonly DeadLetterQueue[]> = new Map();
   readonly #storedByTopic: Map<string, StoredLetterSet> = new Map();
   /** They stay open, so that no other operation changes a queue during the import. */
   readonly #cursors: BacklogCursor[] = [];
-  readonly #receipts: Promise<unknown>[] = [];
+  readonly #pendingPublishes: Promise<unknown>[] = [];
   #pendingBytes = 0;
   #importedCount = 0;
   #alreadyStoredCount = 0;
   #failure: DeadLetterImportResult['failure'];
 
   /** @throws ConfigurationError */
-  constructor(start: StartPlan, transport: BrowsingTransport, options: DeadLetterImportOptions) {
+  constructor(startPlan: StartPlan, transport: BrowsingTransport, options: DeadLetterImportOptions) {
     checkOptions(options);
     const { signal = new AbortController().signal } = options;
-    const consumerName = start.context.consumerName('dead-letters');
-    this.#start = start;
+    const consumerName = startPlan.context.consumerName('dead-letters');
+    this.#startPlan = startPlan;
     this.#options = options;
-    this.#services = { transport, clock: start.options.clock, signal, consumerName };
-    this.#directory = new TopicDirectory(transport);
-    this.#copyPublisher = new CopyPublisher(transport);
+    this.#cursorDeps = { transport, clock: startPlan.options.clock, signal, consumerName };
+    this.#topicDirectory = new TopicDirectory(transport);
+    this.#copyPublisher = new MessageCopyPublisher(transport);
   }
 
   async run(): Promise<DeadLetterImportResult> {
     try {
       for await (const record of readJsonRecords(this.#options.input)) {
-        this.#services.signal.throwIfAborted();
+        this.#cursorDeps.signal.throwIfAborted();
         if (this.#failure !== undefined) break;
         await this.#import(record);
       }
     } catch (error) {
       this.#failure ??= { error: toError(error), line: error instanceof InputError ? error.line : undefined };
     }
-    await Promise.all(this.#receipts);
+    await Promise.all(this.#pendingPublishes);
     await this.#copyPublisher.close();
     await Promise.allSettled(this.#cursors.map((cursor) => cursor.close()));
     return { imported: this.#importedCount, existing: this.#alreadyStoredCount, failure: this.#failure };
   }
 
   async #import({ text, line }: JsonRecord): Promise<void> {
-    const [letter, queue] = await this.#read(text, line);
+    const [letter, queue] = await this.#parseLine(text, line);
     const { id, failedAtMs, message } = letter;
-    const contents = await this.#storedLettersOf(queue);
+    const contents = await this.#loadStoredLetters(queue);
     if (contents.has(letter)) return void (this.#alreadyStoredCount += 1);
     const isIdTaken = contents.hasId(id);
     contents.add(letter);
@@ -97,32 +97,40 @@ export class LetterImport {
       ? { ...message, properties: { ...message.properties, [IMPORTED_FROM_PROPERTY]: id } }
       : message;
     const move = { id: isIdTaken ? undefined : id, failedAtMs, subscription: queue.subscription };
-    const publish = await prepareMove(this.#copyPublisher, queue.topic, copy, move);
+    const publish = await prepareMoveToEndOfTopic(this.#copyPublisher, queue.topic, copy, move);
     const receipt = publish().then(
       () => (this.#importedCount += 1),
       (error: unknown) => (this.#failure ??= { error: toError(error), line }),
     );
     this.#pendingBytes += message.payload?.length ?? 0;
-    if (this.#receipts.push(receipt) < MAX_PENDING && this.#pendingBytes < MAX_PENDING_BYTES) return;
-    await Promise.all(this.#receipts.splice(0));
+    if (this.#pendingPublishes.push(receipt) < MAX_PENDING_PUBLISHES && this.#pendingBytes < MAX_PENDING_BYTES) return;
+    await Promise.all(this.#pendingPublishes.splice(0));
     this.#pendingBytes = 0;
   }
 
-  async #read(text: string, line: number): Promise<[ExportedLetter, DeadLetterQueue]> {
+  async #parseLine(text: string, line: number): Promise<[ExportedLetter, DeadLetterQueue]> {
     try {
-      const letter = readExportLine(text);
-      const { queue, reader } = await this.#asStored(letter);
-      if (reader?.codec === jsonCodec) checkPayloadUnedited(letter);
+      const letter = parseExportLine(text);
+      const { queue, payloadReader } = await this.#toStoredLetter(letter);
+      if (payloadReader?.codec === jsonCodec) checkPayloadUnedited(letter);
       return [letter, queue];
     } catch (error) {
       throw new InputError(line, toError(error).message);
     }
   }
 
-  async #asStored({ id, topic, subscription, retainedBy, failedAtMs, message }: ExportedLetter): Promise<StoredLetter> {
+  async #toStoredLetter({
+    id,
+    topic,
+    subscription,
+    retainedBy,
+    failedAtMs,
+    message,
+  }: ExportedLetter): Promise<StoredLetter> {
     const subscriptions = { named: this.#options.subscription ?? retainedBy, fallback: subscription };
     const key = JSON.stringify([topic, subscriptions]);
-    const queues = this.#queues.get(key) ?? (await importQueues(this.#start, this.#directory, topic, subscriptions));
+    const queues =
+      this.#queues.get(key) ?? (await findQueuesForImport(this.#startPlan, this.#topicDirectory, topic, subscriptions));
     this.#queues.set(key, queues);
     const received = {
       ...message,
@@ -134,23 +142,24 @@ export class LetterImport {
     const stored = queues
       .map((queue) => new StoredLetter(received, queue))
       .find(({ belongsToQueue }) => belongsToQueue);
-    if (stored !== undefined && (stored.queue.isRecognized || stored.originTopic !== undefined)) return stored;
+    if (stored !== undefined && (stored.queue.isKnownDeadLetterTopic || stored.originTopic !== undefined))
+      return stored;
     throw new TypeError(`${topic} is not a dead letter topic; pass the config of its application`);
   }
 
-  async #storedLettersOf(queue: DeadLetterQueue): Promise<StoredLetterSet> {
+  async #loadStoredLetters(queue: DeadLetterQueue): Promise<StoredLetterSet> {
     const key = `${queue.topic} ${queue.subscription}`;
     const known = this.#storedByTopic.get(key);
     if (known !== undefined) return known;
     const contents = new StoredLetterSet();
     this.#storedByTopic.set(key, contents);
-    if (this.#options.dryRun === true && !(await this.#directory.has(queue.topic))) return contents;
-    const cursor = await BacklogCursor.open(queue, this.#services);
+    if (this.#options.dryRun === true && !(await this.#topicDirectory.has(queue.topic))) return contents;
+    const cursor = await BacklogCursor.open(queue, this.#cursorDeps);
     this.#cursors.push(cursor);
     for (let entry = await cursor.next(); entry !== undefined; entry = await cursor.next())
       for (const letter of entry.map((message) => new StoredLetter(message, queue)))
         if (letter.belongsToQueue) contents.add(letter, letter.message.properties[IMPORTED_FROM_PROPERTY]);
-    this.#services.signal.throwIfAborted();
+    this.#cursorDeps.signal.throwIfAborted();
     return contents;
   }
 }

@@ -4,7 +4,7 @@ import { PulseworkError, TransportError } from '../../core/base/errors.js';
 import type { HandlerDefinition } from '../../core/handler/handler-definition.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
-import { resolverOf } from '../../runtime/plan/handler-classes.js';
+import { normalizeResolver } from '../../runtime/plan/handler-classes.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart } from '../../runtime/plan/start-checks.js';
@@ -12,9 +12,9 @@ import { RuntimeRef } from '../../runtime/runtime-ref.js';
 import { Runtime } from '../../runtime/runtime.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
-import { connectReferences } from '../references.js';
+import { bindRuntimeAndWorkflowsRefs } from '../references.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
-import { LetterFeed } from './letter-feed.js';
+import { RedriveSubscription } from './letter-feed.js';
 import type { Scan } from './scan.js';
 
 const MESSAGE_HOOKS = ['aroundHandler', 'aroundPublish', 'onSettled', 'onDeadLettered'] as const;
@@ -26,9 +26,9 @@ export class LocalHandlers {
   readonly #scan: Scan;
   readonly #maxDeliveries: number | undefined;
   /** By handler name. */
-  readonly #feeds: Map<string, LetterFeed> = new Map();
+  readonly #subscriptionByHandler: Map<string, RedriveSubscription> = new Map();
   #runtime: Runtime | undefined;
-  #closed: Promise<void> | undefined;
+  #runtimeClosedPromise: Promise<void> | undefined;
   #isStopping = false;
 
   constructor(config: PulseworkConfig, transport: Transport, scan: Scan, maxDeliveries: number | undefined) {
@@ -46,10 +46,10 @@ export class LocalHandlers {
   }
 
   /** Starts the handlers on first use, and waits until this one can take a letter. Do not call concurrently. */
-  async feedOf({ name }: HandlerPlan): Promise<LetterFeed> {
+  async waitForIdleSubscription({ name }: HandlerPlan): Promise<RedriveSubscription> {
     const runtime = this.#runtime ?? (await this.#start());
     if (this.#workflows.has(name) && !this.#isStopping) await this.#workflows.connect(runtime, this.#options.resolve);
-    const feed = this.#getOrCreateFeed(name);
+    const feed = this.#getOrCreateSubscription(name);
     await feed.whenEmpty();
     return feed;
   }
@@ -59,14 +59,14 @@ export class LocalHandlers {
     this.#isStopping = true;
     this.#scan.signal.removeEventListener('abort', this.#onAbort);
     await this.#runtime?.drain();
-    await this.#closed;
+    await this.#runtimeClosedPromise;
   }
 
   readonly #onAbort = (): void => void this.stop();
 
-  #getOrCreateFeed(handler: string): LetterFeed {
-    const feed = this.#feeds.get(handler) ?? new LetterFeed((error) => this.#scan.fail(error));
-    this.#feeds.set(handler, feed);
+  #getOrCreateSubscription(handler: string): RedriveSubscription {
+    const feed = this.#subscriptionByHandler.get(handler) ?? new RedriveSubscription((error) => this.#scan.fail(error));
+    this.#subscriptionByHandler.set(handler, feed);
     return feed;
   }
 
@@ -75,10 +75,10 @@ export class LocalHandlers {
     const scan = this.#scan;
     const observer: Plugin = {
       name: 'pulsework-redrive',
-      onSettled: (report) => this.#getOrCreateFeed(report.handler).settled(report),
+      onSettled: (report) => this.#getOrCreateSubscription(report.handler).recordSettlement(report),
     };
     const reference = new RuntimeRef();
-    await connectReferences(this.#config, {
+    await bindRuntimeAndWorkflowsRefs(this.#config, {
       runtime: () => reference.get(),
       // The store opens only if a handler uses it.
       workflows: async () =>
@@ -89,11 +89,11 @@ export class LocalHandlers {
     this.#runtime = await Runtime.start({
       ...this.#options,
       transport: publishOnlyTransport(transport, {
-        subscribe: async ({ consumerName }) => this.#getOrCreateFeed(consumerName),
+        subscribe: async ({ consumerName }) => this.#getOrCreateSubscription(consumerName),
         publisher: (topic, request) => this.#openPublisher(topic, request),
       }),
-      handlers: await this.#definitions(),
-      plugins: [...plugins.map(withoutProcessPlugin), observer],
+      handlers: await this.#buildHandlerDefinitions(),
+      plugins: [...plugins.map(disableUnlessMessagePlugin), observer],
       // These belong to the workers or to the caller, and a runtime would lock or close them.
       resolve: undefined,
       attemptStore: undefined,
@@ -104,7 +104,7 @@ export class LocalHandlers {
       duplicateWindowMs: 0,
     });
     reference.set(this.#runtime);
-    this.#closed = this.#watchForClose(this.#runtime);
+    this.#runtimeClosedPromise = this.#watchForClose(this.#runtime);
     if (scan.signal.aborted) this.#onAbort();
     else scan.signal.addEventListener('abort', this.#onAbort);
     return this.#runtime;
@@ -128,24 +128,25 @@ export class LocalHandlers {
   async #watchForClose(runtime: Runtime): Promise<void> {
     await runtime.closed.catch((error: unknown) => this.#scan.fail(error));
     if (!this.#isStopping) this.#scan.fail(new PulseworkError('ILLEGAL_STATE', 'a plugin stopped the redrive'));
-    for (const feed of this.#feeds.values()) feed.abandon();
+    for (const feed of this.#subscriptionByHandler.values()) feed.markInFlightUnprocessed();
   }
 
   /** Only the handlers of queues with letters start, so that unrelated dependencies need not be available. */
-  async #definitions(): Promise<HandlerDefinition[]> {
+  async #buildHandlerDefinitions(): Promise<HandlerDefinition[]> {
     const { handlers, resolve } = this.#options;
     const { classes, options } = planStart(this.#options);
-    const cursors = this.#scan.cursors.filter(({ snapshot }) => Object.keys(snapshot).length > 0);
+    const cursors = this.#scan.cursors.filter(({ endIdByPartition }) => Object.keys(endIdByPartition).length > 0);
     const plans = new Map(cursors.flatMap(({ queue }) => queue.plans).map((plan) => [plan.name, plan]));
     const definitions = [...handlers, ...this.#workflows.allHandlers].filter((handler) => typeof handler === 'object');
     for (const each of classes) {
-      if (each.definitions.some(({ name }) => plans.has(name))) await each.resolve(resolverOf(resolve), options.logger);
+      if (each.definitions.some(({ name }) => plans.has(name)))
+        await each.resolve(normalizeResolver(resolve), options.logger);
       definitions.push(...each.definitions);
     }
     return definitions.flatMap((definition) => {
       const plan = plans.get(definition.name);
       if (plan !== undefined) return toRedriveHandler(definition, plan, this.#maxDeliveries);
-      return options.plugins.some(actsOnMessages) ? toInactiveHandler(definition) : [];
+      return options.plugins.some(hasMessageHooks) ? toInactiveHandler(definition) : [];
     });
   }
 }
@@ -178,13 +179,13 @@ function toInactiveHandler(definition: HandlerDefinition): HandlerDefinition {
   return { ...definition, options: { consumer: { consumerName: definition.name }, deadLetter: 'skip' } };
 }
 
-function actsOnMessages(plugin: Plugin): boolean {
+function hasMessageHooks(plugin: Plugin): boolean {
   return MESSAGE_HOOKS.some((hook) => hook in plugin);
 }
 
 /** Disables a plugin that does not act on messages, such as the health endpoint. Its name stays for `after`. */
-function withoutProcessPlugin(plugin: Plugin): Plugin {
-  return actsOnMessages(plugin) ? plugin : { name: plugin.name, after: plugin.after };
+function disableUnlessMessagePlugin(plugin: Plugin): Plugin {
+  return hasMessageHooks(plugin) ? plugin : { name: plugin.name, after: plugin.after };
 }
 
 /** Publishes through `transport`, but neither subscribes with it nor closes it. */

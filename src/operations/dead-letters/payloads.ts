@@ -3,19 +3,19 @@ import { ConfigurationError, toError } from '../../core/base/errors.js';
 import { decodeMessage, jsonCodec, type Codec, type EncodedPayload } from '../../core/message/codec.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import type { Transport } from '../../ports/transport.js';
-import { Undecodable, decodePayload } from '../../runtime/base/payload.js';
+import { DecodeFailure, decodePayload } from '../../runtime/base/payload.js';
 import { WriterSchemas } from '../../core/client/writer-schemas.js';
 import type { AutoCodec } from '../../schemas/auto-codec.js';
 import { isUnchanged } from '../../schemas/edits.js';
 import { editJson } from '../../schemas/json-edit.js';
-import { losslessJsonCodec, withoutNumberTexts } from '../../schemas/lossless-json-codec.js';
+import { losslessJsonCodec, unwrapRawJsonNumbers } from '../../schemas/lossless-json-codec.js';
 import type { SchemaCodec } from '../../schemas/schema-codec.js';
 import { writesJsonSchema } from '../installed-codec.js';
-import { encodeEveryField } from '../json-encoder.js';
+import { encodeRejectingUnknownFields } from '../json-encoder.js';
 import type { StoredLetter } from './stored-letter.js';
 import type { DeadLetter } from './types.js';
 
-export class Payloads {
+export class LetterPayloadCodec {
   readonly #schemas: WriterSchemas;
   readonly #autoCodec: AutoCodec;
 
@@ -25,14 +25,14 @@ export class Payloads {
   }
 
   /** Returns the payload with its writer's schema, or the reason why it cannot be used. */
-  async originalPayload(letter: StoredLetter): Promise<EncodedPayload | string> {
-    return letter.unreadableReason ?? this.storedPayload(letter);
+  async loadDecodablePayload(letter: StoredLetter): Promise<EncodedPayload | string> {
+    return letter.unreadableReason ?? this.loadCopyablePayload(letter);
   }
 
   /** Like `original`, but accepts a raw entry, which can be copied although it cannot be decoded. */
-  async storedPayload({ message }: StoredLetter): Promise<EncodedPayload | string> {
+  async loadCopyablePayload({ message }: StoredLetter): Promise<EncodedPayload | string> {
     if (message.unreadable !== undefined) return message.unreadable;
-    const schema = await this.#schemas.of(message);
+    const schema = await this.#schemas.schemaOfMessage(message);
     if (schema === 'deleted') return 'the schema of the letter was deleted from the registry';
     // A view would keep a whole socket buffer in memory.
     return { payload: message.payload && Buffer.from(message.payload), key: message.key, schema };
@@ -40,11 +40,15 @@ export class Payloads {
 
   /** Does not validate the payload, because a failed validation is a common reason to look at it. */
   async decode(letter: StoredLetter): Promise<Pick<DeadLetter, 'payload' | 'payloadError' | 'schema'>> {
-    const original = await this.originalPayload(letter);
+    const original = await this.loadDecodablePayload(letter);
     if (typeof original === 'string') return { payload: undefined, payloadError: original, schema: undefined };
     const { schema } = original;
     try {
-      return { payload: this.#decodeForDisplay(original, letter.reader?.codec), payloadError: undefined, schema };
+      return {
+        payload: this.#decodeForDisplay(original, letter.payloadReader?.codec),
+        payloadError: undefined,
+        schema,
+      };
     } catch (error) {
       return { payload: undefined, payloadError: toError(error).message, schema };
     }
@@ -54,19 +58,23 @@ export class Payloads {
    * Encodes a changed payload. Fields that still have the value that `decode` returned keep their stored form.
    * @throws ConfigurationError if the value cannot be encoded, or if the handler would reject it.
    */
-  async edit({ reader }: StoredLetter, original: EncodedPayload, value: unknown): Promise<EncodedPayload> {
-    const declared = reader?.codec;
+  async encodeAndValidateEdit(
+    { payloadReader }: StoredLetter,
+    original: EncodedPayload,
+    value: unknown,
+  ): Promise<EncodedPayload> {
+    const declared = payloadReader?.codec;
     const own = declared?.pulsar?.schema;
     const encoders = [(): EncodedPayload => this.encodeEdit(original, value, declared)];
     // The handler's schema may have fields that the letter's lacks.
     if (own !== undefined && original.schema !== undefined && schemaIdentity(own) !== schemaIdentity(original.schema))
-      encoders.push(() => this.#encodeWhole(value, own, declared));
+      encoders.push(() => this.#encodeWholeValue(value, own, declared));
     let failure: unknown;
     for (const encode of encoders) {
       try {
         const edited = { ...original, ...encode() };
-        const decoded = reader && (await decodePayload(edited, reader));
-        if (decoded instanceof Undecodable) throw decoded.error;
+        const decoded = payloadReader && (await decodePayload(edited, payloadReader));
+        if (decoded instanceof DecodeFailure) throw decoded.error;
         return edited;
       } catch (error) {
         failure = error;
@@ -84,16 +92,16 @@ export class Payloads {
     try {
       shown = this.#decodeForDisplay(original, declared);
     } catch {
-      return this.#encodeWhole(value, own ?? schema, declared);
+      return this.#encodeWholeValue(value, own ?? schema, declared);
     }
     if (isUnchanged(shown, value)) return original;
-    const edit = this.#editorFor(schema, declared);
+    const edit = this.#editFunctionFor(schema, declared);
     return edit === undefined
-      ? this.#encodeWhole(value, schema, declared)
+      ? this.#encodeWholeValue(value, schema, declared)
       : { ...edit(original, shown, value), schema };
   }
 
-  #editorFor(schema: SchemaInfo | undefined, declared: Codec | undefined): SchemaCodec['edit'] {
+  #editFunctionFor(schema: SchemaInfo | undefined, declared: Codec | undefined): SchemaCodec['edit'] {
     // Only the handler's own JSON codec knows which fields are optional rather than nullable.
     const isOwnJson = schema?.type === 'json' && declared?.pulsar?.schema?.type === 'json';
     const codec: Codec & Pick<SchemaCodec, 'edit'> = isOwnJson ? declared : this.#codecFor(schema, declared);
@@ -104,9 +112,9 @@ export class Payloads {
     };
   }
 
-  #encodeWhole(value: unknown, schema: SchemaInfo | undefined, declared: Codec | undefined): EncodedPayload {
+  #encodeWholeValue(value: unknown, schema: SchemaInfo | undefined, declared: Codec | undefined): EncodedPayload {
     const codec = declared && writesJsonSchema(declared) ? declared : this.#codecFor(schema, declared);
-    return { ...encodeEveryField(withoutNumberTexts(value), codec), schema };
+    return { ...encodeRejectingUnknownFields(unwrapRawJsonNumbers(value), codec), schema };
   }
 
   #decodeForDisplay(original: EncodedPayload, declared: Codec | undefined): unknown {

@@ -7,14 +7,14 @@ import type { DeadLetter, DeadLetterQuery, RedriveOptions, RedriveRoute } from '
 
 export const REDRIVE_ROUTES: readonly RedriveRoute[] = ['handler', 'retry-topic', 'source'];
 
-const EXACT_FILTERS = ['handler', 'cause', 'key'] as const;
-const FILTERS = [...EXACT_FILTERS, 'fingerprint', 'search', 'ids', 'since', 'until'] as const;
-const READ_OPTIONS = [...FILTERS, 'topic', 'subscription', 'limit', 'snapshot', 'signal', 'onProgress'];
+const EXACT_MATCH_FILTER_NAMES = ['handler', 'cause', 'key'] as const;
+const FILTER_NAMES = [...EXACT_MATCH_FILTER_NAMES, 'fingerprint', 'search', 'ids', 'since', 'until'] as const;
+const READ_OPTION_NAMES = [...FILTER_NAMES, 'topic', 'subscription', 'limit', 'snapshot', 'signal', 'onProgress'];
 const OPTION_NAMES_BY_CALL = {
-  list: READ_OPTIONS,
-  groups: READ_OPTIONS,
-  purge: [...READ_OPTIONS, 'dryRun'],
-  redrive: [...READ_OPTIONS, 'dryRun', 'via', 'ratePerSecond', 'maxDeliveries', 'payload'],
+  list: READ_OPTION_NAMES,
+  groups: READ_OPTION_NAMES,
+  purge: [...READ_OPTION_NAMES, 'dryRun'],
+  redrive: [...READ_OPTION_NAMES, 'dryRun', 'via', 'ratePerSecond', 'maxDeliveries', 'payload'],
 };
 
 /** Rejects unknown options, because a misspelled filter would select every letter. @throws ConfigurationError */
@@ -34,15 +34,15 @@ export function checkQuery(call: 'list' | 'groups' | 'purge' | 'redrive', query:
   if (query.snapshot !== undefined) check.object('snapshot', query.snapshot);
   check.positiveInteger('limit', query.limit);
   check.function('onProgress', query.onProgress);
-  checkChangeOptions(query, check);
-  if (call === 'purge') checkSelection(query, check);
+  checkRedriveOrPurgeOptions(query, check);
+  if (call === 'purge') checkPurgeFilterHasValue(query, check);
   check.throwIfAny();
   for (const id of query.ids ?? []) parseMessageId(id);
 }
 
 /** A script whose variable is unset must not delete every letter. */
-function checkSelection(query: DeadLetterQuery, check: OptionChecker): void {
-  const filters = FILTERS.filter((name) => name in query);
+function checkPurgeFilterHasValue(query: DeadLetterQuery, check: OptionChecker): void {
+  const filters = FILTER_NAMES.filter((name) => name in query);
   const named = filters.length === 0 && 'topic' in query ? (['topic'] as const) : filters;
   const hasValue = (name: keyof DeadLetterQuery): boolean =>
     name === 'handler' ? query.handler !== undefined : (query[name] ?? undefined) !== undefined;
@@ -51,7 +51,7 @@ function checkSelection(query: DeadLetterQuery, check: OptionChecker): void {
   check.problem(`no filter has a value (${names}); set one, or leave the filters out to purge every letter`);
 }
 
-function checkChangeOptions(options: RedriveOptions, check: OptionChecker): void {
+function checkRedriveOrPurgeOptions(options: RedriveOptions, check: OptionChecker): void {
   const { ratePerSecond: rate = 1 } = options;
   check.boolean('dryRun', options.dryRun);
   check.oneOf('via', options.via, REDRIVE_ROUTES);
@@ -65,7 +65,7 @@ function checkChangeOptions(options: RedriveOptions, check: OptionChecker): void
 /** Applies every filter except `ids` and `limit`. */
 export function createLetterMatcher(query: DeadLetterQuery): (letter: StoredLetter) => boolean {
   const { since, until, fingerprint, search } = query;
-  const fields = EXACT_FILTERS.filter((field) => query[field] !== undefined);
+  const fields = EXACT_MATCH_FILTER_NAMES.filter((field) => query[field] !== undefined);
   return (letter) =>
     fields.every((field) => (letter[field] ?? null) === query[field]) &&
     (fingerprint === undefined || fingerprint === letter.storedFingerprint || fingerprint === letter.fingerprint) &&
@@ -79,7 +79,7 @@ type SearchedFields = Pick<DeadLetter, 'id' | 'key' | 'reason'>;
 /** The texts as the dashboard lists them, so that a search selects the letters that it shows. */
 export function searchedFields(letter: StoredLetter): SearchedFields {
   const { id, key, reason } = letter;
-  return { id, key: key && letter.summary(key), reason: reason && letter.summary(reason) };
+  return { id, key: key && letter.redactAndTruncate(key), reason: reason && letter.redactAndTruncate(reason) };
 }
 
 export function matchesSearch({ id, key, reason }: SearchedFields, search: string): boolean {

@@ -12,18 +12,18 @@ export interface DeadLetterQueue {
   readonly topic: string;
   readonly subscription: string;
   /** Whether the config or the topic's name shows that this is a dead letter topic. */
-  readonly isRecognized: boolean;
+  readonly isKnownDeadLetterTopic: boolean;
   /** The handlers that publish dead letters to the topic. */
   readonly plans: readonly HandlerPlan[];
   /** Whether this queue accounts for a handler's letters. Each subscription of a shared topic receives them all. */
-  readonly holds: (plan: HandlerPlan | undefined) => boolean;
+  readonly ownsLettersOf: (plan: HandlerPlan | undefined) => boolean;
 }
 
 /** Lists each namespace once. */
 export class TopicDirectory {
   readonly #transport: BrowsingTransport;
-  readonly #scalable: Map<string, Promise<boolean>> = new Map();
-  readonly #namespaces: Map<string, Promise<ReadonlySet<string>>> = new Map();
+  readonly #isScalableByTopic: Map<string, Promise<boolean>> = new Map();
+  readonly #topicsByNamespace: Map<string, Promise<ReadonlySet<string>>> = new Map();
 
   constructor(transport: BrowsingTransport) {
     this.#transport = transport;
@@ -31,17 +31,18 @@ export class TopicDirectory {
 
   list(namespace: string): Promise<ReadonlySet<string>> {
     const topics =
-      this.#namespaces.get(namespace) ??
+      this.#topicsByNamespace.get(namespace) ??
       this.#transport.listTopics(namespace).then((names) => new Set(names.map(withoutPartition)));
-    this.#namespaces.set(namespace, topics);
+    this.#topicsByNamespace.set(namespace, topics);
     return topics;
   }
 
   async has(topic: string): Promise<boolean> {
     if ((await this.list(topic.split('/').slice(2, 4).join('/'))).has(withoutPartition(topic))) return true;
     // The broker's list omits scalable topics.
-    const isScalable = this.#scalable.get(topic) ?? this.#transport.hasScalableTopic?.(topic) ?? Promise.resolve(false);
-    this.#scalable.set(topic, isScalable);
+    const isScalable =
+      this.#isScalableByTopic.get(topic) ?? this.#transport.hasScalableTopic?.(topic) ?? Promise.resolve(false);
+    this.#isScalableByTopic.set(topic, isScalable);
     return isScalable;
   }
 }
@@ -52,10 +53,10 @@ export async function findQueues(
   query: DeadLetterQuery,
   directory: TopicDirectory,
 ): Promise<DeadLetterQueue[]> {
-  const writers = await writersByTopic(start, directory);
+  const writers = await plansByDeadLetterTopic(start, directory);
   if (query.topic !== undefined) {
     const topic = withoutPartition(fullTopicName(query.topic, start.options.namespace));
-    if (await directory.has(topic)) return queuesOf(topic, writers.get(topic), start.plans, query.subscription);
+    if (await directory.has(topic)) return queuesOfTopic(topic, writers.get(topic), start.plans, query.subscription);
     if (writers.has(topic)) return [];
     throw new PulseworkError('TOPIC_NOT_FOUND', `topic ${topic} does not exist; check its name and namespace`);
   }
@@ -63,25 +64,28 @@ export async function findQueues(
   const queues: DeadLetterQueue[] = [];
   for (const [topic, plans] of [...writers].sort(([a], [b]) => (a < b ? -1 : 1)))
     if (plans.some((plan) => wanted.includes(plan)) && (await directory.has(topic)))
-      queues.push(...queuesOf(topic, plans, start.plans, undefined));
+      queues.push(...queuesOfTopic(topic, plans, start.plans, undefined));
   return queues;
 }
 
 /** The queues that could retain an imported letter. The topic need not exist. @throws ConfigurationError */
-export async function importQueues(
+export async function findQueuesForImport(
   start: StartPlan,
   directory: TopicDirectory,
   topic: string,
   subscriptions: { readonly named: string | undefined; readonly fallback: string | undefined },
 ): Promise<DeadLetterQueue[]> {
-  const writers = (await writersByTopic(start, directory)).get(topic);
+  const writers = (await plansByDeadLetterTopic(start, directory)).get(topic);
   const subscription = subscriptions.named ?? (writers === undefined ? subscriptions.fallback : undefined);
   // Every subscription of a source topic would take the letter for a new message.
-  if (writers === undefined && !topic.endsWith('-DLQ')) rejectLiveTopic(topic, start.plans, undefined);
-  return queuesOf(topic, writers, start.plans, subscription);
+  if (writers === undefined && !topic.endsWith('-DLQ')) assertTopicNotConsumed(topic, start.plans, undefined);
+  return queuesOfTopic(topic, writers, start.plans, subscription);
 }
 
-async function writersByTopic(start: StartPlan, directory: TopicDirectory): Promise<Map<string, HandlerPlan[]>> {
+async function plansByDeadLetterTopic(
+  start: StartPlan,
+  directory: TopicDirectory,
+): Promise<Map<string, HandlerPlan[]>> {
   const writers = new Map<string, HandlerPlan[]>();
   for (const plan of start.plans)
     for (const topic of new Set(await deadLetterTopics(plan, directory)))
@@ -99,31 +103,39 @@ function plansForHandler(plans: readonly HandlerPlan[], handler: string | undefi
   ]);
 }
 
-function queuesOf(
+function queuesOfTopic(
   topic: string,
   writers: readonly HandlerPlan[] | undefined,
   all: readonly HandlerPlan[],
   named: string | undefined,
 ): DeadLetterQueue[] {
   const isRecognized = writers !== undefined || topic.endsWith('-DLQ');
-  if (!isRecognized) rejectLiveTopic(topic, all, named);
+  if (!isRecognized) assertTopicNotConsumed(topic, all, named);
   if (named !== undefined)
-    return [{ topic, subscription: named, isRecognized, plans: writers ?? all, holds: () => true }];
+    return [
+      {
+        topic,
+        subscription: named,
+        isKnownDeadLetterTopic: isRecognized,
+        plans: writers ?? all,
+        ownsLettersOf: () => true,
+      },
+    ];
   if (writers === undefined)
     throw new ConfigurationError([
       `no configured handler uses ${topic}; set "subscription" to the subscription that retains its letters`,
     ]);
-  return [...new Set(writers.map(retainingSubscription))].sort().map((subscription, index) => ({
+  return [...new Set(writers.map(deadLetterSubscriptionOf))].sort().map((subscription, index) => ({
     topic,
     subscription,
-    isRecognized,
+    isKnownDeadLetterTopic: isRecognized,
     plans: writers,
-    holds: (plan) => (plan === undefined ? index === 0 : retainingSubscription(plan) === subscription),
+    ownsLettersOf: (plan) => (plan === undefined ? index === 0 : deadLetterSubscriptionOf(plan) === subscription),
   }));
 }
 
 /** The backlog of a source or retry topic is unprocessed work, which a purge would delete. */
-function rejectLiveTopic(topic: string, plans: readonly HandlerPlan[], named: string | undefined): void {
+function assertTopicNotConsumed(topic: string, plans: readonly HandlerPlan[], named: string | undefined): void {
   for (const { name, spec, retry } of plans) {
     const consumes = subscribesTo(spec, topic) || (retry !== undefined && subscribesTo(retry.spec, topic));
     if (consumes && (named === undefined || named === spec.subscription))
@@ -133,7 +145,7 @@ function rejectLiveTopic(topic: string, plans: readonly HandlerPlan[], named: st
   }
 }
 
-function retainingSubscription(plan: HandlerPlan): string {
+function deadLetterSubscriptionOf(plan: HandlerPlan): string {
   return plan.deadLetterSubscription ?? plan.spec.subscription;
 }
 

@@ -2,7 +2,7 @@
 import { normalizeReason } from './fingerprint.js';
 import type { DeadLetterResult } from './types.js';
 
-type Reasons = NonNullable<DeadLetterResult['reasons']>;
+type ReasonCountList = NonNullable<DeadLetterResult['reasons']>;
 
 const MAX_NORMALIZED_REASONS = 1_000;
 /** Beyond this, the reasons of one kind differ by an id, and one example stands for all. */
@@ -22,8 +22,8 @@ export class ReasonCounts {
     if (kind.variants.size <= MAX_VARIANTS_PER_REASON) kind.variants.set(reason, (kind.variants.get(reason) ?? 0) + 1);
   }
 
-  result(): Reasons {
-    const reasons = [...this.#byNormalizedReason.values()].flatMap(({ count, variants }): Reasons => {
+  result(): ReasonCountList {
+    const reasons = [...this.#byNormalizedReason.values()].flatMap(({ count, variants }): ReasonCountList => {
       const all = [...variants].map(([reason, own]) => ({ reason, count: own, isExample: false }));
       return all.length <= MAX_VARIANTS_PER_REASON
         ? all

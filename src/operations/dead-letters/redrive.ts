@@ -1,17 +1,17 @@
 // Chooses the route of each letter and builds its replacement.
 import type { EncodedMessage } from '../../core/message/message.js';
 import { retryTopicName } from '../../core/message/topic-name.js';
-import { STEP_PROPERTY, stepAddress } from '../../core/records/step-address.js';
+import { STEP_ADDRESS_PROPERTY, parseStepAddress } from '../../core/records/step-address.js';
 import type { BacklogCursor } from './backlog-cursor.js';
 import type { LocalHandlers } from './local-handlers.js';
-import { copyOf } from '../../core/client/message-copies.js';
+import { copyMessageWithContent } from '../../core/client/message-copies.js';
 import type { StoredLetter } from './stored-letter.js';
-import { Sweep, type SweepDependencies, type LetterTask } from './sweep.js';
+import { LetterRemovalSweep, type SweepDependencies, type LetterTask } from './sweep.js';
 import type { DeadLetterResult, RedriveRoute } from './types.js';
 
-const NO_HANDLER_REASON =
+const NO_HANDLER_SKIP_REASON =
   'no configured handler matches the letter; pass the config of its application, or redrive via "retry-topic" or "source"';
-const REMOTE_STEP_REASON =
+const STEP_REQUEST_SKIP_REASON =
   'the letter is the request of a workflow step that may already have failed; retry the workflow and purge the letter, or force it with "pulsework dead-letters redrive --via"';
 const NOOP_TASK: LetterTask = async () => 'unprocessed';
 
@@ -26,36 +26,40 @@ export class Redrive {
   }
 
   async run(): Promise<DeadLetterResult> {
-    const sweep = new Sweep(this.#deps, async (letter, cursor) => {
-      if (this.#deps.options.via === undefined && isStepRequest(letter)) return REMOTE_STEP_REASON;
-      const route = this.#deps.options.via ?? (letter.plan?.retry === undefined ? 'handler' : 'retry-topic');
-      const work = await this.#prepare(route, letter, cursor);
+    const sweep = new LetterRemovalSweep(this.#deps, async (letter, cursor) => {
+      if (this.#deps.options.via === undefined && isWorkflowStepRequest(letter)) return STEP_REQUEST_SKIP_REASON;
+      const route = this.#deps.options.via ?? (letter.handlerPlan?.retry === undefined ? 'handler' : 'retry-topic');
+      const work = await this.#prepareTask(route, letter, cursor);
       if (typeof work !== 'string') this.#countByRoute[route] = (this.#countByRoute[route] ?? 0) + 1;
       return work;
     });
     return { ...(await sweep.run(() => this.#handlers.stop())), routes: this.#countByRoute };
   }
 
-  async #prepare(route: RedriveRoute, letter: StoredLetter, cursor: BacklogCursor): Promise<LetterTask | string> {
-    const { payloads, options, scan } = this.#deps;
-    const { plan, originTopic, originId } = letter;
-    const original = await payloads.originalPayload(letter);
+  async #prepareTask(route: RedriveRoute, letter: StoredLetter, cursor: BacklogCursor): Promise<LetterTask | string> {
+    const { payloadCodec, options, scan } = this.#deps;
+    const { handlerPlan, originTopic, originId } = letter;
+    const original = await payloadCodec.loadDecodablePayload(letter);
     if (typeof original === 'string') return original;
     if (originTopic === undefined) return 'the letter does not record its original topic; export and publish it';
-    const content = options.payload === undefined ? original : await payloads.edit(letter, original, options.payload);
-    const message = copyOf(letter.message, content, letter.redriveProperties());
+    const content =
+      options.payload === undefined
+        ? original
+        : await payloadCodec.encodeAndValidateEdit(letter, original, options.payload);
+    const message = copyMessageWithContent(letter.message, content, letter.redriveProperties());
     if (route === 'retry-topic') return this.#prepareRetryTopicTask(letter, originTopic, message);
     if (route === 'source') {
-      if (await scan.directory.has(originTopic)) return this.#publish(originTopic, message);
+      if (await scan.topicDirectory.has(originTopic)) return this.#preparePublishTask(originTopic, message);
       return `${originTopic} does not exist or is not persistent, so the message could be lost; use another route`;
     }
-    if (plan === undefined || letter.reader === undefined) return NO_HANDLER_REASON;
-    const problem = this.#handlers.reasonCannotRun(plan);
+    if (handlerPlan === undefined || letter.payloadReader === undefined) return NO_HANDLER_SKIP_REASON;
+    const problem = this.#handlers.reasonCannotRun(handlerPlan);
     if (problem !== undefined) return problem;
     if (options.dryRun === true) return NOOP_TASK;
-    const feed = await this.#handlers.feedOf(plan);
+    const feed = await this.#handlers.waitForIdleSubscription(handlerPlan);
     const { id, publishTimeMs } = letter.message;
-    return () => feed.run({ ...message, id, publishTimeMs }, { originId, originTopic }, cursor.subscription);
+    return () =>
+      feed.deliverToHandler({ ...message, id, publishTimeMs }, { originId, originTopic }, cursor.subscription);
   }
 
   async #prepareRetryTopicTask(
@@ -63,21 +67,25 @@ export class Redrive {
     originTopic: string,
     message: EncodedMessage,
   ): Promise<LetterTask | string> {
-    const { plan, subscription } = letter;
+    const { handlerPlan, subscription } = letter;
     if (subscription === undefined) return 'the letter does not record which subscription failed';
-    const topic = plan?.retry?.topicFor(originTopic) ?? retryTopicName(originTopic, subscription);
+    const topic = handlerPlan?.retry?.topicFor(originTopic) ?? retryTopicName(originTopic, subscription);
     const isConsumed =
-      plan === undefined
-        ? await this.#deps.scan.directory.has(topic)
-        : plan.retry !== undefined && letter.reader !== undefined;
+      handlerPlan === undefined
+        ? await this.#deps.scan.topicDirectory.has(topic)
+        : handlerPlan.retry !== undefined && letter.payloadReader !== undefined;
     if (!isConsumed) return `subscription "${subscription}" has no retry topic for ${originTopic}; use another route`;
     const origin = { REAL_TOPIC: originTopic, ORIGIN_MESSAGE_ID: letter.originId, RECONSUMETIMES: '0' };
-    return this.#publish(topic, { ...message, properties: { ...message.properties, ...origin } }, subscription);
+    return this.#preparePublishTask(
+      topic,
+      { ...message, properties: { ...message.properties, ...origin } },
+      subscription,
+    );
   }
 
-  async #publish(topic: string, message: EncodedMessage, subscription?: string): Promise<LetterTask> {
+  async #preparePublishTask(topic: string, message: EncodedMessage, subscription?: string): Promise<LetterTask> {
     if (this.#deps.options.dryRun === true) return NOOP_TASK;
-    const publish = await this.#deps.copies.prepare(
+    const publish = await this.#deps.copyPublisher.preparePublish(
       topic,
       message,
       subscription === undefined ? undefined : { subscription },
@@ -87,12 +95,12 @@ export class Redrive {
 }
 
 /** The workflow would neither use nor compensate the work, and its retry would repeat it. An observer cannot reply. */
-function isStepRequest({ message, plan }: StoredLetter): boolean {
-  const address = message.properties[STEP_PROPERTY];
+function isWorkflowStepRequest({ message, handlerPlan }: StoredLetter): boolean {
+  const address = message.properties[STEP_ADDRESS_PROPERTY];
   if (address === undefined) return false;
   try {
-    const { replyTo } = stepAddress(address);
-    return plan?.publishes?.has(replyTo) ?? true;
+    const { replyTo } = parseStepAddress(address);
+    return handlerPlan?.publishes?.has(replyTo) ?? true;
   } catch {
     return false;
   }

@@ -2,7 +2,7 @@
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
-import { BacklogCursor, type Entry } from './backlog-cursor.js';
+import { BacklogCursor, type EntryMessages } from './backlog-cursor.js';
 import { createLetterMatcher } from './query.js';
 import { TopicDirectory, findQueues } from './queues.js';
 import type { StoredLetter } from './stored-letter.js';
@@ -10,23 +10,23 @@ import type { DeadLetterProgress, DeadLetterQuery, DeadLetterSnapshot } from './
 
 const PROGRESS_INTERVAL_MS = 100;
 /** An embedded broker answers in microtasks, which would starve timers and I/O. */
-export const ENTRIES_PER_TICK = 1_000;
+export const ENTRIES_PER_EVENT_LOOP_TURN = 1_000;
 
-type Counts = Record<keyof DeadLetterProgress, number>;
+type ProgressCounts = Record<keyof DeadLetterProgress, number>;
 
 export class Scan {
-  readonly counts: Counts = { total: 0, scanned: 0, selected: 0, completed: 0, failed: 0, skipped: 0 };
+  readonly counts: ProgressCounts = { total: 0, scanned: 0, selected: 0, completed: 0, failed: 0, skipped: 0 };
   readonly cursors: BacklogCursor[] = [];
   readonly transport: BrowsingTransport;
-  readonly directory: TopicDirectory;
+  readonly topicDirectory: TopicDirectory;
   readonly clock: Clock;
   /** Aborts when the caller cancels or `fail` is called. */
   readonly signal: AbortSignal;
   readonly #failureController: AbortController = new AbortController();
   readonly #startPlan: StartPlan;
   readonly #query: DeadLetterQuery;
-  readonly #matches: (letter: StoredLetter) => boolean;
-  readonly #missingIds: Set<string> | undefined;
+  readonly #matchesQuery: (letter: StoredLetter) => boolean;
+  readonly #requestedIdsNotYetFound: Set<string> | undefined;
   #lastReportMs: number = -Infinity;
   #reportTimer: Timer | undefined;
   #entryCount = 0;
@@ -34,16 +34,16 @@ export class Scan {
   constructor(startPlan: StartPlan, transport: BrowsingTransport, query: DeadLetterQuery) {
     this.#startPlan = startPlan;
     this.#query = query;
-    this.#matches = createLetterMatcher(query);
-    this.#missingIds = query.ids && new Set(query.ids);
+    this.#matchesQuery = createLetterMatcher(query);
+    this.#requestedIdsNotYetFound = query.ids && new Set(query.ids);
     this.transport = transport;
-    this.directory = new TopicDirectory(transport);
+    this.topicDirectory = new TopicDirectory(transport);
     this.clock = startPlan.options.clock;
     this.signal = AbortSignal.any([this.#failureController.signal, ...(query.signal ? [query.signal] : [])]);
   }
 
-  get snapshot(): DeadLetterSnapshot {
-    return Object.fromEntries(this.cursors.flatMap(({ snapshot }) => Object.entries(snapshot)));
+  get endIdByPartition(): DeadLetterSnapshot {
+    return Object.fromEntries(this.cursors.flatMap(({ endIdByPartition }) => Object.entries(endIdByPartition)));
   }
 
   /** Opens every queue first, so that all of them end at the same moment. Call `close` even if this fails. */
@@ -51,7 +51,7 @@ export class Scan {
     const { transport, clock, signal } = this;
     const consumerName = this.#startPlan.context.consumerName('dead-letters');
     const services = { transport, clock, signal, consumerName };
-    for (const queue of await findQueues(this.#startPlan, this.#query, this.directory)) {
+    for (const queue of await findQueues(this.#startPlan, this.#query, this.topicDirectory)) {
       const cursor = await BacklogCursor.open(queue, services, this.#query.snapshot).catch((error: unknown) => {
         if (!signal.aborted) throw error;
       });
@@ -62,18 +62,18 @@ export class Scan {
   }
 
   /** Returns undefined at the end of the cursor, once enough letters are selected, or after an abort. */
-  next(cursor: BacklogCursor): Promise<Entry | undefined> {
+  next(cursor: BacklogCursor): Promise<EntryMessages | undefined> {
     this.reportProgress();
     if (this.#hasSelectedEnough) return Promise.resolve(undefined);
-    if (++this.#entryCount % ENTRIES_PER_TICK > 0) return cursor.next();
+    if (++this.#entryCount % ENTRIES_PER_EVENT_LOOP_TURN > 0) return cursor.next();
     return new Promise((resolve) => this.clock.nextTurn(() => resolve(cursor.next())));
   }
 
   /** Counts the letter, and returns whether the query selects it. */
-  select(letter: StoredLetter): boolean {
+  countAndMatch(letter: StoredLetter): boolean {
     this.counts.scanned += 1;
-    if (this.#hasSelectedEnough || !letter.belongsToQueue || !this.#matches(letter)) return false;
-    if (this.#missingIds?.delete(letter.id) === false) return false;
+    if (this.#hasSelectedEnough || !letter.belongsToQueue || !this.#matchesQuery(letter)) return false;
+    if (this.#requestedIdsNotYetFound?.delete(letter.id) === false) return false;
     this.counts.selected += 1;
     return true;
   }
@@ -83,7 +83,7 @@ export class Scan {
     if (onProgress === undefined) return;
     if (this.clock.elapsedMs() - this.#lastReportMs < PROGRESS_INTERVAL_MS) {
       // With a slow handler or a low rate, the next call may be minutes away.
-      this.#reportTimer ??= this.clock.setTimer(PROGRESS_INTERVAL_MS, () => this.#scheduleReport());
+      this.#reportTimer ??= this.clock.setTimer(PROGRESS_INTERVAL_MS, () => this.#onReportTimer());
       return;
     }
     this.#lastReportMs = this.clock.elapsedMs();
@@ -102,7 +102,7 @@ export class Scan {
     this.#failureController.signal.throwIfAborted();
   }
 
-  #scheduleReport(): void {
+  #onReportTimer(): void {
     this.#reportTimer = undefined;
     try {
       this.reportProgress();
@@ -112,6 +112,6 @@ export class Scan {
   }
 
   get #hasSelectedEnough(): boolean {
-    return this.counts.selected === this.#query.limit || this.#missingIds?.size === 0;
+    return this.counts.selected === this.#query.limit || this.#requestedIdsNotYetFound?.size === 0;
   }
 }

@@ -1,5 +1,5 @@
 // Interprets the properties of a dead letter, whichever client wrote it. Fields are computed on demand to keep scans fast.
-import { ENTRY_PROPERTY } from '../../chunks/unreadable-message.js';
+import { ENTRY_METADATA_PROPERTY } from '../../chunks/unreadable-message.js';
 import { formatMessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
@@ -7,14 +7,14 @@ import { copyProperties, type MessageProperties } from '../../core/message/prope
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import { deadLetterTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import { DEAD_LETTER_PROPERTIES, MOVE_PROPERTIES } from '../../core/outcome/dead-letter.js';
+import { DEAD_LETTER_PROPERTIES, MOVE_AND_IMPORT_PROPERTIES } from '../../core/outcome/dead-letter.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
-import { REDRIVES_PROPERTY, redrivesOf } from '../../core/outcome/redrive-count.js';
+import { REDRIVE_COUNT_PROPERTY, readRedriveCount } from '../../core/outcome/redrive-count.js';
 import { readRetryLetter } from '../../core/outcome/retry-letter.js';
 import type { PayloadReader } from '../../runtime/base/payload.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import { groupFingerprint } from './fingerprint.js';
-import { moveMarkerOf } from './moved-letters.js';
+import { computeGroupFingerprint } from './fingerprint.js';
+import { readMovedLetterInfo } from './moved-letters.js';
 import type { DeadLetterQueue } from './queues.js';
 import type { DeadLetter } from './types.js';
 
@@ -22,7 +22,7 @@ const MAX_SUMMARY_LENGTH = 300;
 const FAILURE_TIME_PROPERTY = 'pulsework-last-failure-time';
 const PROPERTIES_DROPPED_ON_REDRIVE: ReadonlySet<string> = new Set([
   ...DEAD_LETTER_PROPERTIES,
-  ...MOVE_PROPERTIES,
+  ...MOVE_AND_IMPORT_PROPERTIES,
   SCHEMA_PROPERTY,
 ]);
 
@@ -30,31 +30,31 @@ export class StoredLetter {
   readonly message: ReceivedMessage;
   readonly queue: DeadLetterQueue;
   /** The handler that failed, if the application has it. */
-  readonly plan: HandlerPlan | undefined;
+  readonly handlerPlan: HandlerPlan | undefined;
 
   constructor(message: ReceivedMessage, queue: DeadLetterQueue) {
     this.message = message;
     this.queue = queue;
-    this.plan = this.#findPlan();
+    this.handlerPlan = this.#findPlan();
   }
 
   /** False if another subscription of the topic accounts for this letter. */
   get belongsToQueue(): boolean {
-    const movedFor = moveMarkerOf(this.message)?.subscription;
-    return movedFor === undefined ? this.queue.holds(this.plan) : movedFor === this.queue.subscription;
+    const movedFor = readMovedLetterInfo(this.message)?.subscription;
+    return movedFor === undefined ? this.queue.ownsLettersOf(this.handlerPlan) : movedFor === this.queue.subscription;
   }
 
   get id(): string {
-    return moveMarkerOf(this.message)?.id ?? formatMessageId(this.message.id);
+    return readMovedLetterInfo(this.message)?.id ?? formatMessageId(this.message.id);
   }
 
   /** The current name, if the handler was renamed. */
   get handler(): string | undefined {
-    return this.plan?.name ?? this.message.properties['pulsework-handler'];
+    return this.handlerPlan?.name ?? this.message.properties['pulsework-handler'];
   }
 
   get subscription(): string | undefined {
-    const recorded = this.#recordedSubscription ?? this.plan?.spec.subscription;
+    const recorded = this.#recordedSubscription ?? this.handlerPlan?.spec.subscription;
     if (recorded !== undefined) return recorded;
     const { topic } = this.queue;
     const prefix = `${this.originTopic}-`;
@@ -66,7 +66,7 @@ export class StoredLetter {
   }
 
   get fingerprint(): string {
-    return groupFingerprint(this.message.properties);
+    return computeGroupFingerprint(this.message.properties);
   }
 
   get storedFingerprint(): string | undefined {
@@ -91,52 +91,52 @@ export class StoredLetter {
 
   /** The topic that the handler read. `REAL_TOPIC` names an earlier one if the message was dead-lettered before. */
   get originTopic(): string | undefined {
-    const { plan } = this;
+    const { handlerPlan } = this;
     const recorded = readRetryLetter(this.message).letter.originTopic;
-    if (plan === undefined || (recorded !== undefined && consumesTopic(plan, recorded))) return recorded;
-    const [only, other] = this.#sourcesOf(plan);
+    if (handlerPlan === undefined || (recorded !== undefined && consumesTopic(handlerPlan, recorded))) return recorded;
+    const [only, other] = this.#sourceTopicsOf(handlerPlan);
     if (only === undefined || other !== undefined) return recorded;
     // A topic with a custom name may also hold the letters of another deployment of the same handler.
-    const isDedicated = this.queue.topic === deadLetterTopicName(only, plan.spec.subscription);
+    const isDedicated = this.queue.topic === deadLetterTopicName(only, handlerPlan.spec.subscription);
     return isDedicated || recorded === undefined ? withoutPartition(only) : recorded;
   }
 
-  get reader(): PayloadReader | undefined {
-    const { plan, originTopic } = this;
-    const named = [...(plan?.readers ?? [])].find(([topic]) => withoutPartition(topic) === originTopic);
-    return named?.[1] ?? plan?.patternReader;
+  get payloadReader(): PayloadReader | undefined {
+    const { handlerPlan, originTopic } = this;
+    const named = [...(handlerPlan?.readers ?? [])].find(([topic]) => withoutPartition(topic) === originTopic);
+    return named?.[1] ?? handlerPlan?.patternReader;
   }
 
   /** Why the payload is not the one that the producer sent. */
   get unreadableReason(): string | undefined {
     const { unreadable, properties } = this.message;
     if (unreadable !== undefined) return `the letter cannot be read: ${unreadable}`;
-    if (properties[ENTRY_PROPERTY] === undefined) return undefined;
+    if (properties[ENTRY_METADATA_PROPERTY] === undefined) return undefined;
     return 'the letter holds a raw entry that the worker could not read; export it to recover the message';
   }
 
   /** The handler's `redact`. If the handler is unknown, that of every handler of the topic. */
-  get redaction(): Redact | undefined {
-    if (this.plan !== undefined) return this.plan.redact;
+  get redactRule(): Redact | undefined {
+    if (this.handlerPlan !== undefined) return this.handlerPlan.redact;
     const rules = this.queue.plans.map(({ redact }) => redact).filter((rule) => rule !== undefined);
     return rules.length > 1 ? (text) => rules.reduce(redactText, text) : rules[0];
   }
 
   /** A text from the letter, for display. Redacts first, because a pattern might not match a secret that was cut. */
-  summary(text: string, maxLength: number = MAX_SUMMARY_LENGTH): string {
-    const redacted = redactText(text, this.redaction);
+  redactAndTruncate(text: string, maxLength: number = MAX_SUMMARY_LENGTH): string {
+    const redacted = redactText(text, this.redactRule);
     return redacted.length > maxLength ? `${redacted.slice(0, maxLength)}…` : redacted;
   }
 
   /** The fingerprint for display. A letter may be older than the handler's `redact`. */
   get redactedFingerprint(): string {
-    const { reason, redaction, message } = this;
-    const redacted = reason && redactText(reason, redaction);
-    if (redacted === undefined || redacted === reason) return redactText(this.fingerprint, redaction);
-    return redactText(groupFingerprint({ ...message.properties, 'pulsework-reason': redacted }), redaction);
+    const { reason, redactRule, message } = this;
+    const redacted = reason && redactText(reason, redactRule);
+    if (redacted === undefined || redacted === reason) return redactText(this.fingerprint, redactRule);
+    return redactText(computeGroupFingerprint({ ...message.properties, 'pulsework-reason': redacted }), redactRule);
   }
 
-  describe(): Omit<DeadLetter, 'payload' | 'payloadError' | 'schema'> {
+  toLetterMetadata(): Omit<DeadLetter, 'payload' | 'payloadError' | 'schema'> {
     const { id, originTopic, handler, subscription, cause, fingerprint, reason, failedAtMs, key } = this;
     const { properties, orderingKey, eventTimeMs, payload } = this.message;
     const traceparent = properties['pulsework-origin-traceparent'] ?? properties['traceparent'];
@@ -152,7 +152,7 @@ export class StoredLetter {
       reason,
       stack: properties['pulsework-stack'],
       attempts: Number(properties['pulsework-attempt']) || undefined,
-      redrives: redrivesOf(properties),
+      redrives: readRedriveCount(properties),
       failedAtMs,
       traceId: /^[\da-f]{2}-([\da-f]{32})-/.exec(traceparent ?? '')?.[1],
       key,
@@ -168,7 +168,7 @@ export class StoredLetter {
     const properties = copyProperties(undefined);
     for (const [name, value] of Object.entries(readRetryLetter(this.message).properties))
       if (!PROPERTIES_DROPPED_ON_REDRIVE.has(name)) properties[name] = value;
-    properties[REDRIVES_PROPERTY] = String(redrivesOf(properties) + 1);
+    properties[REDRIVE_COUNT_PROPERTY] = String(readRedriveCount(properties) + 1);
     return properties;
   }
 
@@ -177,7 +177,7 @@ export class StoredLetter {
     return properties['pulsework-subscription'] ?? properties['REAL_SUBSCRIPTION'];
   }
 
-  #sourcesOf({ spec, deadLetterTopic }: HandlerPlan): readonly string[] {
+  #sourceTopicsOf({ spec, deadLetterTopic }: HandlerPlan): readonly string[] {
     return spec.topics.filter((topic) => deadLetterTopic(topic) === this.queue.topic);
   }
 
@@ -191,7 +191,7 @@ export class StoredLetter {
     const origin = readRetryLetter(this.message).letter.originTopic;
     const candidates = plans.filter((plan) => {
       if (subscription !== undefined && subscription !== plan.spec.subscription) return false;
-      if (origin === undefined) return this.#sourcesOf(plan).length > 0;
+      if (origin === undefined) return this.#sourceTopicsOf(plan).length > 0;
       return consumesTopic(plan, origin) && (subscription !== undefined || plan.deadLetterTopic(origin) === topic);
     });
     return candidates.length === 1 ? candidates[0] : undefined;

@@ -4,21 +4,21 @@
 // letters that stay to the end of the topic, and acknowledges their old entries too.
 import { sleep } from '../../core/base/waits.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import { AckRanges } from './ack-ranges.js';
-import type { BacklogCursor, Entry } from './backlog-cursor.js';
-import { prepareMove } from './moved-letters.js';
+import { AckRangeCounter } from './ack-ranges.js';
+import type { BacklogCursor, EntryMessages } from './backlog-cursor.js';
+import { prepareMoveToEndOfTopic } from './moved-letters.js';
 import { ReasonCounts } from './reason-counts.js';
-import type { Payloads } from './payloads.js';
-import { copyOf, type CopyPublisher } from '../../core/client/message-copies.js';
+import type { LetterPayloadCodec } from './payloads.js';
+import { copyMessageWithContent, type MessageCopyPublisher } from '../../core/client/message-copies.js';
 import type { Scan } from './scan.js';
 import { StoredLetter } from './stored-letter.js';
 import type { DeadLetterResult, RedriveOptions } from './types.js';
 import { retryOnTransientError } from './waiting.js';
 
 /** Bounds memory, and the repeats after a crash. A producer batch may exceed both limits. */
-const MAX_PENDING = 500;
+const MAX_PENDING_LETTERS = 500;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
-const MAX_PROBLEMS = 20;
+const MAX_REPORTED_PROBLEMS = 20;
 /** The rate limit makes up for timers that are up to this late. */
 const RATE_LIMIT_CATCH_UP_MS = 20;
 
@@ -28,20 +28,20 @@ export type LetterTask = () => Promise<LetterOutcome>;
 
 export interface SweepDependencies {
   readonly scan: Scan;
-  readonly payloads: Payloads;
-  readonly copies: CopyPublisher;
+  readonly payloadCodec: LetterPayloadCodec;
+  readonly copyPublisher: MessageCopyPublisher;
   readonly options: RedriveOptions;
 }
 
 /** Returns the work for a selected letter, or the reason to skip it. A dry run does not call the work. */
 export type PrepareLetterTask = (letter: StoredLetter, cursor: BacklogCursor) => Promise<LetterTask | string>;
 
-interface StartedLetter {
+interface StartedLetterTask {
   readonly letter: StoredLetter;
   readonly outcome: Promise<LetterOutcome> | LetterOutcome;
 }
 
-export class Sweep {
+export class LetterRemovalSweep {
   readonly #deps: SweepDependencies;
   readonly #prepareTask: PrepareLetterTask;
   /** The first letter id by reason. */
@@ -50,7 +50,7 @@ export class Sweep {
   #pendingCount = 0;
   #pendingBytes = 0;
   #nextStartMs: number | undefined;
-  #wake: (() => void) | undefined;
+  #wakeSettlementWaiter: (() => void) | undefined;
 
   constructor(deps: SweepDependencies, prepareTask: PrepareLetterTask) {
     this.#deps = deps;
@@ -59,7 +59,7 @@ export class Sweep {
 
   /** Runs the scan from open to close. @param stop ends the action's resources while the queues are still open. */
   async run(stop?: () => Promise<void>): Promise<Omit<DeadLetterResult, 'routes'>> {
-    const { scan, copies, options } = this.#deps;
+    const { scan, copyPublisher, options } = this.#deps;
     try {
       await scan.open();
       for (const cursor of scan.cursors) await this.#sweepQueue(cursor);
@@ -68,53 +68,58 @@ export class Sweep {
     }
     while (this.#pendingCount > 0) await this.#awaitNextSettlement();
     await stop?.();
-    await copies.close();
+    await copyPublisher.close();
     await scan.close();
     const problems = [...this.#firstLetterIdByProblem].map(([reason, id]) => ({ id, reason }));
     const reasons = options.dryRun === true && { reasons: this.#reasons.result() };
-    return { ...scan.counts, interrupted: scan.signal.aborted, problems, snapshot: scan.snapshot, ...reasons };
+    return { ...scan.counts, interrupted: scan.signal.aborted, problems, snapshot: scan.endIdByPartition, ...reasons };
   }
 
   async #sweepQueue(cursor: BacklogCursor): Promise<void> {
     const { scan, options } = this.#deps;
-    const partitions = new Map<string, AckRanges>();
+    const partitions = new Map<string, AckRangeCounter>();
     for (let entry = await scan.next(cursor); entry !== undefined; entry = await scan.next(cursor)) {
       const letters = entry.map((message) => new StoredLetter(message, cursor.queue));
-      const started: StartedLetter[] = [];
+      const started: StartedLetterTask[] = [];
       for (const letter of letters) {
-        const work = scan.select(letter) ? await this.#prepare(letter, cursor, entry) : undefined;
-        if (options.dryRun === true && work !== undefined) this.#reasons.add(letter.summary(letter.reason ?? ''));
+        const work = scan.countAndMatch(letter) ? await this.#prepareTaskOrSkip(letter, cursor, entry) : undefined;
+        if (options.dryRun === true && work !== undefined)
+          this.#reasons.add(letter.redactAndTruncate(letter.reason ?? ''));
         if (options.dryRun === true || !letter.belongsToQueue) continue;
-        started.push(work === undefined ? { letter, outcome: 'unprocessed' } : await this.#start(letter, work));
+        started.push(work === undefined ? { letter, outcome: 'unprocessed' } : await this.#startTask(letter, work));
       }
       if (options.dryRun === true) continue;
       const { id } = entry[0];
-      const ranges = partitions.get(id.topic) ?? new AckRanges();
+      const ranges = partitions.get(id.topic) ?? new AckRangeCounter();
       partitions.set(id.topic, ranges);
-      if (await this.#isRetained(started, ranges)) ranges.recordRetained(id);
+      if (await this.#shouldEntryStayInPlace(started, ranges)) ranges.recordRetained(id);
       else {
         ranges.recordRemoved();
-        void this.#settle(cursor, entry, started);
-        while (this.#pendingCount >= MAX_PENDING || this.#pendingBytes >= MAX_PENDING_BYTES)
+        void this.#settleEntry(cursor, entry, started);
+        while (this.#pendingCount >= MAX_PENDING_LETTERS || this.#pendingBytes >= MAX_PENDING_BYTES)
           await this.#awaitNextSettlement();
       }
     }
   }
 
-  async #prepare(letter: StoredLetter, cursor: BacklogCursor, entry: Entry): Promise<LetterTask | undefined> {
-    const { scan, payloads } = this.#deps;
+  async #prepareTaskOrSkip(
+    letter: StoredLetter,
+    cursor: BacklogCursor,
+    entry: EntryMessages,
+  ): Promise<LetterTask | undefined> {
+    const { scan, payloadCodec } = this.#deps;
     // The rest of a batch must be movable, and it has the same schema as this letter.
-    const stored = entry.length > 1 ? await payloads.storedPayload(letter) : undefined;
+    const stored = entry.length > 1 ? await payloadCodec.loadCopyablePayload(letter) : undefined;
     const work = typeof stored === 'string' ? stored : await this.#prepareTask(letter, cursor);
     if (typeof work !== 'string') return work;
     scan.counts.selected -= 1;
     scan.counts.skipped += 1;
-    if (this.#firstLetterIdByProblem.size < MAX_PROBLEMS && !this.#firstLetterIdByProblem.has(work))
+    if (this.#firstLetterIdByProblem.size < MAX_REPORTED_PROBLEMS && !this.#firstLetterIdByProblem.has(work))
       this.#firstLetterIdByProblem.set(work, letter.id);
     return undefined;
   }
 
-  async #start(letter: StoredLetter, work: LetterTask): Promise<StartedLetter> {
+  async #startTask(letter: StoredLetter, work: LetterTask): Promise<StartedLetterTask> {
     const { scan, options } = this.#deps;
     if (options.ratePerSecond !== undefined) {
       const nowMs = scan.clock.elapsedMs();
@@ -131,27 +136,33 @@ export class Sweep {
   }
 
   /** An entry that belongs to another subscription never stays, or this one would retain it forever. */
-  async #isRetained(started: readonly StartedLetter[], ranges: AckRanges): Promise<boolean> {
+  async #shouldEntryStayInPlace(started: readonly StartedLetterTask[], ranges: AckRangeCounter): Promise<boolean> {
     const [first] = started;
     if (first === undefined || started.some(({ outcome }) => outcome !== 'unprocessed')) return false;
-    return !ranges.isFull || typeof (await this.#deps.payloads.storedPayload(first.letter)) === 'string';
+    return (
+      !ranges.isAtRangeLimit || typeof (await this.#deps.payloadCodec.loadCopyablePayload(first.letter)) === 'string'
+    );
   }
 
-  async #settle(cursor: BacklogCursor, entry: Entry, started: readonly StartedLetter[]): Promise<void> {
+  async #settleEntry(
+    cursor: BacklogCursor,
+    entry: EntryMessages,
+    started: readonly StartedLetterTask[],
+  ): Promise<void> {
     const bytes = entry.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0);
     const ids = entry.map(({ id }) => id);
     this.#pendingCount += entry.length;
     this.#pendingBytes += bytes;
-    await this.#remove(cursor, ids, started).catch((error: unknown) => this.#deps.scan.fail(error));
+    await this.#removeEntryAfterTasks(cursor, ids, started).catch((error: unknown) => this.#deps.scan.fail(error));
     this.#pendingCount -= entry.length;
     this.#pendingBytes -= bytes;
-    this.#wake?.();
+    this.#wakeSettlementWaiter?.();
   }
 
-  async #remove(
+  async #removeEntryAfterTasks(
     { subscription }: BacklogCursor,
     ids: readonly MessageId[],
-    started: readonly StartedLetter[],
+    started: readonly StartedLetterTask[],
   ): Promise<void> {
     const { scan } = this.#deps;
     const outcomes = await Promise.all(started.map(async ({ outcome }) => outcome));
@@ -164,12 +175,12 @@ export class Sweep {
   }
 
   async #moveToEndOfTopic(letter: StoredLetter): Promise<void> {
-    const { payloads, copies } = this.#deps;
-    const stored = await payloads.storedPayload(letter);
+    const { payloadCodec, copyPublisher } = this.#deps;
+    const stored = await payloadCodec.loadCopyablePayload(letter);
     if (typeof stored === 'string') throw new Error(`cannot move dead letter ${letter.id}: ${stored}`);
     const { message, id, failedAtMs, queue } = letter;
-    const copy = copyOf(message, stored, message.properties);
-    const publish = await prepareMove(copies, message.id.topic, copy, {
+    const copy = copyMessageWithContent(message, stored, message.properties);
+    const publish = await prepareMoveToEndOfTopic(copyPublisher, message.id.topic, copy, {
       id,
       failedAtMs,
       subscription: queue.subscription,
@@ -178,6 +189,6 @@ export class Sweep {
   }
 
   #awaitNextSettlement(): Promise<void> {
-    return new Promise((resolve) => (this.#wake = resolve));
+    return new Promise((resolve) => (this.#wakeSettlementWaiter = resolve));
   }
 }

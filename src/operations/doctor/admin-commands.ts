@@ -1,6 +1,6 @@
 // The `pulsar-admin` commands that both `doctor` and `provision` print.
 import { isScalableTopic } from '../../core/message/topic-name.js';
-import { registrationPath } from '../../transports/wire/cluster/subscription-registration.js';
+import { subscriptionAdminPath } from '../../transports/wire/cluster/subscription-registration.js';
 
 /** Quotes `text` for a POSIX shell, if it needs that. */
 export function shellQuote(text: string): string {
@@ -8,22 +8,22 @@ export function shellQuote(text: string): string {
 }
 
 /** The command that exempts a topic from inactive topic deletion. `pulsar-admin` requires the two unused flags. */
-export function keepTopicCommand(topic: string): string {
+export function disableTopicDeletionCommand(topic: string): string {
   const flags =
     '--disable-delete-while-inactive --max-inactive-duration 60s --delete-mode delete_when_no_subscriptions';
   return `pulsar-admin topicPolicies set-inactive-topic-policies ${flags} ${shellQuote(topic)}`;
 }
 
 /** The `pulsar-admin` command group of a topic, and the name that the group expects. */
-export function adminTarget(topic: string): [group: string, name: string] {
+export function adminCommandGroupAndName(topic: string): [group: string, name: string] {
   return isScalableTopic(topic) ? ['scalable-topics', topic.slice('topic://'.length)] : ['topics', topic];
 }
 
-export function createScalableCommand(topic: string, segments = 1): string {
-  return `pulsar-admin scalable-topics create --segments ${segments} ${shellQuote(adminTarget(topic)[1])}`;
+export function createScalableTopicCommand(topic: string, segments = 1): string {
+  return `pulsar-admin scalable-topics create --segments ${segments} ${shellQuote(adminCommandGroupAndName(topic)[1])}`;
 }
 
 /** `pulsar-admin` 5.0.1 has no command that registers a subscription with a scalable topic. */
-export function registerCommand(topic: string, subscription: string): string {
-  return `curl --fail --location -X PUT "$PULSAR_ADMIN_URL"${shellQuote(`/admin/v2/${registrationPath(topic, subscription)}`)}`;
+export function registerSubscriptionCommand(topic: string, subscription: string): string {
+  return `curl --fail --location -X PUT "$PULSAR_ADMIN_URL"${shellQuote(`/admin/v2/${subscriptionAdminPath(topic, subscription)}`)}`;
 }

@@ -2,9 +2,9 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { DatabaseInspection, StoreDatabase } from '../../ports/store-database.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import { databaseUses, distinctDatabases, type DatabaseUse } from '../application-databases.js';
+import { listDatabaseUses, distinctDatabases, type DatabaseUse } from '../application-databases.js';
 import type { PulseworkConfig } from '../config.js';
-import { finding, type Finding } from './finding.js';
+import { createFinding, type Finding } from './finding.js';
 
 const MIN_POSTGRES_VERSION = 13;
 
@@ -16,7 +16,7 @@ const PASSED_CHECK_MESSAGES = {
 
 /** Returns nothing if the application has no PostgreSQL store. */
 export async function databaseFindings(config: PulseworkConfig, plans: readonly HandlerPlan[]): Promise<Finding[]> {
-  const uses = databaseUses(config, plans);
+  const uses = listDatabaseUses(config, plans);
   if (uses.length === 0) return [];
   const found: Finding[] = [];
   for (const database of distinctDatabases(uses)) {
@@ -29,9 +29,11 @@ export async function databaseFindings(config: PulseworkConfig, plans: readonly 
       const fix = isFormat
         ? 'check the "schema" option and the version of Pulsework'
         : "check the pool's options and that the server is running";
-      found.push(finding('database', 'error', toError(error).message, fix));
+      found.push(createFinding('database', 'error', toError(error).message, fix));
       for (const check of ['pool', 'clock'] as const)
-        found.push(finding(check, 'skipped', 'a database could not be checked', 'fix the errors and run doctor again'));
+        found.push(
+          createFinding(check, 'skipped', 'a database could not be checked', 'fix the errors and run doctor again'),
+        );
     }
   }
   const distinct = [...new Map(found.map((each) => [each.check + each.message, each])).values()];
@@ -46,17 +48,17 @@ function* serverFindings(
   facts: DatabaseInspection,
   uses: readonly DatabaseUse[],
 ): Generator<Finding> {
-  const { role, version, skewMs } = facts;
+  const { role, version, clockSkewMs } = facts;
   const migrate = `run as an administrator: pulsework migrate --grant ${role}`;
   const problem = (status: 'warning' | 'error', message: string, fix: string): Finding =>
-    finding('database', status, `store "${name}": ${message}`, fix);
+    createFinding('database', status, `store "${name}": ${message}`, fix);
   if (version < MIN_POSTGRES_VERSION)
     yield problem(
       'error',
       `PostgreSQL ${version} is not supported`,
       `upgrade to version ${MIN_POSTGRES_VERSION} or newer`,
     );
-  else if (version === MIN_POSTGRES_VERSION && uses.some(holdsConnection))
+  else if (version === MIN_POSTGRES_VERSION && uses.some(needsDedicatedConnection))
     yield problem(
       'warning',
       'PostgreSQL 13 cannot free the session locks of a frozen worker',
@@ -69,9 +71,9 @@ function* serverFindings(
     yield problem('error', `the tables are missing or outdated, and the role ${role} may not migrate them`, migrate);
   else if (facts.lacksIndexes && !facts.mayMigrate)
     yield problem('warning', `indexes are missing, and the role ${role} may not create them`, migrate);
-  if (skewMs === 0) return;
-  const skew = `${Math.round(Math.abs(skewMs) / 1_000)} s ${skewMs > 0 ? 'ahead of' : 'behind'}`;
-  yield finding(
+  if (clockSkewMs === 0) return;
+  const skew = `${Math.round(Math.abs(clockSkewMs) / 1_000)} s ${clockSkewMs > 0 ? 'ahead of' : 'behind'}`;
+  yield createFinding(
     'clock',
     'warning',
     `this machine's clock is ${skew} the database of store "${name}"`,
@@ -82,16 +84,16 @@ function* serverFindings(
 function* poolFindings(facts: DatabaseInspection, uses: readonly DatabaseUse[]): Generator<Finding> {
   const { poolSize, maxConnections } = facts;
   const pool = `the pool of ${[...new Set(uses.map(({ feature }) => `"${feature}"`))].join(', ')}`;
-  const held = uses.filter(holdsConnection).length;
+  const held = uses.filter(needsDedicatedConnection).length;
   if (facts.sharesSessions && held > 0)
-    yield finding(
+    yield createFinding(
       'pool',
       'error',
       `${pool} connects through a pooler in transaction mode, which cannot hold a session lock`,
       'give the outbox and the attempt store a pool that connects directly or in session mode',
     );
   if (facts.lacksErrorListener)
-    yield finding(
+    yield createFinding(
       'pool',
       'warning',
       `${pool} has no error listener, so losing an idle connection crashes the worker`,
@@ -99,20 +101,20 @@ function* poolFindings(facts: DatabaseInspection, uses: readonly DatabaseUse[]):
     );
   if (poolSize === undefined) return;
   const transactions = uses.reduce(
-    (sum, { feature, plan }) => sum + (feature === 'effects' ? (plan?.concurrency ?? 0) : 0),
+    (sum, { feature, handlerPlan }) => sum + (feature === 'effects' ? (handlerPlan?.concurrency ?? 0) : 0),
     0,
   );
   const calls = uses.some(({ feature }) => feature === 'workflows' || feature === 'idempotent') ? 1 : 0;
   const needed = held + transactions + calls;
   if (poolSize < needed)
-    yield finding(
+    yield createFinding(
       'pool',
       poolSize <= held ? 'error' : 'warning',
       `${pool} allows ${poolSize} connections, but its stores can use ${needed} at once`,
       `raise the "max" pool option to ${needed} or more`,
     );
   if (!facts.sharesSessions && poolSize > maxConnections)
-    yield finding(
+    yield createFinding(
       'pool',
       'warning',
       `${pool} allows ${poolSize} connections, but the server accepts ${maxConnections} for all workers together`,
@@ -120,6 +122,6 @@ function* poolFindings(facts: DatabaseInspection, uses: readonly DatabaseUse[]):
     );
 }
 
-function holdsConnection({ feature }: DatabaseUse): boolean {
+function needsDedicatedConnection({ feature }: DatabaseUse): boolean {
   return feature === 'attemptStore' || feature === 'outbox';
 }

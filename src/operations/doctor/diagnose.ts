@@ -6,25 +6,25 @@ import type { ClusterInspector } from '../../transports/wire/cluster/cluster-ins
 import { HttpStatusError } from '../../transports/wire/network/broker-http.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
-import { deployedTopic, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
+import { resolveFullTopicName, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { databaseFindings } from './database-findings.js';
-import { finding, type Finding } from './finding.js';
+import { createFinding, type Finding } from './finding.js';
 import { inactiveDeletionFinding, retentionFindings } from './retention-checks.js';
 import { schemaFinding } from './schema-findings.js';
 import { PolicyReader, type TopicPolicies } from './topic-policies.js';
 import {
-  actionsOf,
+  requiredActionsOf,
   namespaceOf,
   patternNamespace,
   sourceTopics,
-  statusTopics,
-  topicUses,
+  listStatusTopicUses,
+  listTopicUses,
   unconsumedRetryTopics,
-  workflowOutputs,
+  listWorkflowOutputUses,
   type TopicUse,
 } from './topic-uses.js';
 import { isScalableTopic } from '../../core/message/topic-name.js';
-import { adminTarget, createScalableCommand } from './admin-commands.js';
+import { adminCommandGroupAndName, createScalableTopicCommand } from './admin-commands.js';
 import { scalableTopicFindings } from './scalable-topic-findings.js';
 
 const PASSED_CHECK_MESSAGES = {
@@ -55,21 +55,21 @@ export async function diagnose(
   try {
     await transport.client.inspector.connect([
       ...topics.keys(),
-      deployedTopic({ namespace: config.namespace }, 'lookup'),
+      resolveFullTopicName({ namespace: config.namespace }, 'lookup'),
     ]);
   } catch (error) {
     const fix = hasCode(error, 'AUTHENTICATION_FAILED')
       ? 'check PULSAR_TOKEN or the other credentials'
       : 'check PULSAR_URL and the PULSAR_TLS_* variables, and that the broker is running';
-    return [finding('connection', 'error', toError(error).message, fix)];
+    return [createFinding('connection', 'error', toError(error).message, fix)];
   }
   const uses: TopicUse[] = [];
   for (const plan of plans) {
-    uses.push(...topicUses(plan, await doctor.sourcesOf(plan)));
+    uses.push(...listTopicUses(plan, await doctor.resolveSourceTopics(plan)));
     if (plan.transactional !== undefined)
       await doctor.checkTransactions(plan.name, plan.spec.topics.some(isScalableTopic));
   }
-  for (const use of [...uses, ...workflowOutputs(config), ...statusTopics(config)]) {
+  for (const use of [...uses, ...listWorkflowOutputUses(config), ...listStatusTopicUses(config)]) {
     onTopic?.(use.topic);
     await doctor.checkTopic(use);
   }
@@ -97,7 +97,7 @@ class Doctor {
     });
   }
 
-  async sourcesOf(plan: HandlerPlan): Promise<readonly string[]> {
+  async resolveSourceTopics(plan: HandlerPlan): Promise<readonly string[]> {
     const namespace = patternNamespace(plan);
     if (namespace === undefined) return plan.spec.topics;
     try {
@@ -124,10 +124,12 @@ class Doctor {
   async checkTopic(use: TopicUse): Promise<void> {
     const { topic, codec } = use;
     try {
-      const exists = await this.#inspector.exists(topic);
+      const exists = await this.#inspector.topicExists(topic);
       if (exists !== true && !(await this.#checkNamespace(topic))) return;
       const isScalable = isScalableTopic(topic) || (await this.#transport.hasScalableTopic(topic));
-      const policies = await (isScalable ? this.#checkScalable(use, exists) : this.#checkClassic(use, exists));
+      const policies = await (isScalable
+        ? this.#checkScalableTopic(use, exists)
+        : this.#checkClassicTopic(use, exists));
       if (this.#inspector.hasCredentials) await this.#checkAccess(use, exists === true);
       const schema = codec && schemaFinding(use, codec, await this.#transport.schemaOf(topic), policies ?? {});
       for (const found of [schema, ...(policies ? await this.#retentionFindings(use, exists, policies) : [])])
@@ -156,7 +158,8 @@ class Doctor {
   }
 
   async checkLeftoverRetries({ topic, handler, subscription = '' }: TopicUse): Promise<void> {
-    const backlog = this.#inspector.adminUrl === undefined ? 0 : await this.#policies.backlog(topic, subscription);
+    const backlog =
+      this.#inspector.adminUrl === undefined ? 0 : await this.#policies.fetchBacklogSize(topic, subscription);
     if (backlog === 0) return;
     const message = `"${handler}" no longer consumes ${topic}, whose backlog is ${backlog}`;
     const fix = 'set "retryTopic" again, or add a second handler with this topic as its source, until it is empty';
@@ -165,7 +168,7 @@ class Doctor {
 
   async checkTransactions(handler: string, isScalable: boolean): Promise<void> {
     try {
-      if ((await this.#inspector.transactionCoordinators(isScalable)) > 0) return;
+      if ((await this.#inspector.countTransactionCoordinators(isScalable)) > 0) return;
       const message = `"${handler}" is transactional, but the cluster has no transaction coordinators`;
       this.#addFinding('transactions', 'error', message, 'set transactionCoordinatorEnabled=true on the brokers');
     } catch (error) {
@@ -174,15 +177,15 @@ class Doctor {
     }
   }
 
-  async #checkClassic(use: TopicUse, exists: boolean | undefined): Promise<TopicPolicies | undefined> {
+  async #checkClassicTopic(use: TopicUse, exists: boolean | undefined): Promise<TopicPolicies | undefined> {
     const policies = await this.#policiesOf(use.topic, exists !== false);
     await this.#checkExistence(use, exists, policies ?? {});
-    if (exists === true && use.role !== 'source') await this.#checkTermination(use, policies !== undefined);
+    if (exists === true && use.role !== 'source') await this.#checkTopicNotTerminated(use, policies !== undefined);
     return policies;
   }
 
   /** Returns the policies of the namespace. Those of the topic cannot be read. */
-  async #checkScalable(use: TopicUse, exists: boolean | undefined): Promise<TopicPolicies | undefined> {
+  async #checkScalableTopic(use: TopicUse, exists: boolean | undefined): Promise<TopicPolicies | undefined> {
     await this.#checkExistence(use, exists, {});
     for (const found of exists === true ? await scalableTopicFindings(use, this.#inspector) : [])
       this.#findings.set(found.check + found.message, found);
@@ -208,7 +211,7 @@ class Doctor {
   }
 
   /** Without the admin API, only a rejected producer shows that a topic is terminated. */
-  async #checkTermination({ topic, role }: TopicUse, hasAdmin: boolean): Promise<void> {
+  async #checkTopicNotTerminated({ topic, role }: TopicUse, hasAdmin: boolean): Promise<void> {
     const isTerminated =
       (hasAdmin ? await this.#policies.isTerminated(topic) : undefined) ??
       (await this.#transport
@@ -242,11 +245,11 @@ class Doctor {
         'topics',
         'error',
         `the ${role} topic ${topic} does not exist and is not created automatically`,
-        isScalableTopic(topic) ? createScalableCommand(topic) : `pulsar-admin topics create ${topic}`,
+        isScalableTopic(topic) ? createScalableTopicCommand(topic) : `pulsar-admin topics create ${topic}`,
       );
       return;
     }
-    await this.#inspector.connectToOwner(topic);
+    await this.#inspector.connectToTopicOwner(topic);
     if (!exists && role === 'source')
       this.#addFinding(
         'topics',
@@ -272,12 +275,12 @@ class Doctor {
       this.#addFinding(
         'permissions',
         'skipped',
-        `cannot test ${actionsOf(use).join(' and ')} on ${topic} without creating it`,
+        `cannot test ${requiredActionsOf(use).join(' and ')} on ${topic} without creating it`,
         'create the topic and run doctor again',
       );
       return;
     }
-    for (const action of actionsOf(use)) {
+    for (const action of requiredActionsOf(use)) {
       try {
         const opened =
           action === 'produce'
@@ -331,7 +334,7 @@ class Doctor {
 
   #reportPermissionDenied({ topic }: TopicUse, action: string): void {
     // A grant replaces the role's earlier actions, so it names both.
-    const [group, name] = adminTarget(topic);
+    const [group, name] = adminCommandGroupAndName(topic);
     const fix = `pulsar-admin ${group} grant-permission --role <role> --actions produce,consume ${name}`;
     this.#addFinding('permissions', 'error', `the role may not ${action} ${topic}`, fix);
   }
@@ -341,8 +344,8 @@ class Doctor {
       this.#addFinding(check, 'skipped', 'some topics could not be checked', 'fix the errors and run doctor again');
   }
 
-  #addFinding(...parts: Parameters<typeof finding>): void {
-    const found = finding(...parts);
+  #addFinding(...parts: Parameters<typeof createFinding>): void {
+    const found = createFinding(...parts);
     this.#findings.set(found.check + found.message, found);
   }
 }

@@ -18,7 +18,7 @@ export interface Finding {
   readonly fix?: string | undefined;
 }
 
-export function finding(
+export function createFinding(
   check: Finding['check'],
   status: Exclude<Finding['status'], 'ok'>,
   message: string,

@@ -1,8 +1,8 @@
 // Finds the policies that would delete unprocessed messages, retries or dead letters.
-import { durationText } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/duration-text.js';
 import { minutes, seconds } from '../../core/base/options.js';
-import { keepTopicCommand } from './admin-commands.js';
-import { finding, type Finding } from './finding.js';
+import { disableTopicDeletionCommand } from './admin-commands.js';
+import { createFinding, type Finding } from './finding.js';
 import type { TopicPolicies } from './topic-policies.js';
 import { namespaceOf, type TopicUse } from './topic-uses.js';
 
@@ -10,7 +10,7 @@ export function* retentionFindings(use: TopicUse, policies: TopicPolicies): Gene
   const { topic, role } = use;
   if (role === 'output' || role === 'status') return;
   if (policies.ttlSeconds === undefined || policies.subscriptionExpiryMinutes === undefined)
-    yield finding(
+    yield createFinding(
       'retention',
       'skipped',
       "cannot read the broker's default TTL and subscription expiry",
@@ -21,7 +21,7 @@ export function* retentionFindings(use: TopicUse, policies: TopicPolicies): Gene
     ({ limitSize, limitTime }) => limitSize > 0 || limitTime > 0,
   );
   if (quotas.some(({ policy }) => policy === 'consumer_backlog_eviction'))
-    yield finding(
+    yield createFinding(
       'retention',
       'warning',
       `the backlog quota of ${topic} discards its oldest messages`,
@@ -37,33 +37,39 @@ export function inactiveDeletionFinding(topic: string, policies: TopicPolicies):
   if (subscriptions.length > 0 && inactivity.inactiveTopicDeleteMode !== 'delete_when_subscriptions_caught_up')
     return undefined;
   const message = `the broker deletes ${topic} while it is inactive, and automatic topic creation is off`;
-  return finding('retention', 'warning', message, `run "pulsework provision", or: ${keepTopicCommand(topic)}`);
+  return createFinding(
+    'retention',
+    'warning',
+    message,
+    `run "pulsework provision", or: ${disableTopicDeletionCommand(topic)}`,
+  );
 }
 
-function* ttlFindings({ topic, role, handler, unacknowledgedMs = 0 }: TopicUse, ttlMs: number): Generator<Finding> {
+function* ttlFindings({ topic, role, handler, maxUnacknowledgedMs = 0 }: TopicUse, ttlMs: number): Generator<Finding> {
   if (ttlMs <= 0) return;
-  const ttl = `the TTL of ${topic} (${durationText(ttlMs)})`;
+  const ttl = `the TTL of ${topic} (${formatDuration(ttlMs)})`;
   const fix = `pulsar-admin topicPolicies set-message-ttl --ttl 0 ${topic}`;
-  if (role === 'dead letter') yield finding('retention', 'warning', `${ttl} deletes dead letters`, fix);
-  else if (role === 'control') yield finding('retention', 'warning', `${ttl} ends a pause at the next deploy`, fix);
-  else if (ttlMs <= unacknowledgedMs)
-    yield finding('retention', 'error', `${ttl} deletes messages that "${handler}" is still retrying`, fix);
-  else yield finding('retention', 'warning', `${ttl} deletes unprocessed messages during a longer outage`, fix);
+  if (role === 'dead letter') yield createFinding('retention', 'warning', `${ttl} deletes dead letters`, fix);
+  else if (role === 'control')
+    yield createFinding('retention', 'warning', `${ttl} ends a pause at the next deploy`, fix);
+  else if (ttlMs <= maxUnacknowledgedMs)
+    yield createFinding('retention', 'error', `${ttl} deletes messages that "${handler}" is still retrying`, fix);
+  else yield createFinding('retention', 'warning', `${ttl} deletes unprocessed messages during a longer outage`, fix);
 }
 
 function* deadLetterFindings({ topic, role, subscription }: TopicUse, policies: TopicPolicies): Generator<Finding> {
   const { subscriptionExpiryMinutes = 0, subscriptions = [], retention } = policies;
   const retainedMinutes = retention?.retentionTimeInMinutes ?? 0;
   if (subscriptionExpiryMinutes > 0)
-    yield finding(
+    yield createFinding(
       'retention',
       'error',
-      `the subscription that keeps the ${role === 'control' ? 'pauses' : 'dead letters'} of ${topic} expires after ${durationText(minutes(subscriptionExpiryMinutes))} without a consumer`,
+      `the subscription that keeps the ${role === 'control' ? 'pauses' : 'dead letters'} of ${topic} expires after ${formatDuration(minutes(subscriptionExpiryMinutes))} without a consumer`,
       `pulsar-admin namespaces set-subscription-expiration-time --time 0 ${namespaceOf(topic)}`,
     );
   if (subscription !== undefined || subscriptions.length > 0 || retainedMinutes < 0) return;
-  const when = retainedMinutes === 0 ? 'at any time' : `after ${durationText(minutes(retainedMinutes))}`;
-  yield finding(
+  const when = retainedMinutes === 0 ? 'at any time' : `after ${formatDuration(minutes(retainedMinutes))}`;
+  yield createFinding(
     'retention',
     retainedMinutes === 0 ? 'error' : 'warning',
     `${topic} has no subscription, so the broker can delete dead letters ${when}`,

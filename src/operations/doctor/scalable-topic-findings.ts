@@ -2,7 +2,7 @@
 import { isScalableTopic, withDomain } from '../../core/message/topic-name.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
 import { fetchScalableStats } from '../../transports/wire/cluster/scalable-stats.js';
-import { finding, type Finding } from './finding.js';
+import { createFinding, type Finding } from './finding.js';
 import type { TopicUse } from './topic-uses.js';
 
 export async function scalableTopicFindings(
@@ -12,7 +12,7 @@ export async function scalableTopicFindings(
   const findings: Finding[] = [];
   if (!isScalableTopic(topic)) {
     const message = `${topic} is a scalable topic; patterns and transactions do not work with its classic name`;
-    findings.push(finding('topics', 'warning', message, `rename it to ${withDomain('topic', topic)}`));
+    findings.push(createFinding('topics', 'warning', message, `rename it to ${withDomain('topic', topic)}`));
   }
   if (subscription === undefined || inspector.adminUrl === undefined) return findings;
   // A role that may not read the statistics cannot read the policies either, which is reported.
@@ -21,6 +21,11 @@ export async function scalableTopicFindings(
   const message = `"${subscription}" is not permanently registered on ${topic}, so a split or merge can delete its backlog`;
   return [
     ...findings,
-    finding('retention', 'warning', message, 'run "pulsework provision", or start a worker with PULSAR_ADMIN_URL'),
+    createFinding(
+      'retention',
+      'warning',
+      message,
+      'run "pulsework provision", or start a worker with PULSAR_ADMIN_URL',
+    ),
   ];
 }

@@ -1,10 +1,10 @@
 // Compares the application's codecs with the latest registered schemas. Asking the broker would register them.
-import { parseAvro, resolutionProblems } from '../../core/message/avro-schema.js';
+import { parseAvro, schemaResolutionProblems } from '../../core/message/avro-schema.js';
 import type { Codec } from '../../core/message/codec.js';
 import { splitKeyValueSchema } from '../../core/message/key-value-schema.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
-import { readProblem, schemaMismatchHint } from '../../runtime/plan/schema-checks.js';
-import { finding, type Finding } from './finding.js';
+import { findCodecReadProblem, schemaMismatchHint } from '../../runtime/plan/schema-checks.js';
+import { createFinding, type Finding } from './finding.js';
 import type { TopicPolicies } from './topic-policies.js';
 import type { TopicUse } from './topic-uses.js';
 
@@ -17,12 +17,12 @@ export function schemaFinding(
   const { topic, role } = use;
   const own = codec.pulsar?.schema;
   if (own && registered && schemaIdentity(own) === schemaIdentity(registered)) return undefined;
-  const mismatch = registered && mismatchOf(use, codec, registered, policies);
+  const mismatch = registered && findSchemaMismatch(use, codec, registered, policies);
   if (mismatch !== undefined)
-    return finding('schemas', mismatch.status, mismatch.message, schemaMismatchHint(codec, registered));
+    return createFinding('schemas', mismatch.status, mismatch.message, schemaMismatchHint(codec, registered));
   if (own === undefined || role !== 'output' || policies.updatesSchemas !== false) return undefined;
   const message = `the schema for ${topic} is not its latest version, and producers may not register schemas`;
-  return finding(
+  return createFinding(
     'schemas',
     registered ? 'warning' : 'error',
     message,
@@ -30,14 +30,14 @@ export function schemaFinding(
   );
 }
 
-function mismatchOf(
+function findSchemaMismatch(
   { topic, role, handler }: TopicUse,
   codec: Codec,
   registered: SchemaInfo,
   { compatibility, requiresSchema }: TopicPolicies,
 ): { readonly status: 'warning' | 'error'; readonly message: string } | undefined {
   const own = codec.pulsar?.schema;
-  const unreadable = readProblem(topic, codec, registered);
+  const unreadable = findCodecReadProblem(topic, codec, registered);
   if (role === 'source' && unreadable !== undefined) return { status: 'error', message: unreadable };
   if (own === undefined) {
     const message = `"${handler}" publishes without a schema to ${topic}, whose schema is ${registered.type}`;
@@ -46,24 +46,24 @@ function mismatchOf(
       : { status: requiresSchema === true || unreadable ? 'error' : 'warning', message };
   }
   const strategy = compatibility ?? 'FULL';
-  const problems = incompatibilities(registered, own, strategy);
+  const problems = listIncompatibilities(registered, own, strategy);
   if (problems.length === 0) return undefined;
   const message = `the schema of "${handler}" breaks ${strategy} compatibility on ${topic}: ${problems.join('; ')}`;
   return { status: compatibility === undefined ? 'warning' : 'error', message };
 }
 
-function incompatibilities(latest: SchemaInfo, next: SchemaInfo, strategy: string): string[] {
+function listIncompatibilities(latest: SchemaInfo, next: SchemaInfo, strategy: string): string[] {
   if (strategy === 'ALWAYS_COMPATIBLE') return [];
   if (latest.type !== next.type) return [`the type is ${latest.type}, not ${next.type}`];
   if (strategy === 'ALWAYS_INCOMPATIBLE') return ['the topic accepts no new version'];
   if (next.type === 'key-value')
     return (['key', 'value'] as const).flatMap((part) =>
-      incompatibilities(splitKeyValueSchema(latest)[part], splitKeyValueSchema(next)[part], strategy),
+      listIncompatibilities(splitKeyValueSchema(latest)[part], splitKeyValueSchema(next)[part], strategy),
     );
   if (!['avro', 'json', 'protobuf'].includes(next.type)) return [];
   const [before, after] = [parseAvro(JSON.parse(latest.definition)), parseAvro(JSON.parse(next.definition))];
   return [
-    ...(strategy.startsWith('FORWARD') ? [] : resolutionProblems(before, after)),
-    ...(strategy.startsWith('BACKWARD') ? [] : resolutionProblems(after, before)),
+    ...(strategy.startsWith('FORWARD') ? [] : schemaResolutionProblems(before, after)),
+    ...(strategy.startsWith('BACKWARD') ? [] : schemaResolutionProblems(after, before)),
   ];
 }

@@ -2,7 +2,7 @@
 import { withoutUndefined } from '../../core/base/options.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
-import { HttpStatusError, topicPath } from '../../transports/wire/network/broker-http.js';
+import { HttpStatusError, toTopicUrlPath } from '../../transports/wire/network/broker-http.js';
 import { namespaceOf } from './topic-uses.js';
 
 /** A missing value is unknown: only a superuser can read the broker's defaults. */
@@ -54,7 +54,7 @@ interface InternalStats {
 
 export class PolicyReader {
   readonly #inspector: ClusterInspector;
-  readonly #responses: Map<string, Promise<unknown>> = new Map();
+  readonly #responseByPath: Map<string, Promise<unknown>> = new Map();
 
   constructor(inspector: ClusterInspector) {
     this.#inspector = inspector;
@@ -63,7 +63,7 @@ export class PolicyReader {
   /** @throws if the policies of the namespace cannot be read. */
   async policiesOf(topic: string, exists: boolean): Promise<TopicPolicies> {
     const namespace = (await this.#get(`namespaces/${namespaceOf(topic)}`)) as NamespacePolicies;
-    const defaults = await this.#brokerDefaults();
+    const defaults = await this.#fetchBrokerDefaults();
     const inherited = withoutUndefined({
       ttlSeconds: namespace.message_ttl_in_seconds,
       retention: namespace.retention_policies,
@@ -74,7 +74,7 @@ export class PolicyReader {
       updatesSchemas: namespace.is_allow_auto_update_schema,
     });
     const applied = Object.entries(exists ? ADMIN_RESOURCE_BY_POLICY : {}).map(async ([name, resource]) => {
-      const path = `${topicPath(withoutPartition(topic))}/${resource}?applied=true`;
+      const path = `${toTopicUrlPath(withoutPartition(topic))}/${resource}?applied=true`;
       return [name, await this.#get(path).catch(ignoreUnavailable)] as const;
     });
     return { ...defaults, ...inherited, ...withoutUndefined(Object.fromEntries(await Promise.all(applied))) };
@@ -82,23 +82,23 @@ export class PolicyReader {
 
   /** Whether the topic or one of its partitions is terminated. Undefined if the admin API does not tell. */
   async isTerminated(topic: string): Promise<boolean | undefined> {
-    const stats = (await this.#get(`${topicPath(topic)}/internalStats`)
-      .catch(() => this.#get(`${topicPath(topic)}/partitioned-internalStats`))
+    const stats = (await this.#get(`${toTopicUrlPath(topic)}/internalStats`)
+      .catch(() => this.#get(`${toTopicUrlPath(topic)}/partitioned-internalStats`))
       .catch(() => undefined)) as InternalStats | undefined;
     return stats && [stats, ...Object.values(stats.partitions ?? {})].some(({ state }) => state === 'Terminated');
   }
 
   /** The entries in a subscription's backlog. 0 if the topic is missing or the admin API does not tell. */
-  async backlog(topic: string, subscription: string): Promise<number> {
-    const stats = (await this.#get(`${topicPath(topic)}/stats`)
-      .catch(() => this.#get(`${topicPath(topic)}/partitioned-stats`))
+  async fetchBacklogSize(topic: string, subscription: string): Promise<number> {
+    const stats = (await this.#get(`${toTopicUrlPath(topic)}/stats`)
+      .catch(() => this.#get(`${toTopicUrlPath(topic)}/partitioned-stats`))
       .catch(() => undefined)) as
       | { readonly subscriptions?: Record<string, { readonly msgBacklog: number }> }
       | undefined;
     return stats?.subscriptions?.[subscription]?.msgBacklog ?? 0;
   }
 
-  async #brokerDefaults(): Promise<TopicPolicies> {
+  async #fetchBrokerDefaults(): Promise<TopicPolicies> {
     const response = await this.#get('brokers/configuration/runtime').catch(ignoreUnavailable);
     if (response === undefined) return {};
     const settings = response as Readonly<Record<string, string>>;
@@ -119,8 +119,8 @@ export class PolicyReader {
   }
 
   #get(path: string): Promise<unknown> {
-    const response = this.#responses.get(path) ?? this.#inspector.adminRequest(path);
-    this.#responses.set(path, response);
+    const response = this.#responseByPath.get(path) ?? this.#inspector.adminRequest(path);
+    this.#responseByPath.set(path, response);
     return response;
   }
 }

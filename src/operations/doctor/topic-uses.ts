@@ -11,7 +11,7 @@ import { CONTROL_SUBSCRIPTION, CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { readDefinitions } from '../../workflow/define/workflow-plans.js';
 import { eventTopicName } from '../../workflow/events/event-message.js';
-import { deployedTopic, type PulseworkConfig } from '../config.js';
+import { resolveFullTopicName, type PulseworkConfig } from '../config.js';
 
 export type TopicAction = 'produce' | 'consume';
 
@@ -26,7 +26,7 @@ export interface TopicUse {
   readonly spec?: SubscriptionSpec | undefined;
   readonly codec?: Codec | undefined;
   /** How long retries can leave a message unacknowledged on this topic. */
-  readonly unacknowledgedMs?: number | undefined;
+  readonly maxUnacknowledgedMs?: number | undefined;
 }
 
 /** The namespace that a handler's pattern searches. Undefined for a handler with named topics. */
@@ -47,7 +47,7 @@ export async function sourceTopics(
 }
 
 /** @param sources the handler's source topics, with a pattern expanded. */
-export function topicUses(plan: HandlerPlan, sources: readonly string[]): TopicUse[] {
+export function listTopicUses(plan: HandlerPlan, sources: readonly string[]): TopicUse[] {
   const {
     name: handler,
     spec: { subscription },
@@ -66,13 +66,13 @@ export function topicUses(plan: HandlerPlan, sources: readonly string[]): TopicU
       subscription,
       spec: plan.spec,
       codec,
-      unacknowledgedMs: plan.retry ? inMemoryMs : worstCaseMs,
+      maxUnacknowledgedMs: plan.retry ? inMemoryMs : worstCaseMs,
     });
   }
   for (const topic of deadLetterTopics(plan, sources))
     uses.push({ topic, role: 'dead letter', handler, subscription: plan.deadLetterSubscription });
   for (const topic of plan.retry?.spec.topics ?? [])
-    uses.push({ topic, role: 'retry', handler, subscription, spec: plan.retry?.spec, unacknowledgedMs: longestMs });
+    uses.push({ topic, role: 'retry', handler, subscription, spec: plan.retry?.spec, maxUnacknowledgedMs: longestMs });
   for (const [topic, codec] of plan.outputCodecs) uses.push({ topic, role: 'output', handler, codec });
   return uses;
 }
@@ -88,13 +88,13 @@ export function unconsumedRetryTopics(uses: readonly TopicUse[]): TopicUse[] {
 }
 
 /** The topics that workflows publish to: their own event topics, and the ones that they declare. */
-export function workflowOutputs(config: PulseworkConfig): TopicUse[] {
+export function listWorkflowOutputUses(config: PulseworkConfig): TopicUse[] {
   const { workflows } = config;
   const declared = workflows === undefined ? [] : readDefinitions(workflows.definitions, true, new OptionChecker());
   return declared.flatMap(({ name: handler, options: { publishes = [] } }): TopicUse[] => [
-    { topic: deployedTopic(config, eventTopicName(handler)), role: 'output', handler },
+    { topic: resolveFullTopicName(config, eventTopicName(handler)), role: 'output', handler },
     ...publishes.map(({ name, codec }): TopicUse => ({
-      topic: deployedTopic(config, name),
+      topic: resolveFullTopicName(config, name),
       role: 'output',
       handler,
       codec,
@@ -103,16 +103,21 @@ export function workflowOutputs(config: PulseworkConfig): TopicUse[] {
 }
 
 /** The topics of the `status` option. */
-export function statusTopics(config: PulseworkConfig): TopicUse[] {
+export function listStatusTopicUses(config: PulseworkConfig): TopicUse[] {
   if (!config.status) return [];
   const handler = 'status';
   return [
-    { topic: deployedTopic(config, STATUS_TOPIC), role: 'status', handler },
-    { topic: deployedTopic(config, CONTROL_TOPIC), role: 'control', handler, subscription: CONTROL_SUBSCRIPTION },
+    { topic: resolveFullTopicName(config, STATUS_TOPIC), role: 'status', handler },
+    {
+      topic: resolveFullTopicName(config, CONTROL_TOPIC),
+      role: 'control',
+      handler,
+      subscription: CONTROL_SUBSCRIPTION,
+    },
   ];
 }
 
-export function actionsOf({ role, subscription }: TopicUse): TopicAction[] {
+export function requiredActionsOf({ role, subscription }: TopicUse): TopicAction[] {
   if (role === 'source') return ['consume'];
   return subscription === undefined && role !== 'status' ? ['produce'] : ['produce', 'consume'];
 }

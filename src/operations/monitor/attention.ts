@@ -15,12 +15,12 @@ export interface AttentionInputs {
   /** Why the broker does not answer this process. */
   readonly connectionError: string | undefined;
   /** Why the reports of the workers cannot be read. */
-  readonly statusError: string | undefined;
+  readonly statusReadError: string | undefined;
   readonly brokerError: string | undefined;
   readonly deadLetters: ReadResult<readonly DeadLetterCount[] | undefined>;
   readonly workflows: ReadResult<readonly WorkflowProblem[]>;
   /** The reason of a handler's latest permanent failure. */
-  readonly finalFailureOf: (handler: string) => string | undefined;
+  readonly lastPermanentFailureOf: (handler: string) => string | undefined;
   /** Redacts a text that belongs to no single handler. */
   readonly redactText: (text: string) => string;
 }
@@ -35,24 +35,27 @@ const STALL_TITLES: Readonly<Record<StallHealth['kind'], string>> = {
   'slow-call': 'A call is not returning',
 };
 
-export function attentionItems(facts: AttentionInputs): AttentionItem[] {
+export function buildAttentionItems(facts: AttentionInputs): AttentionItem[] {
   const { redactText } = facts;
   // A cause that stalls many handlers appears once.
   const shared = facts.stalls.filter(({ kind, subscription }) => kind === 'connection' || subscription === undefined);
   const reasons = new Set(shared.map(({ reason }) => redactText(reason)));
   const items = [
-    ...stallItems(shared, facts),
-    ...readErrorItems(facts),
-    ...facts.handlers.flatMap(handlerItem).filter(({ cause }) => !reasons.has(redactText(cause))),
-    ...workerItems(facts),
-    ...outboxItems(facts),
-    ...(facts.workflows.value ?? []).map(workflowItem),
-    ...(facts.deadLetters.value ?? []).flatMap((queue) => deadLetterItem(queue, facts)),
+    ...buildStallItems(shared, facts),
+    ...buildReadErrorItems(facts),
+    ...facts.handlers.flatMap(buildHandlerItems).filter(({ cause }) => !reasons.has(redactText(cause))),
+    ...buildWorkerItems(facts),
+    ...buildOutboxItems(facts),
+    ...(facts.workflows.value ?? []).map(buildWorkflowItem),
+    ...(facts.deadLetters.value ?? []).flatMap((queue) => buildDeadLetterItems(queue, facts)),
   ];
   return items.sort((a, b) => Number(b.level === 'error') - Number(a.level === 'error'));
 }
 
-function stallItems(stalls: readonly StallHealth[], { redactText, workerScope }: AttentionInputs): AttentionItem[] {
+function buildStallItems(
+  stalls: readonly StallHealth[],
+  { redactText, workerScope }: AttentionInputs,
+): AttentionItem[] {
   const items = Object.entries(STALL_TITLES).flatMap(([kind, title]): AttentionItem | [] => {
     const [first, ...others] = new Set(stalls.filter((stall) => stall.kind === kind).map(({ reason }) => reason));
     if (first === undefined) return [];
@@ -62,13 +65,13 @@ function stallItems(stalls: readonly StallHealth[], { redactText, workerScope }:
   return items.filter((item) => items.find(({ cause }) => cause === item.cause) === item);
 }
 
-function readErrorItems(facts: AttentionInputs): AttentionItem[] {
-  const { connectionError, statusError, brokerError, deadLetters, workflows, stalls, redactText } = facts;
+function buildReadErrorItems(facts: AttentionInputs): AttentionItem[] {
+  const { connectionError, statusReadError, brokerError, deadLetters, workflows, stalls, redactText } = facts;
   const hasStall = stalls.some(({ kind }) => kind === 'connection');
   const isConnected = !hasStall && connectionError === undefined;
   return Object.entries({
     'The broker is unreachable': hasStall ? undefined : connectionError,
-    'Cannot read the status of the workers': isConnected ? statusError : undefined,
+    'Cannot read the status of the workers': isConnected ? statusReadError : undefined,
     'Cannot read statistics from the broker': isConnected ? brokerError : undefined,
     'Cannot count dead letters': isConnected && brokerError === undefined ? deadLetters.error : undefined,
     'Cannot read the workflow store': workflows.error,
@@ -77,13 +80,13 @@ function readErrorItems(facts: AttentionInputs): AttentionItem[] {
   );
 }
 
-function handlerItem({ name, status: { level, label, cause = '', scope } }: HandlerSummary): AttentionItem[] {
+function buildHandlerItems({ name, status: { level, label, cause = '', scope } }: HandlerSummary): AttentionItem[] {
   if (level === 'ok' || level === 'unknown') return [];
   const title = `${name}: ${label.toLowerCase()}`;
   return [{ id: `handler ${name}`, level, title, cause, scope, target: { view: 'handler', handler: name } }];
 }
 
-function workerItems({ workers, connectionError }: AttentionInputs): AttentionItem[] {
+function buildWorkerItems({ workers, connectionError }: AttentionInputs): AttentionItem[] {
   // No report arrives while this process is disconnected.
   if (connectionError !== undefined) return [];
   const missing = workers.filter(({ isMissing }) => isMissing);
@@ -109,14 +112,14 @@ function workerItems({ workers, connectionError }: AttentionInputs): AttentionIt
   ];
 }
 
-function outboxItems({ outbox, redactText }: AttentionInputs): AttentionItem[] {
+function buildOutboxItems({ outbox, redactText }: AttentionInputs): AttentionItem[] {
   if (outbox === undefined || (outbox.reason === undefined && outbox.refused === 0)) return [];
   const rejected = `${pluralizeCount(outbox.refused, 'rejected message needs', 'rejected messages need')} manual intervention. Run "pulsework outbox list".`;
   const cause = redactText(outbox.reason ?? rejected);
   return [{ id: 'outbox', level: 'error', title: 'The outbox cannot publish', cause, scope: 'application' }];
 }
 
-function workflowItem({ workflow, status, count, isCapped, reason }: WorkflowProblem): AttentionItem {
+function buildWorkflowItem({ workflow, status, count, isCapped, reason }: WorkflowProblem): AttentionItem {
   return {
     id: `workflows ${status} ${workflow}`,
     level: status === 'failed' ? 'warning' : 'error',
@@ -127,11 +130,14 @@ function workflowItem({ workflow, status, count, isCapped, reason }: WorkflowPro
   };
 }
 
-function deadLetterItem(queue: DeadLetterCount, { finalFailureOf, workerScope }: AttentionInputs): AttentionItem[] {
+function buildDeadLetterItems(
+  queue: DeadLetterCount,
+  { lastPermanentFailureOf, workerScope }: AttentionInputs,
+): AttentionItem[] {
   const { topic, subscription, handlers, count = 0 } = queue;
   if (count === 0) return [];
   const handler = handlers.length === 1 ? handlers[0] : undefined;
-  const reason = handlers.map(finalFailureOf).find((each) => each !== undefined);
+  const reason = handlers.map(lastPermanentFailureOf).find((each) => each !== undefined);
   return [
     {
       id: `dead-letters ${topic} ${subscription}`,

@@ -7,26 +7,26 @@ import type { Transport } from '../../ports/transport.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
 import { CachedRead } from './cached-read.js';
 
-const TIMEOUT_MS = seconds(5);
-const REFRESH_MS = seconds(2);
+const PROBE_TIMEOUT_MS = seconds(5);
+const PROBE_INTERVAL_MS = seconds(2);
 
 /** The result has an error while the broker is unreachable. Only `wire()` is probed. */
-export function brokerProbe(transport: Transport, clock: Clock, namespace: string): CachedRead<true> {
+export function createBrokerProbe(transport: Transport, clock: Clock, namespace: string): CachedRead<true> {
   const { inspector } = (transport as { client?: { inspector?: ClusterInspector } }).client ?? {};
   const probe = async (): Promise<true> => {
     if (inspector === undefined) return true;
     const asking = pingBroker(inspector, `persistent://${namespace}/lookup`);
     const ended = asking.catch(() => undefined);
-    if (await endsWithin(clock, ended, TIMEOUT_MS)) return asking;
-    throw new Error(`the broker did not answer within ${TIMEOUT_MS / 1_000} s`);
+    if (await endsWithin(clock, ended, PROBE_TIMEOUT_MS)) return asking;
+    throw new Error(`the broker did not answer within ${PROBE_TIMEOUT_MS / 1_000} s`);
   };
-  return new CachedRead(clock, probe, () => REFRESH_MS);
+  return new CachedRead(clock, probe, () => PROBE_INTERVAL_MS);
 }
 
 async function pingBroker(inspector: ClusterInspector, topic: string): Promise<true> {
   await inspector.connect([topic]);
   // An open connection proves nothing, but any answer does, even a denial.
-  await inspector.exists(topic).catch((error: unknown) => {
+  await inspector.topicExists(topic).catch((error: unknown) => {
     if (error instanceof PulseworkError && ['CONNECTION_LOST', 'CALL_TIMED_OUT'].includes(error.code)) throw error;
   });
   return true;

@@ -7,10 +7,10 @@ import type { BrowsingSubscription, BrowsingTransport } from '../../ports/backlo
 import type { Clock } from '../../ports/clock.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
-import { nonPersistentTopics } from '../../runtime/state/non-persistent-messages.js';
+import { classifyNonPersistentTopics } from '../../runtime/state/non-persistent-messages.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
 import { TopicDirectory, findQueues } from '../dead-letters/queues.js';
-import type { PartitionStats, ReadStats, SubscriptionStats } from './topic-stats.js';
+import type { PartitionStats, TopicStatsReader, SubscriptionStats } from './topic-stats.js';
 import type { ConsumerFigures, DeadLetterCount, SubscriptionFigures } from './types.js';
 
 /** An average over a longer time is not a current rate. */
@@ -19,64 +19,66 @@ const WRONG_CLUSTER_HINT = `the admin API does not list this worker's subscripti
 
 interface CounterSample {
   readonly value: number;
-  readonly elapsedMs: number;
+  readonly sampledAtMs: number;
 }
 
 interface TopicStatsSample {
   readonly topic: string;
   readonly partitionStats: readonly PartitionStats[];
-  readonly elapsedMs: number;
+  readonly sampledAtMs: number;
 }
 
 /** One round of requests. Rates come from counters, because Pulsar updates its own rates only once a minute. */
 export class BrokerStatsPoll {
   /** By handler name. */
-  readonly subscriptions: Map<string, SubscriptionFigures> = new Map();
+  readonly subscriptionStatsByHandler: Map<string, SubscriptionFigures> = new Map();
   /** By handler name. */
-  readonly errors: Map<string, string> = new Map();
+  readonly errorByHandler: Map<string, string> = new Map();
   /** By topic. */
-  readonly publishedPerSecond: Map<string, number | undefined> = new Map();
+  readonly publishRateByTopic: Map<string, number | undefined> = new Map();
   /** The number of topics and partitions that were read. */
   partitionCount = 0;
   readonly #startPlan: StartPlan;
   readonly #clock: Clock;
-  readonly #directory: TopicDirectory;
-  readonly #topics: Map<string, Promise<TopicStatsSample>> = new Map();
+  readonly #topicDirectory: TopicDirectory;
+  readonly #statsRequestByTopic: Map<string, Promise<TopicStatsSample>> = new Map();
   readonly #counters: Map<string, CounterSample> = new Map();
   readonly #previousCounters: ReadonlyMap<string, CounterSample> | undefined;
 
   constructor(startPlan: StartPlan, previousCounters: BrokerStatsPoll | undefined) {
     this.#startPlan = startPlan;
     this.#clock = startPlan.options.clock;
-    this.#directory = new TopicDirectory(startPlan.options.transport as BrowsingTransport);
+    this.#topicDirectory = new TopicDirectory(startPlan.options.transport as BrowsingTransport);
     this.#previousCounters = previousCounters && previousCounters.#counters;
   }
 
   /** Without statistics, the worker's own consumers can still report the backlog. Never rejects. */
-  async run(read: ReadStats | undefined, runners: readonly SubscriptionRunner[]): Promise<void> {
+  async run(read: TopicStatsReader | undefined, runners: readonly SubscriptionRunner[]): Promise<void> {
     await mapAndAwaitAll(this.#startPlan.plans, async (plan) => {
       const runner = runners.find((each) => each.plan.name === plan.name);
       try {
-        const figures = await (read ? this.#fromStats(plan, read) : runner && this.#fromConsumers(runner));
-        if (runner !== undefined && figures?.isMissing === true) this.errors.set(plan.name, WRONG_CLUSTER_HINT);
-        else if (figures !== undefined) this.subscriptions.set(plan.name, figures);
+        const figures = await (read
+          ? this.#figuresFromTopicStats(plan, read)
+          : runner && this.#figuresFromOwnConsumers(runner));
+        if (runner !== undefined && figures?.isMissing === true) this.errorByHandler.set(plan.name, WRONG_CLUSTER_HINT);
+        else if (figures !== undefined) this.subscriptionStatsByHandler.set(plan.name, figures);
       } catch (error) {
-        this.errors.set(plan.name, toError(error).message);
+        this.errorByHandler.set(plan.name, toError(error).message);
       }
     });
-    this.#topics.clear();
+    this.#statsRequestByTopic.clear();
   }
 
-  async #fromStats({ spec, retry }: HandlerPlan, read: ReadStats): Promise<SubscriptionFigures> {
+  async #figuresFromTopicStats({ spec, retry }: HandlerPlan, read: TopicStatsReader): Promise<SubscriptionFigures> {
     const name = spec.subscription;
-    const sources = await this.#readAll(spec, read);
-    const retries = retry && (await this.#readAll(retry.spec, read));
+    const sources = await this.#readStatsOfAllTopics(spec, read);
+    const retries = retry && (await this.#readStatsOfAllTopics(retry.spec, read));
     const own = sources.flatMap(({ partitionStats }) => subscriptionsOf(partitionStats, name));
-    const delivered = sources.map(({ topic, partitionStats, elapsedMs }) => {
+    const delivered = sources.map(({ topic, partitionStats, sampledAtMs }) => {
       const value = sum(subscriptionsOf(partitionStats, name).map(({ msgOutCounter }) => msgOutCounter));
       return (
         partitionStats[0]?.subscriptions[name]?.deliveredPerSecond ??
-        this.#rate(`${partitionStats.length} ${topic} ${name}`, { value, elapsedMs })
+        this.#recordCounterAndGetRate(`${partitionStats.length} ${topic} ${name}`, { value, sampledAtMs })
       );
     });
     return {
@@ -85,12 +87,12 @@ export class BrokerStatsPoll {
       delayed: sum(own.map(({ msgDelayed }) => msgDelayed)),
       retryBacklog:
         retries && sum(retries.map(({ partitionStats }) => backlogOf(partitionStats, retry.spec.subscription))),
-      publishedPerSecond: sumIfKnown(sources.map(({ topic }) => this.publishedPerSecond.get(topic))),
-      deliveredPerSecond: sumIfKnown(delivered),
-      retriedPerSecond: retries && sumIfKnown(retries.map(({ topic }) => this.publishedPerSecond.get(topic))),
-      ackMarker: sumIfKnown(own.map(({ lastAckedTimestamp }) => lastAckedTimestamp)),
+      publishedPerSecond: sumIfAllDefined(sources.map(({ topic }) => this.publishRateByTopic.get(topic))),
+      deliveredPerSecond: sumIfAllDefined(delivered),
+      retriedPerSecond: retries && sumIfAllDefined(retries.map(({ topic }) => this.publishRateByTopic.get(topic))),
+      ackMarker: sumIfAllDefined(own.map(({ lastAckedTimestamp }) => lastAckedTimestamp)),
       // A pattern without topics has no consumers, even if a worker runs.
-      consumers: sources.length === 0 ? undefined : consumersOf(own),
+      consumers: sources.length === 0 ? undefined : mergeConsumerStats(own),
       isMissing:
         spec.pattern === undefined &&
         sources.some(({ partitionStats }) => subscriptionsOf(partitionStats, name).length === 0),
@@ -99,50 +101,51 @@ export class BrokerStatsPoll {
   }
 
   /** The last resort: Pulsar 4.0 drops the connection if this request coincides with a topic unload. */
-  async #fromConsumers({ plan, subscriptions }: SubscriptionRunner): Promise<SubscriptionFigures> {
+  async #figuresFromOwnConsumers({ plan, subscriptions }: SubscriptionRunner): Promise<SubscriptionFigures> {
     // The broker rejects the request for a non-persistent topic.
-    const isPersistent = nonPersistentTopics(plan.spec) === 'none';
+    const isPersistent = classifyNonPersistentTopics(plan.spec) === 'none';
     const backlogs = subscriptions.map(async (subscription: Partial<BrowsingSubscription>) => {
       const extents = isPersistent ? await subscription.backlogExtents?.() : undefined;
       if (extents === undefined) return subscription.backlog?.();
       this.partitionCount += extents.size;
-      return sumIfKnown([...extents.values()].map(({ entries }) => entries));
+      return sumIfAllDefined([...extents.values()].map(({ entries }) => entries));
     });
     const [backlog, retryBacklog] = await Promise.all(backlogs);
     return { atMs: this.#clock.now(), backlog, retryBacklog };
   }
 
-  async #readAll(spec: SubscriptionSpec, read: ReadStats): Promise<TopicStatsSample[]> {
+  async #readStatsOfAllTopics(spec: SubscriptionSpec, read: TopicStatsReader): Promise<TopicStatsSample[]> {
     const pattern = spec.pattern && topicPattern(spec.pattern, spec.subscription, undefined);
     const topics =
       typeof pattern === 'object'
-        ? [...(await this.#directory.list(pattern.namespace))].filter((topic) => subscribesTo(spec, topic))
+        ? [...(await this.#topicDirectory.list(pattern.namespace))].filter((topic) => subscribesTo(spec, topic))
         : spec.topics;
     return mapAndAwaitAll(topics, (topic) => {
-      const reading = this.#topics.get(topic) ?? this.#readTopic(topic, read);
-      this.#topics.set(topic, reading);
+      const reading = this.#statsRequestByTopic.get(topic) ?? this.#readTopicStats(topic, read);
+      this.#statsRequestByTopic.set(topic, reading);
       return reading;
     });
   }
 
-  async #readTopic(topic: string, read: ReadStats): Promise<TopicStatsSample> {
+  async #readTopicStats(topic: string, read: TopicStatsReader): Promise<TopicStatsSample> {
     const parts = await read(topic);
     const elapsedMs = this.#clock.elapsedMs();
     const value = sum(parts.map(({ msgInCounter }) => msgInCounter));
     this.partitionCount += Math.max(1, parts.length);
-    this.publishedPerSecond.set(
+    this.publishRateByTopic.set(
       topic,
-      parts[0]?.publishedPerSecond ?? this.#rate(`${parts.length} ${topic}`, { value, elapsedMs }),
+      parts[0]?.publishedPerSecond ??
+        this.#recordCounterAndGetRate(`${parts.length} ${topic}`, { value, sampledAtMs: elapsedMs }),
     );
-    return { topic, partitionStats: parts, elapsedMs };
+    return { topic, partitionStats: parts, sampledAtMs: elapsedMs };
   }
 
   /** Undefined at the first reading and after the counter restarted. Keys change when a partition is missing. */
-  #rate(key: string, now: CounterSample): number | undefined {
+  #recordCounterAndGetRate(key: string, now: CounterSample): number | undefined {
     this.#counters.set(key, now);
     const before = this.#previousCounters?.get(key);
     if (before === undefined || now.value < before.value) return undefined;
-    const passedMs = now.elapsedMs - before.elapsedMs;
+    const passedMs = now.sampledAtMs - before.sampledAtMs;
     return passedMs > MAX_RATE_WINDOW_MS ? undefined : ((now.value - before.value) * 1_000) / passedMs;
   }
 }
@@ -150,7 +153,7 @@ export class BrokerStatsPoll {
 /** Counts the letters on each existing dead letter topic. @param source statistics, or counts from elsewhere. */
 export async function countDeadLetters(
   start: StartPlan,
-  source: ReadStats | readonly Omit<DeadLetterCount, 'handlers'>[],
+  source: TopicStatsReader | readonly Omit<DeadLetterCount, 'handlers'>[],
 ): Promise<DeadLetterCount[]> {
   const countOf = async (topic: string, subscription: string): Promise<number | undefined> => {
     if (typeof source !== 'function')
@@ -159,10 +162,13 @@ export async function countDeadLetters(
     return subscriptionsOf(parts, subscription).length === 0 ? undefined : backlogOf(parts, subscription);
   };
   const directory = new TopicDirectory(start.options.transport as BrowsingTransport);
-  return mapAndAwaitAll(await findQueues(start, {}, directory), async ({ topic, subscription, plans, holds }) => {
-    const handlers = plans.filter(holds).map(({ name }) => name);
-    return { topic, subscription, handlers, count: await countOf(topic, subscription) };
-  });
+  return mapAndAwaitAll(
+    await findQueues(start, {}, directory),
+    async ({ topic, subscription, plans, ownsLettersOf }) => {
+      const handlers = plans.filter(ownsLettersOf).map(({ name }) => name);
+      return { topic, subscription, handlers, count: await countOf(topic, subscription) };
+    },
+  );
 }
 
 /** Waits for every request even if one fails, so that those of successive rounds cannot pile up. */
@@ -181,7 +187,7 @@ function backlogOf(parts: readonly PartitionStats[], name: string): number {
 }
 
 /** A worker has a consumer on each partition. Equal names on one partition are different workers. */
-function consumersOf(subscriptions: readonly SubscriptionStats[]): ConsumerFigures[] {
+function mergeConsumerStats(subscriptions: readonly SubscriptionStats[]): ConsumerFigures[] {
   const merged = new Map<string, ConsumerFigures>();
   for (const { consumers } of subscriptions) {
     const occurrences = new Map<string, number>();
@@ -204,6 +210,6 @@ function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
 }
 
-export function sumIfKnown(values: readonly (number | undefined)[]): number | undefined {
+export function sumIfAllDefined(values: readonly (number | undefined)[]): number | undefined {
   return values.every((value) => value !== undefined) ? sum(values) : undefined;
 }

@@ -4,7 +4,7 @@ import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 
-const MAX_WAIT_MS = 500;
+const MAX_CALLER_WAIT_MS = 500;
 const READ_TIMEOUT_MS = seconds(10);
 
 /** Has neither field while a first answer is outstanding. */
@@ -16,15 +16,15 @@ export interface ReadResult<T> {
 export class CachedRead<T> {
   readonly #clock: Clock;
   readonly #read: () => Promise<T>;
-  readonly #maxAgeMs: (value: T | undefined) => number;
+  readonly #getMaxAgeMs: (value: T | undefined) => number;
   #result: ReadResult<T> = {};
   #expiresMs = -Infinity;
   #pendingRead: { readonly startedMs: number; readonly waited: Promise<unknown> } | undefined;
 
-  constructor(clock: Clock, read: () => Promise<T>, maxAgeMs: (value: T | undefined) => number) {
+  constructor(clock: Clock, read: () => Promise<T>, getMaxAgeMs: (value: T | undefined) => number) {
     this.#clock = clock;
     this.#read = read;
-    this.#maxAgeMs = maxAgeMs;
+    this.#getMaxAgeMs = getMaxAgeMs;
   }
 
   /** Never rejects. Returns the previous result while a read is slow, and an error once it is overdue. */
@@ -32,7 +32,7 @@ export class CachedRead<T> {
     const nowMs = this.#clock.elapsedMs();
     if (this.#pendingRead === undefined && nowMs >= this.#expiresMs) {
       if (nowMs - this.#expiresMs > READ_TIMEOUT_MS) this.#result = {};
-      this.#pendingRead = { startedMs: nowMs, waited: endsWithin(this.#clock, this.#refresh(), MAX_WAIT_MS) };
+      this.#pendingRead = { startedMs: nowMs, waited: endsWithin(this.#clock, this.#refresh(), MAX_CALLER_WAIT_MS) };
     }
     await this.#pendingRead?.waited;
     const isOverdue = this.#pendingRead !== undefined && nowMs - this.#pendingRead.startedMs >= READ_TIMEOUT_MS;
@@ -44,7 +44,7 @@ export class CachedRead<T> {
       (value) => ({ value }),
       (error: unknown) => ({ error: toError(error).message }),
     );
-    this.#expiresMs = this.#clock.elapsedMs() + this.#maxAgeMs(this.#result.value);
+    this.#expiresMs = this.#clock.elapsedMs() + this.#getMaxAgeMs(this.#result.value);
     this.#pendingRead = undefined;
   }
 }

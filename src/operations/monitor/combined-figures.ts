@@ -1,20 +1,20 @@
 // Adds up the reports of one handler from any number of workers.
-import { NO_OUTCOMES, type CountedOutcome, type OutcomeCounts } from '../../runtime/hooks/run-meter.js';
-import type { RowLimits } from '../../runtime/status/handler-activity.js';
+import { ZERO_OUTCOME_COUNTS, type CountedOutcome, type OutcomeCounts } from '../../runtime/hooks/run-meter.js';
+import type { ReportRowLimits } from '../../runtime/status/handler-activity.js';
 import { LatencyHistogram } from '../../runtime/status/latency-histogram.js';
-import type { Excerpt, HandlerReport, ReportedHealth } from '../../runtime/status/report-types.js';
-import type { FromWorker, HandlerLists, WorkerFigures } from './types.js';
+import type { TruncatedList, HandlerReport, ReportedHealth } from '../../runtime/status/report-types.js';
+import type { WithWorkerId, HandlerFailureLists, WorkerFigures } from './types.js';
 
-export const SHOWN_ROWS: RowLimits = { failures: 10, retries: 10, blockedKeys: 50 };
+export const DISPLAY_ROW_LIMITS: ReportRowLimits = { maxFailures: 10, maxRetries: 10, maxBlockedKeys: 50 };
 
-export type HandlerSource = FromWorker<HandlerReport>;
+export type WorkerHandlerReport = WithWorkerId<HandlerReport>;
 
 /** Undefined if there is no report. */
-export function combinedFigures(reports: readonly HandlerReport[]): WorkerFigures | undefined {
+export function mergeReportFigures(reports: readonly HandlerReport[]): WorkerFigures | undefined {
   if (reports.length === 0) return undefined;
   return {
     workers: reports.length,
-    health: combinedHealth(reports.map(({ health }) => health)),
+    health: mergeHealth(reports.map(({ health }) => health)),
     waitingRetries: sumOf(reports, ({ waitingRetries }) => waitingRetries.total),
     blockedKeys: sumOf(reports, ({ blockedKeys }) => blockedKeys.total),
     totals: sumCounts(reports.map(({ totals }) => totals)),
@@ -24,10 +24,12 @@ export function combinedFigures(reports: readonly HandlerReport[]): WorkerFigure
   };
 }
 
-export function combinedLists(sources: readonly HandlerSource[]): HandlerLists {
-  const rowsOf = <Row>(pick: (report: HandlerReport) => readonly Row[]): FromWorker<Row>[] =>
+export function mergeReportLists(sources: readonly WorkerHandlerReport[]): HandlerFailureLists {
+  const rowsOf = <Row>(pick: (report: HandlerReport) => readonly Row[]): WithWorkerId<Row>[] =>
     sources.flatMap((source) => pick(source).map((row) => ({ ...row, worker: source.worker })));
-  const excerpt = <Row>(pick: (report: HandlerReport) => Excerpt<Row>): { total: number; rows: FromWorker<Row>[] } => ({
+  const excerpt = <Row>(
+    pick: (report: HandlerReport) => TruncatedList<Row>,
+  ): { total: number; rows: WithWorkerId<Row>[] } => ({
     total: sumOf(sources, (source) => pick(source).total),
     rows: rowsOf((report) => pick(report).rows),
   });
@@ -35,17 +37,17 @@ export function combinedLists(sources: readonly HandlerSource[]): HandlerLists {
   const retries = excerpt(({ waitingRetries }) => waitingRetries);
   const keys = excerpt(({ blockedKeys }) => blockedKeys);
   return {
-    recentFailures: failures.slice(0, SHOWN_ROWS.failures),
+    recentFailures: failures.slice(0, DISPLAY_ROW_LIMITS.maxFailures),
     waitingRetries: {
       total: retries.total,
-      rows: retries.rows.sort((a, b) => a.dueInMs - b.dueInMs).slice(0, SHOWN_ROWS.retries),
+      rows: retries.rows.sort((a, b) => a.dueInMs - b.dueInMs).slice(0, DISPLAY_ROW_LIMITS.maxRetries),
     },
-    blockedKeys: { total: keys.total, rows: keys.rows.slice(0, SHOWN_ROWS.blockedKeys) },
+    blockedKeys: { total: keys.total, rows: keys.rows.slice(0, DISPLAY_ROW_LIMITS.maxBlockedKeys) },
   };
 }
 
 /** One draining worker is a normal deploy, so the handler drains only if all of them do. */
-function combinedHealth(all: readonly ReportedHealth[]): ReportedHealth {
+function mergeHealth(all: readonly ReportedHealth[]): ReportedHealth {
   const states = ['degraded', 'paused', 'running'] as const;
   const state = states.find((each) => all.some((health) => health.state === each)) ?? 'draining';
   const example = all.find((health) => health.state === state);
@@ -63,7 +65,7 @@ function combinedHealth(all: readonly ReportedHealth[]): ReportedHealth {
 }
 
 export function sumCounts(all: readonly OutcomeCounts[]): OutcomeCounts {
-  const total = { ...NO_OUTCOMES };
+  const total = { ...ZERO_OUTCOME_COUNTS };
   for (const name of Object.keys(total) as CountedOutcome[]) total[name] = sumOf(all, (counts) => counts[name]);
   return total;
 }

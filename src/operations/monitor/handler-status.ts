@@ -1,44 +1,44 @@
 // Picks the most serious condition of a handler and explains its cause.
-import { durationText } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/duration-text.js';
 import { minutes, seconds } from '../../core/base/options.js';
 import type { OutcomeCounts } from '../../runtime/hooks/run-meter.js';
-import type { SharedPause } from '../../runtime/status/pause-state.js';
-import type { HandlerSource } from './combined-figures.js';
-import type { HandlerStatus, SubscriptionFigures, SubscriptionPoint, WorkerFigures, WorkerScope } from './types.js';
+import type { AllWorkersPause } from '../../runtime/status/pause-state.js';
+import type { WorkerHandlerReport } from './combined-figures.js';
+import type { HandlerStatus, SubscriptionFigures, SubscriptionSample, WorkerFigures, WorkerScope } from './types.js';
 
 const FAILING_RATIO_THRESHOLD = 0.1;
 /** Deferrals also pass through a retry topic, so only a large share indicates failures. */
-const FAILING_RETRY_RATIO = 0.9;
-const TREND_WINDOW_MS = seconds(30);
-const UNACKED_WINDOW_MS = seconds(20);
+const RETRY_RATIO_THRESHOLD = 0.9;
+const BACKLOG_TREND_WINDOW_MS = seconds(30);
+const NO_ACK_WARNING_MS = seconds(20);
 const MIN_BACKLOG_GROWTH = 100;
-const LONG_RUN_MS = minutes(5);
+const SLOW_RUN_THRESHOLD_MS = minutes(5);
 
 export interface StatusInputs {
-  readonly sources: readonly HandlerSource[];
+  readonly sources: readonly WorkerHandlerReport[];
   /** The combined figures of `sources`. */
   readonly worker: WorkerFigures | undefined;
   readonly workerScope: WorkerScope;
   /** Whether a worker that runs the handler and reports its status would be among the `sources`. */
   readonly knowsAllWorkers: boolean;
-  readonly pause: SharedPause | undefined;
+  readonly pause: AllWorkersPause | undefined;
   readonly subscription: SubscriptionFigures | undefined;
-  readonly history: readonly SubscriptionPoint[];
+  readonly history: readonly SubscriptionSample[];
 }
 
-type Condition = Omit<HandlerStatus, 'scope'> | undefined;
+type DetectedStatus = Omit<HandlerStatus, 'scope'> | undefined;
 type HandlerMetrics = Pick<WorkerFigures, 'health' | 'lastMinute' | 'perSecond'>;
 
-interface FailureCounts {
+interface FailureReasons {
   readonly lastFailure: string | undefined;
   /** The failure of one blocked key. */
-  readonly blockedBy: string | undefined;
+  readonly blockedKeyReason: string | undefined;
 }
 
-export function handlerStatus(facts: StatusInputs): HandlerStatus {
+export function computeHandlerStatus(facts: StatusInputs): HandlerStatus {
   const { worker, subscription, workerScope: scope, knowsAllWorkers } = facts;
-  const reported = workersCondition(facts);
-  const shared = subscription && subscriptionCondition(subscription, facts);
+  const reported = statusFromWorkerReports(facts);
+  const shared = subscription && statusFromSubscription(subscription, facts);
   if (reported !== undefined && (reported.level === 'error' || shared?.level !== 'error'))
     return { ...reported, scope };
   if (shared !== undefined) return { ...shared, scope: 'subscription' };
@@ -50,19 +50,19 @@ export function handlerStatus(facts: StatusInputs): HandlerStatus {
 }
 
 /** Sorts errors first, then failing handlers, then the other warnings. */
-export function byUrgency(a: { readonly status: HandlerStatus }, b: { readonly status: HandlerStatus }): number {
+export function compareByUrgency(a: { readonly status: HandlerStatus }, b: { readonly status: HandlerStatus }): number {
   const rank = ({ level, label }: HandlerStatus): number =>
     label === 'Failing' ? 1 : { error: 0, warning: 2, unknown: 3, ok: 4 }[level];
   return rank(a.status) - rank(b.status);
 }
 
-function workersCondition({ sources, worker, pause }: StatusInputs): Condition {
-  const conditionOf = (figures: HandlerMetrics, reports: readonly HandlerSource[]): Condition => {
-    const failures = failuresOf(reports);
-    return stoppedCondition(figures, failures) ?? failingCondition(figures, failures);
+function statusFromWorkerReports({ sources, worker, pause }: StatusInputs): DetectedStatus {
+  const conditionOf = (figures: HandlerMetrics, reports: readonly WorkerHandlerReport[]): DetectedStatus => {
+    const failures = latestFailureReasons(reports);
+    return detectStopped(figures, failures) ?? detectFailingOrSlow(figures, failures);
   };
   const combined = worker && conditionOf(worker, sources);
-  if (pause !== undefined && combined?.level !== 'error') return pausedCondition(pause, sources);
+  if (pause !== undefined && combined?.level !== 'error') return pausedStatus(pause, sources);
   const each = sources.map((source) => conditionOf(source, [source]));
   // The sums can hide one broken worker among many.
   const condition = combined ?? each.find((one) => one?.label === 'Failing');
@@ -73,35 +73,38 @@ function workersCondition({ sources, worker, pause }: StatusInputs): Condition {
   return { ...condition, cause: `${share}: ${condition.cause}` };
 }
 
-function failuresOf(sources: readonly HandlerSource[]): FailureCounts {
+function latestFailureReasons(sources: readonly WorkerHandlerReport[]): FailureReasons {
   const latest = sources.flatMap(({ recentFailures }) => recentFailures[0] ?? []).sort((a, b) => b.atMs - a.atMs);
   const blocked = sources.find(({ blockedKeys }) => blockedKeys.rows.length > 0);
-  return { lastFailure: latest[0]?.reason, blockedBy: blocked?.blockedKeys.rows[0]?.reason };
+  return { lastFailure: latest[0]?.reason, blockedKeyReason: blocked?.blockedKeys.rows[0]?.reason };
 }
 
-function pausedCondition({ reason }: SharedPause, sources: readonly HandlerSource[]): Condition {
+function pausedStatus({ reason }: AllWorkersPause, sources: readonly WorkerHandlerReport[]): DetectedStatus {
   const active = sources.filter(({ health }) => !health.pausedBy.includes('operator')).length;
   const doubt = active === 0 ? '' : ` ${pluralizeCount(active, 'worker has', 'workers have')} not confirmed the pause.`;
   const cause = `An operator paused the handler.${doubt}${reason ? ` Reason: ${reason}` : ''}`;
   return { level: 'warning', label: 'Paused', cause };
 }
 
-function stoppedCondition({ health }: HandlerMetrics, { lastFailure, blockedBy }: FailureCounts): Condition {
+function detectStopped({ health }: HandlerMetrics, { lastFailure, blockedKeyReason }: FailureReasons): DetectedStatus {
   const { state, reason, pausedBy, dependenciesDown, blocked, fullKey } = health;
   if (state === 'draining') return { level: 'warning', label: 'Draining', cause: 'The worker is shutting down.' };
   if (dependenciesDown.length > 0) {
-    const cause = withError(`Waiting for ${dependenciesDown.join(', ')} to recover.`, lastFailure);
+    const cause = appendErrorText(`Waiting for ${dependenciesDown.join(', ')} to recover.`, lastFailure);
     return { level: 'error', label: 'Dependency down', cause };
   }
   if (pausedBy.includes('broad-failure')) {
-    const cause = withError('The handler is paused because most messages fail.', lastFailure);
+    const cause = appendErrorText('The handler is paused because most messages fail.', lastFailure);
     return { level: 'error', label: 'Circuit open', cause };
   }
   if (blocked > 0)
     return {
       level: 'error',
       label: 'Blocked',
-      cause: withError(blockedText(health, blockedBy !== undefined), blockedBy ?? lastFailure),
+      cause: appendErrorText(
+        describeBlockedMessages(health, blockedKeyReason !== undefined),
+        blockedKeyReason ?? lastFailure,
+      ),
     };
   if (state === 'degraded')
     return { level: 'error', label: 'Stalled', cause: fullKey === undefined ? reason : `${reason}: ${fullKey}` };
@@ -111,60 +114,60 @@ function stoppedCondition({ health }: HandlerMetrics, { lastFailure, blockedBy }
   return undefined;
 }
 
-function blockedText({ blocked, pausedBy }: WorkerFigures['health'], hasKeys: boolean): string {
+function describeBlockedMessages({ blocked, pausedBy }: WorkerFigures['health'], hasKeys: boolean): string {
   const sentences = [`${pluralizeCount(blocked, 'message needs', 'messages need')} manual intervention.`];
   if (!hasKeys) sentences.push('Fix the cause, then restart the worker.');
   if (pausedBy.length > 0) sentences.push(`The whole handler is paused (${pausedBy.join(', ')}).`);
   return sentences.join(' ');
 }
 
-function failingCondition(
+function detectFailingOrSlow(
   { health, lastMinute, perSecond }: HandlerMetrics,
-  { lastFailure }: FailureCounts,
-): Condition {
-  const [failures, runs] = failuresAndRuns(lastMinute);
-  const [failureRate, runRate] = failuresAndRuns(perSecond);
+  { lastFailure }: FailureReasons,
+): DetectedStatus {
+  const [failures, runs] = countFailuresAndRuns(lastMinute);
+  const [failureRate, runRate] = countFailuresAndRuns(perSecond);
   // The rates show a new failure before it makes up a tenth of the minute.
   if (failures > 0 && (failures >= FAILING_RATIO_THRESHOLD * runs || failureRate > FAILING_RATIO_THRESHOLD * runRate)) {
     const cause = `${failures.toLocaleString('en-US')} of ${pluralizeCount(runs, 'run')} failed in the last minute.`;
-    return { level: 'warning', label: 'Failing', cause: withError(cause, lastFailure) };
+    return { level: 'warning', label: 'Failing', cause: appendErrorText(cause, lastFailure) };
   }
   const { oldestRunMs = 0 } = health;
-  if (oldestRunMs < LONG_RUN_MS) return undefined;
-  const age = durationText(oldestRunMs - (oldestRunMs % minutes(1)));
+  if (oldestRunMs < SLOW_RUN_THRESHOLD_MS) return undefined;
+  const age = formatDuration(oldestRunMs - (oldestRunMs % minutes(1)));
   return { level: 'warning', label: 'Slow', cause: `A run started ${age} ago. Set "timeoutMs" to limit runs.` };
 }
 
-function failuresAndRuns({ retried, failed, succeeded, skipped, deferred }: OutcomeCounts): [number, number] {
+function countFailuresAndRuns({ retried, failed, succeeded, skipped, deferred }: OutcomeCounts): [number, number] {
   return [retried + failed, retried + failed + succeeded + skipped + deferred];
 }
 
-function subscriptionCondition(subscription: SubscriptionFigures, { worker, history }: StatusInputs): Condition {
+function statusFromSubscription(subscription: SubscriptionFigures, { worker, history }: StatusInputs): DetectedStatus {
   const { isMissing, isBlocked, consumers, delayed = 0 } = subscription;
   if (isBlocked === true || consumers?.some((each) => each.isBlocked) === true) {
     const cause = 'The broker withholds messages, because too many are unacknowledged.';
     return { level: 'error', label: 'Unacked limit', cause };
   }
   // A worker reports its own stalls, with their causes.
-  if (worker !== undefined) return fallingBehindCondition(history);
+  if (worker !== undefined) return detectFallingBehind(history);
   if (isMissing === true) {
     const cause = 'The subscription does not exist. Start a worker, or check the namespace and PULSAR_ADMIN_URL.';
     return { level: 'error', label: 'Not subscribed', cause };
   }
   if (consumers?.length !== 0)
     return (
-      noProgressCondition(history, delayed) ??
-      unacknowledgedCondition(history) ??
-      allRetriedCondition(history) ??
-      fallingBehindCondition(history)
+      detectNoProgress(history, delayed) ??
+      detectMissingAcks(history) ??
+      detectAllMessagesRetried(history) ??
+      detectFallingBehind(history)
     );
   return { level: 'error', label: 'No consumers', cause: 'No worker is connected to the subscription.' };
 }
 
-function noProgressCondition(history: readonly SubscriptionPoint[], delayed: number): Condition {
+function detectNoProgress(history: readonly SubscriptionSample[], delayed: number): DetectedStatus {
   const { atMs: endMs = 0, backlog: last = 0 } = history.at(-1) ?? {};
-  const from = history.findLastIndex(({ atMs }) => endMs - atMs >= TREND_WINDOW_MS);
-  const isStuck = ({ backlog = 0, deliveredPerSecond }: SubscriptionPoint): boolean =>
+  const from = history.findLastIndex(({ atMs }) => endMs - atMs >= BACKLOG_TREND_WINDOW_MS);
+  const isStuck = ({ backlog = 0, deliveredPerSecond }: SubscriptionSample): boolean =>
     deliveredPerSecond === 0 && backlog > delayed && backlog <= last;
   if (from < 0 || !history.slice(from).every(isStuck)) return undefined;
   const cause =
@@ -173,36 +176,37 @@ function noProgressCondition(history: readonly SubscriptionPoint[], delayed: num
 }
 
 /** Deliveries must recur, so that one long run does not count. */
-function unacknowledgedCondition(history: readonly SubscriptionPoint[]): Condition {
+function detectMissingAcks(history: readonly SubscriptionSample[]): DetectedStatus {
   const { atMs: endMs = 0, ackMarker, backlog = 0 } = history.at(-1) ?? {};
   const from = history.findLastIndex(
     (point) => point.ackMarker !== ackMarker || point.deliveredPerSecond === undefined,
   );
   const [first, second] = history.slice(from + 1).filter(({ deliveredPerSecond = 0 }) => deliveredPerSecond > 0);
   if (ackMarker === undefined || backlog === 0 || first === undefined || second === undefined) return undefined;
-  if (endMs - first.atMs < UNACKED_WINDOW_MS) return undefined;
-  const cause = `The broker delivers messages, but none was acknowledged for ${durationText(seconds(Math.floor((endMs - first.atMs) / 1_000)))}. The runs fail or take longer than that; check the workers' logs.`;
+  if (endMs - first.atMs < NO_ACK_WARNING_MS) return undefined;
+  const cause = `The broker delivers messages, but none was acknowledged for ${formatDuration(seconds(Math.floor((endMs - first.atMs) / 1_000)))}. The runs fail or take longer than that; check the workers' logs.`;
   return { level: 'warning', label: 'Failing', cause };
 }
 
-/** A failed message that moves to the retry topic is acknowledged, so `unacknowledgedCondition` misses it. */
-function allRetriedCondition(history: readonly SubscriptionPoint[]): Condition {
+/** A failed message that moves to the retry topic is acknowledged, so `detectMissingAcks` misses it. */
+function detectAllMessagesRetried(history: readonly SubscriptionSample[]): DetectedStatus {
   const endMs = history.at(-1)?.atMs ?? 0;
-  const from = history.findLastIndex(({ atMs }) => endMs - atMs >= UNACKED_WINDOW_MS);
+  const from = history.findLastIndex(({ atMs }) => endMs - atMs >= NO_ACK_WARNING_MS);
   const total = (rate: 'deliveredPerSecond' | 'retriedPerSecond'): number =>
     history.slice(from + 1).reduce((sum, point) => sum + (point[rate] ?? 0), 0);
   const delivered = total('deliveredPerSecond');
-  if (from < 0 || delivered === 0 || total('retriedPerSecond') < FAILING_RETRY_RATIO * delivered) return undefined;
+  if (from < 0 || delivered === 0 || total('retriedPerSecond') < RETRY_RATIO_THRESHOLD * delivered) return undefined;
   const cause = "The retry topic receives about as many messages as the broker delivers; check the workers' logs.";
   return { level: 'warning', label: 'Failing', cause };
 }
 
 /** Both halves of the window must show growth, so that a single burst does not count. */
-function fallingBehindCondition(history: readonly SubscriptionPoint[]): Condition {
+function detectFallingBehind(history: readonly SubscriptionSample[]): DetectedStatus {
   const endMs = history.at(-1)?.atMs ?? 0;
   const [first, middle, last] = [1, 0.5, 0].map(
     (share) =>
-      history.findLast(({ atMs }) => endMs - atMs >= share * TREND_WINDOW_MS && endMs - atMs <= minutes(2))?.backlog,
+      history.findLast(({ atMs }) => endMs - atMs >= share * BACKLOG_TREND_WINDOW_MS && endMs - atMs <= minutes(2))
+        ?.backlog,
   );
   if (first === undefined || middle === undefined || last === undefined) return undefined;
   if (Math.min(middle - first, last - middle) < MIN_BACKLOG_GROWTH / 2) return undefined;
@@ -210,7 +214,7 @@ function fallingBehindCondition(history: readonly SubscriptionPoint[]): Conditio
   return { level: 'warning', label: 'Falling behind', cause };
 }
 
-function withError(text: string, error: string | undefined): string {
+function appendErrorText(text: string, error: string | undefined): string {
   return error === undefined ? text : `${text} Error: ${error}`;
 }
 

@@ -4,10 +4,10 @@ import { isScalableTopic, partitionName, withDomain } from '../../core/message/t
 import type { Transport } from '../../ports/transport.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
 import { ConcurrencyLimit } from '../../transports/wire/cluster/concurrency-limit.js';
-import { HttpStatusError, topicPath } from '../../transports/wire/network/broker-http.js';
-import type { Coverage } from './types.js';
+import { HttpStatusError, toTopicUrlPath } from '../../transports/wire/network/broker-http.js';
+import type { StatsAvailability } from './types.js';
 import type { ScalableStats } from '../../transports/wire/cluster/scalable-stats.js';
-import { REGISTRATION_MEMBER } from '../../transports/wire/protocol/scalable-commands.js';
+import { SHARED_CONSUMER_GROUP_MEMBER_NAME } from '../../transports/wire/protocol/scalable-commands.js';
 
 /** The fields of Pulsar's statistics that the monitor uses. The counters restart when a topic is unloaded. */
 export interface PartitionStats {
@@ -34,44 +34,48 @@ export interface SubscriptionStats {
 }
 
 /** Returns one element per partition, one for a non-partitioned topic, and none for a topic that does not exist. */
-export type ReadStats = (topic: string) => Promise<readonly PartitionStats[]>;
+export type TopicStatsReader = (topic: string) => Promise<readonly PartitionStats[]>;
 
 /** A subset of `EmbeddedBroker`, which operations must not load. */
-interface LocalBroker {
+interface EmbeddedBrokerStatsSource {
   stats(topic: string): {
     readonly partitions: number;
     readonly messagesIn: number;
-    readonly subscriptions: ReadonlyMap<string, LocalSubscription>;
+    readonly subscriptions: ReadonlyMap<string, EmbeddedSubscriptionStats>;
   };
 }
 
-interface LocalSubscription {
+interface EmbeddedSubscriptionStats {
   readonly backlog: number;
   readonly delayed: number;
   readonly blocked: boolean;
   readonly consumers: readonly { name: string; unacked: number; blocked: boolean; delivered: number }[];
 }
 
-const CONCURRENT_REQUESTS = 8;
+const MAX_CONCURRENT_REQUESTS = 8;
 const STATS_QUERY_STRING = 'subscriptionBacklogSize=false&excludePublishers=true';
 
 /** Returns the reader, or the reason why there is none. */
-export function statsReader(
+export function createStatsReader(
   transport: Transport,
   signal: AbortSignal,
-): ReadStats | Exclude<Coverage['brokerStats'], 'available'> {
-  const { broker, client } = transport as { broker?: Partial<LocalBroker>; client?: { inspector?: ClusterInspector } };
-  if (broker?.stats !== undefined) return async (topic) => localStats(broker as LocalBroker, topic);
+): TopicStatsReader | Exclude<StatsAvailability['brokerStats'], 'available'> {
+  const { broker, client } = transport as {
+    broker?: Partial<EmbeddedBrokerStatsSource>;
+    client?: { inspector?: ClusterInspector };
+  };
+  if (broker?.stats !== undefined)
+    return async (topic) => readEmbeddedBrokerStats(broker as EmbeddedBrokerStatsSource, topic);
   if (client?.inspector === undefined) return 'unsupported';
-  return client.inspector.adminUrl === undefined ? 'no-admin-url' : adminReader(client.inspector, signal);
+  return client.inspector.adminUrl === undefined ? 'no-admin-url' : createAdminApiStatsReader(client.inspector, signal);
 }
 
-function adminReader(inspector: ClusterInspector, signal: AbortSignal): ReadStats {
+function createAdminApiStatsReader(inspector: ClusterInspector, signal: AbortSignal): TopicStatsReader {
   const partitioned = new Set<string>();
-  const limit = new ConcurrencyLimit(CONCURRENT_REQUESTS);
+  const limit = new ConcurrencyLimit(MAX_CONCURRENT_REQUESTS);
   const get = (topic: string, resource: string): Promise<unknown> =>
     limit
-      .run(() => inspector.adminRequest(`${topicPath(topic)}/${resource}?${STATS_QUERY_STRING}`, signal))
+      .run(() => inspector.adminRequest(`${toTopicUrlPath(topic)}/${resource}?${STATS_QUERY_STRING}`, signal))
       .catch((error: unknown) => {
         const status = error instanceof HttpStatusError ? error.status : undefined;
         if (status === 404) return undefined;
@@ -86,7 +90,7 @@ function adminReader(inspector: ClusterInspector, signal: AbortSignal): ReadStat
       });
   return async (topic) => {
     if ((await limit.run(() => inspector.segmentsOf(topic))) !== undefined)
-      return [scalablePart((await get(withDomain('topic', topic), 'stats')) as ScalableStats)];
+      return [scalableToPartitionStats((await get(withDomain('topic', topic), 'stats')) as ScalableStats)];
     if (isScalableTopic(topic)) return [];
     const single = partitioned.has(topic) ? undefined : await get(topic, 'stats');
     if (single !== undefined) return [single as PartitionStats];
@@ -99,14 +103,14 @@ function adminReader(inspector: ClusterInspector, signal: AbortSignal): ReadStat
 }
 
 /** The broker does not count the delayed messages of a scalable topic. */
-function scalablePart({ msgRateIn, subscriptions }: ScalableStats): PartitionStats {
+function scalableToPartitionStats({ msgRateIn, subscriptions }: ScalableStats): PartitionStats {
   const converted = Object.entries(subscriptions).map(([name, each]): [string, SubscriptionStats] => [
     name,
     {
       ...{ msgBacklog: each.msgBacklog, msgDelayed: 0, msgOutCounter: 0, deliveredPerSecond: each.msgRateOut },
       blockedSubscriptionOnUnackedMsgs: Object.values(each.segments).some(({ blocked }) => blocked),
       consumers: each.consumers
-        .filter(({ consumerName }) => consumerName !== REGISTRATION_MEMBER)
+        .filter(({ consumerName }) => consumerName !== SHARED_CONSUMER_GROUP_MEMBER_NAME)
         .map(({ consumerName, unackedMessages }) => ({
           consumerName,
           unackedMessages,
@@ -117,12 +121,14 @@ function scalablePart({ msgRateIn, subscriptions }: ScalableStats): PartitionSta
   return { msgInCounter: 0, publishedPerSecond: msgRateIn, subscriptions: Object.fromEntries(converted) };
 }
 
-function localStats(broker: LocalBroker, topic: string): PartitionStats[] {
+function readEmbeddedBrokerStats(broker: EmbeddedBrokerStatsSource, topic: string): PartitionStats[] {
   try {
     const { partitions, messagesIn, subscriptions } = broker.stats(topic);
     if (partitions > 0)
-      return Array.from({ length: partitions }, (_, i) => localStats(broker, partitionName(topic, i))).flat();
-    const converted = [...subscriptions].map(([name, each]) => [name, localSubscription(each, messagesIn)] as const);
+      return Array.from({ length: partitions }, (_, i) =>
+        readEmbeddedBrokerStats(broker, partitionName(topic, i)),
+      ).flat();
+    const converted = [...subscriptions].map(([name, each]) => [name, toSubscriptionStats(each, messagesIn)] as const);
     return [{ msgInCounter: messagesIn, subscriptions: Object.fromEntries(converted) }];
   } catch (error) {
     if (error instanceof PulseworkError && error.code === 'TOPIC_NOT_FOUND') return [];
@@ -130,7 +136,7 @@ function localStats(broker: LocalBroker, topic: string): PartitionStats[] {
   }
 }
 
-function localSubscription(stats: LocalSubscription, messagesIn: number): SubscriptionStats {
+function toSubscriptionStats(stats: EmbeddedSubscriptionStats, messagesIn: number): SubscriptionStats {
   const { backlog, delayed, blocked, consumers } = stats;
   return {
     msgBacklog: backlog,

@@ -3,11 +3,11 @@ import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import type { HandlerExplanation } from '../../runtime/explain/explanation-types.js';
 import type { OutcomeCounts } from '../../runtime/hooks/run-meter.js';
 import type { ActivityPoint } from '../../runtime/status/handler-activity.js';
-import type { SharedPause } from '../../runtime/status/pause-state.js';
+import type { AllWorkersPause } from '../../runtime/status/pause-state.js';
 import type {
   BlockedKeyRow,
-  Excerpt,
-  Latency,
+  TruncatedList,
+  LatencySummary,
   RecentFailure,
   ReportedHealth,
   WaitingRetryRow,
@@ -18,7 +18,7 @@ import type {
 export type WorkerScope = 'worker' | 'workers';
 
 /** `worker` is the worker's id, which is set if the scope is `workers`. */
-export type FromWorker<T> = T & { readonly worker?: string | undefined };
+export type WithWorkerId<T> = T & { readonly worker?: string | undefined };
 
 /** The sums over the workers in scope. */
 export interface WorkerFigures {
@@ -32,7 +32,7 @@ export interface WorkerFigures {
   /** Over the last 10 to 15 seconds. */
   readonly perSecond: OutcomeCounts;
   /** Over the last 5 to 10 seconds. */
-  readonly latency: Latency | undefined;
+  readonly latency: LatencySummary | undefined;
 }
 
 export interface WorkerRow extends Pick<
@@ -65,7 +65,7 @@ export interface ConsumerFigures {
 }
 
 /** Covers all workers. A figure is undefined if the broker did not report it. */
-export interface SubscriptionPoint {
+export interface SubscriptionSample {
   readonly atMs: number;
   /** Unacknowledged entries on the source topics. A producer batch is one entry. */
   readonly backlog: number | undefined;
@@ -77,7 +77,7 @@ export interface SubscriptionPoint {
   readonly ackMarker?: number | undefined;
 }
 
-export interface SubscriptionFigures extends SubscriptionPoint {
+export interface SubscriptionFigures extends SubscriptionSample {
   readonly retryBacklog: number | undefined;
   /** The part of the backlog whose delivery time has not come. */
   readonly delayed?: number | undefined;
@@ -129,7 +129,7 @@ export interface HandlerSummary {
   readonly deadLetters: number | undefined;
   readonly status: HandlerStatus;
   /** Set while the handler is paused on all workers. */
-  readonly pause: SharedPause | undefined;
+  readonly pause: AllWorkersPause | undefined;
   /** Undefined if no worker in scope runs the handler. */
   readonly worker: WorkerFigures | undefined;
   readonly subscription: SubscriptionFigures | undefined;
@@ -150,14 +150,14 @@ export interface AttentionItem {
 }
 
 /** Which figures this process can provide. */
-export interface Coverage {
+export interface StatsAvailability {
   /** Whether the figures of workers are available. */
   readonly hasWorker: boolean;
   readonly workerScope: WorkerScope;
   readonly brokerStats: 'available' | 'no-admin-url' | 'unsupported';
 }
 
-export interface Overview extends Coverage {
+export interface Overview extends StatsAvailability {
   /** Errors first. */
   readonly attention: readonly AttentionItem[];
   /** Whether the first answer of the broker or the workflow store is still outstanding. */
@@ -168,20 +168,20 @@ export interface Overview extends Coverage {
   readonly publishedPerSecond: Readonly<Record<string, number | undefined>>;
 }
 
-export interface HandlerLists {
+export interface HandlerFailureLists {
   /** Newest first. */
-  readonly recentFailures: readonly FromWorker<RecentFailure>[];
+  readonly recentFailures: readonly WithWorkerId<RecentFailure>[];
   /** Earliest first. */
-  readonly waitingRetries: Excerpt<FromWorker<WaitingRetryRow>>;
-  readonly blockedKeys: Excerpt<FromWorker<BlockedKeyRow>>;
+  readonly waitingRetries: TruncatedList<WithWorkerId<WaitingRetryRow>>;
+  readonly blockedKeys: TruncatedList<WithWorkerId<BlockedKeyRow>>;
 }
 
-export interface HandlerDetail extends HandlerSummary, HandlerLists, Coverage {
+export interface HandlerDetail extends HandlerSummary, HandlerFailureLists, StatsAvailability {
   readonly atMs: number;
   readonly policy: HandlerExplanation;
   /** Why the broker's figures are missing, if a request failed. */
   readonly brokerError: string | undefined;
   readonly activity: readonly ActivityPoint[];
   /** Has gaps, because the broker is asked only on request. */
-  readonly subscriptionHistory: readonly SubscriptionPoint[];
+  readonly subscriptionHistory: readonly SubscriptionSample[];
 }

@@ -1,16 +1,16 @@
 // Describes each worker, and groups the workers' reports by handler.
 import type { HandlerReport } from '../../runtime/status/report-types.js';
-import { identityKey } from '../../runtime/status/status-messages.js';
+import { handlerIdentityKey } from '../../runtime/status/status-messages.js';
 import type { KnownWorker } from '../workers/worker-watch.js';
-import { sumCounts, type HandlerSource } from './combined-figures.js';
+import { sumCounts, type WorkerHandlerReport } from './combined-figures.js';
 import type { WorkerRow } from './types.js';
 
-/** By `identityKey`. The figures of a missing worker are outdated, so they are left out. */
-export function sourcesByHandler(workers: readonly KnownWorker[]): Map<string, HandlerSource[]> {
-  const sources = new Map<string, HandlerSource[]>();
+/** By `handlerIdentityKey`. The figures of a missing worker are outdated, so they are left out. */
+export function groupReportsByHandler(workers: readonly KnownWorker[]): Map<string, WorkerHandlerReport[]> {
+  const sources = new Map<string, WorkerHandlerReport[]>();
   for (const { report } of workers.filter(({ isMissing }) => !isMissing))
     for (const handler of report.handlers) {
-      const key = identityKey(handler);
+      const key = handlerIdentityKey(handler);
       const known = sources.get(key) ?? [];
       known.push({ ...handler, worker: report.id });
       sources.set(key, known);
@@ -19,12 +19,12 @@ export function sourcesByHandler(workers: readonly KnownWorker[]): Map<string, H
 }
 
 /** Workers with a problem come first. */
-export function workerRows(workers: readonly KnownWorker[]): WorkerRow[] {
+export function buildWorkerRows(workers: readonly KnownWorker[]): WorkerRow[] {
   const rank = ({ state, problem }: WorkerRow): number => (state === 'missing' ? 0 : problem === undefined ? 2 : 1);
-  return workers.map(workerRow).sort((a, b) => rank(a) - rank(b));
+  return workers.map(toWorkerRow).sort((a, b) => rank(a) - rank(b));
 }
 
-function workerRow({ report, reportedMs, isMissing }: KnownWorker): WorkerRow {
+function toWorkerRow({ report, reportedMs, isMissing }: KnownWorker): WorkerRow {
   const { id, host, processId, version, pulseworkVersion, startedMs, handlers, stalls, controlError, outbox } = report;
   const commandProblem = controlError && `Receives no commands: ${controlError}`;
   return {

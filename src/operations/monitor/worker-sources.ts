@@ -6,15 +6,15 @@ import type { Timer } from '../../ports/clock.js';
 import type { OutboxHealth, StallHealth } from '../../ports/runtime-view.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { RuntimeInternals } from '../../runtime/runtime.js';
-import { HISTORY_MS, SAMPLE_INTERVAL_MS, type ActivityPoint } from '../../runtime/status/handler-activity.js';
-import { identityOf } from '../../runtime/status/observed-runner.js';
-import type { SharedPause } from '../../runtime/status/pause-state.js';
-import { identityKey } from '../../runtime/status/status-messages.js';
-import { WorkerWatch, type KnownWorker, type StatusChannel } from '../workers/worker-watch.js';
-import { SHOWN_ROWS, combinedFigures, type HandlerSource } from './combined-figures.js';
-import { sourcesByHandler } from './worker-rows.js';
+import { HISTORY_RETENTION_MS, SAMPLE_INTERVAL_MS, type ActivityPoint } from '../../runtime/status/handler-activity.js';
+import { handlerIdentityOf } from '../../runtime/status/observed-runner.js';
+import type { AllWorkersPause } from '../../runtime/status/pause-state.js';
+import { handlerIdentityKey } from '../../runtime/status/status-messages.js';
+import { WorkerStatusWatcher, type KnownWorker, type StatusChannel } from '../workers/worker-watch.js';
+import { DISPLAY_ROW_LIMITS, mergeReportFigures, type WorkerHandlerReport } from './combined-figures.js';
+import { groupReportsByHandler } from './worker-rows.js';
 
-const FIRST_RESULT_WAIT_MS = 500;
+const INITIAL_READ_WAIT_MS = 500;
 /** Every worker may have a dashboard. Only those in use read the reports of all the others. */
 const IDLE_TIMEOUT_MS = minutes(5);
 
@@ -28,65 +28,69 @@ export interface WorkerSnapshot {
   readonly workers: readonly KnownWorker[];
   readonly stalls: readonly StallHealth[];
   readonly outbox: Pick<OutboxHealth, 'reason' | 'refused'> | undefined;
-  readonly sourcesOf: (plan: HandlerPlan) => readonly HandlerSource[];
-  readonly pauseOf: (plan: HandlerPlan) => SharedPause | undefined;
-  readonly pointsOf: (plan: HandlerPlan) => readonly ActivityPoint[];
+  readonly reportsOf: (plan: HandlerPlan) => readonly WorkerHandlerReport[];
+  readonly pauseOf: (plan: HandlerPlan) => AllWorkersPause | undefined;
+  readonly activityHistoryOf: (plan: HandlerPlan) => readonly ActivityPoint[];
 }
 
-export function localSnapshot(worker: LocalWorker | undefined): WorkerSnapshot {
-  const activities = worker?.activity().handlers;
+export function snapshotLocalWorker(worker: LocalWorker | undefined): WorkerSnapshot {
+  const activities = worker?.activity().activityByHandler;
   return {
     state: 'complete',
     error: undefined,
     workers: [],
     stalls: worker?.runtime.stalls() ?? [],
     outbox: worker?.runtime.outboxHealth(),
-    sourcesOf: ({ name }) => [activities?.get(name)?.report(SHOWN_ROWS) ?? []].flat(),
+    reportsOf: ({ name }) => [activities?.get(name)?.buildReport(DISPLAY_ROW_LIMITS) ?? []].flat(),
     pauseOf: () => undefined,
-    pointsOf: ({ name }) => activities?.get(name)?.points ?? [],
+    activityHistoryOf: ({ name }) => activities?.get(name)?.historyPoints ?? [],
   };
 }
 
-export class AllWorkers {
-  readonly #channel: StatusChannel;
-  readonly #plans: () => readonly HandlerPlan[];
+export class WorkerReportCollector {
+  readonly #statusChannel: StatusChannel;
+  readonly #getHandlerPlans: () => readonly HandlerPlan[];
   readonly #localWorker: LocalWorker | undefined;
-  readonly #activityPoints: Map<string, readonly ActivityPoint[]> = new Map();
-  #watch: WorkerWatch | undefined;
-  #timer: Timer | undefined;
+  readonly #activityHistoryByHandler: Map<string, readonly ActivityPoint[]> = new Map();
+  #watch: WorkerStatusWatcher | undefined;
+  #sampleTimer: Timer | undefined;
   #lastUsedMs = 0;
   #isClosed = false;
 
-  constructor(channel: StatusChannel, plans: () => readonly HandlerPlan[], localWorker: LocalWorker | undefined) {
-    this.#channel = channel;
-    this.#plans = plans;
+  constructor(
+    statusChannel: StatusChannel,
+    getHandlerPlans: () => readonly HandlerPlan[],
+    localWorker: LocalWorker | undefined,
+  ) {
+    this.#statusChannel = statusChannel;
+    this.#getHandlerPlans = getHandlerPlans;
     this.#localWorker = localWorker;
   }
 
   /** Starts to read the reports, unless it does so already. */
-  watch(): WorkerWatch {
-    const { clock } = this.#channel;
+  ensureWatching(): WorkerStatusWatcher {
+    const { clock } = this.#statusChannel;
     if (this.#isClosed) throw new Error('the dashboard is shutting down');
     this.#lastUsedMs = clock.elapsedMs();
-    this.#timer ??= clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sample());
-    return (this.#watch ??= new WorkerWatch(this.#channel));
+    this.#sampleTimer ??= clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sampleActivity());
+    return (this.#watch ??= new WorkerStatusWatcher(this.#statusChannel));
   }
 
   async snapshot(): Promise<WorkerSnapshot> {
-    const watch = this.watch();
-    await endsWithin(this.#channel.clock, watch.firstResult, FIRST_RESULT_WAIT_MS);
-    const workers = this.#workers(watch);
+    const watch = this.ensureWatching();
+    await endsWithin(this.#statusChannel.clock, watch.whenCaughtUpOrFailed, INITIAL_READ_WAIT_MS);
+    const workers = this.#listApplicationWorkers(watch);
     const reports = workers.filter(({ isMissing }) => !isMissing).map(({ report }) => report);
-    const sources = sourcesByHandler(workers);
+    const sources = groupReportsByHandler(workers);
     return {
-      state: watch.isLive ? 'complete' : watch.error === undefined ? 'loading' : 'failed',
+      state: watch.isCaughtUp ? 'complete' : watch.error === undefined ? 'loading' : 'failed',
       error: watch.error?.message,
       workers,
       stalls: reports.flatMap(({ stalls }) => stalls),
       outbox: reports.find(({ outbox }) => outbox?.reason !== undefined || Boolean(outbox?.refused))?.outbox,
-      sourcesOf: (plan) => sources.get(identityKey(identityOf(plan))) ?? [],
-      pauseOf: (plan) => (watch.isLive ? watch.pauses.of(identityOf(plan)) : undefined),
-      pointsOf: ({ name }) => this.#activityPoints.get(name) ?? [],
+      reportsOf: (plan) => sources.get(handlerIdentityKey(handlerIdentityOf(plan))) ?? [],
+      pauseOf: (plan) => (watch.isCaughtUp ? watch.pauses.findPause(handlerIdentityOf(plan)) : undefined),
+      activityHistoryOf: ({ name }) => this.#activityHistoryByHandler.get(name) ?? [],
     };
   }
 
@@ -96,29 +100,33 @@ export class AllWorkers {
   }
 
   /** Leaves out the workers of other applications. This process is read directly, which also works in an outage. */
-  #workers(watch: WorkerWatch): KnownWorker[] {
-    const handlers = new Set(this.#plans().map((plan) => identityKey(identityOf(plan))));
-    const own = this.#localWorker?.statusReporter()?.report(SHOWN_ROWS);
+  #listApplicationWorkers(watch: WorkerStatusWatcher): KnownWorker[] {
+    const handlers = new Set(this.#getHandlerPlans().map((plan) => handlerIdentityKey(handlerIdentityOf(plan))));
+    const own = this.#localWorker?.statusReporter()?.buildReport(DISPLAY_ROW_LIMITS);
     const isRelated = ({ report }: KnownWorker): boolean =>
-      report.handlers.length === 0 || report.handlers.some((each) => handlers.has(identityKey(each)));
+      report.handlers.length === 0 || report.handlers.some((each) => handlers.has(handlerIdentityKey(each)));
     // While the history is read, every worker would seem to be missing.
-    const others = watch.isLive ? watch.workers().filter((each) => each.report.id !== own?.id && isRelated(each)) : [];
+    const others = watch.isCaughtUp
+      ? watch.workers().filter((each) => each.report.id !== own?.id && isRelated(each))
+      : [];
     return own === undefined
       ? others
-      : [{ report: own, reportedMs: this.#channel.clock.now(), isMissing: false }, ...others];
+      : [{ report: own, reportedMs: this.#statusChannel.clock.now(), isMissing: false }, ...others];
   }
 
-  #sample(): void {
-    const { clock } = this.#channel;
+  #sampleActivity(): void {
+    const { clock } = this.#statusChannel;
     if (this.#watch === undefined || clock.elapsedMs() - this.#lastUsedMs > IDLE_TIMEOUT_MS)
       return this.#stopWatching();
-    this.#timer = clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sample());
-    const [atMs, sources] = [clock.now(), sourcesByHandler(this.#workers(this.#watch))];
-    for (const plan of this.#plans()) {
-      const figures = combinedFigures(sources.get(identityKey(identityOf(plan))) ?? []);
+    this.#sampleTimer = clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sampleActivity());
+    const [atMs, sources] = [clock.now(), groupReportsByHandler(this.#listApplicationWorkers(this.#watch))];
+    for (const plan of this.#getHandlerPlans()) {
+      const figures = mergeReportFigures(sources.get(handlerIdentityKey(handlerIdentityOf(plan))) ?? []);
       if (figures === undefined) continue;
-      const recent = (this.#activityPoints.get(plan.name) ?? []).filter((point) => atMs - point.atMs < HISTORY_MS);
-      this.#activityPoints.set(plan.name, [
+      const recent = (this.#activityHistoryByHandler.get(plan.name) ?? []).filter(
+        (point) => atMs - point.atMs < HISTORY_RETENTION_MS,
+      );
+      this.#activityHistoryByHandler.set(plan.name, [
         ...recent,
         { atMs, perSecond: figures.perSecond, latency: figures.latency },
       ]);
@@ -126,8 +134,8 @@ export class AllWorkers {
   }
 
   #stopWatching(): void {
-    this.#timer?.cancel();
+    this.#sampleTimer?.cancel();
     void this.#watch?.close();
-    this.#timer = this.#watch = undefined;
+    this.#sampleTimer = this.#watch = undefined;
   }
 }

@@ -2,10 +2,10 @@
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import type { PulseworkConfig } from '../config.js';
 import {
-  adminTarget,
-  createScalableCommand,
-  keepTopicCommand,
-  registerCommand,
+  adminCommandGroupAndName,
+  createScalableTopicCommand,
+  disableTopicDeletionCommand,
+  registerSubscriptionCommand,
   shellQuote,
 } from '../doctor/admin-commands.js';
 import { neededResources, type ProvisionOptions } from './resources.js';
@@ -23,24 +23,24 @@ export async function provisionCommands(
   options: ProvisionOptions = {},
   transport?: WireTransport,
 ): Promise<readonly string[]> {
-  const { topics, namespaceActions, patternHandlers } = await neededResources(config, options, transport);
+  const { topics, permissionsByNamespace, patternHandlerNames } = await neededResources(config, options, transport);
   const lines = ['# A "create" command fails without harm if its topic or subscription exists.'];
-  for (const handler of patternHandlers)
+  for (const handler of patternHandlerNames)
     lines.push(`# ${JSON.stringify(handler)} subscribes by pattern. Only the topics found on a broker are listed.`);
   for (const { topic, partitions, subscriptions } of topics) {
     if (isScalableTopic(topic)) {
       lines.push(
-        createScalableCommand(topic, partitions),
-        ...[...subscriptions.keys()].map((each) => registerCommand(topic, each)),
+        createScalableTopicCommand(topic, partitions),
+        ...[...subscriptions.keys()].map((each) => registerSubscriptionCommand(topic, each)),
       );
       continue;
     }
     const name = shellQuote(topic);
     const create = partitions === undefined ? 'create' : `create-partitioned-topic --partitions ${partitions}`;
     lines.push(`pulsar-admin topics ${create} ${name}`);
-    if (topic.startsWith('persistent:')) lines.push(keepTopicCommand(topic));
-    for (const [subscription, { position, isReplicated }] of subscriptions) {
-      const flags = `--subscription ${shellQuote(subscription)} --messageId ${position}${isReplicated ? ' --replicated' : ''}`;
+    if (topic.startsWith('persistent:')) lines.push(disableTopicDeletionCommand(topic));
+    for (const [subscription, { startPosition, isReplicated }] of subscriptions) {
+      const flags = `--subscription ${shellQuote(subscription)} --messageId ${startPosition}${isReplicated ? ' --replicated' : ''}`;
       lines.push(`pulsar-admin topics create-subscription ${flags} ${name}`);
     }
   }
@@ -51,7 +51,7 @@ export async function provisionCommands(
     );
   };
   lines.push("# A grant replaces the role's earlier actions on the same topic or namespace.");
-  for (const { topic, actions } of topics) grant(...adminTarget(topic), actions);
-  for (const [namespace, actions] of namespaceActions) grant('namespaces', namespace, actions);
+  for (const { topic, actions } of topics) grant(...adminCommandGroupAndName(topic), actions);
+  for (const [namespace, actions] of permissionsByNamespace) grant('namespaces', namespace, actions);
   return lines;
 }

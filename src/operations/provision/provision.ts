@@ -1,13 +1,13 @@
 // Creates an application's topics, subscriptions and grants through the admin API. It only ever adds.
 import { ConfigurationError, TransportError, toError } from '../../core/base/errors.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
-import { HttpStatusError, topicPath, type HttpWrite } from '../../transports/wire/network/broker-http.js';
+import { HttpStatusError, toTopicUrlPath, type HttpWriteRequest } from '../../transports/wire/network/broker-http.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import type { PulseworkConfig } from '../config.js';
 import { namespaceOf } from '../doctor/topic-uses.js';
 import { neededResources, type NeededTopic, type ProvisionOptions } from './resources.js';
 import { isScalableTopic, withDomain } from '../../core/message/topic-name.js';
-import { registrationPath } from '../../transports/wire/cluster/subscription-registration.js';
+import { subscriptionAdminPath } from '../../transports/wire/cluster/subscription-registration.js';
 import { fetchScalableStats } from '../../transports/wire/cluster/scalable-stats.js';
 
 /** One resource that `provision` created or found. */
@@ -56,18 +56,22 @@ export async function provision(
     throw new ConfigurationError([
       "provisioning needs the admin API; set PULSAR_ADMIN_URL to the cluster's HTTP address",
     ]);
-  const { topics: named, namespaceActions } = await neededResources(config, options, transport);
+  const { topics: named, permissionsByNamespace } = await neededResources(config, options, transport);
   const provisioner = new Provisioner(inspector, onStep);
   for (const namespace of new Set(named.map(({ topic }) => namespaceOf(topic))))
     await provisioner.requireNamespace(namespace);
   const topics: NeededTopic[] = [];
-  for (const needed of named) topics.push({ ...needed, topic: await provisioner.currentName(needed.topic) });
+  for (const needed of named)
+    topics.push({ ...needed, topic: await provisioner.resolveMigratedTopicName(needed.topic) });
   for (const topic of topics)
-    await (isScalableTopic(topic.topic) ? provisioner.createScalable(topic) : provisioner.create(topic));
+    await (isScalableTopic(topic.topic)
+      ? provisioner.createScalableTopic(topic)
+      : provisioner.createClassicTopic(topic));
   const { role } = options;
   if (role !== undefined) {
-    for (const { topic, actions } of topics) await provisioner.grant(role, [...actions], topic, topicPath(topic));
-    for (const [name, actions] of namespaceActions) await provisioner.grant(role, actions, name, `namespaces/${name}`);
+    for (const { topic, actions } of topics) await provisioner.grant(role, [...actions], topic, toTopicUrlPath(topic));
+    for (const [name, actions] of permissionsByNamespace)
+      await provisioner.grant(role, actions, name, `namespaces/${name}`);
   }
   return provisioner.steps;
 }
@@ -85,51 +89,54 @@ class Provisioner {
   /** A missing namespace is not created, because it is usually a wrong name and its policies need a decision. */
   async requireNamespace(namespace: string): Promise<void> {
     await this.#inspector.adminRequest(`namespaces/${namespace}`).catch((error: unknown) => {
-      if (statusOf(error) !== 404) throw provisionError(`read the namespace ${namespace}`, error);
+      if (httpStatusOf(error) !== 404) throw provisionError(`read the namespace ${namespace}`, error);
       const text = `the namespace ${namespace} does not exist; correct its name, or run: pulsar-admin namespaces create ${namespace}`;
       throw new TransportError('TOPIC_NOT_FOUND', text, { retriable: false });
     });
   }
 
   /** The `topic://` name if the topic was migrated. */
-  async currentName(topic: string): Promise<string> {
+  async resolveMigratedTopicName(topic: string): Promise<string> {
     const isScalable =
-      (await this.#inspector.adminRequest(topicPath(withDomain('topic', topic))).catch(() => undefined)) !== undefined;
+      (await this.#inspector.adminRequest(toTopicUrlPath(withDomain('topic', topic))).catch(() => undefined)) !==
+      undefined;
     return isScalable && topic.startsWith('persistent:') ? withDomain('topic', topic) : topic;
   }
 
-  async createScalable({ topic, partitions = 1, subscriptions }: NeededTopic): Promise<void> {
-    const path = topicPath(topic);
+  async createScalableTopic({ topic, partitions = 1, subscriptions }: NeededTopic): Promise<void> {
+    const path = toTopicUrlPath(topic);
     const isNew = (await this.#inspector.segmentsOf(topic)) === undefined;
-    await this.#runStep({ kind: 'topic', target: topic }, () => this.#put(`${path}?numInitialSegments=${partitions}`));
-    for (const [name, { position }] of subscriptions) {
+    await this.#runStep({ kind: 'topic', target: topic }, () =>
+      this.#putIfAbsent(`${path}?numInitialSegments=${partitions}`),
+    );
+    for (const [name, { startPosition }] of subscriptions) {
       await this.#runStep({ kind: 'subscription', target: topic, detail: name }, async () => {
         const known = (await fetchScalableStats(this.#inspector, topic)).subscriptions[name];
         // Registering creates missing cursors at the earliest message.
-        if (known === undefined && position === 'latest' && !isNew)
+        if (known === undefined && startPosition === 'latest' && !isNew)
           return {
             status: 'skipped',
             detail: `"${name}" starts at the latest message; provision again after its first start`,
           };
-        await this.#put(registrationPath(topic, name));
+        await this.#putIfAbsent(subscriptionAdminPath(topic, name));
         return { status: known?.type === 'QUEUE' ? 'exists' : 'created' };
       });
     }
   }
 
-  async create({ topic, partitions, subscriptions }: NeededTopic): Promise<void> {
-    const path = topicPath(topic);
+  async createClassicTopic({ topic, partitions, subscriptions }: NeededTopic): Promise<void> {
+    const path = toTopicUrlPath(topic);
     await this.#runStep({ kind: 'topic', target: topic }, () =>
-      partitions === undefined ? this.#put(path) : this.#put(`${path}/partitions`, String(partitions)),
+      partitions === undefined ? this.#putIfAbsent(path) : this.#putIfAbsent(`${path}/partitions`, String(partitions)),
     );
     if (topic.startsWith('persistent:'))
       await this.#runStep({ kind: 'policy', target: topic, detail: 'keep while inactive' }, () =>
         this.#disableInactiveDeletion(path),
       );
-    for (const [name, { position, isReplicated }] of subscriptions) {
+    for (const [name, { startPosition, isReplicated }] of subscriptions) {
       const resource = `${path}/subscription/${encodeURIComponent(name)}?replicated=${isReplicated}`;
       await this.#runStep({ kind: 'subscription', target: topic, detail: name }, () =>
-        this.#put(resource, INITIAL_POSITION_JSON[position]),
+        this.#putIfAbsent(resource, INITIAL_POSITION_JSON[startPosition]),
       );
     }
   }
@@ -141,7 +148,7 @@ class Provisioner {
       const granted = new Map(Object.entries(permissions)).get(role) ?? [];
       if (actions.every((action) => granted.includes(action))) return { status: 'exists' };
       const json = JSON.stringify([...new Set([...granted, ...actions])]);
-      return this.#write(`${path}/permissions/${encodeURIComponent(role)}`, { method: 'POST', json });
+      return this.#sendAdminWrite(`${path}/permissions/${encodeURIComponent(role)}`, { method: 'POST', json });
     });
   }
 
@@ -152,23 +159,24 @@ class Provisioner {
       const own = (await this.#inspector.adminRequest(resource)) as
         | { readonly deleteWhileInactive: boolean }
         | undefined;
-      if (own === undefined) return await this.#write(resource, { method: 'POST', json: NO_INACTIVE_DELETION_POLICY });
+      if (own === undefined)
+        return await this.#sendAdminWrite(resource, { method: 'POST', json: NO_INACTIVE_DELETION_POLICY });
       if (!own.deleteWhileInactive) return { status: 'exists' };
       return { status: 'skipped', detail: "the topic's own policy deletes it while it is inactive" };
     } catch (error) {
-      if (statusOf(error) !== TOPIC_POLICIES_DISABLED_STATUS) throw error;
+      if (httpStatusOf(error) !== TOPIC_POLICIES_DISABLED_STATUS) throw error;
       return { status: 'skipped', detail: 'topic policies are off; turn off inactive topic deletion on the namespace' };
     }
   }
 
-  #put(path: string, json?: string): Promise<StepResult> {
-    return this.#write(path, { method: 'PUT', json }).catch((error: unknown) => {
-      if (statusOf(error) !== HTTP_CONFLICT) throw error;
+  #putIfAbsent(path: string, json?: string): Promise<StepResult> {
+    return this.#sendAdminWrite(path, { method: 'PUT', json }).catch((error: unknown) => {
+      if (httpStatusOf(error) !== HTTP_CONFLICT) throw error;
       return { status: 'exists' };
     });
   }
 
-  async #write(path: string, write: HttpWrite): Promise<StepResult> {
+  async #sendAdminWrite(path: string, write: HttpWriteRequest): Promise<StepResult> {
     await this.#inspector.adminRequest(path, undefined, write);
     return { status: 'created' };
   }
@@ -186,13 +194,13 @@ class Provisioner {
 
 type StepResult = Pick<ProvisionStep, 'status' | 'detail'>;
 
-function statusOf(error: unknown): number | undefined {
+function httpStatusOf(error: unknown): number | undefined {
   return error instanceof HttpStatusError ? error.status : undefined;
 }
 
 function provisionError(action: string, cause: unknown): TransportError {
   const text = `cannot ${action}: ${toError(cause).message}`;
-  const status = statusOf(cause);
+  const status = httpStatusOf(cause);
   if (status === 401 || status === 403)
     return new TransportError('NOT_ALLOWED', `${text}; provision as an administrator`, { retriable: false, cause });
   if (status !== undefined) return new TransportError('BROKER_ERROR', text, { retriable: status >= 500, cause });

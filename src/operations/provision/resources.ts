@@ -5,12 +5,12 @@ import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
 import type { PulseworkConfig } from '../config.js';
 import {
-  actionsOf,
+  requiredActionsOf,
   patternNamespace,
   sourceTopics,
-  statusTopics,
-  topicUses,
-  workflowOutputs,
+  listStatusTopicUses,
+  listTopicUses,
+  listWorkflowOutputUses,
   type TopicAction,
 } from '../doctor/topic-uses.js';
 
@@ -22,7 +22,7 @@ export interface ProvisionOptions {
 }
 
 export interface NeededSubscription {
-  readonly position: 'earliest' | 'latest';
+  readonly startPosition: 'earliest' | 'latest';
   readonly isReplicated: boolean;
 }
 
@@ -33,12 +33,12 @@ export interface NeededTopic {
   readonly actions: Set<TopicAction>;
 }
 
-export interface Resources {
+export interface NeededResources {
   readonly topics: readonly NeededTopic[];
   /** The permissions that no single topic covers, by namespace. */
-  readonly namespaceActions: ReadonlyMap<string, readonly TopicAction[]>;
+  readonly permissionsByNamespace: ReadonlyMap<string, readonly TopicAction[]>;
   /** The handlers that subscribe by pattern. Their later topics are not known yet. */
-  readonly patternHandlers: readonly string[];
+  readonly patternHandlerNames: readonly string[];
 }
 
 /** The namespace of the transaction coordinators, which clients must look up. */
@@ -49,11 +49,11 @@ export async function neededResources(
   config: PulseworkConfig,
   options: ProvisionOptions,
   transport: WireTransport | undefined,
-): Promise<Resources> {
+): Promise<NeededResources> {
   checkOptions(options);
   const { plans } = planApplication(config);
-  const uses = [...workflowOutputs(config), ...statusTopics(config)];
-  for (const plan of plans) uses.push(...topicUses(plan, await sourceTopics(plan, transport)));
+  const uses = [...listWorkflowOutputUses(config), ...listStatusTopicUses(config)];
+  for (const plan of plans) uses.push(...listTopicUses(plan, await sourceTopics(plan, transport)));
 
   const topics = new Map<string, NeededTopic>();
   for (const use of uses) {
@@ -61,10 +61,10 @@ export async function neededResources(
     const needed = topics.get(topic) ?? { topic, partitions: undefined, subscriptions: new Map(), actions: new Set() };
     topics.set(topic, needed);
     if (use.role === 'source' || use.role === 'output') needed.partitions = options.partitions;
-    for (const action of actionsOf(use)) needed.actions.add(action);
+    for (const action of requiredActionsOf(use)) needed.actions.add(action);
     if (use.subscription === undefined || topic.startsWith('non-persistent:')) continue;
     needed.subscriptions.set(use.subscription, {
-      position: use.spec?.initialPosition ?? 'earliest',
+      startPosition: use.spec?.initialPosition ?? 'earliest',
       isReplicated: use.spec?.replicateSubscriptionState === true,
     });
   }
@@ -74,7 +74,11 @@ export async function neededResources(
     namespaceActions.set(namespace, ['produce', 'consume']);
   if (plans.some(({ transactional }) => transactional)) namespaceActions.set(SYSTEM_NAMESPACE, ['consume']);
   const patternHandlers = plans.filter(({ spec }) => spec.pattern !== undefined).map(({ name }) => name);
-  return { topics: [...topics.values()], namespaceActions, patternHandlers };
+  return {
+    topics: [...topics.values()],
+    permissionsByNamespace: namespaceActions,
+    patternHandlerNames: patternHandlers,
+  };
 }
 
 function checkOptions(options: ProvisionOptions): void {

@@ -3,22 +3,22 @@ import { randomUUID } from 'node:crypto';
 import { ConfigurationError, TransportError, toError } from '../../core/base/errors.js';
 import { hours, seconds } from '../../core/base/options.js';
 import { endsWithin } from '../../core/base/waits.js';
-import type { Command, CommandAction, HandlerIdentity } from '../../runtime/status/report-types.js';
+import type { OperatorCommand, CommandAction, HandlerIdentity } from '../../runtime/status/report-types.js';
 import {
   CONTROL_SUBSCRIPTION,
   CONTROL_TOPIC,
   encodeCommand,
-  identityKey,
+  handlerIdentityKey,
 } from '../../runtime/status/status-messages.js';
-import { withRemedy } from '../../runtime/status/topic-follower.js';
-import type { KnownWorker, StatusChannel, WorkerWatch } from './worker-watch.js';
+import { withProvisioningHint } from '../../runtime/status/topic-follower.js';
+import type { KnownWorker, StatusChannel, WorkerStatusWatcher } from './worker-watch.js';
 
-const READ_TIMEOUT_MS = seconds(30);
+const STATUS_READ_TIMEOUT_MS = seconds(30);
 const CONFIRM_TIMEOUT_MS = seconds(10);
-const MAX_REASON_LENGTH = 500;
-const TRIM_ABOVE_COMMANDS = 100;
+const MAX_PAUSE_REASON_LENGTH = 500;
+const MAX_COMMANDS_BEFORE_TRIM = 100;
 /** Covers wrong clocks, and workers that must still read a resume after a disconnect. */
-const TRIM_MARGIN_MS = hours(24);
+const EXTRA_COMMAND_RETENTION_MS = hours(24);
 
 export interface CommandResult {
   /** The ids of the workers that have carried out the command. */
@@ -29,10 +29,10 @@ export interface CommandResult {
 }
 
 /** Waits until the watch knows the workers and the pauses. @throws TransportError */
-export async function waitUntilCaughtUp(watch: WorkerWatch): Promise<void> {
-  await endsWithin(watch.channel.clock, watch.firstResult, READ_TIMEOUT_MS);
-  if (watch.isLive) return;
-  const text = `the broker did not send the workers' status within ${READ_TIMEOUT_MS / 1_000} s`;
+export async function waitUntilCaughtUp(watch: WorkerStatusWatcher): Promise<void> {
+  await endsWithin(watch.channel.clock, watch.whenCaughtUpOrFailed, STATUS_READ_TIMEOUT_MS);
+  if (watch.isCaughtUp) return;
+  const text = `the broker did not send the workers' status within ${STATUS_READ_TIMEOUT_MS / 1_000} s`;
   throw watch.error ?? new TransportError('CONNECTION_LOST', text, { retriable: true });
 }
 
@@ -42,31 +42,33 @@ export async function waitUntilCaughtUp(watch: WorkerWatch): Promise<void> {
  * @throws ConfigurationError, TransportError
  */
 export async function sendCommand(
-  watch: WorkerWatch,
+  watch: WorkerStatusWatcher,
   request: HandlerIdentity & CommandAction,
   timeoutMs: number = CONFIRM_TIMEOUT_MS,
 ): Promise<CommandResult> {
-  if (request.action === 'pause' && (request.reason?.length ?? 0) > MAX_REASON_LENGTH)
-    throw new ConfigurationError([`the reason of a pause can have at most ${MAX_REASON_LENGTH} characters`]);
+  if (request.action === 'pause' && (request.reason?.length ?? 0) > MAX_PAUSE_REASON_LENGTH)
+    throw new ConfigurationError([`the reason of a pause can have at most ${MAX_PAUSE_REASON_LENGTH} characters`]);
   await waitUntilCaughtUp(watch);
   const { clock } = watch.channel;
-  const command: Command = { ...request, id: randomUUID(), atMs: clock.now() };
-  const commandCount = watch.commandCount;
+  const command: OperatorCommand = { ...request, id: randomUUID(), atMs: clock.now() };
+  const commandCount = watch.readCommandCount;
   await publish(watch.channel, command);
   const deadlineMs = clock.elapsedMs() + timeoutMs;
   // The caller's next look at the watch must show the new state, also if no worker runs.
   const isPending = (): boolean =>
-    watch.commandCount === commandCount ||
-    workersOf(watch, command).some((worker) => !worker.isMissing && unblockedKeyCount(worker, command) === undefined);
+    watch.readCommandCount === commandCount ||
+    workersRunningHandler(watch, command).some(
+      (worker) => !worker.isMissing && unblockedKeyCount(worker, command) === undefined,
+    );
   while (isPending() && clock.elapsedMs() < deadlineMs)
-    await endsWithin(clock, watch.nextMessage(), deadlineMs - clock.elapsedMs());
-  const result = resultOf(workersOf(watch, command), command);
+    await endsWithin(clock, watch.waitForNextMessage(), deadlineMs - clock.elapsedMs());
+  const result = summarizeConfirmations(workersRunningHandler(watch, command), command);
   // The command has succeeded, and the next one trims again.
-  if (watch.commandCount > TRIM_ABOVE_COMMANDS) await trimHistory(watch).catch(() => undefined);
+  if (watch.readCommandCount > MAX_COMMANDS_BEFORE_TRIM) await trimControlTopic(watch).catch(() => undefined);
   return result;
 }
 
-async function publish({ transport, fullName }: StatusChannel, command: Command): Promise<void> {
+async function publish({ transport, fullName }: StatusChannel, command: OperatorCommand): Promise<void> {
   try {
     const publisher = await transport.publisher(fullName(CONTROL_TOPIC), { initialSubscription: CONTROL_SUBSCRIPTION });
     try {
@@ -75,23 +77,23 @@ async function publish({ transport, fullName }: StatusChannel, command: Command)
       await publisher.close().catch(() => undefined);
     }
   } catch (error) {
-    throw withRemedy(toError(error));
+    throw withProvisioningHint(toError(error));
   }
 }
 
-function workersOf(watch: WorkerWatch, { handler, subscription }: HandlerIdentity): KnownWorker[] {
-  const wanted = identityKey({ handler, subscription });
+function workersRunningHandler(watch: WorkerStatusWatcher, { handler, subscription }: HandlerIdentity): KnownWorker[] {
+  const wanted = handlerIdentityKey({ handler, subscription });
   const runsHandler = ({ report }: KnownWorker): boolean =>
-    report.handlers.some((each) => each.handler === handler && identityKey(each) === wanted);
+    report.handlers.some((each) => each.handler === handler && handlerIdentityKey(each) === wanted);
   return watch.workers().filter(runsHandler);
 }
 
 /** Undefined unless the worker has confirmed the command. */
-function unblockedKeyCount({ report }: KnownWorker, { id }: Command): number | undefined {
+function unblockedKeyCount({ report }: KnownWorker, { id }: OperatorCommand): number | undefined {
   return report.confirmations.find(({ commandId }) => commandId === id)?.unblocked;
 }
 
-function resultOf(workers: readonly KnownWorker[], command: Command): CommandResult {
+function summarizeConfirmations(workers: readonly KnownWorker[], command: OperatorCommand): CommandResult {
   const confirmed = workers.filter((worker) => unblockedKeyCount(worker, command) !== undefined);
   return {
     confirmed: confirmed.map(({ report }) => report.id),
@@ -106,7 +108,7 @@ function resultOf(workers: readonly KnownWorker[], command: Command): CommandRes
 }
 
 /** Lets the broker delete the commands that precede every current pause. */
-async function trimHistory({ channel, pauses }: WorkerWatch): Promise<void> {
+async function trimControlTopic({ channel, pauses }: WorkerStatusWatcher): Promise<void> {
   const { transport, clock, fullName } = channel;
   const oldestMs = Math.min(clock.now(), ...pauses.list().map(({ atMs }) => atMs));
   const subscription = await transport.subscribe({
@@ -118,7 +120,7 @@ async function trimHistory({ channel, pauses }: WorkerWatch): Promise<void> {
     prefetch: 0,
   });
   try {
-    await subscription.seek(new Date(Math.max(0, oldestMs - TRIM_MARGIN_MS)));
+    await subscription.seek(new Date(Math.max(0, oldestMs - EXTRA_COMMAND_RETENTION_MS)));
   } finally {
     await subscription.close();
   }

@@ -17,7 +17,7 @@ import {
 } from '../../runtime/status/status-messages.js';
 import { TopicFollower } from '../../runtime/status/topic-follower.js';
 
-const MISSING_AFTER_MS = 4 * REPORT_INTERVAL_MS;
+const WORKER_MISSING_AFTER_MS = 4 * REPORT_INTERVAL_MS;
 /** How long a silent worker stays listed, and thus how much history a new watch reads. */
 const FORGET_WORKER_AFTER_MS = minutes(5);
 const MAX_WORKERS = 2_000;
@@ -41,26 +41,26 @@ interface LatestReport {
   report?: WorkerReport | undefined;
 }
 
-export class WorkerWatch {
+export class WorkerStatusWatcher {
   readonly channel: StatusChannel;
   readonly pauses: PauseState = new PauseState();
   /** The number of commands that this watch has read. */
-  commandCount = 0;
+  readCommandCount = 0;
   /** Resolves when both topics have been read to their end, or one has failed. */
-  readonly firstResult: Promise<unknown>;
+  readonly whenCaughtUpOrFailed: Promise<unknown>;
   readonly #followers: readonly TopicFollower[];
-  readonly #reports: Map<string, LatestReport> = new Map();
-  #nextChange: Deferred | undefined;
+  readonly #latestReportByWorker: Map<string, LatestReport> = new Map();
+  #nextMessageDeferred: Deferred | undefined;
 
   constructor(channel: StatusChannel) {
     const { transport, clock, fullName } = channel;
     const follow = (name: string, start: () => 'earliest' | Date, record: WorkerWatchListener): TopicFollower =>
       new TopicFollower({
-        ...{ transport, clock, topic: fullName(name), start },
+        ...{ transport, clock, topic: fullName(name), getStartPosition: start },
         onMessage: (message, isLive) => {
           record(message, isLive);
-          this.#nextChange?.resolve();
-          this.#nextChange = undefined;
+          this.#nextMessageDeferred?.resolve();
+          this.#nextMessageDeferred = undefined;
         },
       });
     const historyStart = (): Date => new Date(Math.max(0, clock.now() - FORGET_WORKER_AFTER_MS));
@@ -69,11 +69,11 @@ export class WorkerWatch {
       follow(STATUS_TOPIC, historyStart, this.#recordReport.bind(this)),
       follow(CONTROL_TOPIC, () => 'earliest', this.#recordCommand.bind(this)),
     ];
-    this.firstResult = Promise.all(this.#followers.map(({ firstResult }) => firstResult));
+    this.whenCaughtUpOrFailed = Promise.all(this.#followers.map(({ firstCatchUpOrFailure }) => firstCatchUpOrFailure));
   }
 
-  get isLive(): boolean {
-    return this.#followers.every(({ isLive }) => isLive);
+  get isCaughtUp(): boolean {
+    return this.#followers.every(({ isCaughtUp }) => isCaughtUp);
   }
 
   get error(): Error | undefined {
@@ -81,21 +81,21 @@ export class WorkerWatch {
   }
 
   /** Resolves after the next report or command. */
-  nextMessage(): Promise<void> {
-    return (this.#nextChange ??= deferred()).promise;
+  waitForNextMessage(): Promise<void> {
+    return (this.#nextMessageDeferred ??= deferred()).promise;
   }
 
   /** Sorted by id. Leaves out the workers that have shut down gracefully. */
   workers(): KnownWorker[] {
     const nowMs = this.channel.clock.now();
     const workers: KnownWorker[] = [];
-    for (const [id, latest] of this.#reports) {
+    for (const [id, latest] of this.#latestReportByWorker) {
       const { reportedMs } = latest;
       const report = (latest.report ??= decodeReport(latest.payload));
       latest.payload = null;
       if (report?.id !== id || report.state === 'stopped' || nowMs - reportedMs > FORGET_WORKER_AFTER_MS)
-        this.#reports.delete(id);
-      else workers.push({ report, reportedMs, isMissing: nowMs - reportedMs > MISSING_AFTER_MS });
+        this.#latestReportByWorker.delete(id);
+      else workers.push({ report, reportedMs, isMissing: nowMs - reportedMs > WORKER_MISSING_AFTER_MS });
     }
     return workers.sort((a, b) => (a.report.id < b.report.id ? -1 : 1));
   }
@@ -108,14 +108,14 @@ export class WorkerWatch {
     if (typeof key !== 'string' || (payload?.length ?? 0) > MAX_MESSAGE_BYTES) return;
     // The time of arrival does not depend on the worker's clock.
     const reportedMs = Math.min(this.channel.clock.now(), isLive ? Infinity : publishTimeMs);
-    this.#reports.delete(key);
-    this.#reports.set(key, { reportedMs, payload });
-    evictOldest(this.#reports, MAX_WORKERS);
+    this.#latestReportByWorker.delete(key);
+    this.#latestReportByWorker.set(key, { reportedMs, payload });
+    evictOldest(this.#latestReportByWorker, MAX_WORKERS);
   }
 
   #recordCommand({ payload }: ReceivedMessage): void {
     const command = decodeCommand(payload);
-    this.commandCount += 1;
+    this.readCommandCount += 1;
     if (command !== undefined) this.pauses.apply(command);
   }
 }

@@ -2,12 +2,12 @@
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
-import { notFound, wrongStateError } from '../../workflow/define/workflow-errors.js';
+import { workflowNotFoundError, wrongStateError } from '../../workflow/define/workflow-errors.js';
 import type { WorkflowClient } from '../../workflow/workflow-client.js';
 import type { HandleOf } from '../../workflow/workflow-handle.js';
-import { jsonProblem } from '../json-input.js';
+import { describeJsonSyntaxError } from '../json-input.js';
 
-export type Handle = HandleOf<string>;
+export type UntypedWorkflowHandle = HandleOf<string>;
 
 export type WorkflowAction =
   | {
@@ -34,7 +34,7 @@ export interface WorkflowTarget extends WorkflowKey {
 
 export interface ActionResult {
   /** After a fork, the new workflow. */
-  readonly handle: Handle;
+  readonly handle: UntypedWorkflowHandle;
   /** Such as `retried` or `cancellation requested`. */
   readonly outcome: string;
 }
@@ -51,7 +51,7 @@ export async function performAction(
 ): Promise<ActionResult> {
   if (action.kind === 'start') return start(client, target, action);
   const handle = client.handle(target.name, target.id);
-  const record = await recordOf(handle);
+  const record = await requireWorkflowRecord(handle);
   checkActionApplies(record, target, action);
   await confirm?.(record);
   const done = (outcome: string) => (): ActionResult => ({ handle, outcome });
@@ -102,9 +102,9 @@ function checkActionApplies(
 }
 
 /** @throws WorkflowError WORKFLOW_NOT_FOUND */
-export async function recordOf(handle: Handle): Promise<WorkflowRecord> {
+export async function requireWorkflowRecord(handle: UntypedWorkflowHandle): Promise<WorkflowRecord> {
   const record = await handle.describe();
-  if (record === undefined) throw notFound({ name: handle.name, id: handle.id });
+  if (record === undefined) throw workflowNotFoundError({ name: handle.name, id: handle.id });
   return record;
 }
 
@@ -114,8 +114,8 @@ export function canRetry(status: WorkflowStatus): boolean {
 }
 
 /** Accepts the stored form, so that a Date or bigint can be given too. @throws SyntaxError with the position */
-export function parseValue(json: string): unknown {
-  const problem = jsonProblem(json);
+export function parseWorkflowValue(json: string): unknown {
+  const problem = describeJsonSyntaxError(json);
   if (problem !== undefined) throw new SyntaxError(problem);
   return fromStoredValue(JSON.parse(json));
 }

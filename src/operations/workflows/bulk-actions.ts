@@ -10,10 +10,10 @@ import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.j
 export const BULK_ACTIONS = ['retry', 'cancel'] as const;
 export type BulkAction = (typeof BULK_ACTIONS)[number];
 
-export const MAX_SELECTED = 1_000;
+export const MAX_SELECTED_WORKFLOWS = 1_000;
 /** Records include their inputs, so few are read at a time. */
 const PAGE_SIZE = 100;
-const MAX_DETAIL_LENGTH = 200;
+const MAX_ERROR_DETAIL_LENGTH = 200;
 
 export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs'> {
   /** The redacted start of its error. */
@@ -22,7 +22,7 @@ export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | '
 
 export interface WorkflowSelection {
   readonly workflows: readonly SelectedWorkflow[];
-  /** Whether more than `MAX_SELECTED` workflows match. */
+  /** Whether more than `MAX_SELECTED_WORKFLOWS` workflows match. */
   readonly hasMore: boolean;
 }
 
@@ -39,27 +39,28 @@ export async function selectWorkflows(
   filter: Omit<WorkflowSearch, 'after' | 'limit'>,
 ): Promise<WorkflowSelection> {
   const found = new Map<string, SelectedWorkflow & Pick<WorkflowRecord, 'parent'>>();
-  for (const status of statusesFor(action, filter.status))
-    for (let after: WorkflowRecord | undefined, hasMore = true; hasMore && found.size <= MAX_SELECTED;) {
+  for (const status of eligibleStatusesFor(action, filter.status))
+    for (let after: WorkflowRecord | undefined, hasMore = true; hasMore && found.size <= MAX_SELECTED_WORKFLOWS;) {
       const page = await operations.search({ ...filter, status, after, limit: PAGE_SIZE });
       for (const { name, id, createdMs, error, parent } of page.records) {
-        const detail = error && redactText(error.message, operations.redact(name)).slice(0, MAX_DETAIL_LENGTH);
+        const detail =
+          error && redactText(error.message, operations.redactRuleFor(name)).slice(0, MAX_ERROR_DETAIL_LENGTH);
         found.set(workflowKeyString({ name, id }), { name, id, status, createdMs, detail, parent });
       }
       [after, hasMore] = [page.records.at(-1), page.hasMore];
     }
-  const selected = new Map([...found].slice(0, MAX_SELECTED));
+  const selected = new Map([...found].slice(0, MAX_SELECTED_WORKFLOWS));
   // The retry of a parent runs its ended children again.
   const isRetriedByParent = ({ status, parent }: Pick<WorkflowRecord, 'status' | 'parent'>): boolean =>
     hasEnded(status) && parent !== undefined && hasEnded(selected.get(workflowKeyString(parent))?.status ?? 'running');
   const workflows = [...selected.values()]
     .filter((each) => !isRetriedByParent(each))
     .map(({ parent, ...each }) => each);
-  return { workflows, hasMore: found.size > MAX_SELECTED };
+  return { workflows, hasMore: found.size > MAX_SELECTED_WORKFLOWS };
 }
 
 /** Somebody chose to end a cancelled or terminated workflow, so it is retried only if its status is asked for. */
-function statusesFor(action: BulkAction, wanted: WorkflowStatus | undefined): readonly WorkflowStatus[] {
+function eligibleStatusesFor(action: BulkAction, wanted: WorkflowStatus | undefined): readonly WorkflowStatus[] {
   const applies = action === 'retry' ? canRetry : (status: WorkflowStatus): boolean => !hasEnded(status);
   const candidates = action === 'retry' ? (['stuck', 'failed'] as const) : WORKFLOW_STATUSES;
   return (wanted === undefined ? candidates : [wanted]).filter(applies);
@@ -69,7 +70,7 @@ function statusesFor(action: BulkAction, wanted: WorkflowStatus | undefined): re
  * @param onProgress receives the number of workflows that are done, and may throw to stop.
  * @throws the errors of the store or the broker.
  */
-export async function performOnAll(
+export async function performBulkAction(
   operations: WorkflowOperations,
   action: BulkAction,
   targets: readonly WorkflowTarget[],
@@ -80,7 +81,7 @@ export async function performOnAll(
     // A cancellation applies whether the workflow is running, blocked or stuck by now.
     const target = { name, id, createdMs, status: action === 'retry' ? status : undefined };
     try {
-      await performAction(operations.client(name), target, { kind: action });
+      await performAction(operations.clientFor(name), target, { kind: action });
     } catch (error) {
       if (!(error instanceof PulseworkError && ['ILLEGAL_STATE', 'WORKFLOW_NOT_FOUND'].includes(error.code)))
         throw error;

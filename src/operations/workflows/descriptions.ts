@@ -1,15 +1,15 @@
 // One-line descriptions of workflows and schedules, for lists.
-import { durationText } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/duration-text.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeWait } from '../../workflow/replay/command.js';
 import type { ScheduleOptions } from '../../workflow/schedules/schedule-options.js';
 
 /** The workflow's error, or its first wait. */
-export function stateText({ error, waits: [wait] }: WorkflowRecord): string | undefined {
+export function describeErrorOrWait({ error, waits: [wait] }: WorkflowRecord): string | undefined {
   if (error !== undefined || wait === undefined) return error?.message;
   return `waits for ${describeWait(wait)}`;
 }
 
-export function timingText({ cron, timeZone = 'UTC', everyMs = 0 }: ScheduleOptions): string {
-  return cron === undefined ? `every ${durationText(everyMs)}` : `${cron} (${timeZone})`;
+export function describeScheduleTiming({ cron, timeZone = 'UTC', everyMs = 0 }: ScheduleOptions): string {
+  return cron === undefined ? `every ${formatDuration(everyMs)}` : `${cron} (${timeZone})`;
 }

@@ -51,10 +51,10 @@ export interface Span {
   heartbeat?: StepHeartbeat | undefined;
 }
 
-type CommandProgress = Exclude<Extract<JournalEntry, { at: number }>, CommandEntry>;
+type CommandProgressEntry = Exclude<Extract<JournalEntry, { at: number }>, CommandEntry>;
 
 /** Returns the spans in journal order, so a span keeps its index for the whole run. */
-export function workflowSpans({ record, journal }: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Span[] {
+export function buildWorkflowSpans({ record, journal }: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Span[] {
   const builder = new SpanBuilder(record);
   for (const entry of journal) builder.add(entry);
   return builder.finish();
@@ -64,9 +64,9 @@ class SpanBuilder {
   readonly #record: WorkflowRecord;
   readonly #spans: Span[] = [];
   /** By command number or update id. */
-  readonly #byKey: Map<number | string, Span> = new Map();
+  readonly #spanByCommandOrUpdateId: Map<number | string, Span> = new Map();
   /** When the workflow code next ran after each span began. */
-  readonly #nextTurnMs: number[] = [];
+  readonly #resumedAtMsBySpanIndex: number[] = [];
 
   constructor(record: WorkflowRecord) {
     this.#record = record;
@@ -74,12 +74,12 @@ class SpanBuilder {
 
   add(entry: JournalEntry): void {
     if (['completed', 'failed', 'cancelled', 'ended'].includes(entry.kind))
-      while (this.#nextTurnMs.length < this.#spans.length) this.#nextTurnMs.push(entry.atMs);
+      while (this.#resumedAtMsBySpanIndex.length < this.#spans.length) this.#resumedAtMsBySpanIndex.push(entry.atMs);
     if (entry.kind === 'command') this.#addCommand(entry);
     else if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined) this.#addEvent('timed out', entry.atMs);
     else if (entry.kind === 'cancelled' || entry.kind === 'resumed') this.#addEvent(entry.kind, entry.atMs);
     else if (entry.kind !== 'ended') {
-      const span = this.#byKey.get(entry.at);
+      const span = this.#spanByCommandOrUpdateId.get(entry.at);
       if (span !== undefined) applyEntryToSpan(span, entry);
     }
   }
@@ -87,7 +87,7 @@ class SpanBuilder {
   finish(): readonly Span[] {
     const { status, waits, endedMs } = this.#record;
     for (const { heartbeat } of waits) {
-      const span = heartbeat && this.#byKey.get(heartbeat.at);
+      const span = heartbeat && this.#spanByCommandOrUpdateId.get(heartbeat.at);
       if (span !== undefined) span.heartbeat = heartbeat;
     }
     // The losers of a race have no closing entry. They are recognized by their absence from the record's waits.
@@ -98,10 +98,10 @@ class SpanBuilder {
       if (span.endMs !== undefined) continue;
       const kind = span.kind === 'condition' ? 'signal' : span.kind;
       const wait = [...unmatched].find(({ command, name }) => command === kind && name === span.name);
-      const turnMs = this.#nextTurnMs[index];
-      if (hasEnded(status)) abandon(span, span.state === 'running' ? endedMs : turnMs);
+      const turnMs = this.#resumedAtMsBySpanIndex[index];
+      if (hasEnded(status)) markSpanAbandoned(span, span.state === 'running' ? endedMs : turnMs);
       else if (wait !== undefined) unmatched.delete(wait);
-      else if (listsAllWaits && turnMs !== undefined && span.kind !== 'update') abandon(span, turnMs);
+      else if (listsAllWaits && turnMs !== undefined && span.kind !== 'update') markSpanAbandoned(span, turnMs);
     }
     return this.#spans;
   }
@@ -113,7 +113,7 @@ class SpanBuilder {
     const kind = awaits === 'condition' ? awaits : command;
     const state = kind === 'child' ? 'running' : 'waiting';
     if (kind === 'patched') this.#addEvent(name, atMs, { kind });
-    else this.#open(at, { kind, name, at, childId: child, startMs: atMs, dueMs, state, attempts: [] });
+    else this.#openSpan(at, { kind, name, at, childId: child, startMs: atMs, dueMs, state, attempts: [] });
   }
 
   #addNote(note: JournalNote, atMs: number): void {
@@ -133,20 +133,20 @@ class SpanBuilder {
         return this.#addEvent(`scope ${note.name} ${note.outcome}`, atMs);
       case 'update': {
         const { id, name, value: input } = note;
-        return this.#open(id, { kind: 'update', name, input, startMs: atMs, state: 'running', attempts: [] });
+        return this.#openSpan(id, { kind: 'update', name, input, startMs: atMs, state: 'running', attempts: [] });
       }
       case 'answers':
         for (const { id, name, value, error } of note.isCarried ? [] : note.answers) {
           const end = { kind: 'update', state: error ? 'failed' : 'completed', endMs: atMs, value, error } as const;
-          const span = this.#byKey.get(id);
+          const span = this.#spanByCommandOrUpdateId.get(id);
           if (span === undefined) this.#addEvent(name, atMs, end);
           else Object.assign(span, end);
         }
     }
   }
 
-  #open(key: number | string, span: Span): void {
-    this.#byKey.set(key, span);
+  #openSpan(key: number | string, span: Span): void {
+    this.#spanByCommandOrUpdateId.set(key, span);
     this.#spans.push(span);
   }
 
@@ -155,7 +155,7 @@ class SpanBuilder {
   }
 }
 
-function applyEntryToSpan(span: Span, entry: CommandProgress): void {
+function applyEntryToSpan(span: Span, entry: CommandProgressEntry): void {
   const { atMs } = entry;
   const set = (fields: Partial<Span>): void => void Object.assign(span, fields);
   switch (entry.kind) {
@@ -185,7 +185,7 @@ function endAttempt({ attempts }: Span, state: SpanAttempt['state'], endMs: numb
   if (last?.state === 'running') Object.assign(last, { state, endMs, error });
 }
 
-function abandon(span: Span, atMs: number = span.startMs): void {
+function markSpanAbandoned(span: Span, atMs: number = span.startMs): void {
   const last = span.attempts.at(-1);
   span.state = 'abandoned';
   span.endMs = Math.max(atMs, last?.endMs ?? last?.startMs ?? atMs);

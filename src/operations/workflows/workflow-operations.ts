@@ -3,9 +3,13 @@ import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import { notRegistered } from '../../workflow/define/workflow-errors.js';
+import { notRegisteredError } from '../../workflow/define/workflow-errors.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
-import { clientsOf, type RuntimeClientRegistration, type WorkflowClient } from '../../workflow/workflow-client.js';
+import {
+  registeredClientsOf,
+  type RuntimeClientRegistration,
+  type WorkflowClient,
+} from '../../workflow/workflow-client.js';
 
 export interface WorkflowSearch extends Pick<WorkflowFilter, 'name' | 'status' | 'attributes' | 'after' | 'limit'> {
   /** A whole id. */
@@ -20,7 +24,7 @@ export interface WorkflowPage {
 }
 
 /** The workflows of one name and status that need an operator. */
-export interface WorkflowAttention {
+export interface ProblemWorkflowGroup {
   readonly workflow: string;
   readonly status: WorkflowStatus;
   readonly count: number;
@@ -33,9 +37,9 @@ export interface WorkflowAttention {
 }
 
 /** Counting reads whole records, including their inputs. */
-const MAX_COUNTED = 20;
+const MAX_COUNTED_WORKFLOWS = 20;
 /** Leaves room in a page for the records of schedules and limits. */
-const PAGE_HEADROOM_RECORDS = 10;
+const EXTRA_RECORDS_PER_PAGE = 10;
 
 /** Covers only registered names, which leaves out internal records and the workflows of other services. */
 export class WorkflowOperations {
@@ -49,48 +53,48 @@ export class WorkflowOperations {
   }
 
   /** Grows when workflows start after the runtime. */
-  get names(): readonly string[] {
-    return [...new Set(clientsOf(this.#runtime).flatMap(({ host }) => host.names))].toSorted();
+  get workflowNames(): readonly string[] {
+    return [...new Set(registeredClientsOf(this.#runtime).flatMap(({ host }) => host.names))].toSorted();
   }
 
   /** @throws WorkflowError WORKFLOW_NOT_FOUND if the name is not registered */
-  client(name: string): WorkflowClient {
+  clientFor(name: string): WorkflowClient {
     return this.#registrationOf(name).client;
   }
 
-  redact(name: string): Redact | undefined {
+  redactRuleFor(name: string): Redact | undefined {
     return this.#registrationOf(name).host.redact ?? this.#redact;
   }
 
   /** The declared signals, or undefined if any name is accepted. */
-  signals(name: string): readonly string[] | undefined {
+  signalNamesOf(name: string): readonly string[] | undefined {
     const signals = this.#registrationOf(name).host.versions(name)[0]?.options.signals;
     return signals && Object.keys(signals);
   }
 
   async search({ id, limit, ...filter }: WorkflowSearch): Promise<WorkflowPage> {
-    const names = filter.name === undefined ? this.names : [filter.name];
+    const names = filter.name === undefined ? this.workflowNames : [filter.name];
     const order = names.every((name) => this.#registrationOf(name).host.capabilities.listsNewestFirst)
       ? 'newest'
       : 'oldest';
     if (id !== undefined) {
-      const records = (await Promise.all(names.map((name) => this.#lookUp(name, id, filter)))).flat();
-      return { records: sorted(records, order), hasMore: false, order };
+      const records = (await Promise.all(names.map((name) => this.#findById(name, id, filter)))).flat();
+      return { records: sortByCreationTime(records, order), hasMore: false, order };
     }
     const request = { ...filter, order, limit: limit + 1 } as const;
     const found = (await this.#listInSingleQuery(names, request)) ?? (await this.#listByName(names, request));
     return { records: found.slice(0, limit), hasMore: found.length > limit, order };
   }
 
-  async attention(): Promise<readonly WorkflowAttention[]> {
-    const groups: WorkflowAttention[] = [];
+  async listProblemGroups(): Promise<readonly ProblemWorkflowGroup[]> {
+    const groups: ProblemWorkflowGroup[] = [];
     for (const status of ['stuck', 'blocked', 'failed'] as const) {
-      const all = await this.search({ status, limit: MAX_COUNTED });
-      for (const name of this.names) {
-        const page = all.hasMore ? await this.search({ name, status, limit: MAX_COUNTED }) : all;
+      const all = await this.search({ status, limit: MAX_COUNTED_WORKFLOWS });
+      for (const name of this.workflowNames) {
+        const page = all.hasMore ? await this.search({ name, status, limit: MAX_COUNTED_WORKFLOWS }) : all;
         const records = page.records.filter((record) => record.name === name);
         if (records[0] === undefined) continue;
-        const reason = records[0].error && redactText(records[0].error.message, this.redact(name));
+        const reason = records[0].error && redactText(records[0].error.message, this.redactRuleFor(name));
         const lastMs = Math.max(...records.map(({ endedMs, runStartedMs }) => endedMs ?? runStartedMs));
         groups.push({ workflow: name, status, count: records.length, isCapped: page.hasMore, reason, lastMs });
       }
@@ -98,9 +102,9 @@ export class WorkflowOperations {
     return groups;
   }
 
-  async schedules(): Promise<readonly ScheduleDescription[]> {
+  async listSchedules(): Promise<readonly ScheduleDescription[]> {
     const lists: (readonly ScheduleDescription[])[] = [];
-    for (const name of this.names) lists.push(await this.client(name).schedules.list(name));
+    for (const name of this.workflowNames) lists.push(await this.clientFor(name).schedules.list(name));
     return lists.flat();
   }
 
@@ -108,7 +112,7 @@ export class WorkflowOperations {
   async #listInSingleQuery(names: readonly string[], filter: WorkflowFilter): Promise<WorkflowRecord[] | undefined> {
     const [host, other] = new Set(names.map((name) => this.#registrationOf(name).host));
     if (host === undefined || other !== undefined || names.length === 1) return undefined;
-    const limit = filter.limit + PAGE_HEADROOM_RECORDS;
+    const limit = filter.limit + EXTRA_RECORDS_PER_PAGE;
     const records = await host.storeOnce('listing workflows', (store) => store.list({ ...filter, limit }));
     const own = records.filter(({ name }) => names.includes(name));
     return records.length < limit || own.length >= filter.limit ? own : undefined;
@@ -121,14 +125,14 @@ export class WorkflowOperations {
     for (const name of order === 'newest' ? names.toReversed() : names) {
       const edgeMs = found[limit - 1]?.createdMs;
       const range = order === 'newest' ? { createdFromMs: edgeMs } : { createdBeforeMs: edgeMs };
-      const records = await this.client(name).list({ ...filter, ...range, name });
-      found = sorted([...found, ...records], order).slice(0, limit);
+      const records = await this.clientFor(name).list({ ...filter, ...range, name });
+      found = sortByCreationTime([...found, ...records], order).slice(0, limit);
     }
     return found;
   }
 
-  async #lookUp(name: string, id: string, filter: Partial<WorkflowSearch>): Promise<readonly WorkflowRecord[]> {
-    const record = await this.client(name).describe(name, id);
+  async #findById(name: string, id: string, filter: Partial<WorkflowSearch>): Promise<readonly WorkflowRecord[]> {
+    const record = await this.clientFor(name).describe(name, id);
     if (record === undefined) return [];
     const { status = record.status, attributes = {} } = filter;
     const hasAttributes = Object.entries(attributes).every(([key, value]) => record.attributes[key] === value);
@@ -137,13 +141,13 @@ export class WorkflowOperations {
 
   /** If a worker and a client both have the name, prefers the one with redaction rules. */
   #registrationOf(name: string): RuntimeClientRegistration {
-    const candidates = clientsOf(this.#runtime).filter(({ host }) => host.names.includes(name));
+    const candidates = registeredClientsOf(this.#runtime).filter(({ host }) => host.names.includes(name));
     const attached = candidates.find(({ host }) => host.redact !== undefined) ?? candidates[0];
-    if (attached === undefined) throw notRegistered(name, this.names);
+    if (attached === undefined) throw notRegisteredError(name, this.workflowNames);
     return attached;
   }
 }
 
-function sorted(records: readonly WorkflowRecord[], order: WorkflowFilter['order']): WorkflowRecord[] {
+function sortByCreationTime(records: readonly WorkflowRecord[], order: WorkflowFilter['order']): WorkflowRecord[] {
   return records.toSorted((a, b) => (order === 'newest' ? b.createdMs - a.createdMs : a.createdMs - b.createdMs));
 }

@@ -3,14 +3,14 @@ import type { ConsumerOptions } from '../../core/message/consumer-options.js';
 import type { ProducerOptions } from '../../core/message/producer-options.js';
 import type { Transport } from '../../ports/transport.js';
 
-export type OptionSupport = Pick<Transport, 'name' | 'unsupportedOptions'>;
+export type TransportOptionSupport = Pick<Transport, 'name' | 'unsupportedOptions'>;
 
 /** Every transport accepts these. */
 const ALWAYS_SUPPORTED_OPTIONS: readonly string[] = ['producerName', 'consumerName', 'chunking'];
 
 /** One sentence for each option that the transport cannot apply. */
-export function unsupportedOptions(
-  transport: OptionSupport,
+export function describeUnsupportedOptions(
+  transport: TransportOptionSupport,
   options: ProducerOptions & ConsumerOptions = {},
 ): readonly string[] {
   if (transport.unsupportedOptions !== undefined) return transport.unsupportedOptions(options);

@@ -6,11 +6,11 @@ export interface Deadline {
   remove(): void;
 }
 
-export class Deadlines {
+export class FixedDurationTimeouts {
   readonly #clock: Clock;
   readonly #durationMs: number;
   /** The head of a circular list in expiry order. A list is cheaper than a Set, and every publish adds a deadline. */
-  readonly #head = new PendingDeadline(Infinity, () => undefined);
+  readonly #listSentinel = new PendingDeadline(Infinity, () => undefined);
   #timer: Timer | undefined;
 
   constructor(clock: Clock, durationMs: number) {
@@ -21,7 +21,7 @@ export class Deadlines {
   /** Calls `onExpired` once, `durationMs` from now, unless it is removed before. */
   add(onExpired: () => void): Deadline {
     const deadline = new PendingDeadline(this.#clock.elapsedMs() + this.#durationMs, onExpired);
-    deadline.insertBefore(this.#head);
+    deadline.insertBefore(this.#listSentinel);
     if (this.#timer === undefined) this.#setTimer(this.#durationMs);
     return deadline;
   }
@@ -47,14 +47,18 @@ export class Deadlines {
     this.#timer = undefined;
     const nowMs = this.#clock.elapsedMs();
     const expired = this.#takeDue(nowMs);
-    const { next } = this.#head;
-    if (next !== this.#head) this.#setTimer(next.dueMs - nowMs);
+    const { next } = this.#listSentinel;
+    if (next !== this.#listSentinel) this.#setTimer(next.dueMs - nowMs);
     for (const deadline of expired) deadline.onExpired();
   }
 
   #takeDue(nowMs: number): PendingDeadline[] {
     const due: PendingDeadline[] = [];
-    for (let first = this.#head.next; first !== this.#head && first.dueMs <= nowMs; first = this.#head.next) {
+    for (
+      let first = this.#listSentinel.next;
+      first !== this.#listSentinel && first.dueMs <= nowMs;
+      first = this.#listSentinel.next
+    ) {
       first.remove();
       due.push(first);
     }

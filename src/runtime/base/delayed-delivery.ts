@@ -7,7 +7,7 @@ import { supportsIndividualRedelivery, type SubscriptionType } from '../../core/
 import type { Capability } from '../../ports/transport.js';
 
 /** Brokers delay on Shared and Key_Shared only (Y-02). */
-export function delaysInClient(
+export function shouldDelayInClient(
   choice: DelayedDelivery,
   type: SubscriptionType,
   capabilities: ReadonlySet<Capability>,
@@ -27,7 +27,7 @@ export function brokerDeliverAtMsOf({ deliverAtMs, id }: ReceivedMessage, type: 
 }
 
 /** The message as it is published over a transport that cannot set the time by itself. */
-export function withDeliverAt(message: EncodedMessage, capabilities: ReadonlySet<Capability>): EncodedMessage {
+export function withDeliverAtProperty(message: EncodedMessage, capabilities: ReadonlySet<Capability>): EncodedMessage {
   if (message.deliverAtMs === undefined || capabilities.has('delayed-delivery')) return message;
   const properties = copyProperties(message.properties);
   properties[DELIVER_AT_PROPERTY] = String(message.deliverAtMs);

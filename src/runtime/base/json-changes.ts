@@ -14,9 +14,9 @@ export function findLossyConversions(value: unknown): LossyJsonConversion[] | un
   if (typeof value === 'number')
     return Number.isFinite(value)
       ? undefined
-      : lossyConversion(`is ${value}, which JSON stores as null; send null or a string`);
+      : singleLossyConversion(`is ${value}, which JSON stores as null; send null or a string`);
   if (typeof value !== 'object' || value === null) return undefined;
-  const own = conversionOfValue(value);
+  const own = findOwnLossyConversion(value);
   if (own !== undefined) return own;
   let changes: LossyJsonConversion[] | undefined;
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
@@ -30,24 +30,24 @@ export function findLossyConversions(value: unknown): LossyJsonConversion[] | un
   return changes;
 }
 
-function conversionOfValue(value: object): LossyJsonConversion[] | undefined {
+function findOwnLossyConversion(value: object): LossyJsonConversion[] | undefined {
   const hasToJson = typeof (value as { toJSON?: unknown }).toJSON === 'function';
   if (!hasToJson && (value.constructor === Object || Array.isArray(value))) return undefined;
   // Unlike `instanceof`, the tag also identifies objects from another realm, as under Jest.
   const kind = Object.prototype.toString.call(value).slice(8, -1);
   if (kind === 'Date')
-    return lossyConversion(
+    return singleLossyConversion(
       'is a Date, which JSON stores as a string; send a string, or parse it as z.coerce.date() does',
     );
   if (ArrayBuffer.isView(value))
-    return lossyConversion('is binary, which JSON stores as an object; send a base64 string');
-  if (hasToJson) return lossyConversion('is stored as the result of its toJSON(); validate that form instead');
+    return singleLossyConversion('is binary, which JSON stores as an object; send a base64 string');
+  if (hasToJson) return singleLossyConversion('is stored as the result of its toJSON(); validate that form instead');
   if (kind !== 'Set' && kind !== 'Map') return undefined;
   const fix = kind === 'Set' ? 'an array' : 'a plain object';
-  return lossyConversion(`is a ${kind}, which JSON stores as {}; send ${fix}`, (value as Set<unknown>).size > 0);
+  return singleLossyConversion(`is a ${kind}, which JSON stores as {}; send ${fix}`, (value as Set<unknown>).size > 0);
 }
 
-function lossyConversion(problem: string, isLost = false): LossyJsonConversion[] {
+function singleLossyConversion(problem: string, isLost = false): LossyJsonConversion[] {
   return [{ path: [], problem, dropsContent: isLost }];
 }
 

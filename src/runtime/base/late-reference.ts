@@ -8,7 +8,7 @@ import { systemClock } from '../../system/system-clock.js';
 const RESOLVE_TIMEOUT_MS = seconds(30);
 
 /** An application that supplies the target of a reference. */
-export interface ReferenceSource<T> {
+export interface ReferenceTargetProvider<T> {
   readonly get: () => Promise<T>;
   readonly isClosed: () => boolean;
   /** Used only while no other source is open. */
@@ -28,7 +28,7 @@ const testClocks: Set<TestClockRegistration> = new Set();
  * Makes references without a clock of their own also time out on `clock`, until a newer call replaces it.
  * @returns a function that ends this and fails the calls that still wait.
  */
-export function timeOutReferencesOn(clock: Clock): () => void {
+export function registerTestClock(clock: Clock): () => void {
   const time: TestClockRegistration = { clock, timeoutCallbacks: new Set() };
   testClocks.add(time);
   return () => {
@@ -43,7 +43,7 @@ export class LateReference<T extends object> {
   readonly #waiters = new Set<(target: T | Promise<T>) => void>();
   #target: T | undefined;
   /** In order of preference. */
-  #sources: readonly ReferenceSource<T>[] = [];
+  #targetProviders: readonly ReferenceTargetProvider<T>[] = [];
 
   constructor(name: string, clock?: Clock) {
     this.#name = name;
@@ -57,9 +57,9 @@ export class LateReference<T extends object> {
   }
 
   /** Follows the newest open source, unless `set` is called. Tests start one config many times. @internal */
-  connect(source: ReferenceSource<T>): void {
-    const open = this.#sources.filter((each) => !each.isClosed());
-    this.#sources = source.isFallback ? [...open, source] : [source, ...open];
+  connect(source: ReferenceTargetProvider<T>): void {
+    const open = this.#targetProviders.filter((each) => !each.isClosed());
+    this.#targetProviders = source.isFallback ? [...open, source] : [source, ...open];
     for (const resume of this.#waiters) resume(source.get());
   }
 
@@ -68,7 +68,7 @@ export class LateReference<T extends object> {
     if (this.#target !== undefined) return Promise.resolve(this.#target);
     // Waiting calls and later calls resolve in the same number of steps, so that none overtakes another.
     return new Promise((resolve, reject) => {
-      const source = this.#sources.find((each) => !each.isClosed()) ?? this.#sources[0];
+      const source = this.#targetProviders.find((each) => !each.isClosed()) ?? this.#targetProviders[0];
       if (source !== undefined) return void source.get().then(resolve, reject);
       const virtual = this.#clock === undefined ? [...testClocks].at(-1) : undefined;
       const stopWaiting = (): void => {

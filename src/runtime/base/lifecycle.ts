@@ -39,7 +39,7 @@ export class Lifecycle {
 }
 
 /** Wraps an error as START_FAILED, unless it already has that code. */
-export function startFailed(what: string, error: unknown): PulseworkError {
+export function startFailedError(what: string, error: unknown): PulseworkError {
   if (error instanceof PulseworkError && error.code === 'START_FAILED') return error;
   return new PulseworkError('START_FAILED', `${what}: ${toError(error).message}`, { cause: error });
 }

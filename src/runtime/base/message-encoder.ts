@@ -7,7 +7,7 @@ import { copyProperties, propertyProblems } from '../../core/message/properties.
 import type { Clock } from '../../ports/clock.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
-import { encodePayload, publishRefused, type EncodingContext } from './payload-encoder.js';
+import { encodePayload, publishRefusedError, type EncodingContext } from './payload-encoder.js';
 
 const OPTION_NAMES = [
   'key',
@@ -20,7 +20,7 @@ const OPTION_NAMES = [
 ] as const satisfies readonly (keyof MessageOptions)[];
 
 /** Ids that link a message to the delivery that caused it. */
-export interface Provenance {
+export interface MessageCorrelationIds {
   /** Stable across retries, so that consumers can detect duplicates. */
   readonly messageId?: string | undefined;
   readonly correlationId?: string | undefined;
@@ -32,22 +32,22 @@ export interface Provenance {
 export async function encodeMessage(
   outgoing: OutgoingMessage,
   clock: Clock,
-  provenance: Provenance = {},
+  provenance: MessageCorrelationIds = {},
   audience?: EncodingContext,
 ): Promise<EncodedMessage> {
-  return encodeMessageNow(outgoing, clock, provenance, audience);
+  return encodeMessageSyncIfPossible(outgoing, clock, provenance, audience);
 }
 
 /** Like `encodeMessage`, but returns and throws synchronously unless the schema is asynchronous. */
-export function encodeMessageNow(
+export function encodeMessageSyncIfPossible(
   outgoing: OutgoingMessage,
   clock: Clock,
-  provenance: Provenance = {},
+  provenance: MessageCorrelationIds = {},
   audience?: EncodingContext,
 ): EncodedMessage | Promise<EncodedMessage> {
   const { topic, options } = outgoing;
   const problems = optionProblems(options);
-  if (problems.length > 0) throw publishRefused(topic.name, problems.join('; '));
+  if (problems.length > 0) throw publishRefusedError(topic.name, problems.join('; '));
   const payload = encodePayload(outgoing, audience);
   if (payload instanceof Promise) return payload.then((bytes) => toEncodedMessage(bytes, outgoing, clock, provenance));
   return toEncodedMessage(payload, outgoing, clock, provenance);
@@ -57,7 +57,7 @@ function toEncodedMessage(
   { payload, key }: EncodedPayload,
   { topic, options }: OutgoingMessage,
   clock: Clock,
-  provenance: Provenance,
+  provenance: MessageCorrelationIds,
 ): EncodedMessage {
   const properties = copyProperties(options.properties);
   // Properties that are forwarded from a retry letter must not describe the new payload.
@@ -80,7 +80,7 @@ function toEncodedMessage(
 }
 
 /** Most messages have no options or only a key, which is cheaper to recognise than to run every check. */
-function hasAtMostStringKey(options: unknown): boolean {
+function isEmptyOrOnlyStringKey(options: unknown): boolean {
   if (typeof options !== 'object' || options === null || Object.getPrototypeOf(options) !== Object.prototype)
     return false;
   for (const name in options) if (name !== 'key' || typeof (options as MessageOptions).key !== 'string') return false;
@@ -88,7 +88,7 @@ function hasAtMostStringKey(options: unknown): boolean {
 }
 
 function optionProblems(options: MessageOptions): readonly string[] {
-  if (hasAtMostStringKey(options)) return [];
+  if (isEmptyOrOnlyStringKey(options)) return [];
   const check = new OptionChecker();
   const given: unknown = options;
   if (!check.object('options', given)) return check.problems;

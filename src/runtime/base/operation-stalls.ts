@@ -4,10 +4,10 @@ import type { RuntimeStall, StallReporter } from '../../ports/stall-slot.js';
 
 interface StalledOperation {
   readonly stall: { error: Error };
-  readonly end: () => void;
+  readonly endStall: () => void;
   /** Calls that are overdue and still awaited. */
-  hanging: number;
-  expiry: Timer | undefined;
+  hangingCallCount: number;
+  expiryTimer: Timer | undefined;
 }
 
 export interface OperationStallsOptions {
@@ -20,7 +20,7 @@ export interface OperationStallsOptions {
 
 export class OperationStalls {
   readonly #options: OperationStallsOptions;
-  readonly #operations = new Map<string, StalledOperation>();
+  readonly #stalledOperationByName = new Map<string, StalledOperation>();
   #closed = false;
 
   constructor(options: OperationStallsOptions) {
@@ -34,45 +34,50 @@ export class OperationStalls {
   /** The stall lasts at least until the returned function is called, even if other calls succeed. Call it once. */
   hanging(name: string, error: Error, dependency?: string): () => void {
     if (this.#closed) return () => undefined;
-    const operation = this.#operations.get(name) ?? this.#start(name, error, dependency);
+    const operation = this.#stalledOperationByName.get(name) ?? this.#startStall(name, error, dependency);
     operation.stall.error = error;
-    operation.expiry?.cancel();
-    operation.hanging += 1;
+    operation.expiryTimer?.cancel();
+    operation.hangingCallCount += 1;
     return () => {
-      operation.hanging -= 1;
+      operation.hangingCallCount -= 1;
       this.clearAfter(name, this.#options.expiryMs);
     };
   }
 
   /** Ends an existing stall after `delayMs`, unless the operation hangs or fails again. */
   clearAfter(name: string, delayMs: number): void {
-    const operation = this.#operations.get(name);
-    if (operation?.hanging !== 0) return;
-    operation.expiry?.cancel();
-    operation.expiry = this.#options.clock.setTimer(delayMs, () => this.clear(name));
+    const operation = this.#stalledOperationByName.get(name);
+    if (operation?.hangingCallCount !== 0) return;
+    operation.expiryTimer?.cancel();
+    operation.expiryTimer = this.#options.clock.setTimer(delayMs, () => this.clear(name));
   }
 
   clear(name: string): void {
-    if (this.#operations.size === 0) return;
-    const operation = this.#operations.get(name);
-    if (operation?.hanging === 0) this.#end(name, operation);
+    if (this.#stalledOperationByName.size === 0) return;
+    const operation = this.#stalledOperationByName.get(name);
+    if (operation?.hangingCallCount === 0) this.#endStall(name, operation);
   }
 
   close(): void {
     this.#closed = true;
-    for (const [name, operation] of this.#operations) this.#end(name, operation);
+    for (const [name, operation] of this.#stalledOperationByName) this.#endStall(name, operation);
   }
 
-  #start(name: string, error: Error, dependency: string | undefined): StalledOperation {
+  #startStall(name: string, error: Error, dependency: string | undefined): StalledOperation {
     const stall = { ...this.#options.scope, dependency, error };
-    const operation = { stall, end: this.#options.stalls.stalled(stall), hanging: 0, expiry: undefined };
-    this.#operations.set(name, operation);
+    const operation: StalledOperation = {
+      stall,
+      endStall: this.#options.stalls.stalled(stall),
+      hangingCallCount: 0,
+      expiryTimer: undefined,
+    };
+    this.#stalledOperationByName.set(name, operation);
     return operation;
   }
 
-  #end(name: string, { expiry, end }: StalledOperation): void {
-    this.#operations.delete(name);
-    expiry?.cancel();
-    end();
+  #endStall(name: string, { expiryTimer, endStall }: StalledOperation): void {
+    this.#stalledOperationByName.delete(name);
+    expiryTimer?.cancel();
+    endStall();
   }
 }

@@ -1,12 +1,19 @@
 // Validates and encodes an outgoing payload, and checks that it can be read back.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import { bytesCodec, encodePooled, textCodec, type EncodedPayload } from '../../core/message/codec.js';
+import { bytesCodec, encodeIntoPooledBuffer, textCodec, type EncodedPayload } from '../../core/message/codec.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
-import { eventPayload, isWorkflowEvent, type WorkflowCodec } from '../../core/records/workflow-codec.js';
+import { encodeEventPayload, isWorkflowEvent, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { Logger } from '../../ports/logger.js';
 import { describeConversion, findLossyConversions, type LossyJsonConversion } from './json-changes.js';
-import { Undecodable, andThen, isPromiseLike, issuesText, decodePayload, type PayloadReader } from './payload.js';
+import {
+  DecodeFailure,
+  andThen,
+  isPromiseLike,
+  formatValidationIssues,
+  decodePayload,
+  type PayloadReader,
+} from './payload.js';
 
 /** The runtime on whose behalf a message is encoded. */
 export interface EncodingContext {
@@ -19,7 +26,7 @@ export interface EncodingContext {
 }
 
 /** The runtime that relays each outbox, if it runs in this process. */
-export const outboxEncodingContexts: WeakMap<object, EncodingContext> = new WeakMap();
+export const encodingContextByOutbox: WeakMap<object, EncodingContext> = new WeakMap();
 
 type EncodeResult = EncodedPayload | Promise<EncodedPayload>;
 
@@ -27,7 +34,7 @@ const TOMBSTONE: EncodedPayload = { payload: null };
 const VALIDATOR_OUTPUT_INVALID_TEXT =
   'the output of the validator is not valid as its input; remove the transform or "encode: output"';
 const MAX_TOPICS_WARNED = 1_000;
-const warnedTopics: WeakMap<EncodingContext, Set<string>> = new WeakMap();
+const warnedTopicsByContext: WeakMap<EncodingContext, Set<string>> = new WeakMap();
 
 /** Returns a promise only if a validator does. @throws PulseworkError PUBLISH_REFUSED */
 export function encodePayload(outgoing: OutgoingMessage, audience: EncodingContext | undefined): EncodeResult {
@@ -45,34 +52,37 @@ function encodeValidated(
 ): EncodeResult {
   const { topic } = outgoing;
   if (result.issues !== undefined)
-    throw publishRefused(topic.name, `payload does not match its schema: ${issuesText(result.issues)}`);
+    throw publishRefusedError(
+      topic.name,
+      `payload does not match its schema: ${formatValidationIssues(result.issues)}`,
+    );
   const value = topic.encode === 'output' ? result.value : outgoing.payload;
   if (audience?.workflowCodec !== undefined && isWorkflowEvent(topic.name, value))
-    return { payload: eventPayload(value, audience.workflowCodec) };
+    return { payload: encodeEventPayload(value, audience.workflowCodec) };
   const encoded = encode(outgoing, value);
   const changes = topic.codec.writesPlainJson === true ? findLossyConversions(value) : undefined;
   // Ignore changes to fields that the validator strips.
   const lost = changes?.find(({ dropsContent, path }) => dropsContent && valueAt(result.value, path) !== undefined);
-  if (lost !== undefined) throw publishRefused(topic.name, describeConversion(lost));
+  if (lost !== undefined) throw publishRefusedError(topic.name, describeConversion(lost));
   const isTransformed = topic.encode === 'output' && topic.schema !== undefined;
   if (audience === undefined || (changes === undefined && !isTransformed)) return encoded;
-  return checkReadable(topic, encoded, changes ?? [], audience);
+  return checkHandlersCanDecode(topic, encoded, changes ?? [], audience);
 }
 
 function encode({ topic: { name, codec }, options }: OutgoingMessage, value: unknown): EncodedPayload {
   // These codecs have no other way to write null.
   if (value === null && options.key !== undefined && (codec === textCodec || codec === bytesCodec)) return TOMBSTONE;
   try {
-    if (codec.pulsar?.encodeWithKey === undefined) return { payload: encodePooled(codec, value) };
+    if (codec.pulsar?.encodeWithKey === undefined) return { payload: encodeIntoPooledBuffer(codec, value) };
     if (options.key !== undefined) throw new TypeError('the message key comes from the payload; omit the "key" option');
     return codec.pulsar.encodeWithKey(value);
   } catch (error) {
-    throw publishRefused(name, `payload cannot be encoded as ${codec.name}: ${toError(error).message}`, error);
+    throw publishRefusedError(name, `payload cannot be encoded as ${codec.name}: ${toError(error).message}`, error);
   }
 }
 
 /** Rejects a payload that a local handler would dead-letter. Other consumers may read it, so they only cause a warning. */
-function checkReadable(
+function checkHandlersCanDecode(
   topic: Topic<never>,
   encoded: EncodedPayload,
   changes: readonly LossyJsonConversion[],
@@ -80,23 +90,23 @@ function checkReadable(
 ): EncodeResult {
   const message = { ...encoded, schema: topic.codec.pulsar?.schema };
   const readers = audience.readersOf(topic.name);
-  const reading = [topic, ...readers].map((reader) => tryReading(message, reader));
+  const reading = [topic, ...readers].map((reader) => tryDecode(message, reader));
   return andThen(reading.some(isPromiseLike) ? Promise.all(reading) : reading, ([own, ...handlers]) => {
     const problem = (): string =>
       changes.length > 0 ? changes.slice(0, 3).map(describeConversion).join('; ') : VALIDATOR_OUTPUT_INVALID_TEXT;
     // If the topic's own validator reads the payload back, a stricter handler rejects it for another reason.
-    const isIntact = topic.schema !== undefined && !(own instanceof Undecodable);
+    const isIntact = topic.schema !== undefined && !(own instanceof DecodeFailure);
     if (isIntact && !changes.some(({ dropsContent }) => dropsContent)) return encoded;
     const [first] = handlers;
-    if (!isIntact && first instanceof Undecodable && handlers.every((read) => read instanceof Undecodable))
-      throw publishRefused(topic.name, `${problem()}. Its handler could not read it: ${first.error.message}`);
+    if (!isIntact && first instanceof DecodeFailure && handlers.every((read) => read instanceof DecodeFailure))
+      throw publishRefusedError(topic.name, `${problem()}. Its handler could not read it: ${first.error.message}`);
     warnOnce(audience, topic.name, problem);
     return encoded;
   });
 }
 
 /** A validator that throws is a fault of its handler, and says nothing about the payload. */
-function tryReading(message: EncodedPayload, reader: PayloadReader): unknown {
+function tryDecode(message: EncodedPayload, reader: PayloadReader): unknown {
   try {
     const read = decodePayload(message, reader);
     return read instanceof Promise ? read.catch(() => undefined) : read;
@@ -106,9 +116,9 @@ function tryReading(message: EncodedPayload, reader: PayloadReader): unknown {
 }
 
 function warnOnce(audience: EncodingContext, topic: string, problem: () => string): void {
-  const warned = warnedTopics.get(audience) ?? new Set();
+  const warned = warnedTopicsByContext.get(audience) ?? new Set();
   if (warned.has(topic) || warned.size >= MAX_TOPICS_WARNED) return;
-  warnedTopics.set(audience, warned.add(topic));
+  warnedTopicsByContext.set(audience, warned.add(topic));
   audience.logger.warn('consumers will not read back the value that was published', { topic, problem: problem() });
 }
 
@@ -116,6 +126,6 @@ function valueAt(root: unknown, path: LossyJsonConversion['path']): unknown {
   return path.reduce((value, key) => (value as Record<string, unknown> | null | undefined)?.[key], root);
 }
 
-export function publishRefused(topic: string, rule: string, cause?: unknown): PulseworkError {
+export function publishRefusedError(topic: string, rule: string, cause?: unknown): PulseworkError {
   return new PulseworkError('PUBLISH_REFUSED', `message for topic ${JSON.stringify(topic)}: ${rule}`, { cause });
 }

@@ -3,7 +3,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, catchIfPromise, toError } from '../../core/base/errors.js';
 import { decodeMessage, jsonCodec, type Codec, type EncodedPayload } from '../../core/message/codec.js';
-import { RoundedPayload, roundedIntegers } from './rounded-integers.js';
+import { PayloadWithRoundedIntegers, findRoundedIntegers } from './rounded-integers.js';
 
 /** How payloads of one topic are read. */
 export interface PayloadReader {
@@ -13,10 +13,10 @@ export interface PayloadReader {
 }
 
 /** Keeps the failure reason on a dead letter short. */
-const MAX_ISSUES_SHOWN = 20;
+const MAX_VALIDATION_ISSUES_SHOWN = 20;
 
 /** Why a payload cannot be given to a handler. */
-export class Undecodable {
+export class DecodeFailure {
   readonly error: PulseworkError;
 
   constructor(reason: string, cause?: unknown) {
@@ -35,28 +35,28 @@ export function decodePayload(message: EncodedPayload, { codec, schema, tombston
       throw new TypeError('a codec must decode synchronously, but it returned a promise');
     }
   } catch (error) {
-    return new Undecodable(`payload is not valid ${codec.name}: ${toError(error).message}`, error);
+    return new DecodeFailure(`payload is not valid ${codec.name}: ${toError(error).message}`, error);
   }
   if (value === null && tombstones === true) return null;
-  const rounded = codec === jsonCodec && bytes !== null ? roundedIntegers(value, bytes) : undefined;
+  const rounded = codec === jsonCodec && bytes !== null ? findRoundedIntegers(value, bytes) : undefined;
   if (rounded === undefined) return validate(value, schema);
   return andThen(validate(value, schema), (payload) =>
-    payload instanceof Undecodable
+    payload instanceof DecodeFailure
       ? payload
-      : new RoundedPayload(payload, {
+      : new PayloadWithRoundedIntegers(payload, {
           ...rounded,
-          altered: () => syncValidationResult(validate(rounded.altered(), schema)),
+          decodeWithDifferentNumbers: () => valueIfSyncAndValid(validate(rounded.decodeWithDifferentNumbers(), schema)),
         }),
   );
 }
 
 function validate(value: unknown, schema: StandardSchemaV1 | undefined): unknown {
-  return schema === undefined ? value : andThen(schema['~standard'].validate(value), validationResult);
+  return schema === undefined ? value : andThen(schema['~standard'].validate(value), unwrapValidationResult);
 }
 
-function syncValidationResult(result: unknown): unknown {
+function valueIfSyncAndValid(result: unknown): unknown {
   catchIfPromise(result);
-  return result instanceof Undecodable || isPromiseLike(result) ? undefined : result;
+  return result instanceof DecodeFailure || isPromiseLike(result) ? undefined : result;
 }
 
 /** Like `then`, but synchronous for a plain value. */
@@ -69,15 +69,15 @@ export function isPromiseLike<T>(value: T | PromiseLike<T>): value is PromiseLik
   return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
 }
 
-function validationResult(result: StandardSchemaV1.Result<unknown>): unknown {
+function unwrapValidationResult(result: StandardSchemaV1.Result<unknown>): unknown {
   return result.issues === undefined
     ? result.value
-    : new Undecodable(`payload does not match its schema: ${issuesText(result.issues)}`);
+    : new DecodeFailure(`payload does not match its schema: ${formatValidationIssues(result.issues)}`);
 }
 
 /** `customer.email: Invalid email; items.0.quantity: Too small`. */
-export function issuesText(issues: readonly StandardSchemaV1.Issue[]): string {
-  const shown = issues.slice(0, MAX_ISSUES_SHOWN).map((issue) => {
+export function formatValidationIssues(issues: readonly StandardSchemaV1.Issue[]): string {
+  const shown = issues.slice(0, MAX_VALIDATION_ISSUES_SHOWN).map((issue) => {
     const path = (issue.path ?? []).map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
     return path === '' ? issue.message : `${path}: ${issue.message}`;
   });

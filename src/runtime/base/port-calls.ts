@@ -3,34 +3,34 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { RuntimeStall, StallReporter } from '../../ports/stall-slot.js';
-import { Deadlines, type Deadline } from './deadlines.js';
+import { FixedDurationTimeouts, type Deadline } from './deadlines.js';
 import { OperationStalls } from './operation-stalls.js';
 
 /** A call that takes longer is reported as a stall. */
-const SLOW_CALL_MS = 8_000;
+const SLOW_CALL_THRESHOLD_MS = 8_000;
 /** How long the stall of a timed-out call waits for a retry or a late answer. */
-const TIMED_OUT_STALL_TTL_MS = 60_000;
+const CLEAR_STALL_AFTER_TIMEOUT_MS = 60_000;
 /** A slow call that fails has not recovered. Its stall lasts until the caller's own stall, or the next slow call, is reported. */
-const FAILED_CALL_STALL_TTL_MS = 15_000;
+const CLEAR_STALL_AFTER_FAILURE_MS = 15_000;
 
 export class TimedCalls {
   /** Where callers report a port that keeps failing. */
   readonly stalls: StallReporter;
   /** The timeout has two stages, so that a fast call costs only one deadline. */
-  readonly #slowCallDeadlines: Deadlines;
-  readonly #timeoutDeadlines: Deadlines;
-  readonly #slowCallStalls: OperationStalls;
+  readonly #slowCallDeadlines: FixedDurationTimeouts;
+  readonly #timeoutDeadlines: FixedDurationTimeouts;
+  readonly #slowCallReporter: OperationStalls;
   readonly #timeoutMs: number;
 
   #closed = false;
 
   constructor(clock: Clock, timeoutMs: number, stalls: StallReporter<RuntimeStall>) {
     this.stalls = stalls;
-    const slowMs = Math.min(SLOW_CALL_MS, timeoutMs);
-    this.#slowCallDeadlines = new Deadlines(clock, slowMs);
-    this.#timeoutDeadlines = new Deadlines(clock, timeoutMs - slowMs);
-    const scope = { kind: 'slow-call', graceMs: SLOW_CALL_MS - slowMs } as const;
-    this.#slowCallStalls = new OperationStalls({ clock, stalls, scope, expiryMs: TIMED_OUT_STALL_TTL_MS });
+    const slowMs = Math.min(SLOW_CALL_THRESHOLD_MS, timeoutMs);
+    this.#slowCallDeadlines = new FixedDurationTimeouts(clock, slowMs);
+    this.#timeoutDeadlines = new FixedDurationTimeouts(clock, timeoutMs - slowMs);
+    const scope = { kind: 'slow-call', graceMs: SLOW_CALL_THRESHOLD_MS - slowMs } as const;
+    this.#slowCallReporter = new OperationStalls({ clock, stalls, scope, expiryMs: CLEAR_STALL_AFTER_TIMEOUT_MS });
     this.#timeoutMs = timeoutMs;
   }
 
@@ -42,16 +42,16 @@ export class TimedCalls {
     if (this.#closed) return Promise.reject(this.#closedError(what));
     return new Promise<T>((resolve, reject) => {
       let deadline: Deadline = this.#slowCallDeadlines.add(
-        () => (deadline = this.#awaitSlowCall(what, dependency, reject)),
+        () => (deadline = this.#reportSlowAndArmTimeout(what, dependency, reject)),
       );
       const succeeded = (value: T): void => {
         deadline.remove();
-        this.#slowCallStalls.clear(what);
+        this.#slowCallReporter.clear(what);
         resolve(value);
       };
       const failed = (error: unknown): void => {
         deadline.remove();
-        this.#slowCallStalls.clearAfter(what, FAILED_CALL_STALL_TTL_MS);
+        this.#slowCallReporter.clearAfter(what, CLEAR_STALL_AFTER_FAILURE_MS);
         reject(toError(error));
       };
       try {
@@ -70,15 +70,15 @@ export class TimedCalls {
   /** Rejects pending and future calls. The broker redelivers unsettled messages. */
   close(): void {
     this.#closed = true;
-    this.#slowCallStalls.close();
+    this.#slowCallReporter.close();
     this.#slowCallDeadlines.expireAll();
     this.#timeoutDeadlines.expireAll();
   }
 
   /** Reports the call as a stall and starts the rest of its timeout. */
-  #awaitSlowCall(what: string, dependency: string, reject: (error: Error) => void): Deadline {
+  #reportSlowAndArmTimeout(what: string, dependency: string, reject: (error: Error) => void): Deadline {
     const error = new Error(`${what} has not received a response from ${dependency}`);
-    let release: (() => void) | undefined = this.#slowCallStalls.hanging(what, error, dependency);
+    let release: (() => void) | undefined = this.#slowCallReporter.hanging(what, error, dependency);
     const remove = (): void => {
       timeout.remove();
       release?.();

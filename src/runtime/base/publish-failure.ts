@@ -47,11 +47,17 @@ const MAX_CAUSE_DEPTH = 8;
 const outageByError: WeakMap<Error, PublishFailure> = new WeakMap();
 
 /** Classifies an error from the transport. @param message omitted if the producer could not be opened. */
-export function publishFailure(thrown: unknown, topic: string | undefined, message?: EncodedMessage): PublishFailure {
+export function classifyPublishFailure(
+  thrown: unknown,
+  topic: string | undefined,
+  message?: EncodedMessage,
+): PublishFailure {
   const error = toError(thrown);
   if (!isPermanentError(error)) return { kind: 'transient', error, topic };
   const isDestination =
-    error instanceof TransportError && TOPIC_REJECTION_CODES.has(error.code) && !exceedsMaxDelay(error, message);
+    error instanceof TransportError &&
+    TOPIC_REJECTION_CODES.has(error.code) &&
+    !exceedsMaxDeliveryDelay(error, message);
   return { kind: isDestination ? 'topic-rejected' : 'message-rejected', error, topic };
 }
 
@@ -66,7 +72,7 @@ export function isPermanent({ kind, error }: PublishFailure): boolean {
 }
 
 /** Call before throwing a failure to user code, so that `findOutageCause` recognises it if that code rethrows it. */
-export function rememberOutage(failure: PublishFailure): void {
+export function tagErrorAsOutage(failure: PublishFailure): void {
   // Any other error is unexpected and may come from the message itself.
   if (isOutage(failure) && failure.error instanceof PulseworkError) outageByError.set(failure.error, failure);
 }
@@ -83,7 +89,7 @@ export function findOutageCause(thrown: unknown): PublishFailure | undefined {
 }
 
 /** NOT_ALLOWED covers two broker errors: AuthorizationError, and NotAllowedError for a delay above the topic's limit. */
-function exceedsMaxDelay(error: TransportError, message: EncodedMessage | undefined): boolean {
+function exceedsMaxDeliveryDelay(error: TransportError, message: EncodedMessage | undefined): boolean {
   return (
     error.code === 'NOT_ALLOWED' &&
     message?.deliverAtMs !== undefined &&

@@ -1,6 +1,6 @@
 // A clock that follows a store's time, so that workers agree on leases and timers although their own clocks differ.
 import { seconds } from '../../core/base/options.js';
-import { RemoteTime } from '../../core/base/remote-time.js';
+import { RemoteClockEstimate } from '../../core/base/remote-time.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { systemClock, monotonicWallClock } from '../../system/system-clock.js';
@@ -13,7 +13,7 @@ interface TimeSource {
 }
 
 /** Returns `clock` itself if the store cannot tell the time, or if the user chose the clock, as tests do. */
-export async function followStoreTime(store: TimeSource, clock: Clock, logger: Logger): Promise<Clock> {
+export async function createStoreSyncedClock(store: TimeSource, clock: Clock, logger: Logger): Promise<Clock> {
   if (store.now === undefined || clock !== systemClock) return clock;
   const storeClock = new StoreClock(store as Required<TimeSource>, clock, logger);
   await storeClock.sync();
@@ -24,7 +24,7 @@ export class StoreClock implements Clock {
   readonly #store: Required<TimeSource>;
   readonly #localClock: Clock;
   readonly #logger: Logger;
-  readonly #storeTime: RemoteTime;
+  readonly #storeTime: RemoteClockEstimate;
   readonly #now: () => number;
   #nextSyncMs = Infinity;
   #isSkewed = false;
@@ -34,7 +34,7 @@ export class StoreClock implements Clock {
     this.#store = store;
     this.#localClock = localClock;
     this.#logger = logger;
-    this.#storeTime = new RemoteTime(localClock);
+    this.#storeTime = new RemoteClockEstimate(localClock);
     this.#now = monotonicWallClock(
       () => this.#storeTime.now(),
       () => localClock.elapsedMs(),

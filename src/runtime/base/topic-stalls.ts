@@ -1,5 +1,5 @@
 // Reports one stall per topic, however many messages wait for that topic.
-import { StallSlot, type RuntimeStall, type StallReporter } from '../../ports/stall-slot.js';
+import { OperationStallTracker, type RuntimeStall, type StallReporter } from '../../ports/stall-slot.js';
 
 /** Why a message cannot proceed. */
 export interface StallCause {
@@ -13,55 +13,55 @@ type StallScope = Pick<RuntimeStall, 'handler' | 'subscription'>;
 
 interface TopicStall {
   readonly topic: string | undefined;
-  readonly slot: StallSlot;
+  readonly tracker: OperationStallTracker;
   waiterCount: number;
 }
 
 export class TopicStalls<Waiter> {
   readonly #reporter: StallReporter;
-  readonly #scope: StallScope;
-  readonly #byTopic: Map<string | undefined, TopicStall> = new Map();
-  readonly #byWaiter: Map<Waiter, TopicStall> = new Map();
+  readonly #affectedHandler: StallScope;
+  readonly #stallByTopic: Map<string | undefined, TopicStall> = new Map();
+  readonly #stallByWaiter: Map<Waiter, TopicStall> = new Map();
 
-  constructor(reporter: StallReporter, scope: StallScope = {}) {
+  constructor(reporter: StallReporter, affectedHandler: StallScope = {}) {
     this.#reporter = reporter;
-    this.#scope = scope;
+    this.#affectedHandler = affectedHandler;
   }
 
   get isEmpty(): boolean {
-    return this.#byWaiter.size === 0;
+    return this.#stallByWaiter.size === 0;
   }
 
-  set(waiter: Waiter, { topic, error }: StallCause): void {
-    const group = this.#byTopic.get(topic) ?? this.#addTopicStall(topic);
-    group.slot.set(error);
-    if (this.#byWaiter.get(waiter) === group) return;
-    this.delete(waiter);
-    this.#byWaiter.set(waiter, group);
+  addWaiter(waiter: Waiter, { topic, error }: StallCause): void {
+    const group = this.#stallByTopic.get(topic) ?? this.#addTopicStall(topic);
+    group.tracker.set(error);
+    if (this.#stallByWaiter.get(waiter) === group) return;
+    this.removeWaiter(waiter);
+    this.#stallByWaiter.set(waiter, group);
     group.waiterCount += 1;
   }
 
   /** The stall of a topic ends with its last waiter. */
-  delete(waiter: Waiter): void {
-    const group = this.#byWaiter.get(waiter);
+  removeWaiter(waiter: Waiter): void {
+    const group = this.#stallByWaiter.get(waiter);
     if (group === undefined) return;
-    this.#byWaiter.delete(waiter);
+    this.#stallByWaiter.delete(waiter);
     group.waiterCount -= 1;
     if (group.waiterCount > 0) return;
-    this.#byTopic.delete(group.topic);
-    group.slot.clear();
+    this.#stallByTopic.delete(group.topic);
+    group.tracker.clear();
   }
 
   /** Deletes every waiter that does not match. */
-  retain(stillWaits: (waiter: Waiter) => boolean): void {
-    for (const waiter of this.#byWaiter.keys()) if (!stillWaits(waiter)) this.delete(waiter);
+  keepWaitersWhere(stillWaits: (waiter: Waiter) => boolean): void {
+    for (const waiter of this.#stallByWaiter.keys()) if (!stillWaits(waiter)) this.removeWaiter(waiter);
   }
 
   #addTopicStall(topic: string | undefined): TopicStall {
     const kind = topic === undefined ? 'connection' : 'publish';
-    const slot = new StallSlot(this.#reporter, { kind, topic, ...this.#scope });
-    const group: TopicStall = { topic, slot, waiterCount: 0 };
-    this.#byTopic.set(topic, group);
+    const slot = new OperationStallTracker(this.#reporter, { kind, topic, ...this.#affectedHandler });
+    const group: TopicStall = { topic, tracker: slot, waiterCount: 0 };
+    this.#stallByTopic.set(topic, group);
     return group;
   }
 }

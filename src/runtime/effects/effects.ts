@@ -14,12 +14,12 @@ import {
   type Skip,
   type Success,
 } from '../../core/outcome/outcome.js';
-import { outcomeOf, recordedOutcome, type RecordedOutcome } from '../../core/records/recorded-outcome.js';
+import { fromRecordedOutcome, toRecordedOutcome, type RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
-import { idempotencyKey } from './idempotency-key.js';
-import { storeOutage, type GuardContext } from './idempotent.js';
-import { setTransactionOrigin, clearTransactionOrigin } from './transaction-origins.js';
-import { stableEffectStore } from './stable-scope.js';
+import { buildIdempotencyKey } from './idempotency-key.js';
+import { outcomeForStoreFailure, type IdempotentRunContext } from './idempotent.js';
+import { setTransactionContext, clearTransactionContext } from './transaction-origins.js';
+import { rescopeEffectStore } from './stable-scope.js';
 
 export interface EffectsOptions<Tx extends object, P = unknown> {
   /** The handler's database: `postgresEffects({ pool })` or `sqliteEffects({ database })`. */
@@ -39,10 +39,10 @@ export interface EffectsOptions<Tx extends object, P = unknown> {
 }
 
 /** How long to wait for another run with the same key. Afterwards the message waits without a connection. */
-const LOCK_WAIT_MS = seconds(5);
+const KEY_LOCK_TIMEOUT_MS = seconds(5);
 /** Delay before checking the result of an unconfirmed commit. */
-const COMMIT_RECHECK_MS = seconds(1);
-const UNREADABLE_RECORD_DELAY_MS = 60_000;
+const UNCONFIRMED_COMMIT_RETRY_MS = seconds(1);
+const UNREADABLE_OUTCOME_RETRY_MS = 60_000;
 
 type TopicSource = Topic<never> | readonly Topic<never>[];
 
@@ -91,7 +91,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** The topics that `key` supports. Undefined means any topic. */
   readonly topics: readonly string[] | undefined;
   readonly #options: EffectsOptions<Tx, P>;
-  readonly #lockedKeys: WeakMap<object, string> = new WeakMap();
+  readonly #lockedKeyByStallReporter: WeakMap<object, string> = new WeakMap();
   #transactionByRun = new WeakMap<object, Tx>();
 
   constructor(options: EffectsOptions<Tx, P>, topics?: readonly string[]) {
@@ -107,7 +107,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** Replaces the default scope for a minified class. @internal */
   withStableScope(scope: string): Effects<Tx, P> {
     if (this.#options.scope !== undefined) return this;
-    const copy = new Effects({ ...this.#options, store: stableEffectStore(this.#options.store, scope) }, this.topics);
+    const copy = new Effects({ ...this.#options, store: rescopeEffectStore(this.#options.store, scope) }, this.topics);
     // The handler calls `transaction` on the original.
     copy.#transactionByRun = this.#transactionByRun;
     return copy;
@@ -132,12 +132,16 @@ export class Effects<Tx extends object = object, P = unknown> {
    * transaction is an outage, unless an error rule matches.
    * @throws the error from `next`, IDEMPOTENCY_KEY_INVALID, HANDLER_TIMED_OUT or STORE_*. Nothing is committed.
    */
-  async around(delivery: Delivery<P>, next: () => Outcome | Promise<Outcome>, context: GuardContext): Promise<Outcome> {
-    const key = this.#keyOf(delivery);
+  async around(
+    delivery: Delivery<P>,
+    next: () => Outcome | Promise<Outcome>,
+    context: IdempotentRunContext,
+  ): Promise<Outcome> {
+    const key = this.#idempotencyKeyOf(delivery);
     context.run.limit(false);
-    const answer = await this.#begin(key, context).catch(toError);
-    if (isError(answer)) return storeOutage(this.#options.store, answer, context);
-    this.#reportLock(key, answer.kind === 'busy' && answer.remainingMs > 0, context);
+    const answer = await this.#beginTransaction(key, context).catch(toError);
+    if (isError(answer)) return outcomeForStoreFailure(this.#options.store, answer, context);
+    this.#updateKeyLockStall(key, answer.kind === 'busy' && answer.remainingMs > 0, context);
     if (answer.kind === 'recorded') return this.#replayOutcome(answer.outcome, context);
     if (answer.kind === 'busy')
       return defer(
@@ -156,38 +160,38 @@ export class Effects<Tx extends object = object, P = unknown> {
   }
 
   /** Reports one stall per handler, until the key that was last found locked is free. */
-  #reportLock(key: string, isLocked: boolean, { storeStalls }: GuardContext): void {
+  #updateKeyLockStall(key: string, isLocked: boolean, { storeStalls }: IdempotentRunContext): void {
     if (storeStalls === undefined) return;
     if (isLocked) {
-      this.#lockedKeys.set(storeStalls, key);
+      this.#lockedKeyByStallReporter.set(storeStalls, key);
       const rule = 'a message waits for another transaction that holds its idempotency key';
       storeStalls.failed('locked', new PulseworkError('STORE_LOCKED', `store "${this.store.name}": ${rule}`));
-    } else if (this.#lockedKeys.get(storeStalls) === key) {
-      this.#lockedKeys.delete(storeStalls);
+    } else if (this.#lockedKeyByStallReporter.get(storeStalls) === key) {
+      this.#lockedKeyByStallReporter.delete(storeStalls);
       storeStalls.clear('locked');
     }
   }
 
-  #keyOf(delivery: Delivery<P>): string {
+  #idempotencyKeyOf(delivery: Delivery<P>): string {
     const { scope, key = ({ topic, originId }) => `${topic} ${originId}` } = this.#options;
-    return idempotencyKey('effects()', { key, scope }, delivery);
+    return buildIdempotencyKey('effects()', { key, scope }, delivery);
   }
 
-  #replayOutcome(outcome: RecordedOutcome, context: GuardContext): Outcome {
+  #replayOutcome(outcome: RecordedOutcome, context: IdempotentRunContext): Outcome {
     try {
-      return outcomeOf(outcome);
+      return fromRecordedOutcome(outcome);
     } catch (error) {
       // A newer version wrote the record. The message was processed, so it must neither run again nor use an attempt.
       const fields = { store: this.#options.store.name, error: toError(error) };
       context.logger.error('cannot read the recorded outcome of a message; upgrade this worker', fields);
-      return context.ruled(fields.error) ?? defer(UNREADABLE_RECORD_DELAY_MS, fields.error);
+      return context.ruled(fields.error) ?? defer(UNREADABLE_OUTCOME_RETRY_MS, fields.error);
     }
   }
 
-  #begin(key: string, context: GuardContext): Promise<EffectAnswer<Tx>> {
+  #beginTransaction(key: string, context: IdempotentRunContext): Promise<EffectAnswer<Tx>> {
     const { store, ttlMs } = this.#options;
     let late: Promise<EffectAnswer<Tx>> | undefined;
-    const begin = (): Promise<EffectAnswer<Tx>> => (late = store.begin(key, { ttlMs, waitMs: LOCK_WAIT_MS }));
+    const begin = (): Promise<EffectAnswer<Tx>> => (late = store.begin(key, { ttlMs, waitMs: KEY_LOCK_TIMEOUT_MS }));
     return this.#callStore('beginning a transaction', begin, context).catch(async (error: unknown) => {
       // Roll back a transaction that begins after the timeout.
       void late?.then(rollBackIfStarted).catch(() => undefined);
@@ -199,12 +203,12 @@ export class Effects<Tx extends object = object, P = unknown> {
     { tx }: EffectTransaction<Tx>,
     delivery: Delivery<P>,
     next: () => Outcome | Promise<Outcome>,
-    context: GuardContext,
+    context: IdempotentRunContext,
   ): Promise<Outcome> {
     let messages = 0;
-    setTransactionOrigin(tx, {
-      audience: context.audience,
-      provenanceOf: (message) => context.provenanceOf(message, messages++),
+    setTransactionContext(tx, {
+      encodingContext: context.audience,
+      nextCorrelationIds: (message) => context.provenanceOf(message, messages++),
     });
     this.#transactionByRun.set(delivery, tx);
     try {
@@ -213,7 +217,7 @@ export class Effects<Tx extends object = object, P = unknown> {
       return await next();
     } finally {
       this.#transactionByRun.delete(delivery);
-      clearTransactionOrigin(tx);
+      clearTransactionContext(tx);
     }
   }
 
@@ -221,7 +225,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   async #commitOrRollBack(
     transaction: EffectTransaction<Tx>,
     outcome: Outcome,
-    context: GuardContext,
+    context: IdempotentRunContext,
   ): Promise<Outcome> {
     // The caller reports invalid outcomes.
     const isValid = isOutcome(outcome) && outcomeProblem(outcome) === undefined;
@@ -242,11 +246,15 @@ export class Effects<Tx extends object = object, P = unknown> {
   }
 
   /** @throws PulseworkError STORE_*: nothing is committed. */
-  async #commit(transaction: EffectTransaction<Tx>, outcome: Success | Skip, context: GuardContext): Promise<Outcome> {
+  async #commit(
+    transaction: EffectTransaction<Tx>,
+    outcome: Success | Skip,
+    context: IdempotentRunContext,
+  ): Promise<Outcome> {
     try {
       await this.#callStore(
         'committing',
-        () => transaction.commit(recordedOutcome(outcome, [], context.redact)),
+        () => transaction.commit(toRecordedOutcome(outcome, [], context.redact)),
         context,
       );
       return outcome;
@@ -258,16 +266,16 @@ export class Effects<Tx extends object = object, P = unknown> {
         'the database did not confirm the commit; the message will be retried, and skipped if it was committed',
         {
           store: store.name,
-          againInMs: COMMIT_RECHECK_MS,
+          againInMs: UNCONFIRMED_COMMIT_RETRY_MS,
           error,
         },
       );
-      return defer(COMMIT_RECHECK_MS, error);
+      return defer(UNCONFIRMED_COMMIT_RETRY_MS, error);
     }
   }
 
   /** Starts the rollback directly, so that the connection is released even after the runtime has closed. */
-  async #rollBack(transaction: EffectTransaction<Tx>, { calls }: GuardContext): Promise<void> {
+  async #rollBack(transaction: EffectTransaction<Tx>, { calls }: IdempotentRunContext): Promise<void> {
     const ended = transaction.rollback();
     await calls.run('rolling back in the effect store', () => ended, 'the effect store').catch(() => undefined);
   }
@@ -276,7 +284,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   async #callStore<T>(
     doing: 'beginning a transaction' | 'committing',
     call: () => Promise<T>,
-    { calls, storeStalls }: GuardContext,
+    { calls, storeStalls }: IdempotentRunContext,
   ): Promise<T> {
     const { store } = this.#options;
     try {

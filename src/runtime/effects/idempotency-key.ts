@@ -1,7 +1,7 @@
 // Builds the storage key for `idempotent()` and `effects()`.
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import { RoundedKeyError, roundedDeliveries, usesRoundedInteger } from '../base/rounded-integers.js';
+import { RoundedKeyError, roundedIntegersByDelivery, keyUsesRoundedInteger } from '../base/rounded-integers.js';
 
 /** Fits a database key column. */
 const MAX_KEY_LENGTH = 1_024;
@@ -12,23 +12,23 @@ export interface KeyOptions<P> {
 }
 
 /** @param maker the function to name in errors. @throws PulseworkError IDEMPOTENCY_KEY_INVALID */
-export function idempotencyKey<P>(maker: string, options: KeyOptions<P>, delivery: Delivery<P>): string {
+export function buildIdempotencyKey<P>(maker: string, options: KeyOptions<P>, delivery: Delivery<P>): string {
   const { scope = `${delivery.subscription}/${delivery.handler}` } = options;
   let key: unknown;
   try {
     key = options.key(delivery);
   } catch (error) {
-    throw invalidKey(maker, 'threw', error);
+    throw invalidKeyError(maker, 'threw', error);
   }
-  if (typeof key !== 'string') throw invalidKey(maker, `must return a string, got ${describeValue(key)}`);
+  if (typeof key !== 'string') throw invalidKeyError(maker, `must return a string, got ${describeValue(key)}`);
   if (key === '' || key.length > MAX_KEY_LENGTH)
-    throw invalidKey(maker, `must return 1 to ${MAX_KEY_LENGTH} characters, got ${key.length}`);
-  const rounded = roundedDeliveries.get(delivery);
-  if (rounded !== undefined && usesRoundedInteger(delivery, rounded, options.key))
+    throw invalidKeyError(maker, `must return 1 to ${MAX_KEY_LENGTH} characters, got ${key.length}`);
+  const rounded = roundedIntegersByDelivery.get(delivery);
+  if (rounded !== undefined && keyUsesRoundedInteger(delivery, rounded, options.key))
     throw new RoundedKeyError(maker, rounded);
   return `${scope}\t${key}`;
 }
 
-function invalidKey(maker: string, rule: string, cause?: unknown): PulseworkError {
+function invalidKeyError(maker: string, rule: string, cause?: unknown): PulseworkError {
   return new PulseworkError('IDEMPOTENCY_KEY_INVALID', `the "key" function of ${maker} ${rule}`, { cause });
 }

@@ -11,27 +11,27 @@ import {
   dependencyDown,
   isOutcome,
   outcomeProblem,
-  publishRefused,
+  publishRejectedOutcome,
   success,
   type Outcome,
 } from '../../core/outcome/outcome.js';
-import { redrivesOf } from '../../core/outcome/redrive-count.js';
+import { readRedriveCount } from '../../core/outcome/redrive-count.js';
 import {
   isFinalOutcome,
-  outcomeOf,
-  recordedOutcome,
+  fromRecordedOutcome,
+  toRecordedOutcome,
   type FinalOutcome,
-  type PreparedMessage,
+  type PreEncodedMessage,
 } from '../../core/records/recorded-outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimAnswer, IdempotencyStore } from '../../ports/idempotency-store.js';
 import type { Logger } from '../../ports/logger.js';
-import type { Provenance } from '../base/message-encoder.js';
+import type { MessageCorrelationIds } from '../base/message-encoder.js';
 import type { EncodingContext } from '../base/payload-encoder.js';
 import type { OperationStalls } from '../base/operation-stalls.js';
 import type { TimedCalls } from '../base/port-calls.js';
-import { idempotencyKey } from './idempotency-key.js';
-import { stableIdempotencyStore } from './stable-scope.js';
+import { buildIdempotencyKey } from './idempotency-key.js';
+import { rescopeIdempotencyStore } from './stable-scope.js';
 
 export interface IdempotentOptions<P = unknown> {
   /**
@@ -75,13 +75,13 @@ export interface IdempotencyContext {
   /** A number in [0, 1). */
   readonly random: () => number;
   /** Encodes an outgoing message and assigns its id. @throws PulseworkError PUBLISH_REFUSED */
-  readonly prepare: (message: OutgoingMessage, index: number) => Promise<PreparedMessage>;
+  readonly prepare: (message: OutgoingMessage, index: number) => Promise<PreEncodedMessage>;
   /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */
-  readonly provenanceOf: (message: OutgoingMessage, index: number) => Provenance;
+  readonly provenanceOf: (message: OutgoingMessage, index: number) => MessageCorrelationIds;
 }
 
 /** Adds access to the run that `idempotent` or `effects` guards. */
-export interface GuardContext extends IdempotencyContext {
+export interface IdempotentRunContext extends IdempotencyContext {
   /** The handler timeout excludes the time to claim a key, or to begin and commit a transaction. */
   readonly run: { readonly interruption: Error | undefined; limit(counts: boolean): void };
   /** Applies the handler's error rules. Returns undefined if none matches. */
@@ -89,7 +89,11 @@ export interface GuardContext extends IdempotencyContext {
 }
 
 /** The outcome when a store fails before the handler has run. It uses no attempt, unless an error rule matches. */
-export function storeOutage(store: { readonly name: string }, error: Error, { run, ruled }: GuardContext): Outcome {
+export function outcomeForStoreFailure(
+  store: { readonly name: string },
+  error: Error,
+  { run, ruled }: IdempotentRunContext,
+): Outcome {
   if (run.interruption !== undefined) throw run.interruption;
   return ruled(error) ?? dependencyDown(store.name, { reason: error });
 }
@@ -177,7 +181,7 @@ export class Idempotency<P = unknown> {
   withStableScope(scope: string): Idempotency<P> {
     if (this.#options.scope !== undefined) return this;
     return new Idempotency(
-      { ...this.#options, store: stableIdempotencyStore(this.#options.store, scope) },
+      { ...this.#options, store: rescopeIdempotencyStore(this.#options.store, scope) },
       this.#source,
     );
   }
@@ -188,20 +192,28 @@ export class Idempotency<P = unknown> {
    * @throws the error from `next`, IDEMPOTENCY_KEY_INVALID, STORE_FAILED, STORE_FULL, STORE_FORMAT_UNKNOWN or
    * IDEMPOTENCY_LEASE_LOST. The run then counts as failed.
    */
-  async around(delivery: Delivery<P>, next: () => Outcome | Promise<Outcome>, context: GuardContext): Promise<Outcome> {
-    const key = idempotencyKey('idempotent()', this.#options, delivery);
-    let claim = new ClaimedKey(key, delivery, this.#options, context);
+  async around(
+    delivery: Delivery<P>,
+    next: () => Outcome | Promise<Outcome>,
+    context: IdempotentRunContext,
+  ): Promise<Outcome> {
+    const key = buildIdempotencyKey('idempotent()', this.#options, delivery);
+    let claim = new IdempotencyKeyLease(key, delivery, this.#options, context);
     context.run.limit(false);
     let answer = await claim.acquire().catch(toError);
     // A redrive must not replay the poison outcome behind its dead letter, so each one has a key of its own.
-    for (let redrive = 1; isPoisoned(answer) && redrive <= redrivesOf(delivery.properties); redrive++) {
-      claim = new ClaimedKey(`${key}\tredrive ${redrive}`, delivery, this.#options, context);
+    for (
+      let redrive = 1;
+      hasRecordedPoisonOutcome(answer) && redrive <= readRedriveCount(delivery.properties);
+      redrive++
+    ) {
+      claim = new IdempotencyKeyLease(`${key}\tredrive ${redrive}`, delivery, this.#options, context);
       answer = await claim.acquire().catch(toError);
     }
     // An unreadable record concerns only its own key.
     if (answer instanceof PulseworkError && answer.code === 'STORE_FORMAT_UNKNOWN') throw answer;
-    if (isError(answer)) return storeOutage(this.#options.store, answer, context);
-    if (answer.kind !== 'claimed') return outcomeForClaimedKey(answer);
+    if (isError(answer)) return outcomeForStoreFailure(this.#options.store, answer, context);
+    if (answer.kind !== 'claimed') return outcomeForDuplicate(answer);
     context.run.limit(true);
     try {
       // The run may have been interrupted while claiming the key.
@@ -222,34 +234,34 @@ export class Idempotency<P = unknown> {
   }
 }
 
-function isPoisoned(answer: ClaimAnswer | Error): boolean {
+function hasRecordedPoisonOutcome(answer: ClaimAnswer | Error): boolean {
   return !isError(answer) && answer.kind === 'recorded' && answer.outcome.kind === 'poison';
 }
 
-function outcomeForClaimedKey(answer: Exclude<ClaimAnswer, { readonly kind: 'claimed' }>): Outcome {
-  if (answer.kind === 'recorded') return outcomeOf(answer.outcome);
+function outcomeForDuplicate(answer: Exclude<ClaimAnswer, { readonly kind: 'claimed' }>): Outcome {
+  if (answer.kind === 'recorded') return fromRecordedOutcome(answer.outcome);
   return defer(Math.max(1, answer.remainingMs), 'another run has claimed its idempotency key');
 }
 
 /** Records and returns the outcome. If the claim was lost, the new owner's result applies. */
 async function recordOutcome(
-  claim: ClaimedKey,
+  claim: IdempotencyKeyLease,
   outcome: FinalOutcome,
   { prepare, redact }: IdempotencyContext,
 ): Promise<Outcome> {
-  let messages: readonly PreparedMessage[] = [];
+  let messages: readonly PreEncodedMessage[] = [];
   try {
     if (outcome.kind === 'success') messages = await Promise.all(outcome.messages.map(prepare));
   } catch (error) {
     if (!isPermanentError(error)) throw error;
     await claim.release();
-    return publishRefused(toError(error));
+    return publishRejectedOutcome(toError(error));
   }
-  const recorded = recordedOutcome(outcome, messages, redact);
+  const recorded = toRecordedOutcome(outcome, messages, redact);
   const done = outcome.kind === 'success' ? success(...messages) : outcome;
   if (await claim.record(recorded)) return done;
   const answer = await claim.acquire();
-  if (answer.kind !== 'claimed') return outcomeForClaimedKey(answer);
+  if (answer.kind !== 'claimed') return outcomeForDuplicate(answer);
   // The other owner released the key, so this run's result can still be recorded.
   if (await claim.record(recorded)) return done;
   throw new PulseworkError(
@@ -259,16 +271,16 @@ async function recordOutcome(
 }
 
 /** The claim of one run. */
-class ClaimedKey {
+class IdempotencyKeyLease {
   readonly #key: string;
   readonly #delivery: Pick<Delivery, 'handler' | 'topic' | 'originId' | 'attempt' | 'signal'>;
   readonly #options: Pick<IdempotentOptions, 'store' | 'ttlMs' | 'leaseMs'>;
   readonly #context: IdempotencyContext;
   #ownerId = '';
-  #timer: Timer | undefined;
-  #ended = false;
+  #renewalTimer: Timer | undefined;
+  #isRenewalStopped = false;
   /** Stops renewal, so that a run that ignores its signal cannot hold the key or keep the process alive. */
-  readonly #onAbort = (): void => this.#timer?.cancel();
+  readonly #onAbort = (): void => this.#renewalTimer?.cancel();
 
   constructor(
     key: string,
@@ -308,17 +320,17 @@ class ClaimedKey {
   }
 
   stopRenewing(): void {
-    this.#ended = true;
-    this.#timer?.cancel();
+    this.#isRenewalStopped = true;
+    this.#renewalTimer?.cancel();
     this.#delivery.signal.removeEventListener('abort', this.#onAbort);
   }
 
   #scheduleRenewal(): void {
     const { signal } = this.#delivery;
-    this.#ended = false;
+    this.#isRenewalStopped = false;
     if (signal.aborted) return;
     signal.addEventListener('abort', this.#onAbort);
-    this.#timer = this.#context.clock.setTimer(this.#leaseTimes().leaseMs / 3, () => void this.#renew());
+    this.#renewalTimer = this.#context.clock.setTimer(this.#leaseTimes().leaseMs / 3, () => void this.#renew());
   }
 
   /** An interrupted run must not hold its key forever. */
@@ -329,7 +341,7 @@ class ClaimedKey {
     const held = await this.#callStore('renewing', () => store.renew(this.#key, owner, this.#leaseTimes())).catch(
       () => true,
     );
-    if (this.#ended || owner !== this.#ownerId) return;
+    if (this.#isRenewalStopped || owner !== this.#ownerId) return;
     if (held) this.#scheduleRenewal();
     else
       this.#log(

@@ -6,7 +6,7 @@ import type { OutboxStore } from '../../ports/outbox-store.js';
 export interface OutboxObserver {
   readonly logger?: Logger;
   /** The caller's trace context, as message properties. */
-  activeContext(): MessageProperties | undefined;
+  currentTraceContext(): MessageProperties | undefined;
 }
 
-export const outboxObservers: WeakMap<OutboxStore, OutboxObserver> = new WeakMap();
+export const observerByOutboxStore: WeakMap<OutboxStore, OutboxObserver> = new WeakMap();

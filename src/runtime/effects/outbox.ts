@@ -5,17 +5,17 @@ import { OptionChecker } from '../../core/base/options.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
-import { outboxRecord, type OutboxRecord } from '../../core/records/outbox-record.js';
-import { PreparedMessage } from '../../core/records/recorded-outcome.js';
+import { encodeOutboxRecord, type OutboxRecord } from '../../core/records/outbox-record.js';
+import { PreEncodedMessage } from '../../core/records/recorded-outcome.js';
 import { fullTopicName } from '../../core/message/topic-name.js';
 import type { Clock } from '../../ports/clock.js';
 import type { OutboxStore, RefusedRow } from '../../ports/outbox-store.js';
 import type { Telemetry } from '../../ports/telemetry.js';
 import { consoleLogger } from '../../system/console-logger.js';
-import { encodeMessageNow, type Provenance } from '../base/message-encoder.js';
-import { outboxObservers } from './outbox-observers.js';
-import { originOf } from './transaction-origins.js';
-import { outboxEncodingContexts } from '../base/payload-encoder.js';
+import { encodeMessageSyncIfPossible, type MessageCorrelationIds } from '../base/message-encoder.js';
+import { observerByOutboxStore } from './outbox-observers.js';
+import { transactionContextOf } from './transaction-origins.js';
+import { encodingContextByOutbox } from '../base/payload-encoder.js';
 
 /** A permanently rejected outbox message. It blocks later messages with the same topic and key. */
 export interface RefusedMessage {
@@ -46,7 +46,7 @@ export abstract class Outbox<Tx = never> {
   /** Used by the runtime to relay messages. */
   readonly store: OutboxStore<Tx>;
   readonly #clock: Clock;
-  #hasWarnedOfPool = false;
+  #hasWarnedPoolPassedAsTx = false;
 
   /** @param clock for delays: `deliverAfterMs` counts from the moment when a message is added. */
   constructor(store: OutboxStore<Tx>, clock: Clock) {
@@ -61,7 +61,8 @@ export abstract class Outbox<Tx = never> {
    */
   open(options?: { readonly telemetry?: Telemetry | undefined }): Promise<void> {
     const telemetry = options?.telemetry;
-    if (telemetry !== undefined) outboxObservers.set(this.store, { activeContext: () => telemetry.contextOf?.({}) });
+    if (telemetry !== undefined)
+      observerByOutboxStore.set(this.store, { currentTraceContext: () => telemetry.contextOf?.({}) });
     return this.store.open();
   }
 
@@ -71,9 +72,9 @@ export abstract class Outbox<Tx = never> {
    * @throws PulseworkError PUBLISH_REFUSED if the message is invalid.
    */
   async prepare(message: OutgoingMessage): Promise<OutgoingMessage> {
-    checkTopic(message);
-    const encoded = await encodeMessageNow(message, this.#clock, {}, outboxEncodingContexts.get(this));
-    return new PreparedMessage(message.topic.name, encoded, message.replyTo);
+    checkTopicName(message);
+    const encoded = await encodeMessageSyncIfPossible(message, this.#clock, {}, encodingContextByOutbox.get(this));
+    return new PreEncodedMessage(message.topic.name, encoded, message.replyTo);
   }
 
   /** Lists rejected messages that need `release` or `skip`, oldest first. @param options `limit` defaults to 100. */
@@ -82,7 +83,7 @@ export abstract class Outbox<Tx = never> {
     check.options(options, ['limit']);
     check.positiveInteger('limit', options.limit);
     check.throwIfAny();
-    return (await this.store.refused(options.limit ?? DEFAULT_LIST_LIMIT)).map(refusedMessage);
+    return (await this.store.refused(options.limit ?? DEFAULT_LIST_LIMIT)).map(toRefusedMessage);
   }
 
   /**
@@ -103,18 +104,19 @@ export abstract class Outbox<Tx = never> {
    */
   protected recordsOf(tx: Tx, messages: readonly OutgoingMessage[]): (OutboxRecord | Promise<OutboxRecord>)[] {
     this.#checkTransaction(tx);
-    const context = outboxObservers.get(this.store)?.activeContext();
-    const origin = originOf(tx);
+    const context = observerByOutboxStore.get(this.store)?.currentTraceContext();
+    const origin = transactionContextOf(tx);
     return messages.map((message) => {
-      checkTopic(message);
+      checkTopicName(message);
       const { topic, replyTo } = message;
       const recordOf = (encoded: EncodedMessage): OutboxRecord =>
-        outboxRecord(topic.name, withTraceContext(encoded, context), replyTo, this.#clock.now());
-      const provenance = origin?.provenanceOf(message) ?? {};
-      if (message instanceof PreparedMessage) return recordOf(withProvenance(message.message, provenance));
+        encodeOutboxRecord(topic.name, withTraceContext(encoded, context), replyTo, this.#clock.now());
+      const provenance = origin?.nextCorrelationIds(message) ?? {};
+      if (message instanceof PreEncodedMessage) return recordOf(withCorrelationIds(message.message, provenance));
       // A step's reply needs the handler's workflow codec, even if another process relays the outbox.
-      const audience = (replyTo === undefined ? undefined : origin?.audience) ?? outboxEncodingContexts.get(this);
-      const encoded = encodeMessageNow(message, this.#clock, provenance, audience);
+      const audience =
+        (replyTo === undefined ? undefined : origin?.encodingContext) ?? encodingContextByOutbox.get(this);
+      const encoded = encodeMessageSyncIfPossible(message, this.#clock, provenance, audience);
       if (!(encoded instanceof Promise)) return recordOf(encoded);
       // If a later message throws, this promise is never awaited.
       catchIfPromise(encoded);
@@ -129,9 +131,9 @@ export abstract class Outbox<Tx = never> {
       const got = isObject ? 'a message' : describeValue(tx);
       throw new ConfigurationError([`outbox.add takes your open transaction first, then messages, got ${got}`]);
     }
-    if (this.#hasWarnedOfPool || this.store.isPool?.(tx) !== true) return;
-    this.#hasWarnedOfPool = true;
-    (outboxObservers.get(this.store)?.logger ?? consoleLogger()).warn(
+    if (this.#hasWarnedPoolPassedAsTx || this.store.isPool?.(tx) !== true) return;
+    this.#hasWarnedPoolPassedAsTx = true;
+    (observerByOutboxStore.get(this.store)?.logger ?? consoleLogger()).warn(
       'outbox.add received a pool, so the message is published even if your transaction rolls back; pass the client that holds the transaction',
       { store: this.store.name },
     );
@@ -187,7 +189,7 @@ function withTraceContext(message: EncodedMessage, context: MessageProperties | 
   return { ...message, properties: { ...context, ...message.properties } };
 }
 
-function withProvenance(message: EncodedMessage, own: Provenance): EncodedMessage {
+function withCorrelationIds(message: EncodedMessage, own: MessageCorrelationIds): EncodedMessage {
   const { messageId, correlationId, causationId } = own;
   const { properties } = message;
   return {
@@ -204,7 +206,7 @@ function withProvenance(message: EncodedMessage, own: Provenance): EncodedMessag
 }
 
 /** Rejects an invalid name while the caller can still see the error. @throws PulseworkError PUBLISH_REFUSED */
-function checkTopic({ topic, replyTo = topic.name }: OutgoingMessage): void {
+function checkTopicName({ topic, replyTo = topic.name }: OutgoingMessage): void {
   try {
     fullTopicName(replyTo);
   } catch (error) {
@@ -213,6 +215,6 @@ function checkTopic({ topic, replyTo = topic.name }: OutgoingMessage): void {
   }
 }
 
-function refusedMessage({ id, topic, orderedBy, payload, reason, refusedMs }: RefusedRow): RefusedMessage {
+function toRefusedMessage({ id, topic, orderedBy, payload, reason, refusedMs }: RefusedRow): RefusedMessage {
   return { id, topic, key: orderedBy, payload, reason, refusedMs };
 }

@@ -3,38 +3,38 @@
 // name to another class.
 import type { EffectStore } from '../../ports/effect-store.js';
 import type { IdempotencyStore } from '../../ports/idempotency-store.js';
-import { databaseOf, STORE_DATABASE } from '../../ports/store-database.js';
+import { databaseOf, STORE_DATABASE_KEY } from '../../ports/store-database.js';
 
-function scopedKey(scope: string, key: string): string {
+function replaceKeyScope(scope: string, key: string): string {
   return scope + key.slice(key.indexOf('\t'));
 }
 
-export function stableIdempotencyStore(store: IdempotencyStore, scope: string): IdempotencyStore {
+export function rescopeIdempotencyStore(store: IdempotencyStore, scope: string): IdempotencyStore {
   return {
     name: store.name,
-    ...{ [STORE_DATABASE]: databaseOf(store) },
+    ...{ [STORE_DATABASE_KEY]: databaseOf(store) },
     async claim(key, owner, times) {
       const existing = await store.claim(key, owner, times);
       if (existing.kind !== 'claimed') return existing;
       await store.release(key, owner);
-      return store.claim(scopedKey(scope, key), owner, times);
+      return store.claim(replaceKeyScope(scope, key), owner, times);
     },
-    renew: (key, ...rest) => store.renew(scopedKey(scope, key), ...rest),
-    record: (key, ...rest) => store.record(scopedKey(scope, key), ...rest),
-    release: (key, owner) => store.release(scopedKey(scope, key), owner),
+    renew: (key, ...rest) => store.renew(replaceKeyScope(scope, key), ...rest),
+    record: (key, ...rest) => store.record(replaceKeyScope(scope, key), ...rest),
+    release: (key, owner) => store.release(replaceKeyScope(scope, key), owner),
   };
 }
 
-export function stableEffectStore<Tx extends object>(store: EffectStore<Tx>, scope: string): EffectStore<Tx> {
+export function rescopeEffectStore<Tx extends object>(store: EffectStore<Tx>, scope: string): EffectStore<Tx> {
   return {
     name: store.name,
-    ...{ [STORE_DATABASE]: databaseOf(store) },
+    ...{ [STORE_DATABASE_KEY]: databaseOf(store) },
     open: (...args) => store.open(...args),
     async begin(key, times) {
       const existing = await store.begin(key, times);
       if (existing.kind === 'recorded' || existing.kind === 'busy') return existing;
       await existing.transaction.rollback();
-      return store.begin(scopedKey(scope, key), times);
+      return store.begin(replaceKeyScope(scope, key), times);
     },
   };
 }

@@ -1,30 +1,30 @@
 // Links a handler's database transaction to its delivery, so that `outbox.add(tx, ...)` needs no extra argument inside
 // handlers.
 import type { OutgoingMessage } from '../../core/message/topic.js';
-import type { Provenance } from '../base/message-encoder.js';
+import type { MessageCorrelationIds } from '../base/message-encoder.js';
 import type { EncodingContext } from '../base/payload-encoder.js';
 
-export interface TransactionOrigin {
+export interface TransactionDeliveryContext {
   /** The runtime of the handler. */
-  readonly audience?: EncodingContext | undefined;
+  readonly encodingContext?: EncodingContext | undefined;
   /**
    * Returns the ids for the next outgoing message. They are stable across retries.
    * @throws PulseworkError PUBLISH_REFUSED if the handler may not publish to the topic.
    */
-  provenanceOf(message: OutgoingMessage): Provenance;
+  nextCorrelationIds(message: OutgoingMessage): MessageCorrelationIds;
 }
 
-const origins = new WeakMap<object, TransactionOrigin>();
+const contextByTransaction = new WeakMap<object, TransactionDeliveryContext>();
 
-/** Must be paired with `clearTransactionOrigin`, because connections are reused. */
-export function setTransactionOrigin(tx: object, origin: TransactionOrigin): void {
-  origins.set(tx, origin);
+/** Must be paired with `clearTransactionContext`, because connections are reused. */
+export function setTransactionContext(tx: object, origin: TransactionDeliveryContext): void {
+  contextByTransaction.set(tx, origin);
 }
 
-export function clearTransactionOrigin(tx: object): void {
-  origins.delete(tx);
+export function clearTransactionContext(tx: object): void {
+  contextByTransaction.delete(tx);
 }
 
-export function originOf(tx: unknown): TransactionOrigin | undefined {
-  return typeof tx === 'object' && tx !== null ? origins.get(tx) : undefined;
+export function transactionContextOf(tx: unknown): TransactionDeliveryContext | undefined {
+  return typeof tx === 'object' && tx !== null ? contextByTransaction.get(tx) : undefined;
 }

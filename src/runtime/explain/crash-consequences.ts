@@ -1,18 +1,18 @@
 // Describes the effect of a crash at each stage of the Settler's work. Persistent messages are never lost. The stages
 // differ in which work is repeated, how soon, and with which attempt number.
-import { durationText } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/duration-text.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { CrashConsequence, ExplanationSettings, WaitExplanation } from './explanation-types.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import { nonPersistentTopics } from '../state/non-persistent-messages.js';
+import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js';
 
 export function crashConsequences(
   plan: HandlerPlan,
   waits: readonly WaitExplanation[],
   { recordsAttempts }: ExplanationSettings,
 ): readonly CrashConsequence[] {
-  const nonPersistent = nonPersistentTopics(plan.spec);
-  if (nonPersistent === 'all') return [LOST_MESSAGE];
+  const nonPersistent = classifyNonPersistentTopics(plan.spec);
+  if (nonPersistent === 'all') return [MESSAGE_LOST_CONSEQUENCE];
   const waiting = recordsAttempts
     ? 'the message is redelivered at once and waits until the retry time in the attempt store'
     : 'the message is redelivered at once, skipping the remaining delay';
@@ -20,19 +20,19 @@ export function crashConsequences(
   const holds = waits.some(({ strategies }) => strategies.includes('hold'));
   return [
     { stage: 'before the handler runs', consequence: 'the message is redelivered without using an attempt' },
-    { stage: 'while the handler runs', consequence: crashDuringHandler(recordsAttempts) },
+    { stage: 'while the handler runs', consequence: describeCrashDuringHandler(recordsAttempts) },
     outgoingMessagesConsequence(plan),
     ...(holds ? [{ stage: 'during a delayed nack', consequence: waiting + uncounted }] : []),
     { stage: 'while waiting in memory', consequence: waiting },
     ...(plan.retry === undefined ? [] : retryTopicConsequences()),
     finalFailureConsequence(plan),
     { stage: 'attempt number after the crash', consequence: attemptCountConsequence(plan, recordsAttempts) },
-    ...(nonPersistent === 'some' ? [LOST_MESSAGE] : []),
+    ...(nonPersistent === 'some' ? [MESSAGE_LOST_CONSEQUENCE] : []),
   ];
 }
 
 /** Applies even with an attempt store. */
-const LOST_MESSAGE: CrashConsequence = {
+const MESSAGE_LOST_CONSEQUENCE: CrashConsequence = {
   stage: 'at any time, on a non-persistent topic',
   consequence: 'the message is lost because the broker does not store it',
 };
@@ -51,7 +51,7 @@ function attemptCountConsequence(
   return `${letters}taken from the redelivery count if another consumer is connected and the message is not batched, or else reset to 1`;
 }
 
-function crashDuringHandler(recordsAttempts: boolean): string {
+function describeCrashDuringHandler(recordsAttempts: boolean): string {
   return recordsAttempts
     ? 'interrupted messages are retried one at a time, so only the message that causes the crash uses up attempts; after its last attempt, that message fails permanently with cause process-died'
     : 'the message is retried without counting the crash, so a message that crashes the worker causes a crash loop';
@@ -60,7 +60,7 @@ function crashDuringHandler(recordsAttempts: boolean): string {
 function outgoingMessagesConsequence({ publishes, transactional }: HandlerPlan): CrashConsequence {
   if (transactional !== undefined) {
     const stage = 'during the transaction';
-    const limit = durationText(transactional.timeoutMs);
+    const limit = formatDuration(transactional.timeoutMs);
     const retried = transactional.group ? 'every message of its group' : 'the message';
     return {
       stage,

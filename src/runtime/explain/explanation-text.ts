@@ -1,5 +1,5 @@
 // Formats the `explain` report and the log line for each handler at startup.
-import { durationText } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/duration-text.js';
 import type { RedeliveryStrategy } from '../../core/outcome/settlement.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { LogFields } from '../../ports/logger.js';
@@ -17,37 +17,37 @@ const STRATEGY_DESCRIPTIONS: Readonly<Record<RedeliveryStrategy, string>> = {
  * Formats one handler as labelled sections.
  * @param crashesAs an earlier handler with the same crash section, to refer to instead of repeating it.
  */
-export function explanationText(explained: ExplanationData, crashesAs?: string): string {
+export function formatExplanation(explained: ExplanationData, crashesAs?: string): string {
   const { handler, subscription, type } = explained;
   const sections: readonly (readonly [name: string, lines: readonly string[]])[] = [
     ['from', explained.from],
-    ['subscription', [`${subscription}, ${type}, ${concurrencyText(explained)} at a time`]],
-    ['to', toLines(explained)],
+    ['subscription', [`${subscription}, ${type}, ${formatConcurrency(explained)} at a time`]],
+    ['to', formatOutputTopicLines(explained)],
     ['order', [explained.orderingPromise]],
-    ['errors', errorLines(explained)],
-    ['deliveries', [deliveriesLine(explained)]],
-    ['waits', waitLines(explained)],
-    ['deferrals', [deferralsLine(explained)]],
-    ['deliverAt', [delayLine(explained)]],
-    ['limit', [limitLine(explained)]],
-    ['last failure', [...finalFailureLines(explained), worstCaseLine(explained)]],
+    ['errors', formatErrorRuleLines(explained)],
+    ['deliveries', [formatMaxDeliveriesLine(explained)]],
+    ['waits', formatRetryDelayLines(explained)],
+    ['deferrals', [formatDeferralsLine(explained)]],
+    ['deliverAt', [formatDelayedDeliveryLine(explained)]],
+    ['limit', [formatWaitingMessageLimit(explained)]],
+    ['last failure', [...formatFinalFailureLines(explained), formatWorstCaseDuration(explained)]],
   ];
   const width = Math.max(...sections.map(([name]) => name.length)) + 2;
   const body = sections.flatMap(([name, lines]) =>
     lines.map((line, i) => `  ${(i === 0 ? name : '').padEnd(width)}${line}`),
   );
-  return [handler, ...body, ...crashLines(explained, crashesAs)].join('\n');
+  return [handler, ...body, ...formatCrashLines(explained, crashesAs)].join('\n');
 }
 
-function toLines({ to, transactionTimeoutMs, groupsTransactions }: ExplanationData): readonly string[] {
+function formatOutputTopicLines({ to, transactionTimeoutMs, groupsTransactions }: ExplanationData): readonly string[] {
   const where = to === undefined ? ['anywhere'] : to.length === 0 ? ['nowhere'] : to;
   if (transactionTimeoutMs === undefined) return where;
-  const limit = durationText(transactionTimeoutMs);
+  const limit = formatDuration(transactionTimeoutMs);
   const shared = groupsTransactions ? ', shared with other messages that are ready' : '';
   return [...where, `in one transaction with the acknowledgement${shared} (transaction timeout ${limit})`];
 }
 
-function crashLines({ crashes }: ExplanationData, crashesAs: string | undefined): readonly string[] {
+function formatCrashLines({ crashes }: ExplanationData, crashesAs: string | undefined): readonly string[] {
   if (crashesAs !== undefined) return [`  if the process crashes: same as ${crashesAs} above`];
   return [
     '  if the process crashes',
@@ -65,20 +65,20 @@ export function startupLogFields(explained: HandlerExplanation): LogFields {
     ordering,
     topics: from,
     maxDeliveries,
-    waits: strategiesLine(explained),
-    deferrals: deferralsLine(explained),
+    waits: formatRetryStrategiesLine(explained),
+    deferrals: formatDeferralsLine(explained),
     delayedDelivery,
-    givenUp: finalFailureLines(explained)[0],
+    givenUp: formatFinalFailureLines(explained)[0],
   };
 }
 
-function concurrencyText({ concurrency, batch }: ExplanationData): string {
+function formatConcurrency({ concurrency, batch }: ExplanationData): string {
   if (batch === undefined) return pluralize(concurrency, 'run');
   const { maxMessages, maxWaitMs } = batch;
-  return `${pluralize(concurrency, 'batch', 'batches')} of up to ${pluralize(maxMessages, 'message')} (each waits up to ${durationText(maxWaitMs)} to fill)`;
+  return `${pluralize(concurrency, 'batch', 'batches')} of up to ${pluralize(maxMessages, 'message')} (each waits up to ${formatDuration(maxWaitMs)} to fill)`;
 }
 
-function errorLines({ errorRules, outageRules }: ExplanationData): readonly string[] {
+function formatErrorRuleLines({ errorRules, outageRules }: ExplanationData): readonly string[] {
   if (errorRules.length + outageRules.length === 0) return ['every error is retried'];
   return [
     ...(errorRules.length > 0 ? [`onError has rules for ${errorRules.join(', ')}`] : []),
@@ -91,34 +91,34 @@ function errorLines({ errorRules, outageRules }: ExplanationData): readonly stri
   ];
 }
 
-function deliveriesLine({ maxDeliveries, timeoutMs, abandonAfterMs, ackTimeoutMs }: ExplanationData): string {
+function formatMaxDeliveriesLine({ maxDeliveries, timeoutMs, abandonAfterMs, ackTimeoutMs }: ExplanationData): string {
   const most = `${maxDeliveries} at most`;
   const asked =
     ackTimeoutMs === undefined
       ? ''
-      : `; the message is redelivered after an ack timeout of ${durationText(ackTimeoutMs)}`;
+      : `; the message is redelivered after an ack timeout of ${formatDuration(ackTimeoutMs)}`;
   if (timeoutMs === undefined) return `${most}, no handler timeout${asked}`;
-  return `${most}, handler timeout ${durationText(timeoutMs)}, abandoned after another ${durationText(abandonAfterMs)}${asked}`;
+  return `${most}, handler timeout ${formatDuration(timeoutMs)}, abandoned after another ${formatDuration(abandonAfterMs)}${asked}`;
 }
 
 /** Consecutive equal delays share a line. */
-function waitLines(explained: ExplanationData): readonly string[] {
+function formatRetryDelayLines(explained: ExplanationData): readonly string[] {
   if (explained.waits.length === 0) return ['none: a message is delivered once'];
   const lines: string[] = [];
   let start = 0;
   explained.waits.forEach((wait, i) => {
     const next = explained.waits[i + 1];
-    if (next !== undefined && isSameWait(wait, next)) return;
+    if (next !== undefined && isSameRetryDelay(wait, next)) return;
     const first = explained.waits[start]?.afterDelivery ?? 1;
     const which = first === wait.afterDelivery ? `delivery ${first}` : `deliveries ${first} to ${wait.afterDelivery}`;
-    lines.push(`after ${which}: ${rangeText(wait)}, ${describeWait(wait, explained)}`);
+    lines.push(`after ${which}: ${formatDurationRange(wait)}, ${describeRetryDelay(wait, explained)}`);
     start = i + 1;
   });
   const unlisted = explained.maxDeliveries - 1 - explained.waits.length;
   return unlisted > 0 ? [...lines, `and ${unlisted} more`] : lines;
 }
 
-function isSameWait(a: WaitExplanation, b: WaitExplanation): boolean {
+function isSameRetryDelay(a: WaitExplanation, b: WaitExplanation): boolean {
   const sameStrategies = a.strategies.join() === b.strategies.join();
   return a.minMs === b.minMs && a.maxMs === b.maxMs && sameStrategies && hasBackoffFailed(a) === hasBackoffFailed(b);
 }
@@ -127,7 +127,7 @@ function hasBackoffFailed({ policyFailure }: WaitExplanation): boolean {
   return policyFailure !== undefined;
 }
 
-function describeWait(wait: WaitExplanation, explained: ExplanationData): string {
+function describeRetryDelay(wait: WaitExplanation, explained: ExplanationData): string {
   const words = wait.strategies.map((strategy) => describeStrategy(strategy, explained)).join(' or ');
   const held = isLongNackDelay(wait, explained) ? ' (consider "retryTopic" for a delay this long)' : '';
   const failure = hasBackoffFailed(wait)
@@ -153,28 +153,28 @@ function isLongNackDelay(
 }
 
 /** Groups delays by strategy: `delayed nack (1 s to 8 min 32 s), sent to the retry topic (17 min 4 s)`. */
-function strategiesLine(explained: HandlerExplanation): string {
+function formatRetryStrategiesLine(explained: HandlerExplanation): string {
   const byWords = new Map<string, WaitExplanation[]>();
   for (const wait of explained.waits) {
-    const words = describeWait({ ...wait, policyFailure: undefined }, explained);
+    const words = describeRetryDelay({ ...wait, policyFailure: undefined }, explained);
     byWords.set(words, [...(byWords.get(words) ?? []), wait]);
   }
   if (byWords.size === 0) return 'none: a message is delivered once';
   const parts = [...byWords].map(([words, waits]) => {
     const minMs = Math.min(...waits.map((wait) => wait.minMs));
     const maxMs = Math.max(...waits.map((wait) => wait.maxMs));
-    return `${words} (${rangeText({ minMs, maxMs })})`;
+    return `${words} (${formatDurationRange({ minMs, maxMs })})`;
   });
   const failure = explained.waits.find(hasBackoffFailed)?.policyFailure;
   return parts.join(', ') + (failure === undefined ? '' : `; using the default because the policy failed: ${failure}`);
 }
 
-function deferralsLine({ retryLetters, longestHoldMs }: ExplanationData): string {
+function formatDeferralsLine({ retryLetters, longestHoldMs }: ExplanationData): string {
   if (retryLetters.length === 0) return 'a deferred message waits in memory';
-  return `a deferred message waits in memory; if its delay exceeds ${durationText(longestHoldMs)}, it is sent to ${retryLetters.join(', ')}`;
+  return `a deferred message waits in memory; if its delay exceeds ${formatDuration(longestHoldMs)}, it is sent to ${retryLetters.join(', ')}`;
 }
 
-function delayLine({ delayedDelivery, type, ordering, keptByBroker }: ExplanationData): string {
+function formatDelayedDeliveryLine({ delayedDelivery, type, ordering, keptByBroker }: ExplanationData): string {
   const single = supportsIndividualRedelivery(type);
   if (keptByBroker === 'none')
     return delayedDelivery === 'client'
@@ -189,12 +189,12 @@ function delayLine({ delayedDelivery, type, ordering, keptByBroker }: Explanatio
     : `the delivery time is ignored, because brokers do not delay messages on subscription type ${type}`;
 }
 
-function limitLine({ maxHeld }: ExplanationData): string {
+function formatWaitingMessageLimit({ maxHeld }: ExplanationData): string {
   return `${pluralize(maxHeld, 'message')} may wait for a retry or delay in this worker; at that limit, the subscription pauses`;
 }
 
-function finalFailureLines(explained: ExplanationData): string[] {
-  const lines = deadLetterLines(explained);
+function formatFinalFailureLines(explained: ExplanationData): string[] {
+  const lines = formatDeadLetterLines(explained);
   return explained.onDeadLetter === 'continue'
     ? lines
     : [
@@ -203,7 +203,7 @@ function finalFailureLines(explained: ExplanationData): string[] {
       ];
 }
 
-function deadLetterLines({
+function formatDeadLetterLines({
   deadLetter,
   deadLetters,
   deadLetterSubscription,
@@ -228,17 +228,17 @@ function deadLetterLines({
   ];
 }
 
-function worstCaseLine({ worstCaseMs, timeoutMs, maxDeliveries, waits }: ExplanationData): string {
+function formatWorstCaseDuration({ worstCaseMs, timeoutMs, maxDeliveries, waits }: ExplanationData): string {
   if (worstCaseMs === undefined) return `the total time is not calculated for ${maxDeliveries} deliveries`;
   const parts = [
-    ...(waits.length > 0 || worstCaseMs > 0 ? [durationText(worstCaseMs)] : []),
+    ...(waits.length > 0 || worstCaseMs > 0 ? [formatDuration(worstCaseMs)] : []),
     ...(timeoutMs === undefined ? [`the time of ${pluralize(maxDeliveries, 'run')}`] : []),
   ];
   return `the last attempt ends at most ${parts.join(' and ')} after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome`;
 }
 
-function rangeText({ minMs, maxMs }: Pick<WaitExplanation, 'minMs' | 'maxMs'>): string {
-  return minMs === maxMs ? durationText(minMs) : `${durationText(minMs)} to ${durationText(maxMs)}`;
+function formatDurationRange({ minMs, maxMs }: Pick<WaitExplanation, 'minMs' | 'maxMs'>): string {
+  return minMs === maxMs ? formatDuration(minMs) : `${formatDuration(minMs)} to ${formatDuration(maxMs)}`;
 }
 
 function pluralize(count: number, noun: string, plural = `${noun}s`): string {

@@ -6,12 +6,12 @@ import {
   redeliveryDelayMs,
   type RedeliveryPolicy,
 } from '../../core/outcome/redelivery-policy.js';
-import { maxNackDelayMs, redeliveryStrategy, type StrategyContext } from '../../core/outcome/settlement.js';
+import { maxNackDelayMs, redeliveryStrategy, type RedeliveryStrategyContext } from '../../core/outcome/settlement.js';
 import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import { crashConsequences } from './crash-consequences.js';
-import { explanationText } from './explanation-text.js';
+import { formatExplanation } from './explanation-text.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import { nonPersistentTopics } from '../state/non-persistent-messages.js';
+import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js';
 import { topologyOf } from './topology.js';
 import type { ExplanationSettings, HandlerExplanation, WaitExplanation } from './explanation-types.js';
 
@@ -22,9 +22,9 @@ export interface PlannedHandlers {
 
 /** Limits the listed delays, because `maxDeliveries` can be very large. */
 const MAX_LISTED_DELAYS = 1_000;
-const PERSISTENT_BY_NON_PERSISTENT = { none: 'all', some: 'some', all: 'none' } as const;
+const INVERT_ALL_SOME_NONE = { none: 'all', some: 'some', all: 'none' } as const;
 /** Whether the broker can redeliver, for each kind of topic. */
-const CAN_REDELIVER = { none: [true], some: [true, false], all: [false] } as const;
+const CAN_REDELIVER_BY_NON_PERSISTENT = { none: [true], some: [true, false], all: [false] } as const;
 /** The extremes of the random number range. */
 const LOWEST_RANDOM = (): number => 0;
 const HIGHEST_RANDOM = (): number => 1 - Number.EPSILON / 2;
@@ -49,11 +49,11 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationSettings): H
     abandonAfterMs: plan.abandonAfterMs,
     ackTimeoutMs: plan.ackTimeoutMs,
     delayedDelivery: plan.delaysInClient ? ('client' as const) : ('broker' as const),
-    keptByBroker: PERSISTENT_BY_NON_PERSISTENT[nonPersistentTopics(plan.spec)],
+    keptByBroker: INVERT_ALL_SOME_NONE[classifyNonPersistentTopics(plan.spec)],
     waits,
     longestHoldMs: maxNackDelayMs(plan.spec.type),
     maxHeld: plan.maxHeld,
-    worstCaseMs: worstCaseMs(plan, waits),
+    worstCaseMs: maxMsUntilFinalFailure(plan, waits),
     deadLetter: plan.deadLetter,
     onDeadLetter: plan.keyBlocks ? ('block-key' as const) : ('continue' as const),
     orderedNegativeAck: plan.spec.orderedNegativeAck ?? 'disabled',
@@ -61,13 +61,16 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationSettings): H
     onDeadLetterRefused: deadLetterRejectionRule(plan.onDeadLetterRefused),
     crashes: crashConsequences(plan, waits, facts),
   };
-  return { ...values, text: explanationText(values) };
+  return { ...values, text: formatExplanation(values) };
 }
 
 function retryDelaysOf({ policy, spec, ordering, retry, brokerMayKeepOrder }: HandlerPlan): readonly WaitExplanation[] {
   const where = { type: spec.type, ordering, brokerKeepsOrder: brokerMayKeepOrder };
   const facts = { ...where, republishes: retry !== undefined };
-  const kinds = CAN_REDELIVER[nonPersistentTopics(spec)].map((canRedeliver) => ({ ...facts, canRedeliver }));
+  const kinds = CAN_REDELIVER_BY_NON_PERSISTENT[classifyNonPersistentTopics(spec)].map((canRedeliver) => ({
+    ...facts,
+    canRedeliver,
+  }));
   const count = Math.min(policy.maxDeliveries - 1, MAX_LISTED_DELAYS);
   return Array.from({ length: count }, (_, i) => retryDelayAfter(i + 1, policy, kinds));
 }
@@ -76,7 +79,7 @@ function retryDelaysOf({ policy, spec, ordering, retry, brokerMayKeepOrder }: Ha
 function retryDelayAfter(
   afterDelivery: number,
   policy: RedeliveryPolicy,
-  kinds: readonly StrategyContext[],
+  kinds: readonly RedeliveryStrategyContext[],
 ): WaitExplanation {
   const between = ({ backoff }: Pick<RedeliveryPolicy, 'backoff'>, policyFailure?: string): WaitExplanation => {
     const ends = [LOWEST_RANDOM, HIGHEST_RANDOM].map((random) =>
@@ -92,7 +95,7 @@ function retryDelayAfter(
   }
 }
 
-function worstCaseMs(
+function maxMsUntilFinalFailure(
   { policy, timeoutMs, abandonAfterMs, batch }: HandlerPlan,
   waits: readonly WaitExplanation[],
 ): number | undefined {

@@ -1,5 +1,5 @@
 // A handler's logger. Redacts and truncates text in the same way as dead letters, and suppresses repeated lines.
-import { truncateText, redactorFor, errorLogFields } from '../../core/outcome/failure-report.js';
+import { truncateErrorText, redactorFor, errorLogFields } from '../../core/outcome/failure-report.js';
 import { isError } from '../../core/base/errors.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { Clock } from '../../ports/clock.js';
@@ -12,14 +12,14 @@ export interface HandlerLogOptions {
   readonly handler: string;
   readonly redact: Redact | undefined;
   /** Lines of one kind that are written in 10 s. */
-  readonly maxRepeats: number;
+  readonly maxRepeatedLines: number;
   readonly clock: Clock;
 }
 
 export class HandlerLog extends LimitedLogger {
-  constructor({ logger, handler, redact, maxRepeats, clock }: HandlerLogOptions) {
+  constructor({ logger, handler, redact, maxRepeatedLines, clock }: HandlerLogOptions) {
     // Redact after rate limiting, which groups lines by their original errors.
-    super({ logger: new RedactingLogger(logger, redact), clock, maxRepeats, fields: { handler } });
+    super({ logger: new RedactingLogger(logger, redact), clock, maxRepeats: maxRepeatedLines, fields: { handler } });
   }
 }
 
@@ -62,7 +62,7 @@ export class RedactingLogger implements Logger {
     const shown = redactorFor(error, redact);
     return {
       ...fields,
-      ...(hasReason ? { reason: truncateText(shown(reason)) } : {}),
+      ...(hasReason ? { reason: truncateErrorText(shown(reason)) } : {}),
       ...(redact !== undefined && isError(error) ? { error: errorLogFields(error, redact) } : {}),
     };
   }

@@ -10,7 +10,7 @@ import type { Logger } from '../../ports/logger.js';
 import type { Plugin, PublishRequest, StepCall } from '../../ports/plugin.js';
 import type { RuntimeControl } from '../../ports/runtime-view.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
-import { startFailed } from '../base/lifecycle.js';
+import { startFailedError } from '../base/lifecycle.js';
 import type { Shutdown } from '../base/shutdown.js';
 
 type RunHandler = (delivery: Delivery) => Outcome | Promise<Outcome>;
@@ -21,7 +21,7 @@ type PublishMessage = (request: PublishRequest) => Promise<void>;
  * Warn about a slow `onStart` after one default Kubernetes probe period, well before three failed probes restart the
  * process.
  */
-const START_WARNING_MS = seconds(10);
+const SLOW_START_WARNING_MS = seconds(10);
 
 export interface PluginHostOptions {
   readonly logger: Logger;
@@ -41,8 +41,8 @@ export class PluginHost {
   readonly #pendingPublishRejecters = new Set<(error: Error) => void>();
   /** Plugins whose `onDrain` is still running. */
   readonly #drainingPlugins = new Set<Plugin>();
-  readonly #settledObservers: readonly Plugin[];
-  readonly #deadLetterObservers: readonly Plugin[];
+  readonly #pluginsWithOnSettled: readonly Plugin[];
+  readonly #pluginsWithOnDeadLettered: readonly Plugin[];
 
   /** @param plugins in the order of `orderPlugins`. */
   constructor(plugins: readonly Plugin[], { logger, clock, closeLimitMs }: PluginHostOptions) {
@@ -50,8 +50,8 @@ export class PluginHost {
     this.#logger = logger;
     this.#clock = clock;
     this.#closeTimeoutMs = closeLimitMs;
-    this.#settledObservers = plugins.filter((plugin) => plugin.onSettled !== undefined);
-    this.#deadLetterObservers = plugins.filter((plugin) => plugin.onDeadLettered !== undefined);
+    this.#pluginsWithOnSettled = plugins.filter((plugin) => plugin.onSettled !== undefined);
+    this.#pluginsWithOnDeadLettered = plugins.filter((plugin) => plugin.onDeadLettered !== undefined);
   }
 
   get wrapsPublish(): boolean {
@@ -59,7 +59,7 @@ export class PluginHost {
   }
 
   get observesSettlements(): boolean {
-    return this.#settledObservers.length + this.#deadLetterObservers.length > 0;
+    return this.#pluginsWithOnSettled.length + this.#pluginsWithOnDeadLettered.length > 0;
   }
 
   /** `run` inside every `aroundHandler`, the first plugin outermost. Without such plugins it is `run` itself. */
@@ -68,7 +68,7 @@ export class PluginHost {
       const around = plugin.aroundHandler?.bind(plugin);
       if (around === undefined) return inner;
       return async (delivery) => {
-        const next = new NextCall(plugin, 'aroundHandler', () => inner(delivery));
+        const next = new SingleUseNextCallback(plugin, 'aroundHandler', () => inner(delivery));
         try {
           return await around(delivery, () => {
             const outcome = next.run();
@@ -89,7 +89,9 @@ export class PluginHost {
       const around = plugin.aroundStep?.bind(plugin);
       if (around === undefined) return inner;
       return async (step, run) => {
-        const next = new NextCall(plugin, 'aroundStep', async () => (inner === undefined ? run() : inner(step, run)));
+        const next = new SingleUseNextCallback(plugin, 'aroundStep', async () =>
+          inner === undefined ? run() : inner(step, run),
+        );
         try {
           return await around(step, () => {
             const result = next.run();
@@ -108,7 +110,7 @@ export class PluginHost {
       const around = plugin.aroundPublish?.bind(plugin);
       if (around === undefined) return inner;
       return async (request) => {
-        const next = new NextCall(plugin, 'aroundPublish', inner);
+        const next = new SingleUseNextCallback(plugin, 'aroundPublish', inner);
         const closed = deferred<never>();
         this.#pendingPublishRejecters.add(closed.reject);
         try {
@@ -127,17 +129,17 @@ export class PluginHost {
       try {
         await this.#warnIfSlow(plugin, plugin.onStart?.(runtime));
       } catch (error) {
-        throw startFailed(`plugin ${JSON.stringify(plugin.name)}`, error);
+        throw startFailedError(`plugin ${JSON.stringify(plugin.name)}`, error);
       }
       this.#startedPlugins.push(plugin);
     }
   }
 
   settled(report: SettlementReport): void {
-    for (const plugin of this.#settledObservers)
+    for (const plugin of this.#pluginsWithOnSettled)
       this.#callHookSafely(plugin, 'onSettled', () => plugin.onSettled?.(report));
     if (report.settlement !== 'dead-letter') return;
-    for (const plugin of this.#deadLetterObservers)
+    for (const plugin of this.#pluginsWithOnDeadLettered)
       this.#callHookSafely(plugin, 'onDeadLettered', () => plugin.onDeadLettered?.(report));
   }
 
@@ -189,7 +191,7 @@ export class PluginHost {
   /** Startup has no timeout, because a plugin may need a long time to load. */
   async #warnIfSlow(plugin: Plugin, starting: void | Promise<void>): Promise<void> {
     if (starting === undefined) return;
-    const timer = this.#clock.setTimer(START_WARNING_MS, () => this.#warnStillRunning(plugin, 'onStart'));
+    const timer = this.#clock.setTimer(SLOW_START_WARNING_MS, () => this.#warnStillRunning(plugin, 'onStart'));
     try {
       await starting;
     } finally {
@@ -224,7 +226,7 @@ export class PluginHost {
 }
 
 /** Allows a plugin to call `next` once, during its hook. Other calls would repeat a handler run or publish. */
-class NextCall<A extends unknown[], T> {
+class SingleUseNextCallback<A extends unknown[], T> {
   readonly #plugin: Plugin;
   readonly #hook: string;
   readonly #next: (...args: A) => T;

@@ -7,29 +7,29 @@ import type { PendingSettlement } from '../state/pending-settlement.js';
 export type CountedOutcome = 'succeeded' | 'skipped' | 'deferred' | 'retried' | 'failed';
 export type OutcomeCounts = Readonly<Record<CountedOutcome, number>>;
 
-export const NO_OUTCOMES: OutcomeCounts = { succeeded: 0, skipped: 0, deferred: 0, retried: 0, failed: 0 };
+export const ZERO_OUTCOME_COUNTS: OutcomeCounts = { succeeded: 0, skipped: 0, deferred: 0, retried: 0, failed: 0 };
 
 /** Called for every message, so its methods must be cheap and must not throw. */
 export interface RunListener {
-  /** @returns the value to pass to `ended`. */
-  started(): number;
-  ended(startedMs: number): void;
-  settled(record: DeliveryRecord, outcome: Outcome, counted: CountedOutcome): void;
+  /** @returns the value to pass to `onRunEnded`. */
+  onRunStarted(): number;
+  onRunEnded(startedMs: number): void;
+  onSettled(record: DeliveryRecord, outcome: Outcome, counted: CountedOutcome): void;
 }
 
-export class RunMeter {
+export class OutcomeCounter {
   listener: RunListener | undefined = undefined;
-  readonly #counts: Record<CountedOutcome, number> = { ...NO_OUTCOMES };
+  readonly #counts: Record<CountedOutcome, number> = { ...ZERO_OUTCOME_COUNTS };
 
   /** Since the handler started. */
   counts(): OutcomeCounts {
     return { ...this.#counts };
   }
 
-  settled(record: DeliveryRecord, pending: PendingSettlement): void {
+  recordSettlement(record: DeliveryRecord, pending: PendingSettlement): void {
     const counted = toCountedOutcome(pending);
     this.#counts[counted] += 1;
-    this.listener?.settled(record, pending.outcome, counted);
+    this.listener?.onSettled(record, pending.outcome, counted);
   }
 }
 

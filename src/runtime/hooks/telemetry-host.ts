@@ -34,7 +34,7 @@ export class TelemetryHost {
   /** Reads the hooks once, because getters can run user code. */
   constructor(telemetry: Telemetry | undefined, logger: Logger) {
     this.#logger = logger;
-    this.#hooks = telemetry === undefined ? {} : this.#hooksOf(telemetry);
+    this.#hooks = telemetry === undefined ? {} : this.#bindHooks(telemetry);
   }
 
   /** The workflow engine must call these hooks through `contain`. */
@@ -65,7 +65,7 @@ export class TelemetryHost {
 
   startRun(plan: HandlerPlan, record: DeliveryRecord): RunObserver | undefined {
     if (this.#hooks.startRun === undefined) return undefined;
-    return this.contain('startRun', () => this.#hooks.startRun?.(runStart(plan, record)));
+    return this.contain('startRun', () => this.#hooks.startRun?.(toRunStartEvent(plan, record)));
   }
 
   /** Fields of each log line about the run. */
@@ -81,7 +81,7 @@ export class TelemetryHost {
       observer.within(() => once.result());
       if (!once.hasRun) this.#logHookError('within', new Error('within() did not call its callback'));
     } catch (error) {
-      if (!once.threw(error)) this.#logHookError('within', error);
+      if (!once.hasThrown(error)) this.#logHookError('within', error);
     }
     return once.result();
   }
@@ -90,12 +90,12 @@ export class TelemetryHost {
   aroundBatch(plan: HandlerPlan, records: readonly DeliveryRecord[], run: () => Promise<unknown>): Promise<unknown> {
     if (this.#hooks.startBatch === undefined) return run();
     const { name: handler, spec } = plan;
-    const deliveries = records.map((record) => runStart(plan, record));
+    const deliveries = records.map((record) => toRunStartEvent(plan, record));
     const start = { handler, subscription: spec.subscription, deliveries };
     const batch = this.contain('startBatch', () => this.#hooks.startBatch?.(start));
     if (batch === undefined) return run();
     for (const [i, record] of records.entries()) record.observe(this.contain('startBatch', () => batch.runs[i]));
-    return this.#runObserved(batch, run, plan);
+    return this.#runBatchWithObserver(batch, run, plan);
   }
 
   settled(observer: RunObserver | undefined, report: SettlementReport): void {
@@ -125,7 +125,7 @@ export class TelemetryHost {
     if (this.#hooks.startPublish === undefined) return undefined;
     const observer = this.contain('startPublish', () => this.#hooks.startPublish?.(start));
     if (observer === undefined) return undefined;
-    const properties = this.contain('properties', () => readProperties(observer));
+    const properties = this.contain('properties', () => copyValidatedProperties(observer));
     return { observer, properties: properties ?? start.message.properties };
   }
 
@@ -141,7 +141,7 @@ export class TelemetryHost {
     if (observer !== undefined) this.contain('failed', () => observer.failed(error));
   }
 
-  #hooksOf(telemetry: Telemetry): Telemetry {
+  #bindHooks(telemetry: Telemetry): Telemetry {
     const hook = <K extends keyof Telemetry>(name: K): { readonly [name in K]?: NonNullable<Telemetry[K]> } => {
       const found = this.contain(name, () => boundHook(telemetry, name));
       return found === undefined ? {} : ({ [name]: found } as { readonly [name in K]: NonNullable<Telemetry[K]> });
@@ -161,7 +161,11 @@ export class TelemetryHost {
     };
   }
 
-  async #runObserved(batch: BatchObserver, run: () => Promise<unknown>, { redact }: HandlerPlan): Promise<unknown> {
+  async #runBatchWithObserver(
+    batch: BatchObserver,
+    run: () => Promise<unknown>,
+    { redact }: HandlerPlan,
+  ): Promise<unknown> {
     let error: Error | undefined;
     try {
       return await this.within(batch, run);
@@ -198,7 +202,7 @@ function boundHook<K extends keyof Telemetry>(telemetry: Telemetry, name: K): No
 }
 
 /** Copies before validating, so that the properties cannot change afterwards. */
-function readProperties(observer: PublishObserver): MessageProperties {
+function copyValidatedProperties(observer: PublishObserver): MessageProperties {
   const { properties } = observer;
   if (typeof properties === 'object' && (properties as unknown) !== null) {
     const copy = copyProperties(properties);
@@ -207,7 +211,7 @@ function readProperties(observer: PublishObserver): MessageProperties {
   throw new TypeError('the properties from startPublish() must be an object with string values');
 }
 
-function runStart(plan: HandlerPlan, record: DeliveryRecord): RunStart {
+function toRunStartEvent(plan: HandlerPlan, record: DeliveryRecord): RunStart {
   const { id, key, properties, redeliveryCount } = record.message;
   return {
     handler: plan.name,
@@ -236,7 +240,7 @@ class MemoizedCall<T> {
     return this.#result !== undefined;
   }
 
-  threw(error: unknown): boolean {
+  hasThrown(error: unknown): boolean {
     return this.#result !== undefined && 'error' in this.#result && this.#result.error === error;
   }
 

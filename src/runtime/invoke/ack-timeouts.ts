@@ -29,56 +29,56 @@ interface WatchedRun {
   /** The attempt that the next timeout ends. */
   attempt: number;
   /** The copy that was last offered to other workers. The message is back once the record has a newer copy. */
-  nackedMessage: ArrivedMessage | undefined;
+  lastNackedCopy: ArrivedMessage | undefined;
 }
 
 export class AckTimeouts {
   readonly #options: AckTimeoutsOptions;
-  readonly #timers: Map<WatchedRun, Timer> = new Map();
+  readonly #timerByRun: Map<WatchedRun, Timer> = new Map();
 
   constructor(options: AckTimeoutsOptions) {
     this.#options = options;
   }
 
   /** Time spent waiting for a handler's batch to fill does not count. */
-  limit(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
+  applyTimeout(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
     return new Promise((resolve, reject) => {
-      const watch: WatchedRun = { record, run, resolve, attempt: record.attempt, nackedMessage: undefined };
-      run.onBatchWaitChange((collecting) => (collecting ? this.#stop(watch) : this.#start(watch)));
-      if (!run.isAwaitingBatch) this.#start(watch);
-      running.finally(() => this.#stop(watch)).then(resolve, reject);
+      const watch: WatchedRun = { record, run, resolve, attempt: record.attempt, lastNackedCopy: undefined };
+      run.onBatchWaitChange((collecting) => (collecting ? this.#stopTimer(watch) : this.#startTimer(watch)));
+      if (!run.isAwaitingBatch) this.#startTimer(watch);
+      running.finally(() => this.#stopTimer(watch)).then(resolve, reject);
     });
   }
 
   close(): void {
-    for (const watch of this.#timers.keys()) this.#stop(watch);
+    for (const watch of this.#timerByRun.keys()) this.#stopTimer(watch);
   }
 
-  #start(watch: WatchedRun): void {
-    this.#stop(watch);
-    const timer = this.#options.clock.setTimer(this.#timeoutMs(watch.attempt), () => this.#onTimeout(watch));
-    this.#timers.set(watch, timer);
+  #startTimer(watch: WatchedRun): void {
+    this.#stopTimer(watch);
+    const timer = this.#options.clock.setTimer(this.#timeoutMsForAttempt(watch.attempt), () => this.#onTimeout(watch));
+    this.#timerByRun.set(watch, timer);
   }
 
-  #stop(watch: WatchedRun): void {
-    this.#timers.get(watch)?.cancel();
-    this.#timers.delete(watch);
+  #stopTimer(watch: WatchedRun): void {
+    this.#timerByRun.get(watch)?.cancel();
+    this.#timerByRun.delete(watch);
   }
 
   #onTimeout(watch: WatchedRun): void {
     const { plan, timeoutMs: ackTimeoutMs, registry, logger } = this.#options;
     const { record, run } = watch;
-    this.#timers.delete(watch);
+    this.#timerByRun.delete(watch);
     if (run.isInterruptedBy('DRAIN_DEADLINE_PASSED')) return;
-    const ownsMessage = record.message !== watch.nackedMessage;
+    const ownsMessage = record.message !== watch.lastNackedCopy;
     if (ownsMessage) {
       record.restoreAttempts(watch.attempt - 1);
       watch.attempt = record.attempt;
     }
     // The last attempt gets a new run, because this one may never end.
-    if (watch.attempt >= plan.policy.maxDeliveries - 1) return this.#abandon(watch, ownsMessage);
+    if (watch.attempt >= plan.policy.maxDeliveries - 1) return this.#abandonRun(watch, ownsMessage);
     watch.attempt++;
-    this.#start(watch);
+    this.#startTimer(watch);
     if (!ownsMessage) return;
     logger.warn('ack timeout exceeded; the handler is still running', {
       ...record.lineFields(plan.name),
@@ -86,13 +86,13 @@ export class AckTimeouts {
     });
     // Redelivering a producer batch would repeat its other messages.
     if (record.message.id.batchSize > 1 || isNonPersistent(record.message.id)) return;
-    watch.nackedMessage = record.message;
+    watch.lastNackedCopy = record.message;
     registry.recordAckTimeout(record.message.id);
     registry.requestRedelivery(record);
   }
 
   /** Frees the slot. Only the worker that has the message may fail it, because another may have completed it. */
-  #abandon({ record, run, resolve }: WatchedRun, ownsMessage: boolean): void {
+  #abandonRun({ record, run, resolve }: WatchedRun, ownsMessage: boolean): void {
     const { plan, timeoutMs: ackTimeoutMs, registry, logger } = this.#options;
     const text = `handler ${JSON.stringify(plan.name)} exceeded its ack timeout of ${ackTimeoutMs} ms`;
     const error = new PulseworkError('HANDLER_TIMED_OUT', text);
@@ -109,7 +109,7 @@ export class AckTimeouts {
     resolve('reassigned');
   }
 
-  #timeoutMs(attempt: number): number {
+  #timeoutMsForAttempt(attempt: number): number {
     const { plan, timeoutMs, random, logger } = this.#options;
     try {
       return plan.ackTimeoutBackoff === undefined

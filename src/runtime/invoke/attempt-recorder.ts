@@ -1,7 +1,7 @@
 // Records each attempt in the AttemptStore before it starts, so that the count survives a crash. A message that may
 // have caused a crash runs alone.
 import { toError } from '../../core/base/errors.js';
-import { processCrashed, type Outcome } from '../../core/outcome/outcome.js';
+import { processCrashedOutcome, type Outcome } from '../../core/outcome/outcome.js';
 import { attemptKey } from '../../core/records/attempt-records.js';
 import type { AttemptRecord, AttemptStore } from '../../ports/attempt-store.js';
 import type { Clock } from '../../ports/clock.js';
@@ -10,12 +10,12 @@ import type { OperationStalls } from '../base/operation-stalls.js';
 import type { TimedCalls } from '../base/port-calls.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import { POSTPONED, type Disposition } from '../state/disposition.js';
-import { gateOf, type RunPermit, type SuspectGate } from './crash-suspects.js';
+import { POSTPONED_DISPOSITION, type Disposition } from '../state/disposition.js';
+import { crashIsolationGateOf, type RunPermit, type CrashIsolationGate } from './crash-suspects.js';
 
 const STORE_DESCRIPTION = 'the attempt store';
 /** Retry interval for a failing store. Handlers cannot run until it recovers. */
-export const STORE_RETRY_MS = 5_000;
+export const STORE_RETRY_DELAY_MS = 5_000;
 
 export interface AttemptRecorderOptions {
   readonly store: AttemptStore;
@@ -27,28 +27,28 @@ export interface AttemptRecorderOptions {
   readonly gate: { mayStart(record: DeliveryRecord): boolean };
 }
 
-export interface AttemptDecision {
+export interface AttemptStartDecision {
   /** Set if the handler must not run now. */
-  readonly postponed?: Disposition | undefined;
+  readonly postponement?: Disposition | undefined;
   /** Settled instead of running the handler, because the message has crashed the worker and has no attempts left. */
-  readonly outcome?: Outcome;
+  readonly outcomeInsteadOfRun?: Outcome;
   /** Call after the settlement. Await the result if it is a promise. */
-  readonly end?: (disposition: Disposition) => Promise<void> | undefined;
+  readonly recordAttemptEnd?: (disposition: Disposition) => Promise<void> | undefined;
 }
 
 export class AttemptRecorder {
   readonly #options: AttemptRecorderOptions;
-  readonly #crashSuspectGate: SuspectGate;
+  readonly #crashSuspectGate: CrashIsolationGate;
 
   constructor(options: AttemptRecorderOptions) {
     this.#options = options;
-    this.#crashSuspectGate = gateOf(options.store);
+    this.#crashSuspectGate = crashIsolationGateOf(options.store);
   }
 
   /** Resolves once no suspect is running and the attempt is recorded. */
-  async begin(record: DeliveryRecord): Promise<AttemptDecision> {
+  async begin(record: DeliveryRecord): Promise<AttemptStartDecision> {
     const { store, plan, clock } = this.#options;
-    const key = this.#keyOf(record);
+    const key = this.#attemptKeyOf(record);
     let known: AttemptRecord | undefined;
     try {
       const found = store.find(key);
@@ -64,11 +64,11 @@ export class AttemptRecorder {
       const { attempts, notBeforeMs = 0, deaths } = known;
       record.restoreAttempts(attempts);
       const waitMs = notBeforeMs - clock.now();
-      if (waitMs > 0) return { postponed: { kind: 'delayed', delayMs: waitMs, outage: undefined } };
+      if (waitMs > 0) return { postponement: { kind: 'delayed', delayMs: waitMs, outage: undefined } };
       if (deaths > 0 && attempts >= plan.policy.maxDeliveries)
         return {
-          outcome: processCrashed(attempts, deaths),
-          end: (disposition) => void this.recordEnd(record, disposition),
+          outcomeInsteadOfRun: processCrashedOutcome(attempts, deaths),
+          recordAttemptEnd: (disposition) => void this.recordEnd(record, disposition),
         };
     }
     return this.#recordStart(record, key, known?.suspect ?? false);
@@ -79,12 +79,14 @@ export class AttemptRecorder {
     return this.recordEnd(record, { kind: 'settled' });
   }
 
-  async #recordStart(record: DeliveryRecord, key: string, alone: boolean): Promise<AttemptDecision> {
+  async #recordStart(record: DeliveryRecord, key: string, alone: boolean): Promise<AttemptStartDecision> {
     const { store, calls, stalls, gate, clock } = this.#options;
-    const permit = await new Promise<RunPermit>((admitted) => this.#crashSuspectGate.admit(key, alone, admitted));
+    const permit = await new Promise<RunPermit>((admitted) =>
+      this.#crashSuspectGate.requestPermit(key, alone, admitted),
+    );
     if (!gate.mayStart(record)) {
       permit.release();
-      return { postponed: POSTPONED };
+      return { postponement: POSTPONED_DISPOSITION };
     }
     try {
       await calls.run(
@@ -100,10 +102,10 @@ export class AttemptRecorder {
     record.resetStartTime(clock.now());
     return {
       // A getter, because a pause or a disconnect can occur before the caller resumes.
-      get postponed() {
-        return gate.mayStart(record) ? undefined : POSTPONED;
+      get postponement() {
+        return gate.mayStart(record) ? undefined : POSTPONED_DISPOSITION;
       },
-      end: (disposition) => {
+      recordAttemptEnd: (disposition) => {
         const written = this.recordEnd(record, disposition);
         // Until the end is recorded, a crash caused by another message would be blamed on this one.
         if (alone) return written.finally(() => permit.release());
@@ -114,21 +116,21 @@ export class AttemptRecorder {
   }
 
   /** The handler must not run unrecorded, because a crash would not be counted. */
-  #onStoreFailed(record: DeliveryRecord, call: 'find' | 'begin', error: unknown): AttemptDecision {
+  #onStoreFailed(record: DeliveryRecord, call: 'find' | 'begin', error: unknown): AttemptStartDecision {
     const { logger, plan, store, stalls } = this.#options;
     stalls.failed(call, toError(error));
-    const fields = { ...record.lineFields(plan.name), store: store.name, againInMs: STORE_RETRY_MS };
+    const fields = { ...record.lineFields(plan.name), store: store.name, againInMs: STORE_RETRY_DELAY_MS };
     logger.error('the attempt store failed; the message waits until its attempt can be recorded', {
       ...fields,
       error: toError(error),
     });
-    return { postponed: { kind: 'delayed', delayMs: STORE_RETRY_MS, outage: undefined } };
+    return { postponement: { kind: 'delayed', delayMs: STORE_RETRY_DELAY_MS, outage: undefined } };
   }
 
   /** Records the result of a run or settlement. Never rejects. */
   async recordEnd(record: DeliveryRecord, disposition: Disposition): Promise<void> {
     const { store, logger, plan, calls } = this.#options;
-    const key = this.#keyOf(record);
+    const key = this.#attemptKeyOf(record);
     const attempts = attemptsUsed(record, disposition);
     const waits = disposition.kind === 'nacked' || disposition.kind === 'delayed';
     const notBeforeMs = waits && Number.isFinite(record.dueMs) && record.dueMs > 0 ? record.dueMs : undefined;
@@ -146,7 +148,7 @@ export class AttemptRecorder {
     }
   }
 
-  #keyOf({ originTopic, originId }: DeliveryRecord): string {
+  #attemptKeyOf({ originTopic, originId }: DeliveryRecord): string {
     return attemptKey(originTopic, this.#options.plan.spec.subscription, originId);
   }
 }

@@ -1,7 +1,7 @@
 // Groups concurrent deliveries into calls of a batch handler. To the HandlerInvoker it looks like an ordinary handler. Each
 // delivery gets its own outcome and is settled separately. A batch that throws is halved until the failing deliveries are alone.
-import type { GroupPosition } from '../state/group-position.js';
-import { SplitBackoff, type SplitProgress } from './split-backoff.js';
+import type { KeyGroupPosition } from '../state/group-position.js';
+import { BatchSplitBackoff, type BatchSplitProgress } from './split-backoff.js';
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { PulseworkError, catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
@@ -13,7 +13,7 @@ import type { BatchRun, HandlerRun } from './handler-run.js';
 
 export interface BatchCollectorOptions {
   /** The handler's name. */
-  readonly name: string;
+  readonly handlerName: string;
   readonly handle: BatchHandlerFunction<never>;
   readonly limits: BatchLimits;
   /** Maximum number of concurrent batches. */
@@ -23,12 +23,12 @@ export interface BatchCollectorOptions {
   /** Calls the batch handler for these deliveries. */
   readonly wrapBatchCall: (deliveries: readonly Delivery[], run: () => Promise<unknown>) => Promise<unknown>;
   /** Applies the handler's error rules. Without it, no batch is split. */
-  readonly outcomeOf?: (error: unknown) => Outcome;
+  readonly outcomeOfError?: (error: unknown) => Outcome;
   /** Whether the delivery's batch should start without waiting for `maxWaitMs`. */
-  readonly cannotWait?: ((delivery: Delivery) => boolean) | undefined;
+  readonly shouldStartEarly?: ((delivery: Delivery) => boolean) | undefined;
   /** Called for each delivery of a batch that is split. */
   readonly onSplit?: (delivery: Delivery) => void;
-  readonly busySlots?: StuckSlotDetector | undefined;
+  readonly stuckSlotDetector?: StuckSlotDetector | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -39,16 +39,16 @@ export interface BatchMember {
   readonly run: HandlerRun;
   readonly payloadBytes: number;
   /** Limits the size of its batch, because a larger one timed out. */
-  readonly maxMessages?: number | undefined;
-  readonly position?: GroupPosition | undefined;
+  readonly maxBatchSize?: number | undefined;
+  readonly keyOrderPosition?: KeyGroupPosition | undefined;
 }
 
 interface WaitingMember extends BatchMember {
   readonly joinedMs: number;
   /** It has waited for `maxWaitMs`. */
-  isDue: boolean;
+  hasReachedMaxWait: boolean;
   /** Shared by the members of a batch that was split. */
-  split?: SplitProgress;
+  splitProgress?: BatchSplitProgress;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -64,46 +64,52 @@ export class BatchCollector {
   /** Oldest first. */
   readonly #waitingMembers: WaitingMember[] = [];
   /** The remaining parts of batches that threw. They run before new batches. */
-  readonly #pendingSplits: SubBatches[] = [];
+  readonly #pendingSubBatches: SubBatches[] = [];
   #waitingBytes = 0;
-  #runningBatches = 0;
+  #runningBatchCount = 0;
   #isFlushing = false;
-  #timer: Timer | undefined;
-  #recheckTimer: Timer | undefined;
-  readonly #backoff: SplitBackoff;
+  #maxWaitTimer: Timer | undefined;
+  #earlyStartCheckTimer: Timer | undefined;
+  readonly #splitBackoff: BatchSplitBackoff;
 
   constructor(options: BatchCollectorOptions) {
     this.#options = options;
-    this.#backoff = new SplitBackoff(options.clock);
+    this.#splitBackoff = new BatchSplitBackoff(options.clock);
   }
 
   /** How many more deliveries fit into batches that could start now. */
   get freeCapacity(): number {
     const { concurrency, limits } = this.#options;
-    return Math.max(0, (concurrency - this.#runningBatches) * limits.maxMessages - this.#waitingMembers.length);
+    return Math.max(0, (concurrency - this.#runningBatchCount) * limits.maxMessages - this.#waitingMembers.length);
   }
 
   /** Resolves with the delivery's outcome. Rejects if the batch handler throws or does not start. */
-  join(member: BatchMember): Promise<Outcome> {
+  addToBatch(member: BatchMember): Promise<Outcome> {
     const { run } = member;
     if (run.interruption !== undefined) return Promise.reject(run.interruption);
     return new Promise((resolve, reject) => {
       run.markAwaitingBatch();
-      this.#waitingMembers.push({ ...member, joinedMs: this.#options.clock.now(), isDue: false, resolve, reject });
+      this.#waitingMembers.push({
+        ...member,
+        joinedMs: this.#options.clock.now(),
+        hasReachedMaxWait: false,
+        resolve,
+        reject,
+      });
       this.#waitingBytes += member.payloadBytes;
       this.#startDueBatches();
-      this.recheckWait();
+      this.scheduleEarlyStartCheck();
     });
   }
 
-  /** Ends the wait if `cannotWait` says so, after the deliveries that are ready now have joined. */
-  recheckWait(): void {
-    const { cannotWait, clock } = this.#options;
-    if (cannotWait === undefined || this.#waitingMembers.length === 0) return;
-    this.#recheckTimer ??= clock.setTimer(0, () => {
-      this.#recheckTimer = undefined;
-      if (!this.#waitingMembers.some(({ delivery }) => cannotWait(delivery))) return;
-      for (const member of this.#waitingMembers) member.isDue = true;
+  /** Ends the wait if `shouldStartEarly` says so, after the deliveries that are ready now have joined. */
+  scheduleEarlyStartCheck(): void {
+    const { shouldStartEarly, clock } = this.#options;
+    if (shouldStartEarly === undefined || this.#waitingMembers.length === 0) return;
+    this.#earlyStartCheckTimer ??= clock.setTimer(0, () => {
+      this.#earlyStartCheckTimer = undefined;
+      if (!this.#waitingMembers.some(({ delivery }) => shouldStartEarly(delivery))) return;
+      for (const member of this.#waitingMembers) member.hasReachedMaxWait = true;
       this.#startDueBatches();
     });
   }
@@ -117,29 +123,32 @@ export class BatchCollector {
   /** Rejects every delivery that has not started. */
   interrupt(reason: Error): void {
     this.#waitingBytes = 0;
-    for (const { reject } of [...this.#pendingSplits.splice(0).flat(2), ...this.#waitingMembers.splice(0)])
+    for (const { reject } of [...this.#pendingSubBatches.splice(0).flat(2), ...this.#waitingMembers.splice(0)])
       reject(reason);
   }
 
   close(): void {
-    this.#timer?.cancel();
-    this.#recheckTimer?.cancel();
+    this.#maxWaitTimer?.cancel();
+    this.#earlyStartCheckTimer?.cancel();
     this.#waitingMembers.length = 0;
-    this.#pendingSplits.length = 0;
+    this.#pendingSubBatches.length = 0;
   }
 
   #startDueBatches(): void {
-    while (this.#runningBatches < this.#options.concurrency && (this.#pendingSplits.length > 0 || this.#isDue()))
-      void this.#start(this.#pendingSplits.shift() ?? [this.#takeBatch()]);
-    this.#setTimer();
+    while (
+      this.#runningBatchCount < this.#options.concurrency &&
+      (this.#pendingSubBatches.length > 0 || this.#isNextBatchReady())
+    )
+      void this.#runSubBatches(this.#pendingSubBatches.shift() ?? [this.#takeBatch()]);
+    this.#startMaxWaitTimer();
   }
 
-  #isDue(): boolean {
+  #isNextBatchReady(): boolean {
     const [first] = this.#waitingMembers;
     if (first === undefined) return false;
     const { maxMessages, maxBytes } = this.#options.limits;
-    const full = this.#waitingMembers.length >= (first.maxMessages ?? maxMessages) || this.#waitingBytes >= maxBytes;
-    return full || first.isDue || this.#isFlushing;
+    const full = this.#waitingMembers.length >= (first.maxBatchSize ?? maxMessages) || this.#waitingBytes >= maxBytes;
+    return full || first.hasReachedMaxWait || this.#isFlushing;
   }
 
   /** Removes the oldest deliveries that fit. An oversized message forms its own batch. */
@@ -148,8 +157,8 @@ export class BatchCollector {
     let limit = this.#options.limits.maxMessages;
     let count = 0;
     let bytes = 0;
-    for (const { payloadBytes, maxMessages = Infinity } of this.#waitingMembers) {
-      limit = Math.min(limit, maxMessages);
+    for (const { payloadBytes, maxBatchSize = Infinity } of this.#waitingMembers) {
+      limit = Math.min(limit, maxBatchSize);
       if (count >= limit || (count > 0 && bytes + payloadBytes > maxBytes)) break;
       count++;
       bytes += payloadBytes;
@@ -159,47 +168,48 @@ export class BatchCollector {
   }
 
   /** One timer tracks the oldest delivery, which may have changed by the time it fires. */
-  #setTimer(): void {
+  #startMaxWaitTimer(): void {
     const [first] = this.#waitingMembers;
-    if (first === undefined || first.isDue || this.#timer !== undefined) return;
+    if (first === undefined || first.hasReachedMaxWait || this.#maxWaitTimer !== undefined) return;
     const { clock, limits } = this.#options;
     const waitMs = Math.max(0, first.joinedMs + limits.maxWaitMs - clock.now());
-    this.#timer = clock.setTimer(waitMs, () => {
-      this.#timer = undefined;
-      this.#markDue();
+    this.#maxWaitTimer = clock.setTimer(waitMs, () => {
+      this.#maxWaitTimer = undefined;
+      this.#markMembersPastMaxWait();
       this.#startDueBatches();
     });
   }
 
-  #markDue(): void {
+  #markMembersPastMaxWait(): void {
     const { clock, limits } = this.#options;
     const dueIfJoinedMs = clock.now() - limits.maxWaitMs;
     for (const member of this.#waitingMembers) {
       if (member.joinedMs > dueIfJoinedMs) return;
-      member.isDue = true;
+      member.hasReachedMaxWait = true;
     }
   }
 
-  async #start([taken = [], ...rest]: SubBatches): Promise<void> {
+  async #runSubBatches([taken = [], ...rest]: SubBatches): Promise<void> {
     // A plugin can end a run early by returning an outcome without awaiting the handler.
     const collecting = taken.filter(({ run }) => run.isAwaitingBatch);
     const call = {};
-    const members = inKeyOrder(collecting).filter((member) => this.#mayStart(member, call));
-    if (members.length === 0) return rest.length === 0 ? undefined : this.#start(rest);
-    this.#runningBatches++;
-    this.#options.busySlots?.onRunStarted();
+    const members = sortByKeyOrderPosition(collecting).filter((member) => this.#admitOrReject(member, call));
+    if (members.length === 0) return rest.length === 0 ? undefined : this.#runSubBatches(rest);
+    this.#runningBatchCount++;
+    this.#options.stuckSlotDetector?.onRunStarted();
     const batch = new RunningBatch(members.length, () => {
-      this.#runningBatches--;
-      this.#options.busySlots?.onRunEnded();
+      this.#runningBatchCount--;
+      this.#options.stuckSlotDetector?.onRunEnded();
       this.#queueSubBatches(rest.splice(0));
     });
     for (const { run } of members) run.begin(batch);
     try {
-      this.#resolveAll(members, await this.#handle(members));
+      this.#resolveFromHandlerResult(members, await this.#callBatchHandler(members));
     } catch (error) {
-      const outcome = this.#options.outcomeOf?.(error);
+      const outcome = this.#options.outcomeOfError?.(error);
       rest.unshift(...this.#splitOrReject(members, error, outcome));
-      if (members.length === 1 && outcome?.kind.startsWith('retry') === true) this.#backOffIfDue(rest, error);
+      if (members.length === 1 && outcome?.kind.startsWith('retry') === true)
+        this.#deferRestIfLikelyOutage(rest, error);
     }
     batch.end();
     // The batch was abandoned for one member before it threw, so its slot is already free.
@@ -207,7 +217,7 @@ export class BatchCollector {
   }
 
   #queueSubBatches(parts: SubBatches): void {
-    if (parts.length > 0) this.#pendingSplits.unshift(parts);
+    if (parts.length > 0) this.#pendingSubBatches.unshift(parts);
     this.#startDueBatches();
   }
 
@@ -223,15 +233,15 @@ export class BatchCollector {
     for (const member of members) if (!splits || !mayContinue(member)) member.reject(error);
     if (!splits) return [];
     const remaining = members.filter(mayContinue);
-    const split = remaining[0]?.split ?? this.#backoff.startSplit();
+    const split = remaining[0]?.splitProgress ?? this.#splitBackoff.startSplit();
     for (const member of remaining) {
-      member.split = split;
+      member.splitProgress = split;
       onSplit?.(member.delivery);
       member.run.markAwaitingBatch();
     }
-    if (this.#backoff.isActive) {
+    if (this.#splitBackoff.isActive) {
       // The messages that began the backoff came first, and their neighbours may be bad too.
-      const tested = remaining[0]?.position === undefined ? remaining.splice(-1) : remaining.splice(0, 1);
+      const tested = remaining[0]?.keyOrderPosition === undefined ? remaining.splice(-1) : remaining.splice(0, 1);
       return [tested, remaining];
     }
     const middle = Math.ceil(remaining.length / 2);
@@ -239,18 +249,18 @@ export class BatchCollector {
   }
 
   /** Call when a message has failed alone. Defers the other parts of its batch if the failures look like an outage. */
-  #backOffIfDue(rest: (readonly WaitingMember[])[], error: unknown): void {
-    const split = rest.flat()[0]?.split;
-    const delayMs = split && this.#backoff.recordIsolatedFailure(split);
+  #deferRestIfLikelyOutage(rest: (readonly WaitingMember[])[], error: unknown): void {
+    const split = rest.flat()[0]?.splitProgress;
+    const delayMs = split && this.#splitBackoff.recordSingleMessageFailure(split);
     if (delayMs !== undefined) for (const { resolve } of rest.splice(0).flat()) resolve(defer(delayMs, toError(error)));
   }
 
   /** A pause, disconnect or interruption may have occurred since the delivery joined. */
-  #mayStart({ delivery, run, position, reject }: WaitingMember, call: object): boolean {
+  #admitOrReject({ delivery, run, keyOrderPosition, reject }: WaitingMember, call: object): boolean {
     if (
       run.interruption === undefined &&
       this.#options.mayStart(delivery) &&
-      position?.tryJoinBatchCall(call) !== false
+      keyOrderPosition?.tryJoinBatchHandlerCall(call) !== false
     )
       return true;
     reject(run.interruption ?? run.postpone());
@@ -258,24 +268,24 @@ export class BatchCollector {
   }
 
   /** Async, so that a throw is a rejection and never comes before the batch has started. */
-  async #handle(members: readonly WaitingMember[]): Promise<unknown> {
+  async #callBatchHandler(members: readonly WaitingMember[]): Promise<unknown> {
     const deliveries = members.map(({ delivery }) => delivery);
     return this.#options.wrapBatchCall(deliveries, async () =>
       this.#options.handle(deliveries.map((delivery) => delivery as never)),
     );
   }
 
-  #resolveAll(members: readonly WaitingMember[], result: unknown): void {
-    if (Array.isArray(result)) return this.#resolveEach(members, result);
-    const problem = sharedOutcomeProblem(result);
+  #resolveFromHandlerResult(members: readonly WaitingMember[], result: unknown): void {
+    if (Array.isArray(result)) return this.#resolveFromOutcomeArray(members, result);
+    const problem = validateWholeBatchOutcome(result);
     for (const member of members)
-      this.#resolve(member, problem === undefined ? (result as Outcome) : this.#invalidResultOutcome(problem));
+      this.#resolveMember(member, problem === undefined ? (result as Outcome) : this.#invalidResultOutcome(problem));
   }
 
-  #resolve({ position, resolve }: WaitingMember, outcome: Outcome): void {
+  #resolveMember({ keyOrderPosition, resolve }: WaitingMember, outcome: Outcome): void {
     const isHandled = outcome.kind === 'success' || outcome.kind === 'skip';
-    if (isHandled) this.#backoff.recordSuccess();
-    if (position !== undefined) position.isHandled = isHandled;
+    if (isHandled) this.#splitBackoff.recordSuccess();
+    if (keyOrderPosition !== undefined) keyOrderPosition.hasSucceededOrSkipped = isHandled;
     resolve(outcome);
   }
 
@@ -283,11 +293,11 @@ export class BatchCollector {
    * Deliveries without an outcome are retried. The others keep theirs, because their work may be done. If there are too
    * many outcomes, none can be matched, so all deliveries are retried.
    */
-  #resolveEach(members: readonly WaitingMember[], outcomes: readonly unknown[]): void {
+  #resolveFromOutcomeArray(members: readonly WaitingMember[], outcomes: readonly unknown[]): void {
     const deliveries = members.length;
     if (outcomes.length !== deliveries) {
       this.#options.logger.error('a batch handler returned a wrong number of outcomes', {
-        handler: this.#options.name,
+        handler: this.#options.handlerName,
         deliveries,
         outcomes: outcomes.length,
       });
@@ -302,12 +312,15 @@ export class BatchCollector {
         resolve(this.#invalidResultOutcome(`${returned}, so they cannot be matched to messages; ${rule}`));
       else if (i >= outcomes.length) resolve(this.#invalidResultOutcome(`${returned} and none for this one; ${rule}`));
       else
-        this.#resolve(member, isOutcome(outcome) ? outcome : this.#invalidResultOutcome(describeNonOutcome(outcome)));
+        this.#resolveMember(
+          member,
+          isOutcome(outcome) ? outcome : this.#invalidResultOutcome(describeNonOutcome(outcome)),
+        );
     }
   }
 
   #invalidResultOutcome(problem: string): Outcome {
-    const message = `handler ${JSON.stringify(this.#options.name)}: ${problem}`;
+    const message = `handler ${JSON.stringify(this.#options.handlerName)}: ${problem}`;
     return retry(new PulseworkError('HANDLER_RETURNED_NO_OUTCOME', message));
   }
 }
@@ -340,12 +353,12 @@ class RunningBatch implements BatchRun {
 }
 
 /** Asynchronous decoding and plugins can change the order in which consecutive messages join. */
-function inKeyOrder(members: WaitingMember[]): WaitingMember[] {
-  if (members.every(({ position }) => position === undefined)) return members;
-  return members.sort((a, b) => (a.position?.index ?? 0) - (b.position?.index ?? 0));
+function sortByKeyOrderPosition(members: WaitingMember[]): WaitingMember[] {
+  if (members.every(({ keyOrderPosition }) => keyOrderPosition === undefined)) return members;
+  return members.sort((a, b) => (a.keyOrderPosition?.index ?? 0) - (b.keyOrderPosition?.index ?? 0));
 }
 
-function sharedOutcomeProblem(result: unknown): string | undefined {
+function validateWholeBatchOutcome(result: unknown): string | undefined {
   if (!isOutcome(result)) {
     return `a batch handler must return a single outcome or an array with one per delivery, got ${describeValue(result)}`;
   }

@@ -9,17 +9,17 @@ export interface RunPermit {
 }
 
 /** One gate per process and AttemptStore. It cannot hold back runtimes that do not use the store. */
-export class SuspectGate {
+export class CrashIsolationGate {
   /** Places that run now: any number of ordinary ones, or one suspect. */
   readonly #runningPermits = new Set<QueuedPermit>();
   /** Waiting passes and their callbacks, oldest first. */
   readonly #waitingPermits = new Map<QueuedPermit, (permit: RunPermit) => void>();
-  #isolatedPermit: QueuedPermit | undefined;
+  #runningSuspectPermit: QueuedPermit | undefined;
   #isAdmitting = false;
 
   /** The key of the suspect that runs alone now; undefined when none does. */
-  get isolatedKey(): string | undefined {
-    return this.#isolatedPermit?.key;
+  get runningSuspectKey(): string | undefined {
+    return this.#runningSuspectPermit?.attemptKey;
   }
 
   /** Number of waiting passes. */
@@ -33,7 +33,7 @@ export class SuspectGate {
    * @param key the attempt key, for reports.
    * @param suspect whether the message must run alone.
    */
-  admit(key: string, suspect: boolean, start: (permit: RunPermit) => void): RunPermit {
+  requestPermit(key: string, suspect: boolean, start: (permit: RunPermit) => void): RunPermit {
     const permit = new QueuedPermit(this, key, suspect);
     if (this.#waitingPermits.size === 0 && this.#mayRun(permit)) {
       this.#markRunning(permit);
@@ -47,20 +47,20 @@ export class SuspectGate {
   /** @internal */
   onPermitReleased(permit: QueuedPermit): void {
     if (this.#runningPermits.delete(permit)) {
-      if (this.#isolatedPermit === permit) this.#isolatedPermit = undefined;
+      if (this.#runningSuspectPermit === permit) this.#runningSuspectPermit = undefined;
     } else {
       this.#waitingPermits.delete(permit);
     }
     this.#admitWaiting();
   }
 
-  #mayRun({ isSuspect }: QueuedPermit): boolean {
-    return this.#isolatedPermit === undefined && (!isSuspect || this.#runningPermits.size === 0);
+  #mayRun({ isCrashSuspect }: QueuedPermit): boolean {
+    return this.#runningSuspectPermit === undefined && (!isCrashSuspect || this.#runningPermits.size === 0);
   }
 
   #markRunning(permit: QueuedPermit): void {
     this.#runningPermits.add(permit);
-    if (permit.isSuspect) this.#isolatedPermit = permit;
+    if (permit.isCrashSuspect) this.#runningSuspectPermit = permit;
   }
 
   /** A callback may re-enter this method. The outer call then does the work. */
@@ -79,15 +79,15 @@ export class SuspectGate {
 }
 
 class QueuedPermit implements RunPermit {
-  readonly key: string;
-  readonly isSuspect: boolean;
-  readonly #gate: SuspectGate;
+  readonly attemptKey: string;
+  readonly isCrashSuspect: boolean;
+  readonly #gate: CrashIsolationGate;
   #isReleased = false;
 
-  constructor(gate: SuspectGate, key: string, suspect: boolean) {
+  constructor(gate: CrashIsolationGate, key: string, suspect: boolean) {
     this.#gate = gate;
-    this.key = key;
-    this.isSuspect = suspect;
+    this.attemptKey = key;
+    this.isCrashSuspect = suspect;
   }
 
   release(): void {
@@ -97,11 +97,11 @@ class QueuedPermit implements RunPermit {
   }
 }
 
-const gatesByStore = new WeakMap<AttemptStore, SuspectGate>();
+const gatesByStore = new WeakMap<AttemptStore, CrashIsolationGate>();
 
 /** The gate of all runtimes of this process that write their attempts to `store`. */
-export function gateOf(store: AttemptStore): SuspectGate {
+export function crashIsolationGateOf(store: AttemptStore): CrashIsolationGate {
   let gate = gatesByStore.get(store);
-  if (gate === undefined) gatesByStore.set(store, (gate = new SuspectGate()));
+  if (gate === undefined) gatesByStore.set(store, (gate = new CrashIsolationGate()));
   return gate;
 }

@@ -1,15 +1,15 @@
 // The third stage of the pipeline. Decodes a message and runs the plugins and the handler. Errors, timeouts, undecodable
 // payloads and invalid return values all become an Outcome. Optional features are composed once, in the constructor.
-import type { GroupPosition } from '../state/group-position.js';
+import type { KeyGroupPosition } from '../state/group-position.js';
 import { toError } from '../../core/base/errors.js';
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { HandlerFunction } from '../../core/handler/handler-definition.js';
-import { defer, retry, undecodable, type Outcome } from '../../core/outcome/outcome.js';
+import { defer, retry, undecodableOutcome, type Outcome } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { withCurrentDelivery } from '../../system/current-delivery.js';
-import { Undecodable, isPromiseLike } from '../base/payload.js';
+import { DecodeFailure, isPromiseLike } from '../base/payload.js';
 import type { Effects } from '../effects/effects.js';
 import type { Idempotency, IdempotencyContext } from '../effects/idempotent.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
@@ -20,7 +20,7 @@ import type { RunResult } from '../state/disposition.js';
 import type { AckTimeouts } from './ack-timeouts.js';
 import { BatchCollector } from './batch-collector.js';
 import type { StuckSlotDetector } from './busy-slots.js';
-import { HandlerRun, RunDelivery } from './handler-run.js';
+import { HandlerRun, HandlerDelivery } from './handler-run.js';
 import { OutcomeRules } from './outcome-rules.js';
 import type { RunTimeouts } from './run-timeouts.js';
 import { PayloadDecoder } from './payload-decoder.js';
@@ -43,12 +43,12 @@ export interface HandlerInvokerOptions {
   readonly ackTimeouts: AckTimeouts | undefined;
   /** Undefined if a timeout limits the runs, or for an internal handler. */
   readonly stuckSlotDetector: StuckSlotDetector | undefined;
-  /** Whether `currentDelivery()` works inside handlers. */
-  readonly currentDelivery: boolean;
+  /** Whether `isCurrentDeliveryEnabled()` works inside handlers. */
+  readonly isCurrentDeliveryEnabled: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Returns the services that `idempotent` or `effects` needs for one delivery. */
-  readonly idempotency: (record: DeliveryRecord) => IdempotencyContext;
+  readonly idempotencyContextOf: (record: DeliveryRecord) => IdempotencyContext;
   readonly gate: { mayJoinBatch(record: DeliveryRecord): boolean };
   /** Undefined unless a batch handler has `ordering`. */
   readonly orderedBatches: BatchOrder | undefined;
@@ -56,35 +56,35 @@ export interface HandlerInvokerOptions {
 
 /** See `OrderedBatches`. */
 interface BatchOrder {
-  onBacklog: () => void;
-  cannotWait(record: DeliveryRecord): boolean;
-  positionOf(record: DeliveryRecord): GroupPosition | undefined;
-  inOrder(record: DeliveryRecord, result: RunResult | Promise<RunResult>): RunResult | Promise<RunResult>;
+  onMessageQueued: () => void;
+  shouldFlushBatchNow(record: DeliveryRecord): boolean;
+  groupPositionOf(record: DeliveryRecord): KeyGroupPosition | undefined;
+  awaitResultInKeyOrder(record: DeliveryRecord, result: RunResult | Promise<RunResult>): RunResult | Promise<RunResult>;
 }
 
 export class HandlerInvoker {
   readonly invoke: InvokeHandler;
   readonly #options: HandlerInvokerOptions;
-  readonly #rules: OutcomeRules;
-  readonly #batches: BatchCollector | undefined;
+  readonly #outcomeRules: OutcomeRules;
+  readonly #batchCollector: BatchCollector | undefined;
   /** Undefined for a batch handler, whose slots are occupied by whole batches. */
   readonly #stuckSlotDetector: StuckSlotDetector | undefined;
   /** Asynchronous runs in progress. Reusing array positions is much cheaper than adding to and deleting from a Set. */
   readonly #activeRuns: (HandlerRun | undefined)[] = [];
   readonly #freeRunIndexes: number[] = [];
-  #lastRunMs: number | undefined;
+  #lastRunStartedMs: number | undefined;
 
   constructor(options: HandlerInvokerOptions) {
     const { plan, plugins, telemetry, timeouts, ackTimeouts } = options;
     const guard = plan.idempotent ?? plan.effects;
     this.#options = options;
-    this.#rules = new OutcomeRules(plan);
-    this.#batches = plan.batch && createBatchCollector(plan.batch, this.#rules, options);
+    this.#outcomeRules = new OutcomeRules(plan);
+    this.#batchCollector = plan.batch && createBatchCollector(plan.batch, this.#outcomeRules, options);
     this.#stuckSlotDetector = plan.batch === undefined ? options.stuckSlotDetector : undefined;
 
     // From the innermost layer to the outermost.
-    let handle: HandleDelivery = plugins.wrapHandler(handlerOf(options, this.#batches), plan.plugins);
-    if (options.currentDelivery) handle = withDeliveryContext(handle);
+    let handle: HandleDelivery = plugins.wrapHandler(handlerOrBatchJoiner(options, this.#batchCollector), plan.plugins);
+    if (options.isCurrentDeliveryEnabled) handle = withDeliveryContext(handle);
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
     let call: HandlerCall = withDecoding(handle, new PayloadDecoder(plan, options.logger));
     if (telemetry.observesRuns && plan.batch === undefined) call = withTracing(call, options);
@@ -92,37 +92,37 @@ export class HandlerInvoker {
     if (timeouts !== undefined) step = withTimeout(step, timeouts);
     if (ackTimeouts !== undefined) step = withTimeout(step, ackTimeouts);
     if (plan.batch !== undefined)
-      step = withKeyOrder(withBatchTiming(withTimeoutSplit(step, plan.policy), options), options);
+      step = withKeyOrder(withBatchTiming(withBatchSplitOnTimeout(step, plan.policy), options), options);
 
     this.invoke = (record) => {
-      this.#lastRunMs = record.startedMs;
+      this.#lastRunStartedMs = record.startedMs;
       return step(record, new HandlerRun());
     };
   }
 
   /** When the last run started, in epoch milliseconds. Undefined before the first. */
-  get lastRunMs(): number | undefined {
-    return this.#lastRunMs;
+  get lastRunStartedMs(): number | undefined {
+    return this.#lastRunStartedMs;
   }
 
   /** How many more messages fit into batches that could start now. Infinity unless this is a batch handler. */
   get roomInBatches(): number {
-    return this.#batches?.freeCapacity ?? Infinity;
+    return this.#batchCollector?.freeCapacity ?? Infinity;
   }
 
   /** Starts partial batches without waiting for more messages. */
-  flush(): void {
-    this.#batches?.flush();
+  flushBatches(): void {
+    this.#batchCollector?.flush();
   }
 
   /** Aborts the signal of every running handler with `reason`. */
   interruptAll(reason: Error): void {
     for (const run of this.#activeRuns) run?.interrupt(reason);
-    this.#batches?.interrupt(reason);
+    this.#batchCollector?.interrupt(reason);
   }
 
   close(): void {
-    this.#batches?.close();
+    this.#batchCollector?.close();
     this.#options.timeouts?.close();
     this.#options.ackTimeouts?.close();
     this.#options.stuckSlotDetector?.close();
@@ -130,20 +130,20 @@ export class HandlerInvoker {
 
   /** Outcomes from error rules are recorded too. A run that is interrupted before completing its work is not. */
   #withIdempotency(handle: HandleDelivery, guard: Idempotency | Effects): HandleDelivery {
-    const ruled = (error: Error): Outcome | undefined => this.#rules.matchRule(error);
+    const ruled = (error: Error): Outcome | undefined => this.#outcomeRules.matchErrorRule(error);
     return (delivery) => {
-      const { record, run } = RunDelivery.internalsOf(delivery);
+      const { record, run } = HandlerDelivery.recordAndRunOf(delivery);
       const work = async (): Promise<Outcome> => {
         let outcome: Outcome;
         try {
-          outcome = this.#rules.fromResult(await handle(delivery));
+          outcome = this.#outcomeRules.fromResult(await handle(delivery));
         } catch (error) {
           outcome = this.#outcomeOfError(run, error);
         }
-        if (run.interruption !== undefined && !isWorkCompleted(run, outcome)) throw run.interruption;
+        if (run.interruption !== undefined && !ranToSuccessOrSkip(run, outcome)) throw run.interruption;
         return outcome;
       };
-      return guard.around(delivery, work, { ...this.#options.idempotency(record), run, ruled });
+      return guard.around(delivery, work, { ...this.#options.idempotencyContextOf(record), run, ruled });
     };
   }
 
@@ -151,9 +151,9 @@ export class HandlerInvoker {
     return (record, run) => {
       try {
         const result = call(record, run);
-        return isPromiseLike(result) ? this.#awaitOutcome(run, result) : this.#rules.fromResult(result);
+        return isPromiseLike(result) ? this.#awaitOutcome(run, result) : this.#outcomeRules.fromResult(result);
       } catch (error) {
-        return this.#rules.fromError(error);
+        return this.#outcomeRules.fromError(error);
       }
     };
   }
@@ -164,16 +164,16 @@ export class HandlerInvoker {
     this.#activeRuns[position] = run;
     this.#stuckSlotDetector?.onRunStarted();
     return Promise.resolve(result).then(
-      (value) => this.#ended(run, position, this.#outcomeOfResult(run, value)),
-      (error: unknown) => this.#ended(run, position, this.#outcomeOfError(run, error)),
+      (value) => this.#onRunEnded(run, position, this.#outcomeOfResult(run, value)),
+      (error: unknown) => this.#onRunEnded(run, position, this.#outcomeOfError(run, error)),
     );
   }
 
-  #ended(run: HandlerRun, position: number, outcome: Outcome): RunResult {
+  #onRunEnded(run: HandlerRun, position: number, outcome: Outcome): RunResult {
     this.#activeRuns[position] = undefined;
     this.#freeRunIndexes.push(position);
     this.#stuckSlotDetector?.onRunEnded();
-    const done = isWorkCompleted(run, outcome);
+    const done = ranToSuccessOrSkip(run, outcome);
     run.end();
     if (run.isInterruptedBy('DELIVERY_PUT_OFF')) return 'postponed';
     return run.isInterruptedBy('DRAIN_DEADLINE_PASSED') && !done ? 'interrupted' : outcome;
@@ -182,7 +182,7 @@ export class HandlerInvoker {
   /** Reading a result can run user code, such as a getter. */
   #outcomeOfResult(run: HandlerRun, result: unknown): Outcome {
     try {
-      return this.#rules.fromResult(result);
+      return this.#outcomeRules.fromResult(result);
     } catch (error) {
       return this.#outcomeOfError(run, error);
     }
@@ -190,7 +190,7 @@ export class HandlerInvoker {
 
   /** Error rules do not apply to an interrupted run. */
   #outcomeOfError(run: HandlerRun, error: unknown): Outcome {
-    return run.interruption === undefined ? this.#rules.fromError(error) : retry(toError(error));
+    return run.interruption === undefined ? this.#outcomeRules.fromError(error) : retry(toError(error));
   }
 }
 
@@ -200,7 +200,7 @@ function withDeliveryContext(handle: HandleDelivery): HandleDelivery {
 
 function withDecoding(handle: HandleDelivery, decoder: PayloadDecoder): HandlerCall {
   const decoded = (record: DeliveryRecord, run: HandlerRun, payload: unknown): unknown => {
-    if (payload instanceof Undecodable) return undecodable(payload.error);
+    if (payload instanceof DecodeFailure) return undecodableOutcome(payload.error);
     // The run was interrupted during decoding, so the handler must not start.
     if (run.interruption !== undefined) throw run.interruption;
     run.begin();
@@ -223,7 +223,7 @@ function withTracing(call: HandlerCall, { plan, telemetry }: HandlerInvokerOptio
 function withTimeout(step: InvocationStage, timeouts: RunTimeouts | AckTimeouts): InvocationStage {
   return (record, run) => {
     const result = step(record, run);
-    return result instanceof Promise ? timeouts.limit(record, run, result) : result;
+    return result instanceof Promise ? timeouts.applyTimeout(record, run, result) : result;
   };
 }
 
@@ -231,7 +231,7 @@ function withTimeout(step: InvocationStage, timeouts: RunTimeouts | AckTimeouts)
  * A message is dead-lettered for a timeout only if it ran alone. Earlier attempts are not split, because each part can
  * take the full timeout. The signals have aborted, so the halves need new runs.
  */
-function withTimeoutSplit(step: InvocationStage, { maxDeliveries }: HandlerPlan['policy']): InvocationStage {
+function withBatchSplitOnTimeout(step: InvocationStage, { maxDeliveries }: HandlerPlan['policy']): InvocationStage {
   return (record, run) => {
     const split = (result: RunResult): RunResult => {
       if (run.batchSize === 1 || !run.isInterruptedBy('HANDLER_TIMED_OUT') || typeof result === 'string') return result;
@@ -262,7 +262,9 @@ function withBatchTiming(step: InvocationStage, { plan, telemetry, clock }: Hand
 }
 
 function withKeyOrder(step: InvocationStage, { orderedBatches }: HandlerInvokerOptions): InvocationStage {
-  return orderedBatches === undefined ? step : (record, run) => orderedBatches.inOrder(record, step(record, run));
+  return orderedBatches === undefined
+    ? step
+    : (record, run) => orderedBatches.awaitResultInKeyOrder(record, step(record, run));
 }
 
 function createBatchCollector(
@@ -272,51 +274,53 @@ function createBatchCollector(
 ): BatchCollector {
   const { plan, telemetry, gate, orderedBatches, stuckSlotDetector, clock, logger } = options;
   const collector = new BatchCollector({
-    name: plan.name,
+    handlerName: plan.name,
     handle: plan.handle as BatchHandlerFunction<never>,
     limits,
     concurrency: plan.concurrency,
-    mayStart: (delivery) => gate.mayJoinBatch(RunDelivery.internalsOf(delivery).record),
-    cannotWait: orderedBatches && ((delivery) => orderedBatches.cannotWait(RunDelivery.internalsOf(delivery).record)),
-    outcomeOf: (error) => rules.fromError(error),
+    mayStart: (delivery) => gate.mayJoinBatch(HandlerDelivery.recordAndRunOf(delivery).record),
+    shouldStartEarly:
+      orderedBatches &&
+      ((delivery) => orderedBatches.shouldFlushBatchNow(HandlerDelivery.recordAndRunOf(delivery).record)),
+    outcomeOfError: (error) => rules.fromError(error),
     onSplit: (delivery) => {
-      const { record } = RunDelivery.internalsOf(delivery);
+      const { record } = HandlerDelivery.recordAndRunOf(delivery);
       telemetry.dropped(record.observer);
       record.observe(undefined);
     },
     wrapBatchCall: (deliveries, run) => {
-      const records = deliveries.map((delivery) => RunDelivery.internalsOf(delivery).record);
+      const records = deliveries.map((delivery) => HandlerDelivery.recordAndRunOf(delivery).record);
       const runs = (): Promise<unknown> => telemetry.aroundBatch(plan, records, run);
       // A batch must not inherit the context of the delivery that triggered it.
-      return options.currentDelivery ? withCurrentDelivery(undefined, runs) : runs();
+      return options.isCurrentDeliveryEnabled ? withCurrentDelivery(undefined, runs) : runs();
     },
-    busySlots: stuckSlotDetector,
+    stuckSlotDetector,
     clock,
     logger,
   });
-  if (orderedBatches !== undefined) orderedBatches.onBacklog = () => collector.recheckWait();
+  if (orderedBatches !== undefined) orderedBatches.onMessageQueued = () => collector.scheduleEarlyStartCheck();
   return collector;
 }
 
 /** Calls the handler or joins a batch. */
-function handlerOf(
+function handlerOrBatchJoiner(
   { plan, orderedBatches }: HandlerInvokerOptions,
   batches: BatchCollector | undefined,
 ): HandlerFunction<unknown> {
   if (batches === undefined) return plan.handle as HandlerFunction<unknown>;
   return (delivery) => {
-    const { record, run } = RunDelivery.internalsOf(delivery);
-    return batches.join({
+    const { record, run } = HandlerDelivery.recordAndRunOf(delivery);
+    return batches.addToBatch({
       delivery,
       run,
       payloadBytes: record.payloadBytes,
-      maxMessages: record.maxBatchSize,
-      position: orderedBatches?.positionOf(record),
+      maxBatchSize: record.maxBatchSize,
+      keyOrderPosition: orderedBatches?.groupPositionOf(record),
     });
   };
 }
 
 /** Completed work counts even if the run was interrupted. */
-function isWorkCompleted(run: HandlerRun, { kind }: Outcome): boolean {
+function ranToSuccessOrSkip(run: HandlerRun, { kind }: Outcome): boolean {
   return run.hasStarted && (kind === 'success' || kind === 'skip');
 }

@@ -2,7 +2,7 @@
 // handlers read `signal` and it costs more than the rest of a run.
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import { sortablePosition, type MessageId } from '../../core/message/message-id.js';
+import { formatSortablePosition, type MessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
@@ -16,8 +16,8 @@ export interface BatchRun {
 }
 
 export class HandlerRun {
-  #controller: AbortController | undefined;
-  #interruption: Error | undefined;
+  #abortController: AbortController | undefined;
+  #interruptReason: Error | undefined;
   #phase: 'reading' | 'collecting' | 'running' | 'ended' = 'reading';
   #batch: BatchRun | undefined;
   #isTimeoutActive = true;
@@ -25,18 +25,18 @@ export class HandlerRun {
   #onBatchWaitChange: ((collecting: boolean) => void) | undefined;
 
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    if (this.#interruption !== undefined) this.#controller.abort(this.#interruption);
-    return this.#controller.signal;
+    this.#abortController ??= new AbortController();
+    if (this.#interruptReason !== undefined) this.#abortController.abort(this.#interruptReason);
+    return this.#abortController.signal;
   }
 
   /** The reason, if the run was interrupted. */
   get interruption(): Error | undefined {
-    return this.#interruption;
+    return this.#interruptReason;
   }
 
   isInterruptedBy(code: ErrorCode): boolean {
-    return this.#interruption instanceof PulseworkError && this.#interruption.code === code;
+    return this.#interruptReason instanceof PulseworkError && this.#interruptReason.code === code;
   }
 
   /** Whether it waits for its batch to start. */
@@ -116,9 +116,9 @@ export class HandlerRun {
 
   /** Aborts the signal. Only the first reason is kept. */
   interrupt(reason: Error): void {
-    if (this.#interruption !== undefined) return;
-    this.#interruption = reason;
-    this.#controller?.abort(reason);
+    if (this.#interruptReason !== undefined) return;
+    this.#interruptReason = reason;
+    this.#abortController?.abort(reason);
   }
 }
 
@@ -126,7 +126,7 @@ export class HandlerRun {
  * Plain fields, so that user code may spread and log it. A class and not a literal: a getter in a literal costs
  * microseconds per message.
  */
-export class RunDelivery implements Delivery {
+export class HandlerDelivery implements Delivery {
   readonly payload: unknown;
   readonly id: MessageId;
   readonly topic: string;
@@ -167,19 +167,19 @@ export class RunDelivery implements Delivery {
   }
 
   /** The `redact` option of the handler, unless `delivery` is a copy. */
-  static redactOf(delivery: object): HandlerPlan['redact'] {
+  static redactRuleOf(delivery: object): HandlerPlan['redact'] {
     return #redact in delivery ? delivery.#redact : undefined;
   }
 
   /** Returns the internal state behind a delivery. */
-  static internalsOf(delivery: Delivery): { readonly record: DeliveryRecord; readonly run: HandlerRun } {
+  static recordAndRunOf(delivery: Delivery): { readonly record: DeliveryRecord; readonly run: HandlerRun } {
     if (!(#record in delivery))
       throw new Error('this delivery was not created by the runtime; pass the original delivery object');
     return { record: delivery.#record, run: delivery.#run };
   }
 
   get position(): string {
-    return sortablePosition(this.id);
+    return formatSortablePosition(this.id);
   }
 
   get originId(): string {

@@ -6,7 +6,7 @@ import {
   isOutcome,
   outcomeProblem,
   retry,
-  undecodable,
+  undecodableOutcome,
   type Outcome,
 } from '../../core/outcome/outcome.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
@@ -23,7 +23,7 @@ export class OutcomeRules {
 
   /** Validates a handler's return value. */
   fromResult(result: unknown): Outcome {
-    const problem = this.#problemOf(result);
+    const problem = this.#describeInvalidOutcome(result);
     if (problem === undefined) return result as Outcome;
     return retry(
       new PulseworkError('HANDLER_RETURNED_NO_OUTCOME', `handler ${JSON.stringify(this.#plan.name)}${problem}`),
@@ -33,39 +33,39 @@ export class OutcomeRules {
   /** Applies the first matching rule, or retries. */
   fromError(thrown: unknown): Outcome {
     const error = toError(thrown);
-    if (hasErrorClass(error, RoundedKeyError)) return undecodable(error);
-    return this.matchRule(error) ?? retry(error);
+    if (hasErrorClass(error, RoundedKeyError)) return undecodableOutcome(error);
+    return this.matchErrorRule(error) ?? retry(error);
   }
 
   /** The outcome of the first matching rule, if any. */
-  matchRule(error: Error): Outcome | undefined {
+  matchErrorRule(error: Error): Outcome | undefined {
     try {
       const rule = this.#plan.onError.find(({ errorClass }) => hasErrorClass(error, errorClass));
-      if (rule === undefined) return this.#outageOf(error);
+      if (rule === undefined) return this.#matchOutageRule(error);
       const outcome: unknown = rule.outcome(error as never);
-      if (this.#problemOf(outcome) === undefined) return outcome as Outcome;
+      if (this.#describeInvalidOutcome(outcome) === undefined) return outcome as Outcome;
       catchIfPromise(outcome);
       const message = `the onError rule for ${rule.errorClass.name} must return an outcome, got ${describeValue(outcome)}`;
-      return ruleErrorOutcome(message, error);
+      return outcomeForFailedRule(message, error);
     } catch (ruleError) {
-      return ruleErrorOutcome(`an onError rule threw: ${toError(ruleError).message}`, error);
+      return outcomeForFailedRule(`an onError rule threw: ${toError(ruleError).message}`, error);
     }
   }
 
-  #outageOf(error: Error): Outcome | undefined {
+  #matchOutageRule(error: Error): Outcome | undefined {
     const rule = this.#plan.outage.find(({ errors }) => errors.some((errorClass) => hasErrorClass(error, errorClass)));
-    if (rule === undefined) return publishOutageOf(error);
+    if (rule === undefined) return outcomeForPublishOutage(error);
     return dependencyDown(rule.dependency, { retryAfterMs: rule.retryAfterMs, reason: error });
   }
 
   /** Describes an invalid outcome. The text is appended to the handler's name. */
-  #problemOf(value: unknown): string | undefined {
+  #describeInvalidOutcome(value: unknown): string | undefined {
     if (!isOutcome(value)) return ` must return an outcome such as success(), got ${describeValue(value)}`;
-    const problem = outcomeProblem(value) ?? this.#scopeProblem(value);
+    const problem = outcomeProblem(value) ?? this.#describeInvalidOutageScope(value);
     return problem === undefined ? undefined : `: ${problem}`;
   }
 
-  #scopeProblem(outcome: Outcome): string | undefined {
+  #describeInvalidOutageScope(outcome: Outcome): string | undefined {
     if (outcome.kind !== 'dependency-down' || outcome.scope === 'subscription' || this.#plan.ordering !== 'none')
       return undefined;
     return 'dependencyDown() with "scope: key" requires the handler option "ordering"';
@@ -73,11 +73,11 @@ export class OutcomeRules {
 }
 
 /** Only this delivery waits. `StalledDeliveries` decides when the whole subscription pauses. */
-function publishOutageOf(error: Error): Outcome | undefined {
+function outcomeForPublishOutage(error: Error): Outcome | undefined {
   const outage = findOutageCause(error);
   return outage && dependencyDown(outage.topic ?? 'broker', { scope: 'key', reason: error });
 }
 
-function ruleErrorOutcome(message: string, cause: Error): Outcome {
+function outcomeForFailedRule(message: string, cause: Error): Outcome {
   return retry(new PulseworkError('POLICY_FAILED', message, { cause }));
 }

@@ -3,7 +3,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { retry } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import { Deadlines, type Deadline } from '../base/deadlines.js';
+import { FixedDurationTimeouts, type Deadline } from '../base/deadlines.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
@@ -17,26 +17,26 @@ export interface RunTimeoutsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Called when the number of abandoned runs that are still executing changes. */
-  readonly onAbandoned: (count: number) => void;
+  readonly onAbandonedCountChanged: (count: number) => void;
 }
 
 export class RunTimeouts {
   readonly #options: RunTimeoutsOptions;
-  readonly #timeouts: Deadlines;
-  readonly #abandonDeadlines: Deadlines;
+  readonly #timeouts: FixedDurationTimeouts;
+  readonly #abandonDeadlines: FixedDurationTimeouts;
   #abandonedCount = 0;
 
   constructor(options: RunTimeoutsOptions) {
     this.#options = options;
-    this.#timeouts = new Deadlines(options.clock, options.timeoutMs);
-    this.#abandonDeadlines = new Deadlines(options.clock, options.plan.abandonAfterMs);
+    this.#timeouts = new FixedDurationTimeouts(options.clock, options.timeoutMs);
+    this.#abandonDeadlines = new FixedDurationTimeouts(options.clock, options.plan.abandonAfterMs);
   }
 
   /**
    * On timeout the signal aborts and the run fails. The outcome is withheld until the run ends or `abandonAfterMs`
    * passes, so that a retry does not overlap it.
    */
-  limit(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
+  applyTimeout(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
     return new Promise((resolve) => {
       let isCounted = false;
       let deadline: Deadline | undefined;
@@ -59,8 +59,8 @@ export class RunTimeouts {
       if (run.isTimeoutActive) deadline = this.#timeouts.add(expired);
       void running.then((result) => {
         deadline?.remove();
-        if (isCounted) this.#options.onAbandoned(--this.#abandonedCount);
-        const isLate = run.isInterruptedBy('HANDLER_TIMED_OUT') && !hasOwnTimeoutError(result);
+        if (isCounted) this.#options.onAbandonedCountChanged(--this.#abandonedCount);
+        const isLate = run.isInterruptedBy('HANDLER_TIMED_OUT') && !isRetryWithTimeoutError(result);
         resolve(isLate ? retry(this.#timeoutError()) : result);
       });
     });
@@ -72,8 +72,8 @@ export class RunTimeouts {
   }
 
   #reportAbandoned(record: DeliveryRecord): void {
-    const { plan, timeoutMs, telemetry, logger, onAbandoned } = this.#options;
-    onAbandoned(++this.#abandonedCount);
+    const { plan, timeoutMs, telemetry, logger, onAbandonedCountChanged } = this.#options;
+    onAbandonedCountChanged(++this.#abandonedCount);
     logger.error('abandoned a handler that kept running after its timeout; make it stop when delivery.signal aborts', {
       ...record.lineFields(plan.name),
       ...telemetry.logFields(record.observer),
@@ -92,7 +92,7 @@ export class RunTimeouts {
 }
 
 /** A plugin's timeout error is more specific. It may name a wait that preceded the handler. */
-function hasOwnTimeoutError(result: RunResult): boolean {
+function isRetryWithTimeoutError(result: RunResult): boolean {
   const error = typeof result === 'object' && result.kind === 'retry' ? result.failure.error : undefined;
   return error instanceof PulseworkError && error.code === 'HANDLER_TIMED_OUT';
 }

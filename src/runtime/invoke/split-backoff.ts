@@ -1,21 +1,21 @@
 // Decides when a batch handler stops splitting failed batches. If several messages fail alone and no call succeeds, the
 // cause is probably an outage, and more calls would only add to the load.
-import { probeDelayMs } from '../../core/outcome/settlement.js';
+import { outageProbeDelayMs } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 
 const FAILURES_BEFORE_BACKOFF = 4;
 const FIRST_DELAY_MS = 1_000;
 /** After a longer delay, more messages run alone, so that a batch of only bad messages still ends. */
-const DELAY_PER_ISOLATED_MESSAGE_MS = 4_000;
+const BACKOFF_MS_PER_PROBE_MESSAGE = 4_000;
 
 /** The progress of splitting one batch. */
-export interface SplitProgress {
+export interface BatchSplitProgress {
   /** The number of successful calls before the batch threw. */
   readonly successCountAtSplit: number;
-  isolatedFailureCount: number;
+  singleMessageFailureCount: number;
 }
 
-export class SplitBackoff {
+export class BatchSplitBackoff {
   readonly #clock: Clock;
   #successCount = 0;
   /** Delays since the last successful call. */
@@ -32,8 +32,8 @@ export class SplitBackoff {
     return this.#backoffRounds > 0;
   }
 
-  startSplit(): SplitProgress {
-    return { successCountAtSplit: this.#successCount, isolatedFailureCount: 0 };
+  startSplit(): BatchSplitProgress {
+    return { successCountAtSplit: this.#successCount, singleMessageFailureCount: 0 };
   }
 
   recordSuccess(): void {
@@ -42,14 +42,14 @@ export class SplitBackoff {
   }
 
   /** Call when a message has failed alone. @returns how long the rest of its batch must wait, or undefined to continue. */
-  recordIsolatedFailure(progress: SplitProgress): number | undefined {
-    const limit = this.isActive ? this.#delayMs / DELAY_PER_ISOLATED_MESSAGE_MS : FAILURES_BEFORE_BACKOFF;
-    if (progress.successCountAtSplit !== this.#successCount || ++progress.isolatedFailureCount < limit)
+  recordSingleMessageFailure(progress: BatchSplitProgress): number | undefined {
+    const limit = this.isActive ? this.#delayMs / BACKOFF_MS_PER_PROBE_MESSAGE : FAILURES_BEFORE_BACKOFF;
+    if (progress.successCountAtSplit !== this.#successCount || ++progress.singleMessageFailureCount < limit)
       return undefined;
     const nowMs = this.#clock.now();
     // Concurrent batches share a delay, so that their messages form full batches again.
     if (!this.isActive || nowMs >= this.#backoffUntilMs) {
-      this.#delayMs = probeDelayMs(FIRST_DELAY_MS, this.#backoffRounds++);
+      this.#delayMs = outageProbeDelayMs(FIRST_DELAY_MS, this.#backoffRounds++);
       this.#backoffUntilMs = nowMs + this.#delayMs;
     }
     return this.#backoffUntilMs - nowMs;

@@ -1,6 +1,6 @@
 // Tells the payload encoder how the handlers of a runtime read each topic.
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import { outboxEncodingContexts, type EncodingContext } from '../base/payload-encoder.js';
+import { encodingContextByOutbox, type EncodingContext } from '../base/payload-encoder.js';
 import type { StartPlan } from './start-checks.js';
 
 /** Also attaches the result to the runtime's outbox, which encodes messages by itself. */
@@ -15,6 +15,6 @@ export function createEncodingContext({ plans, fullName, options }: StartPlan): 
         .flatMap(({ readers, patternReader }) => patternReader ?? readers.get(topic) ?? []);
     },
   };
-  if (options.outbox !== undefined) outboxEncodingContexts.set(options.outbox, audience);
+  if (options.outbox !== undefined) encodingContextByOutbox.set(options.outbox, audience);
   return audience;
 }

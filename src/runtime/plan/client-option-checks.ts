@@ -2,11 +2,11 @@
 import type { OptionChecker } from '../../core/base/options.js';
 import { CONSUMER_OPTION_NAMES, checkConsumerFields } from '../../core/message/consumer-options.js';
 import { isTopic } from '../../core/message/topic.js';
-import { unsupportedOptions, type OptionSupport } from '../base/client-options.js';
+import { describeUnsupportedOptions, type TransportOptionSupport } from '../base/client-options.js';
 
 export function checkClientOptions(
   { consumer, type, publishes }: { readonly consumer?: unknown; readonly type?: unknown; readonly publishes?: unknown },
-  transport: OptionSupport,
+  transport: TransportOptionSupport,
   check: OptionChecker,
 ): void {
   if (consumer !== undefined && check.object('consumer', consumer, '{ priorityLevel: 1 }')) {
@@ -14,8 +14,8 @@ export function checkClientOptions(
     check.unknownOptions(consumer, CONSUMER_OPTION_NAMES, 'consumer.');
     checkConsumerFields(consumer, type, check, 'consumer.');
     if (check.problems.length === before)
-      for (const problem of unsupportedOptions(transport, consumer)) check.problem(problem);
+      for (const problem of describeUnsupportedOptions(transport, consumer)) check.problem(problem);
   }
   for (const { name, producer } of Array.isArray(publishes) ? publishes.filter(isTopic) : [])
-    for (const problem of unsupportedOptions(transport, producer)) check.problem(`topic "${name}": ${problem}`);
+    for (const problem of describeUnsupportedOptions(transport, producer)) check.problem(`topic "${name}": ${problem}`);
 }

@@ -1,12 +1,12 @@
 // Validates a handler definition. Problems are returned, so that those of all handlers can be reported together.
 import { describeValue, toError } from '../../core/base/errors.js';
-import { checkValues, option, optionNames } from '../../core/base/option-table.js';
+import { checkKnownOptionValues, option, optionNames } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { BATCH_OPTIONS } from '../../core/handler/batch-handler.js';
 import type { HandlerDefinition, HandlerOptions } from '../../core/handler/handler-definition.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import { isTopic } from '../../core/message/topic.js';
-import { qualifiedPattern, topicPattern } from '../../core/message/topic-pattern.js';
+import { addNamespaceToPattern, topicPattern } from '../../core/message/topic-pattern.js';
 import type { Transport } from '../../ports/transport.js';
 import { Effects } from '../effects/effects.js';
 import { Idempotency } from '../effects/idempotent.js';
@@ -16,20 +16,20 @@ import { HANDLER_OPTIONS } from './handler-options.js';
 import { checkOrdering } from './ordering-checks.js';
 
 /** How a definition was made: by `defineHandler`, or by `@Subscribe` on a method. */
-export type HandlerStyle = 'function' | 'method';
+export type HandlerDeclarationStyle = 'function' | 'method';
 
 export interface HandlerCheckContext {
-  readonly style: HandlerStyle;
+  readonly style: HandlerDeclarationStyle;
   readonly fullName: (name: string) => string;
   readonly namespace: string;
   readonly transport: Pick<Transport, 'name' | 'capabilities'>;
 }
 
 const HANDLER_OPTION_NAMES = optionNames(HANDLER_OPTIONS);
-const batchOption = option.nested(BATCH_OPTIONS, '{} (all defaults)');
+const batchOptionSpec = option.nested(BATCH_OPTIONS, '{} (all defaults)');
 
 /** The option names to suggest for a misspelling. */
-const OPTION_NAMES_BY_STYLE: Readonly<Record<HandlerStyle, readonly string[]>> = {
+const OPTION_NAMES_BY_STYLE: Readonly<Record<HandlerDeclarationStyle, readonly string[]>> = {
   function: ['name', 'source', 'subscription', 'handle', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES],
   method: ['subscription', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES],
 };
@@ -37,25 +37,25 @@ const OPTION_NAMES_BY_STYLE: Readonly<Record<HandlerStyle, readonly string[]>> =
 const VALID_SOURCES_TEXT = 'a topic(), an array of topics, a topic name or { pattern }';
 
 /** All problems of `definition`, as sentences that start with the handler's name. */
-export function handlerProblems(
+export function findHandlerProblems(
   definition: HandlerDefinition,
   { style, ...context }: HandlerCheckContext,
 ): readonly string[] {
   const { fullName } = context;
   const check = new OptionChecker(handlerLabel(definition.name));
-  checkRequired(definition, style, check);
+  checkRequiredFields(definition, style, check);
   check.nonEmptyString('name', definition.name);
   check.function('handle', definition.handle);
   if ((definition.source as unknown) !== undefined) checkSource(definition, context, check);
-  if (definition.batch !== undefined) batchOption.check(check, 'batch', definition.batch);
+  if (definition.batch !== undefined) batchOptionSpec.check(check, 'batch', definition.batch);
   if (check.object('options', definition.options)) {
     checkOptions(definition.options, style, check);
-    checkCombinations(definition.options, check);
+    checkOptionCombinations(definition.options, check);
     checkOrdering(definition.options, context.transport, check);
     checkMessagesPerKey(definition, check);
     checkTopicOptions(definition.options, fullName, check);
     checkClientOptions(definition.options, context.transport, check);
-    checkDuplicateGuards(definition, check);
+    checkDeduplicationOptions(definition, check);
     checkTransactions(definition, context.transport, check);
   }
   return check.problems;
@@ -67,7 +67,11 @@ function handlerLabel(name: unknown): string {
     : 'a handler without a name';
 }
 
-function checkRequired(definition: HandlerDefinition, style: HandlerStyle, check: OptionChecker): void {
+function checkRequiredFields(
+  definition: HandlerDefinition,
+  style: HandlerDeclarationStyle,
+  check: OptionChecker,
+): void {
   const own = { name: 'a non-empty string', handle: 'a function', subscription: "the subscription's name" };
   check.required(
     definition,
@@ -119,14 +123,16 @@ function checkPattern(
   const problem = topicPattern(pattern, subscription, undefined);
   if (typeof problem === 'string')
     return check.problem(`its pattern ${problem}, got ${describeValue(String(pattern))}`);
-  const parsed = topicPattern(qualifiedPattern(pattern, namespace), subscription, undefined);
+  const parsed = topicPattern(addNamespaceToPattern(pattern, namespace), subscription, undefined);
   if (typeof parsed === 'string') return; // The invalid namespace is reported elsewhere.
   const { retryTopic, deadLetterTopic } = (options as HandlerOptions | undefined) ?? {};
   if (retryTopic === true)
     check.problem('"retryTopic: true" cannot be used with a pattern; set "retryTopic" to a topic name');
   for (const [option, name] of Object.entries({ retryTopic, deadLetterTopic })) {
     if (typeof name !== 'string' || !isTopicName(name, fullName) || !parsed.matches(fullName(name))) continue;
-    check.problem(`"${option}" ${name} matches the source pattern ${parsed.text}; choose a topic outside the pattern`);
+    check.problem(
+      `"${option}" ${name} matches the source pattern ${parsed.displayText}; choose a topic outside the pattern`,
+    );
   }
 }
 
@@ -147,7 +153,7 @@ function checkTopicName(name: string, fullName: (name: string) => string, check:
   }
 }
 
-function checkOptions(options: HandlerOptions, style: HandlerStyle, check: OptionChecker): void {
+function checkOptions(options: HandlerOptions, style: HandlerDeclarationStyle, check: OptionChecker): void {
   // The last three names get specific messages below.
   check.unknownOptions(
     options,
@@ -158,11 +164,11 @@ function checkOptions(options: HandlerOptions, style: HandlerStyle, check: Optio
   for (const name of ['maxDeliveries', 'backoff'].filter((own) => own in options))
     check.problem(`${JSON.stringify(name)} belongs to "redelivery"; write redelivery: { ${name} }`);
   if ('batch' in options) check.problem('"batch" is an option of a method; move it from @Handler to its @Subscribe');
-  checkValues(HANDLER_OPTIONS, options, check);
+  checkKnownOptionValues(HANDLER_OPTIONS, options, check);
 }
 
 /** Rejects incompatible options instead of silently weakening them. */
-function checkCombinations(options: HandlerOptions, check: OptionChecker): void {
+function checkOptionCombinations(options: HandlerOptions, check: OptionChecker): void {
   const { type = 'shared', ordering = 'none', timeoutMs, abandonAfterMs, retryTopic = false } = options;
   if (retryTopic !== false && (!supportsIndividualRedelivery(type) || ordering !== 'none')) {
     check.problem(
@@ -210,7 +216,7 @@ function checkMessagesPerKey({ options, batch }: HandlerDefinition, check: Optio
       check.problem(`"batch.maxMessagesPerKey" cannot be combined with "${name}"; remove one of them`);
 }
 
-function checkDuplicateGuards({ options, source, batch }: HandlerDefinition, check: OptionChecker): void {
+function checkDeduplicationOptions({ options, source, batch }: HandlerDefinition, check: OptionChecker): void {
   const { effects, idempotent, transactional = false } = options;
   if (effects instanceof Effects) {
     if (idempotent !== undefined) check.problem('"effects" already detects duplicates; remove "idempotent"');

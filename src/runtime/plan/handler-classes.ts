@@ -13,7 +13,7 @@ import { isTopic } from '../../core/message/topic.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Plugin } from '../../ports/plugin.js';
 import { RunScope, type MessageScope } from './message-scope.js';
-import { looksMinified, withStableKeys } from './minified-classes.js';
+import { looksMinified, withStableIdempotencyScope } from './minified-classes.js';
 
 /** The class passed to a resolver, typed so that `new handlerClass(bank)` compiles. It may be abstract. @advanced */
 // oxlint-disable-next-line typescript/no-explicit-any -- only the resolver knows the constructor parameters
@@ -109,13 +109,13 @@ export function readHandlerClass(
   check.nonEmptyString('name', options.name);
   check.oneOf('scope', options.scope, ['singleton', 'message']);
   return {
-    handlers: classHandlers(handlerClass as unknown as HandlerClass, options, metadata.methods),
+    handlers: createClassHandlers(handlerClass as unknown as HandlerClass, options, metadata.methods),
     problems: check.problems,
   };
 }
 
 /** Normalises a resolver. The default calls `new`. */
-export function resolverOf(given: HandlerResolver = (handlerClass) => new handlerClass()): Resolver {
+export function normalizeResolver(given: HandlerResolver = (handlerClass) => new handlerClass()): Resolver {
   const resolver = typeof given === 'object' ? given : { resolve: given };
   return {
     resolve: (handlerClass: ResolvableClass) => resolver.resolve(handlerClass),
@@ -137,23 +137,28 @@ function invalidClassResult(problem: string): { readonly handlers: undefined; re
   return { handlers: undefined, problems: [problem] };
 }
 
-type Instance = Record<string | symbol, (input: unknown) => unknown>;
+type HandlerInstance = Record<string | symbol, (input: unknown) => unknown>;
 
-function classHandlers(
+function createClassHandlers(
   handlerClass: HandlerClass,
   options: ClassOptions,
   methods: readonly HandlerMethod[],
 ): ClassHandlers {
   const { name, scope, ...defaults } = options;
   const isMinified = name === undefined && looksMinified(handlerClass.name);
-  let instance: Instance = {};
+  let instance: HandlerInstance = {};
   let callScoped: ((method: string | symbol, input: unknown) => Promise<unknown>) | undefined;
   const definitions = methods.map((each) => {
     const { method } = each;
     const handle = (input: unknown): unknown =>
       callScoped === undefined ? instance[method]?.(input) : callScoped(method, input);
-    const definition = methodDefinition(handlerName(name ?? handlerClass.name, each, methods), defaults, each, handle);
-    return isMinified ? withStableKeys(definition, method) : definition;
+    const definition = createMethodDefinition(
+      handlerName(name ?? handlerClass.name, each, methods),
+      defaults,
+      each,
+      handle,
+    );
+    return isMinified ? withStableIdempotencyScope(definition, method) : definition;
   });
   const bind = (resolved: object): void => {
     instance = validateInstance(handlerClass, resolved, methods);
@@ -176,15 +181,19 @@ function classHandlers(
   return { handlerClass, definitions, bind, resolve };
 }
 
-function validateInstance(handlerClass: HandlerClass, resolved: unknown, methods: readonly HandlerMethod[]): Instance {
+function validateInstance(
+  handlerClass: HandlerClass,
+  resolved: unknown,
+  methods: readonly HandlerMethod[],
+): HandlerInstance {
   if (typeof resolved !== 'object' || resolved === null) {
     throw new PulseworkError(
       'START_FAILED',
       `class ${handlerClass.name}: "resolve" must return an instance of the class, got ${describeValue(resolved)}`,
     );
   }
-  for (const { method } of methods) checkMethod(handlerClass, resolved as Instance, method);
-  return resolved as Instance;
+  for (const { method } of methods) assertInstanceHasMethod(handlerClass, resolved as HandlerInstance, method);
+  return resolved as HandlerInstance;
 }
 
 /** `Class.method`, plus the source if the method has several subscriptions. */
@@ -194,7 +203,7 @@ function handlerName(className: string, { method, source }: HandlerMethod, metho
   return `${name}@${typeof source === 'string' ? source : isTopic(source) ? source.name : 'several'}`;
 }
 
-function checkMethod(
+function assertInstanceHasMethod(
   handlerClass: HandlerClass,
   instance: Record<string | symbol, unknown>,
   method: string | symbol,
@@ -204,7 +213,7 @@ function checkMethod(
   throw new PulseworkError('START_FAILED', message);
 }
 
-function methodDefinition(
+function createMethodDefinition(
   name: string,
   defaults: NonNullable<HandlerClassDefinition['defaults']>,
   { source, options }: HandlerMethod,

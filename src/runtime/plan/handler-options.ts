@@ -1,6 +1,6 @@
 // The check and default of each handler option. Rules that involve several options are in handler-checks.ts.
 import { describeValue, isErrorClass } from '../../core/base/errors.js';
-import { option, type OptionRow, type OptionTable, type WithDefaults } from '../../core/base/option-table.js';
+import { option, type OptionDefinition, type OptionTable, type WithDefaults } from '../../core/base/option-table.js';
 import { deliveryPauseOption } from '../../core/handler/delivery-pause.js';
 import { fairnessOption } from '../../core/handler/fairness.js';
 import type { HandlerOptions, OutageRule } from '../../core/handler/handler-definition.js';
@@ -8,7 +8,7 @@ import { transactionalOption } from '../../core/handler/transactional-options.js
 import { ORDERED_NEGATIVE_ACK_MODES, SUBSCRIPTION_TYPES } from '../../core/message/subscription-spec.js';
 import { isTopic } from '../../core/message/topic.js';
 import { checkRedact } from '../../core/outcome/redaction.js';
-import { backoffHint, checkRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
+import { suggestBackoffCall, checkRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import { DEAD_LETTER_CHOICES } from '../../core/outcome/settlement.js';
 import { MIN_ACK_TIMEOUT_MS } from '../../redelivery/ack-timeout-tracker.js';
 import { Effects } from '../effects/effects.js';
@@ -16,11 +16,11 @@ import { Idempotency } from '../effects/idempotent.js';
 
 export const OUTAGE_RULE_OPTIONS = {
   dependency: option.nonEmptyString({ required: 'the name of the dependency' }),
-  errors: arrayOf('error classes', 'error classes', isErrorClass),
+  errors: arrayOption('error classes', 'error classes', isErrorClass),
   retryAfterMs: option.durationMs(),
 } satisfies OptionTable<OutageRule>;
 
-const outageRule = option.nested(OUTAGE_RULE_OPTIONS, '{ dependency, errors }');
+const outageRuleOptionSpec = option.nested(OUTAGE_RULE_OPTIONS, '{ dependency, errors }');
 
 export const HANDLER_OPTIONS = {
   type: option.oneOf(SUBSCRIPTION_TYPES, { default: 'shared' }),
@@ -42,11 +42,14 @@ export const HANDLER_OPTIONS = {
   maxHeldBytes: option.positiveInteger({ default: 64 * 1024 * 1024 }),
   maxPayloadBytes: option.positiveInteger(),
   maxLaneMessages: option.positiveInteger({ default: 1_000 }),
-  onError: { ...arrayOf('on(ErrorClass, outcome)', 'results of on(ErrorClass, outcome)', isErrorRule), default: [] },
+  onError: {
+    ...arrayOption('on(ErrorClass, outcome)', 'results of on(ErrorClass, outcome)', isErrorRule),
+    default: [],
+  },
   outage: option.custom(
     (check, name, rules) => {
       if (Array.isArray(rules))
-        for (const [at, rule] of rules.entries()) outageRule.check(check, `${name}[${at}]`, rule);
+        for (const [at, rule] of rules.entries()) outageRuleOptionSpec.check(check, `${name}[${at}]`, rule);
       else check.problem(`"${name}" must be an array of { dependency, errors }, got ${describeValue(rules)}`);
     },
     { default: [] },
@@ -54,7 +57,7 @@ export const HANDLER_OPTIONS = {
   idempotent: option.satisfying('created with idempotent()', (value) => value instanceof Idempotency),
   effects: option.satisfying('created with effects()', (value) => value instanceof Effects),
   transactional: transactionalOption,
-  publishes: arrayOf('topics', 'topics created with topic()', isTopic),
+  publishes: arrayOption('topics', 'topics created with topic()', isTopic),
   deadLetter: option.oneOf(DEAD_LETTER_CHOICES, { default: 'publish' }),
   onDeadLetter: option.oneOf(['continue', 'block-key'], { default: 'continue' }),
   orderedNegativeAck: option.oneOf(ORDERED_NEGATIVE_ACK_MODES, { default: 'best-effort' }),
@@ -65,7 +68,7 @@ export const HANDLER_OPTIONS = {
   onDeadLetterRefused: option.custom(
     (check, name, rule) => {
       if (rule === 'hold' || typeof rule === 'function') return;
-      const fields = fieldsOf(rule);
+      const fields = asRecordOrEmpty(rule);
       check.unknownOptions(fields, ['fallbackTopic'], `${name}.`);
       if (typeof fields['fallbackTopic'] === 'string' && fields['fallbackTopic'].trim() !== '') return;
       check.problem(`"${name}" must be "hold", { fallbackTopic } or a function, got ${describeValue(rule)}`);
@@ -79,7 +82,7 @@ export const HANDLER_OPTIONS = {
     { default: false },
   ),
   ackTimeoutMs: option.durationMs({ minMs: MIN_ACK_TIMEOUT_MS }),
-  ackTimeoutBackoff: option.custom((check, name, value) => check.function(name, value, backoffHint(value))),
+  ackTimeoutBackoff: option.custom((check, name, value) => check.function(name, value, suggestBackoffCall(value))),
   delayedDelivery: option.oneOf(['client', 'broker', 'auto'], { default: 'auto' }),
   fairness: fairnessOption,
   deliveryPause: deliveryPauseOption,
@@ -90,7 +93,11 @@ export const HANDLER_OPTIONS = {
 export type ResolvedHandlerOptions = WithDefaults<HandlerOptions, typeof HANDLER_OPTIONS>;
 
 /** @param items completes "an array of". @param validItems completes "must contain". */
-function arrayOf(items: string, validItems: string, isValid: (item: unknown) => boolean): OptionRow<undefined> {
+function arrayOption(
+  items: string,
+  validItems: string,
+  isValid: (item: unknown) => boolean,
+): OptionDefinition<undefined> {
   return option.custom((check, name, value) => {
     if (!Array.isArray(value))
       return check.problem(`"${name}" must be an array of ${items}, got ${describeValue(value)}`);
@@ -100,10 +107,10 @@ function arrayOf(items: string, validItems: string, isValid: (item: unknown) => 
 }
 
 function isErrorRule(rule: unknown): boolean {
-  const { errorClass, outcome } = fieldsOf(rule);
+  const { errorClass, outcome } = asRecordOrEmpty(rule);
   return isErrorClass(errorClass) && typeof outcome === 'function';
 }
 
-function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
+function asRecordOrEmpty(value: unknown): Readonly<Record<string, unknown>> {
   return (typeof value === 'object' && value !== null ? value : {}) as Record<string, unknown>;
 }

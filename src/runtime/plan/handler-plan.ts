@@ -11,11 +11,11 @@ import {
   type HandlerOptions,
   type OutageRule,
 } from '../../core/handler/handler-definition.js';
-import { resolveTransactional, type TransactionalPlan } from '../../core/handler/transactional-options.js';
+import { resolveTransactional, type ResolvedTransactionalOptions } from '../../core/handler/transactional-options.js';
 import { jsonCodec, type Codec } from '../../core/message/codec.js';
 import { supportsIndividualRedelivery, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { deadLetterTopicName, fullTopicOrSegmentName, retryTopicName } from '../../core/message/topic-name.js';
-import { qualifiedPattern } from '../../core/message/topic-pattern.js';
+import { addNamespaceToPattern } from '../../core/message/topic-pattern.js';
 import { isTopic } from '../../core/message/topic.js';
 import {
   resolveRedeliveryPolicy,
@@ -23,7 +23,7 @@ import {
   type RedeliveryPolicyOptions,
 } from '../../core/outcome/redelivery-policy.js';
 import type { Capability } from '../../ports/transport.js';
-import { delaysInClient } from '../base/delayed-delivery.js';
+import { shouldDelayInClient } from '../base/delayed-delivery.js';
 import type { PayloadReader } from '../base/payload.js';
 import type { Effects } from '../effects/effects.js';
 import type { Idempotency } from '../effects/idempotent.js';
@@ -33,7 +33,7 @@ import { HANDLER_OPTIONS, type ResolvedHandlerOptions } from './handler-options.
 export type ResolvedOutageRule = OutageRule & { readonly errors: NonNullable<OutageRule['errors']> };
 
 /** The options that a plan holds in another form. It holds all others unchanged, with their defaults. */
-type ConvertedOption =
+type OptionNameReplacedInPlan =
   | ('type' | 'initialPosition' | 'prefetch' | 'consumer' | 'orderedNegativeAck')
   | (
       | 'redelivery'
@@ -45,7 +45,7 @@ type ConvertedOption =
       | 'publishes'
     );
 
-export interface HandlerPlan extends Omit<ResolvedHandlerOptions, ConvertedOption> {
+export interface HandlerPlan extends Omit<ResolvedHandlerOptions, OptionNameReplacedInPlan> {
   readonly name: string;
   /** For a method, it is bound to the runtime's instance of the class. */
   readonly definition: HandlerDefinition;
@@ -73,7 +73,7 @@ export interface HandlerPlan extends Omit<ResolvedHandlerOptions, ConvertedOptio
   /** Mutually exclusive with `idempotent`. */
   readonly effects: Effects | undefined;
   /** Set if outgoing messages and the acknowledgement share a transaction. */
-  readonly transactional: TransactionalPlan | undefined;
+  readonly transactional: ResolvedTransactionalOptions | undefined;
   /** Full names of the topics this handler may send to; undefined: anywhere. */
   readonly publishes: ReadonlySet<string> | undefined;
   /** The handlers that were planned together, including this one. */
@@ -112,7 +112,7 @@ export interface PlanContext {
   readonly consumerName: (handler: string) => string;
 }
 
-/** The definition must have passed `handlerProblems`. */
+/** The definition must have passed `findHandlerProblems`. */
 export function planHandler(definition: HandlerDefinition, context: PlanContext): HandlerPlan {
   const { subscription, name } = definition;
   const { fullName } = context;
@@ -122,7 +122,7 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
   const batch = definition.batch && withDefaults(BATCH_OPTIONS, definition.batch);
   const maxInFlight = concurrency * (batch?.maxMessages ?? 1);
   const readers = payloadReadersOf(definition, fullName);
-  const spec = subscriptionSpec(definition, options, { topics: [...readers.keys()], maxInFlight }, context);
+  const spec = buildSubscriptionSpec(definition, options, { topics: [...readers.keys()], maxInFlight }, context);
   return {
     ...options,
     name,
@@ -135,7 +135,7 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     concurrency,
     batch,
     maxInFlight,
-    brokerMayKeepOrder: brokerMayKeepOrder(spec, context.capabilities),
+    brokerMayKeepOrder: usesOrderedNegativeAck(spec, context.capabilities),
     policy: resolveRedeliveryPolicy(options.redelivery, resolveRedeliveryPolicy(context.redelivery)),
     abandonAfterMs: options.abandonAfterMs ?? options.timeoutMs ?? 0,
     outage: options.outage.map((rule) => ({ ...rule, errors: rule.errors ?? [] })),
@@ -146,9 +146,9 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     keyBlocks: options.onDeadLetter === 'block-key',
     deadLetterSubscription: deadLetterSubscription === false ? undefined : deadLetterSubscription,
     onDeadLetterRefused: withFullFallbackTopic(options.onDeadLetterRefused, fullName),
-    deadLetterTopic: deadLetterNames(options, subscription, fullName),
-    retry: retryPlan(options.retryTopic, spec, fullName),
-    delaysInClient: delaysInClient(options.delayedDelivery, type, context.capabilities),
+    deadLetterTopic: deadLetterTopicResolver(options, subscription, fullName),
+    retry: buildRetryPlan(options.retryTopic, spec, fullName),
+    delaysInClient: shouldDelayInClient(options.delayedDelivery, type, context.capabilities),
     maxDelayedLaneMessages: definition.options.maxLaneMessages ?? Infinity,
     deliveryPause: options.deliveryPause && resolveDeliveryPause(options.deliveryPause),
   };
@@ -162,7 +162,7 @@ function outputsOf(
   return { publishes: publishes && new Set(outputCodecs.keys()), outputCodecs };
 }
 
-function subscriptionSpec(
+function buildSubscriptionSpec(
   { name, source, subscription }: HandlerDefinition,
   { type, initialPosition, prefetch, consumer, ordering, orderedNegativeAck }: ResolvedHandlerOptions,
   { topics, maxInFlight }: { readonly topics: readonly string[]; readonly maxInFlight: number },
@@ -171,7 +171,7 @@ function subscriptionSpec(
   const pattern = patternOf(source);
   return {
     topics,
-    ...(pattern !== undefined && { pattern: qualifiedPattern(pattern, context.namespace) }),
+    ...(pattern !== undefined && { pattern: addNamespaceToPattern(pattern, context.namespace) }),
     subscription,
     type,
     initialPosition,
@@ -183,7 +183,7 @@ function subscriptionSpec(
   };
 }
 
-function brokerMayKeepOrder(
+function usesOrderedNegativeAck(
   { orderedNegativeAck: mode = 'disabled' }: SubscriptionSpec,
   capabilities: PlanContext['capabilities'],
 ): boolean {
@@ -206,7 +206,7 @@ function payloadReader({ codec = jsonCodec, payload }: Pick<HandlerDefinition, '
   return { codec, schema: payload };
 }
 
-function deadLetterNames(
+function deadLetterTopicResolver(
   options: HandlerOptions,
   subscription: string,
   fullName: PlanContext['fullName'],
@@ -224,7 +224,7 @@ function withFullFallbackTopic(
   return typeof rule === 'object' ? { fallbackTopic: fullName(rule.fallbackTopic) } : rule;
 }
 
-function retryPlan(
+function buildRetryPlan(
   retryTopic: boolean | string,
   spec: SubscriptionSpec,
   fullName: (name: string) => string,
@@ -244,7 +244,7 @@ function retryPlan(
 const MAX_CACHED_TOPIC_NAMES = 10_000;
 
 /** Returns a function that maps a topic name in code to its full name. */
-export function topicResolver(topics: (name: string) => string, namespace: string): (name: string) => string {
+export function createTopicNameResolver(topics: (name: string) => string, namespace: string): (name: string) => string {
   const fullNames = new Map<string, string>();
   return (name) => {
     const renamed = topics(name);

@@ -15,16 +15,19 @@ export function attachPlugins(
 ): { readonly plans: readonly HandlerPlan[]; readonly plugins: readonly Plugin[] } {
   const handlersOf = new Map<Plugin, Set<string>>();
   const plans = given.map((plan) => {
-    const own = ownPlugins(plan.plugins ?? [], shared);
+    const own = orderHandlerPlugins(plan.plugins ?? [], shared);
     problems.push(...own.problems.map((problem) => `handler ${JSON.stringify(plan.name)}: ${problem}`));
     for (const plugin of own.ordered)
       handlersOf.set(plugin, (handlersOf.get(plugin) ?? new Set<string>()).add(plan.name));
     return { ...plan, plugins: own.ordered };
   });
-  return { plans, plugins: [...shared, ...[...handlersOf].map(([plugin, names]) => observerOf(plugin, names))] };
+  return {
+    plans,
+    plugins: [...shared, ...[...handlersOf].map(([plugin, names]) => scopeObserverHooksToHandlers(plugin, names))],
+  };
 }
 
-function ownPlugins(given: unknown, shared: readonly Plugin[]): ReturnType<typeof orderPlugins> {
+function orderHandlerPlugins(given: unknown, shared: readonly Plugin[]): ReturnType<typeof orderPlugins> {
   if (!Array.isArray(given))
     return { ordered: [], problems: [`"plugins" must be an array of plugins, got ${describeValue(given)}`] };
   const own = (given as readonly Plugin[]).filter((plugin) => !shared.includes(plugin));
@@ -43,7 +46,7 @@ function ownPlugins(given: unknown, shared: readonly Plugin[]): ReturnType<typeo
   return { ordered: ordered.filter((plugin) => own.includes(plugin)), problems: [...problems, ...unsupported] };
 }
 
-function observerOf(plugin: Plugin, handlers: ReadonlySet<string>): Plugin {
+function scopeObserverHooksToHandlers(plugin: Plugin, handlers: ReadonlySet<string>): Plugin {
   const observer: Plugin = {
     name: plugin.name,
     onStart: (runtime) => plugin.onStart?.(runtime),

@@ -18,30 +18,30 @@ export interface MessageScope {
 
 export class RunScope implements MessageScope {
   readonly batch: readonly Delivery[] | undefined;
-  readonly #input: unknown;
+  readonly #handlerArgument: unknown;
   /** Undefined after the run. A factory that outlives it must not accumulate services here. */
-  #services: Set<unknown> | undefined = new Set();
+  #servicesToDispose: Set<unknown> | undefined = new Set();
 
   /** @param input the argument of the handler method. */
   constructor(input: unknown) {
-    this.#input = input;
+    this.#handlerArgument = input;
     this.batch = Array.isArray(input) ? input : undefined;
   }
 
   get delivery(): Delivery {
-    if (this.batch === undefined) return this.#input as Delivery;
+    if (this.batch === undefined) return this.#handlerArgument as Delivery;
     throw new PulseworkError('ILLEGAL_STATE', 'a batch handler has no single delivery; use "batch" of the scope');
   }
 
   use<T>(service: T): T {
-    this.#services?.add(service);
+    this.#servicesToDispose?.add(service);
     return service;
   }
 
   /** Failures are only logged, because a retry would repeat work that is already done. */
   async dispose(logger: Logger): Promise<void> {
-    const services = [...(this.#services ?? [])];
-    this.#services = undefined;
+    const services = [...(this.#servicesToDispose ?? [])];
+    this.#servicesToDispose = undefined;
     for (const service of services.reverse() as (Partial<AsyncDisposable & Disposable> | undefined)[]) {
       try {
         const dispose: (() => unknown) | undefined = service?.[Symbol.asyncDispose] ?? service?.[Symbol.dispose];

@@ -10,7 +10,7 @@ export function looksMinified(className: string): boolean {
 }
 
 /** The source is part of the scope, because classes on different topics may share a subscription and a method name. */
-export function withStableKeys(definition: HandlerDefinition, method: string | symbol): HandlerDefinition {
+export function withStableIdempotencyScope(definition: HandlerDefinition, method: string | symbol): HandlerDefinition {
   const scope = `${definition.subscription}/${String(method)}@${sourceName(definition.source)}`;
   const options = { ...definition.options };
   if (options.idempotent instanceof Idempotency) options.idempotent = options.idempotent.withStableScope(scope);

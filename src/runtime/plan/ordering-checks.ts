@@ -24,12 +24,12 @@ export function checkOrdering(
     check.problem('"onDeadLetter: block-key" requires "ordering"');
   if (deadLetter === 'block' && ordering !== 'none')
     check.problem('"deadLetter: block" cannot be used with "ordering"; use "onDeadLetter: block-key"');
-  checkKeyQuota(options, check);
+  checkFairnessWithKeyOrdering(options, check);
   checkOrderedNegativeAck(options, transport, check);
 }
 
 /** Rejects a quota that would have no effect. */
-function checkKeyQuota({ ordering, fairness }: HandlerOptions, check: OptionChecker): void {
+function checkFairnessWithKeyOrdering({ ordering, fairness }: HandlerOptions, check: OptionChecker): void {
   const { by, maxConcurrent } = (fairness as Partial<HandlerOptions['fairness']> | null) ?? {};
   if (ordering === 'key' && maxConcurrent !== undefined && by === undefined)
     check.problem(

@@ -5,7 +5,7 @@ import { subscribesTo } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from './handler-plan.js';
 
 /** A name tells handlers apart in logs, on dead letters and in the ids of what they publish. */
-export function checkNames(plans: readonly HandlerPlan[], check: OptionChecker): void {
+export function checkUniqueHandlerNames(plans: readonly HandlerPlan[], check: OptionChecker): void {
   const names = plans.map(({ name }) => name);
   for (const name of new Set(names.filter((each, i) => names.indexOf(each) !== i))) {
     check.problem(`two handlers are named ${JSON.stringify(name)}; names must be unique`);
@@ -13,7 +13,7 @@ export function checkNames(plans: readonly HandlerPlan[], check: OptionChecker):
 }
 
 /** Handlers that share a subscription or a retry topic would receive each other's messages. */
-export function checkConflicts(plans: readonly HandlerPlan[], check: OptionChecker): void {
+export function checkSubscriptionConflicts(plans: readonly HandlerPlan[], check: OptionChecker): void {
   const subscribers = new Map<string, string>();
   const retryTopicOwners = new Map<string, string>();
   for (const { name, spec, retry } of plans) {

@@ -21,7 +21,7 @@ export function orderPlugins(plugins: readonly Plugin[]): {
 } {
   const byName = new Map<string, Plugin>();
   const problems: string[] = [];
-  const shapes = plugins.flatMap(shapeProblems);
+  const shapes = plugins.flatMap(findPluginShapeProblems);
   if (shapes.length > 0) return { ordered: [], problems: shapes };
   for (const plugin of plugins) {
     if (byName.has(plugin.name))
@@ -52,7 +52,7 @@ export function orderPlugins(plugins: readonly Plugin[]): {
 }
 
 /** Extra properties are allowed unless they look like a misspelt hook. */
-function shapeProblems(plugin: unknown, at: number): readonly string[] {
+function findPluginShapeProblems(plugin: unknown, at: number): readonly string[] {
   if (typeof plugin !== 'object' || plugin === null)
     return [`"plugins" must contain plugin objects, item ${at} is ${describeValue(plugin)}`];
   const { name, after, ...rest } = plugin as Partial<Plugin>;

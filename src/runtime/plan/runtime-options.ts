@@ -19,7 +19,7 @@ import type { Plugin } from '../../ports/plugin.js';
 import type { Telemetry } from '../../ports/telemetry.js';
 import type { Transport } from '../../ports/transport.js';
 import { consoleLogger } from '../../system/console-logger.js';
-import { environmentWith, systemEnvironment, type Environment } from '../../system/environment.js';
+import { environmentWithRandom, systemEnvironment, type Environment } from '../../system/environment.js';
 import { OutageLogger } from '../../system/outage-logger.js';
 import { safeLogger } from '../../system/safe-logger.js';
 import { systemClock } from '../../system/system-clock.js';
@@ -107,7 +107,7 @@ const TELEMETRY_METHODS = [
   'onClose',
 ] as const satisfies readonly (keyof Telemetry)[];
 
-export const resolveOption = option.custom((check, name, value) => {
+export const resolverOptionSpec = option.custom((check, name, value) => {
   if (typeof value !== 'function') check.methods(name, value, ['resolve'], 'or a function');
 });
 
@@ -148,7 +148,7 @@ export const RUNTIME_OPTIONS = {
     { default: false },
   ),
   workflowCodec: option.methods(['encode', 'decode'], 'e.g. aesGcmCodec()'),
-  resolve: resolveOption,
+  resolve: resolverOptionSpec,
   drainDeadlineMs: option.durationMs({ infinite: true, default: seconds(30) }),
   callTimeoutMs: option.durationMs({ minMs: 1, default: seconds(30) }),
   duplicateWindowMs: option.durationMs({ default: seconds(10) }),
@@ -176,7 +176,7 @@ export function resolveRuntimeOptions(given: RuntimeOptions): ResolvedRuntimeOpt
     ...options,
     logger: options.maxLogRepeats === Infinity ? logger : new OutageLogger(logger, clock),
     clock,
-    environment: random === undefined ? systemEnvironment : environmentWith(random),
+    environment: random === undefined ? systemEnvironment : environmentWithRandom(random),
   };
 }
 

@@ -11,11 +11,11 @@ export function scalableTopicProblems(plan: HandlerPlan): readonly string[] {
   if (spec.topics.some(isScalableTopic)) checkScalableConsumer(spec, check);
   for (const topic of [...deadLetterTopics(plan, spec.topics)].filter(isScalableTopic))
     check.problem(`a dead letter topic must be a classic topic, got ${topic}; use a "persistent://" name`);
-  if (plan.transactional !== undefined) checkTopicKinds(plan, check);
+  if (plan.transactional !== undefined) checkNoMixedTopicKinds(plan, check);
   return check.problems;
 }
 
-function checkTopicKinds({ spec, retry, publishes = new Set() }: HandlerPlan, check: OptionChecker): void {
+function checkNoMixedTopicKinds({ spec, retry, publishes = new Set() }: HandlerPlan, check: OptionChecker): void {
   const topics = [
     ...spec.topics,
     ...(spec.pattern ? [`the pattern ${String(spec.pattern)}`] : []),

@@ -32,18 +32,18 @@ export async function subscribeWithSchema(
   services: SchemaCheckDependencies,
   subscribe: (schema: SchemaInfo | undefined) => Promise<Subscription>,
 ): Promise<Subscription> {
-  checkSupport(plan, services.transport);
+  checkTransportSupportsSchemas(plan, services.transport);
   const schemas = [...plan.readers.values()].map(({ codec }) => codec.pulsar?.schema);
   const isShared = new Set(schemas.map((schema) => schema && schemaIdentity(schema))).size === 1;
   const subscription = await subscribe(isShared ? schemas[0] : undefined).catch(async (error: unknown) => {
-    if (!isIncompatible(error)) throw error;
+    if (!isSchemaIncompatibleError(error)) throw error;
     // These checks can name the field or the right codec.
-    await checkTopics(plan, services);
+    await checkTopicSchemas(plan, services);
     const upload = 'if the topic is in use without a schema, add one with "pulsar-admin schemas upload"';
     throw incompatibleSchemaError(`${error.message}; ${SCHEMA_EVOLUTION_HINT}; ${upload}`, error);
   });
   try {
-    await checkTopics(plan, services);
+    await checkTopicSchemas(plan, services);
     return subscription;
   } catch (error) {
     await subscription.close().catch(() => undefined);
@@ -51,7 +51,10 @@ export async function subscribeWithSchema(
   }
 }
 
-function checkSupport({ readers, patternReader, outputCodecs }: HandlerPlan, transport: Transport): void {
+function checkTransportSupportsSchemas(
+  { readers, patternReader, outputCodecs }: HandlerPlan,
+  transport: Transport,
+): void {
   const reading = [...readers.values(), patternReader].flatMap((reader) => reader?.codec ?? []);
   const unsupported = (what: string): TransportError =>
     new TransportError('NOT_SUPPORTED', `the ${transport.name} transport ${what}; use wire() from pulsework/wire`, {
@@ -65,11 +68,14 @@ function checkSupport({ readers, patternReader, outputCodecs }: HandlerPlan, tra
       throw unsupported(`cannot fetch the writer's schema, which the ${name} codec needs`);
 }
 
-async function checkTopics({ readers, outputCodecs }: HandlerPlan, services: SchemaCheckDependencies): Promise<void> {
+async function checkTopicSchemas(
+  { readers, outputCodecs }: HandlerPlan,
+  services: SchemaCheckDependencies,
+): Promise<void> {
   const problems: string[] = [];
   const checks = [
-    ...[...readers].map(([topic, { codec }]) => sourceProblem(topic, codec, services)),
-    ...[...outputCodecs].map(([topic, codec]) => outputProblem(topic, codec, services.transport)),
+    ...[...readers].map(([topic, { codec }]) => findSourceSchemaProblem(topic, codec, services)),
+    ...[...outputCodecs].map(([topic, codec]) => findOutputSchemaProblem(topic, codec, services.transport)),
   ].map(async (check) => {
     const problem = await check;
     if (problem !== undefined) problems.push(problem);
@@ -78,7 +84,7 @@ async function checkTopics({ readers, outputCodecs }: HandlerPlan, services: Sch
   if (problems.length > 0) throw incompatibleSchemaError(problems.join('; '));
 }
 
-async function sourceProblem(
+async function findSourceSchemaProblem(
   topic: string,
   codec: Codec,
   { transport, logger }: SchemaCheckDependencies,
@@ -90,7 +96,7 @@ async function sourceProblem(
     logger.warn('topic has a string schema; unless its strings are JSON, use stringCodec from pulsework/schemas', {
       topic,
     });
-  const problem = readProblem(topic, codec, schema);
+  const problem = findCodecReadProblem(topic, codec, schema);
   return problem && `${problem}; ${schemaMismatchHint(codec, schema)}`;
 }
 
@@ -100,9 +106,9 @@ function isCustomCodec(codec: Codec): boolean {
 }
 
 /** Why the codec cannot read payloads of this schema, or undefined if it can. */
-export function readProblem(topic: string, codec: Codec, schema: SchemaInfo): string | undefined {
+export function findCodecReadProblem(topic: string, codec: Codec, schema: SchemaInfo): string | undefined {
   const problem = `the ${codec.name} codec cannot read the ${schema.type} schema of ${topic}`;
-  if (codec.pulsar === undefined) return isCustomCodec(codec) || mayBeText(schema) ? undefined : problem;
+  if (codec.pulsar === undefined) return isCustomCodec(codec) || isReadableAsText(schema) ? undefined : problem;
   try {
     codec.pulsar.decoderFor(schema);
     return undefined;
@@ -112,7 +118,7 @@ export function readProblem(topic: string, codec: Codec, schema: SchemaInfo): st
 }
 
 /** Only the broker knows the topic's compatibility strategy and whether it enforces schemas, so a producer is opened. */
-async function outputProblem(topic: string, codec: Codec, transport: Transport): Promise<string | undefined> {
+async function findOutputSchemaProblem(topic: string, codec: Codec, transport: Transport): Promise<string | undefined> {
   const schema = codec.pulsar?.schema;
   const registered = await transport.schemaOf?.(topic);
   if (schema === undefined && registered === undefined) return undefined;
@@ -120,15 +126,15 @@ async function outputProblem(topic: string, codec: Codec, transport: Transport):
     await (await transport.publisher(topic, { schema })).close();
     return undefined;
   } catch (error) {
-    if (!isIncompatible(error)) return undefined;
+    if (!isSchemaIncompatibleError(error)) return undefined;
     return `cannot publish to ${topic} with the ${codec.name} codec: ${error.message}; ${schemaMismatchHint(codec, registered)}`;
   }
 }
 
-function mayBeText(schema: SchemaInfo): boolean {
+function isReadableAsText(schema: SchemaInfo): boolean {
   if (schema.type !== 'key-value') return ['json', 'string', 'bytes', 'external'].includes(schema.type);
   const { value, isSeparated } = splitKeyValueSchema(schema);
-  return isSeparated && mayBeText(value);
+  return isSeparated && isReadableAsText(value);
 }
 
 export function schemaMismatchHint(codec: Codec, registered: SchemaInfo | undefined): string {
@@ -138,7 +144,7 @@ export function schemaMismatchHint(codec: Codec, registered: SchemaInfo | undefi
   return `set the topic's "codec" to ${CODEC_HINTS_BY_TYPE[type] ?? `${other} from pulsework/schemas`}`;
 }
 
-function isIncompatible(error: unknown): error is PulseworkError {
+function isSchemaIncompatibleError(error: unknown): error is PulseworkError {
   return error instanceof PulseworkError && error.code === 'SCHEMA_INCOMPATIBLE';
 }
 

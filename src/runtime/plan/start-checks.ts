@@ -4,10 +4,15 @@ import type { HandlerDefinition } from '../../core/handler/handler-definition.js
 import { OptionChecker } from '../../core/base/options.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { Transport } from '../../ports/transport.js';
-import { handlerProblems } from './handler-checks.js';
+import { findHandlerProblems } from './handler-checks.js';
 import { readHandlerClass, type ClassHandlers } from './handler-classes.js';
-import { planHandler, topicResolver, type HandlerPlan, type PlanContext } from './handler-plan.js';
-import { checkConflicts, checkTopicLoops, checkNames, checkPatternConflicts } from './plan-conflicts.js';
+import { planHandler, createTopicNameResolver, type HandlerPlan, type PlanContext } from './handler-plan.js';
+import {
+  checkSubscriptionConflicts,
+  checkTopicLoops,
+  checkUniqueHandlerNames,
+  checkPatternConflicts,
+} from './plan-conflicts.js';
 import { orderPlugins } from './plugin-order.js';
 import {
   resolveRuntimeOptions,
@@ -26,7 +31,7 @@ export interface StartPlan {
   readonly plugins: readonly Plugin[];
   readonly fullName: (name: string) => string;
   /** Used to plan handlers that are added later. */
-  readonly context: HandlersContext;
+  readonly context: HandlerPlanningContext;
 }
 
 /** @throws ConfigurationError with every problem found. */
@@ -43,7 +48,7 @@ export function planStart(given: RuntimeOptions): StartPlan {
   if (!usable || (topics !== undefined && typeof topics !== 'function')) throw new ConfigurationError(ownProblems);
   const options = resolveRuntimeOptions(given);
   const problems = [...ownProblems];
-  const fullName = topicResolver(options.topics, options.namespace);
+  const fullName = createTopicNameResolver(options.topics, options.namespace);
   const { environment, redelivery } = options;
   const suffix = Math.floor(environment.random() * 0x7fffffff).toString(36);
   const consumerName = (handler: string): string => `${handler}@${environment.host}:${environment.processId}-${suffix}`;
@@ -74,7 +79,7 @@ export function planAdditionalHandlers(
   return { plan: { ...plan, plans }, added };
 }
 
-export interface HandlersContext extends Omit<PlanContext, 'capabilities'> {
+export interface HandlerPlanningContext extends Omit<PlanContext, 'capabilities'> {
   readonly transport: Pick<Transport, 'name' | 'capabilities'>;
   /** Whether the `resolve` option is set. */
   readonly hasResolver: boolean;
@@ -83,7 +88,7 @@ export interface HandlersContext extends Omit<PlanContext, 'capabilities'> {
 /** Returns plans for the valid handlers and problems for the others. */
 export function planHandlers(
   handlers: RuntimeOptions['handlers'],
-  { transport, hasResolver, ...context }: HandlersContext,
+  { transport, hasResolver, ...context }: HandlerPlanningContext,
 ): Pick<StartPlan, 'plans' | 'classes'> & { readonly problems: readonly string[] } {
   const problems: string[] = [];
   const { definitions, classes } = collectHandlers(handlers, hasResolver, problems);
@@ -91,7 +96,7 @@ export function planHandlers(
   const plans: HandlerPlan[] = [];
   for (const definition of definitions) {
     const style = methods.has(definition) ? 'method' : 'function';
-    const own = handlerProblems(definition, { style, ...context, transport });
+    const own = findHandlerProblems(definition, { style, ...context, transport });
     problems.push(...own);
     // Valid handlers are still checked for conflicts when another is invalid.
     if (own.length === 0) plans.push(planHandler(definition, { ...context, capabilities: transport.capabilities }));
@@ -123,8 +128,8 @@ function collectHandlers(
 
 function conflictsBetween(plans: readonly HandlerPlan[]): readonly string[] {
   const check = new OptionChecker();
-  checkNames(plans, check);
-  checkConflicts(plans, check);
+  checkUniqueHandlerNames(plans, check);
+  checkSubscriptionConflicts(plans, check);
   checkPatternConflicts(plans, check);
   for (const plan of plans) {
     const own = new OptionChecker(`handler ${JSON.stringify(plan.name)}`);

@@ -9,9 +9,9 @@ import type { ClaimedRow } from '../../ports/outbox-store.js';
 import { RowRejected } from './outbox-sender.js';
 
 /** Starts short because most failures are topic moves. Grows to avoid flooding a broker that is down. */
-const backoff = exponentialBackoff({ minMs: 100, maxMs: seconds(30), jitter: 'equal' });
+const publishRetryBackoff = exponentialBackoff({ minMs: 100, maxMs: seconds(30), jitter: 'equal' });
 
-export interface OutboxLaneDependencies {
+export interface OutboxSendQueueDependencies {
   readonly clock: Clock;
   readonly random: () => number;
   readonly send: (row: ClaimedRow, slot: number | undefined) => Promise<void>;
@@ -23,24 +23,24 @@ export interface OutboxLaneDependencies {
 
 interface QueuedRow {
   readonly row: ClaimedRow;
-  readonly producerSlot: number | undefined;
+  readonly producerIndex: number | undefined;
   /** The latest attempt to publish the row. */
-  sending?: Promise<void>;
-  retry?: Timer;
+  sendPromise?: Promise<void>;
+  retryTimer?: Timer;
 }
 
-export class OutboxLane {
-  readonly #deps: OutboxLaneDependencies;
+export class OutboxSendQueue {
+  readonly #deps: OutboxSendQueueDependencies;
   #queue: QueuedRow[] = [];
   #stopped = false;
 
-  constructor(deps: OutboxLaneDependencies) {
+  constructor(deps: OutboxSendQueueDependencies) {
     this.#deps = deps;
   }
 
   /** Rows must be added in sequence order. */
   add(row: ClaimedRow): void {
-    this.#queue.push({ row, producerSlot: backlogProducerIndex(row) });
+    this.#queue.push({ row, producerIndex: backlogProducerIndex(row) });
     this.#sendNext();
   }
 
@@ -58,8 +58,8 @@ export class OutboxLane {
   /** Stops sending and waits for the publishes in flight. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    for (const { retry } of this.#queue) retry?.cancel();
-    await Promise.all(this.#queue.flatMap(({ sending }) => sending ?? []));
+    for (const { retryTimer } of this.#queue) retryTimer?.cancel();
+    await Promise.all(this.#queue.flatMap(({ sendPromise }) => sendPromise ?? []));
   }
 
   /**
@@ -70,19 +70,19 @@ export class OutboxLane {
     if (this.#stopped) return;
     const busy: number[] = [];
     for (const queued of this.#queue) {
-      if (queued.producerSlot === undefined) {
-        if (busy.length === 0) queued.sending ??= this.#send(queued, 0);
+      if (queued.producerIndex === undefined) {
+        if (busy.length === 0) queued.sendPromise ??= this.#send(queued, 0);
         return;
       }
-      if (busy.includes(queued.producerSlot)) continue;
-      queued.sending ??= this.#send(queued, 0);
-      if (busy.push(queued.producerSlot) === EXTRA_BACKLOG_PRODUCERS) return;
+      if (busy.includes(queued.producerIndex)) continue;
+      queued.sendPromise ??= this.#send(queued, 0);
+      if (busy.push(queued.producerIndex) === EXTRA_BACKLOG_PRODUCERS) return;
     }
   }
 
   async #send(queued: QueuedRow, failures: number): Promise<void> {
     try {
-      await this.#deps.send(queued.row, queued.producerSlot);
+      await this.#deps.send(queued.row, queued.producerIndex);
     } catch (error) {
       if (!this.#stopped) this.#onSendFailed(queued, toError(error), failures);
       return;
@@ -95,8 +95,8 @@ export class OutboxLane {
   #onSendFailed(queued: QueuedRow, error: Error, failures: number): void {
     const { clock, random, onFailed, onRejected: refused } = this.#deps;
     if (error instanceof RowRejected) return refused(queued.row, error.message);
-    const delayMs = backoff(failures, random);
+    const delayMs = publishRetryBackoff(failures, random);
     onFailed(queued.row, error, delayMs);
-    queued.retry = clock.setTimer(delayMs, () => void (queued.sending = this.#send(queued, failures + 1)));
+    queued.retryTimer = clock.setTimer(delayMs, () => void (queued.sendPromise = this.#send(queued, failures + 1)));
   }
 }

@@ -3,25 +3,25 @@
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
-import { outboxBytes } from '../../core/records/outbox-size.js';
+import { outboxRecordBytes } from '../../core/records/outbox-size.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OutboxLead, OutboxStore, OutboxSummary } from '../../ports/outbox-store.js';
 import type { OutboxHealth } from '../../ports/runtime-view.js';
-import { StallSlot } from '../../ports/stall-slot.js';
-import { outboxObservers } from '../effects/outbox-observers.js';
+import { OperationStallTracker } from '../../ports/stall-slot.js';
+import { observerByOutboxStore } from '../effects/outbox-observers.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
-import { OutboxLanes } from './outbox-lanes.js';
+import { OutboxDispatcher } from './outbox-lanes.js';
 import { OutboxSender, type OutboxSenderDependencies } from './outbox-sender.js';
 
 /** The interval for polling the table and for trying to become leader. A leadership lease needs at least 3 s. */
-const POLL_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 /** Maximum number of rows that one claim locks. */
-const CLAIM_LIMIT = 512;
+const MAX_ROWS_PER_CLAIM = 512;
 /** The summary reported by a standby. */
 const EMPTY_SUMMARY: OutboxSummary = { waiting: 0, oldestMs: undefined, refused: 0 };
 /** Backoff after a store error. */
-const backoff = exponentialBackoff({ minMs: 200, maxMs: seconds(10), jitter: 'equal' });
+const storeErrorBackoff = exponentialBackoff({ minMs: 200, maxMs: seconds(10), jitter: 'equal' });
 
 export interface OutboxRelayDependencies extends OutboxSenderDependencies {
   readonly telemetry: TelemetryHost;
@@ -33,41 +33,41 @@ export interface OutboxRelayDependencies extends OutboxSenderDependencies {
 
 export class OutboxRelay {
   readonly #deps: OutboxRelayDependencies;
-  readonly #storeStall: StallSlot;
-  #runLoop: Promise<void> | undefined;
+  readonly #storeStall: OperationStallTracker;
+  #runLoopPromise: Promise<void> | undefined;
   #draining = false;
   /** Whether the loop was woken since it last slept. */
   #wasWoken = false;
   #currentSleep: { readonly timer: Timer; readonly end: () => void } | undefined;
   #role: OutboxHealth['role'] = 'standby';
-  #roleReason: string | undefined;
+  #failureReason: string | undefined;
   #relayedCount = 0;
-  #lanes: OutboxLanes | undefined;
-  #summary = EMPTY_SUMMARY;
+  #dispatcher: OutboxDispatcher | undefined;
+  #backlogSummary = EMPTY_SUMMARY;
 
   constructor(deps: OutboxRelayDependencies) {
     this.#deps = deps;
-    this.#storeStall = new StallSlot(deps.calls.stalls, { kind: 'storage' });
+    this.#storeStall = new OperationStallTracker(deps.calls.stalls, { kind: 'storage' });
     const { store, logger, telemetry } = deps;
-    outboxObservers.set(store, {
+    observerByOutboxStore.set(store, {
       logger,
-      activeContext: () => telemetry.contain('contextOf', () => telemetry.workflowHooks.contextOf?.({})),
+      currentTraceContext: () => telemetry.contain('contextOf', () => telemetry.workflowHooks.contextOf?.({})),
     });
   }
 
   start(): void {
-    this.#runLoop ??= this.#run();
+    this.#runLoopPromise ??= this.#run();
   }
 
   health(): OutboxHealth {
     const { store, clock } = this.#deps;
-    const { waiting, oldestMs, refused } = this.#summary;
+    const { waiting, oldestMs, refused } = this.#backlogSummary;
     return {
       store: store.name,
       role: this.#role,
-      reason: this.#roleReason ?? this.#lanes?.lastFailure,
+      reason: this.#failureReason ?? this.#dispatcher?.lastFailure,
       relayed: this.#relayedCount,
-      claimed: this.#lanes?.size ?? 0,
+      claimed: this.#dispatcher?.pendingRowCount ?? 0,
       waiting,
       refused,
       oldestMs: oldestMs === undefined ? undefined : Math.max(0, clock.now() - oldestMs),
@@ -78,7 +78,7 @@ export class OutboxRelay {
   async drain(): Promise<void> {
     this.#draining = true;
     this.#wake();
-    await this.#runLoop;
+    await this.#runLoopPromise;
   }
 
   async #run(): Promise<void> {
@@ -89,11 +89,11 @@ export class OutboxRelay {
         if (lead !== undefined) await this.#relayAsLeader(lead, () => (failures = 0));
         else if (this.#setRole('standby')) this.#deps.logger.info('another process relays the outbox', this.#logFields);
         this.#storeStall.clear();
-        await this.#sleep(POLL_MS);
+        await this.#sleep(POLL_INTERVAL_MS);
       } catch (error) {
         this.#storeStall.set(toError(error));
         this.#setRole('failing', toError(error));
-        const againInMs = backoff(failures++, this.#deps.random);
+        const againInMs = storeErrorBackoff(failures++, this.#deps.random);
         const isExpected = error instanceof PulseworkError && error.code === 'OUTBOX_LEAD_LOST';
         this.#deps.logger[isExpected ? 'warn' : 'error']('outbox relay failed; retrying', {
           ...this.#logFields,
@@ -119,8 +119,8 @@ export class OutboxRelay {
 
   async #relayAsLeader(lead: OutboxLead, onProgress: () => void): Promise<void> {
     const sender = new OutboxSender(lead.outboxId, this.#deps);
-    const lanes = new OutboxLanes({ ...this.#deps, sender, wakeRelay: () => this.#wake() });
-    this.#lanes = lanes;
+    const lanes = new OutboxDispatcher({ ...this.#deps, sender, wakeRelay: () => this.#wake() });
+    this.#dispatcher = lanes;
     const startedMs = this.#deps.clock.now();
     let hasNewRows = true;
     let skippedTopics: readonly string[] = [];
@@ -131,24 +131,27 @@ export class OutboxRelay {
     try {
       lanes.add(await this.#callStore('reading the outbox', () => lead.claimed()));
       if (this.#setRole('leading'))
-        this.#deps.logger.info('this process now relays the outbox', { ...this.#logFields, claimed: lanes.size });
+        this.#deps.logger.info('this process now relays the outbox', {
+          ...this.#logFields,
+          claimed: lanes.pendingRowCount,
+        });
       for (let polled = -Infinity; !this.#draining;) {
-        await this.#storeResults(lead, lanes);
-        const isDue = this.#deps.clock.now() - polled >= POLL_MS;
+        await this.#persistPublishResults(lead, lanes);
+        const isDue = this.#deps.clock.now() - polled >= POLL_INTERVAL_MS;
         if (isDue) {
-          this.#summary = await this.#callStore('reading the outbox', () => lead.summary());
+          this.#backlogSummary = await this.#callStore('reading the outbox', () => lead.summary());
           polled = this.#deps.clock.now();
         }
-        if (isDue || hasNewRows || skippedTopics.some((topic) => !lanes.isFull(topic))) {
+        if (isDue || hasNewRows || skippedTopics.some((topic) => !lanes.isAtPendingLimit(topic))) {
           hasNewRows = false;
-          skippedTopics = lanes.fullTopics;
+          skippedTopics = lanes.topicsAtPendingLimit;
           // A commit during the claim also sets `hasNewRows`.
           if (await this.#claimRows(lead, lanes, skippedTopics)) hasNewRows = true;
         }
         onProgress();
         // The first round proves little: on a full disk, reading works and deleting fails.
-        if (polled - startedMs >= POLL_MS) this.#storeStall.clear();
-        if (!hasNewRows) await this.#sleep(polled + POLL_MS - this.#deps.clock.now());
+        if (polled - startedMs >= POLL_INTERVAL_MS) this.#storeStall.clear();
+        if (!hasNewRows) await this.#sleep(polled + POLL_INTERVAL_MS - this.#deps.clock.now());
       }
     } finally {
       await this.#releaseLeadership(lead, lanes, sender);
@@ -156,21 +159,24 @@ export class OutboxRelay {
   }
 
   /** @returns whether there may be more. */
-  async #claimRows(lead: OutboxLead, lanes: OutboxLanes, exceptTopics: readonly string[]): Promise<boolean> {
+  async #claimRows(lead: OutboxLead, lanes: OutboxDispatcher, exceptTopics: readonly string[]): Promise<boolean> {
     const options = {
-      limit: CLAIM_LIMIT,
+      limit: MAX_ROWS_PER_CLAIM,
       maxBytes: lanes.nextClaimByteLimit,
       exceptTopics,
       nowMs: this.#deps.clock.now(),
     };
     const rows = await this.#callStore('claiming outbox messages', () => lead.claim(options));
     lanes.add(rows);
-    return rows.length === CLAIM_LIMIT || rows.reduce((sum, row) => sum + outboxBytes(row), 0) >= options.maxBytes;
+    return (
+      rows.length === MAX_ROWS_PER_CLAIM ||
+      rows.reduce((sum, row) => sum + outboxRecordBytes(row), 0) >= options.maxBytes
+    );
   }
 
   /** Stores publish results. Must not overlap a claim, which could take rows behind a rejected row. */
-  async #storeResults(lead: OutboxLead, lanes: OutboxLanes): Promise<void> {
-    const ids = lanes.takePublished();
+  async #persistPublishResults(lead: OutboxLead, lanes: OutboxDispatcher): Promise<void> {
+    const ids = lanes.takePublishedRowIds();
     this.#relayedCount += ids.length;
     if (ids.length > 0) await this.#callStore('deleting published outbox messages', () => lead.delete(ids));
     for (const rejection of lanes.takeRejections()) {
@@ -181,17 +187,17 @@ export class OutboxRelay {
   }
 
   /** Waits for publishes in flight before releasing leadership. */
-  async #releaseLeadership(lead: OutboxLead, lanes: OutboxLanes, sender: OutboxSender): Promise<void> {
+  async #releaseLeadership(lead: OutboxLead, lanes: OutboxDispatcher, sender: OutboxSender): Promise<void> {
     await lanes.stop();
     // What cannot be deleted now is published again by the next leader.
-    await this.#storeResults(lead, lanes).catch(() => undefined);
+    await this.#persistPublishResults(lead, lanes).catch(() => undefined);
     await sender.close();
     // Called directly, so that it also happens after the runtime has closed.
     const ended = lead.end();
     await this.#callStore('releasing outbox leadership', () => ended).catch(() => undefined);
-    this.#lanes = undefined;
+    this.#dispatcher = undefined;
     // Only the leader has a current summary.
-    this.#summary = EMPTY_SUMMARY;
+    this.#backlogSummary = EMPTY_SUMMARY;
   }
 
   #callStore<T>(what: string, call: () => Promise<T>): Promise<T> {
@@ -218,7 +224,7 @@ export class OutboxRelay {
   #setRole(role: OutboxHealth['role'], reason?: Error): boolean {
     const isNew = this.#role !== role || !this.#hasReportedRole;
     this.#role = role;
-    this.#roleReason = reason?.message;
+    this.#failureReason = reason?.message;
     this.#hasReportedRole = true;
     return isNew;
   }

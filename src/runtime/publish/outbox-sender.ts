@@ -3,16 +3,16 @@
 // because a producer has one row in flight and never moves past an unconfirmed row.
 import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
-import { decodeOutboxRow, outboxLane, type OutboxMessage } from '../../core/records/outbox-record.js';
+import { decodeOutboxRow, outboxBaseProducerIndex, type OutboxMessage } from '../../core/records/outbox-record.js';
 import { copyProperties } from '../../core/message/properties.js';
 import { fullTopicOrSegmentName } from '../../core/message/topic-name.js';
 import type { ClaimedRow } from '../../ports/outbox-store.js';
 import type { Publisher, Transport } from '../../ports/transport.js';
-import { withDeliverAt } from '../base/delayed-delivery.js';
+import { withDeliverAtProperty } from '../base/delayed-delivery.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
 import type { TimedCalls } from '../base/port-calls.js';
 import { ProducerCache } from './producer-cache.js';
-import { isPermanent, publishFailure } from '../base/publish-failure.js';
+import { isPermanent, classifyPublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 
 export interface OutboxSenderDependencies {
@@ -43,7 +43,7 @@ export class OutboxSender {
   }
 
   /** The full name of the row's topic, or its stored name if the row is invalid. */
-  destinationOf(row: ClaimedRow): string {
+  destinationTopicOf(row: ClaimedRow): string {
     try {
       return this.#topicOf(row, hasFullTopicName(row));
     } catch {
@@ -54,10 +54,10 @@ export class OutboxSender {
 
   /** Resolves on the broker's receipt. @throws RowRejected for a permanent failure. Other errors are transient. */
   async send(row: ClaimedRow, slot: number | undefined): Promise<void> {
-    const { message, hasFullName } = this.#decodeRow(row);
-    const topic = this.#topicOf(row, hasFullName);
-    const lane = slot === undefined ? `${outboxLane(row)}` : `${outboxLane(row)}-${slot}`;
-    const publisher = await this.#publisher(topic, lane, message);
+    const { message, hasFullTopicName } = this.#decodeRow(row);
+    const topic = this.#topicOf(row, hasFullTopicName);
+    const lane = slot === undefined ? `${outboxBaseProducerIndex(row)}` : `${outboxBaseProducerIndex(row)}-${slot}`;
+    const publisher = await this.#getPublisher(topic, lane, message);
     let sending: Promise<void> | undefined;
     const publish = this.#deps.plugins.wrapPublish((request) => {
       sending = this.#publish(publisher, request.message, row.number);
@@ -80,14 +80,14 @@ export class OutboxSender {
     const sent = observed === undefined ? message : { ...message, properties: observed.properties };
     try {
       const id = await calls.run(`publishing to ${topic}`, () =>
-        publisher.publish(withDeliverAt(sent, transport.capabilities), number),
+        publisher.publish(withDeliverAtProperty(sent, transport.capabilities), number),
       );
       telemetry.published(observed, id);
     } catch (error) {
       telemetry.failed(observed?.observer, toError(error));
-      const failure = publishFailure(error, topic, message);
+      const failure = classifyPublishFailure(error, topic, message);
       this.#producers.evictIfUnusable(publisher, failure);
-      throw isPermanent(failure) || isRowSchemaRejection(error, message.schema) ? rowRejected(error) : error;
+      throw isPermanent(failure) || isRowSchemaRejection(error, message.schema) ? rowRejectedError(error) : error;
     }
   }
 
@@ -95,7 +95,7 @@ export class OutboxSender {
     try {
       return hasFullName ? fullTopicOrSegmentName(topic) : this.#deps.fullName(topic);
     } catch (error) {
-      throw rowRejected(error);
+      throw rowRejectedError(error);
     }
   }
 
@@ -109,19 +109,19 @@ export class OutboxSender {
     } catch (error) {
       // Not a permanent failure: the newer version that wrote the row can read it.
       if (error instanceof PulseworkError) throw error;
-      throw rowRejected(error);
+      throw rowRejectedError(error);
     }
   }
 
-  #publisher(topic: string, lane: string, { producer, schema }: EncodedMessage): Promise<Publisher> {
+  #getPublisher(topic: string, lane: string, { producer, schema }: EncodedMessage): Promise<Publisher> {
     const producerName = `outbox-${this.#outboxId}-${lane}`;
     // The lanes share the topic, and each sends one message at a time.
     const options = { ...producer, producerName, accessMode: undefined, batching: undefined };
-    return this.#producers.use(
-      { topic, producer: options, schema, initialSubscription: undefined },
+    return this.#producers.withProducer(
+      { topic, producerOptions: options, schema, initialSubscription: undefined },
       (publisher) => Promise.resolve(publisher),
       (error) => {
-        throw isPermanentTopicError(error) || isRowSchemaRejection(error, schema) ? rowRejected(error) : error;
+        throw isPermanentTopicError(error) || isRowSchemaRejection(error, schema) ? rowRejectedError(error) : error;
       },
     );
   }
@@ -131,7 +131,7 @@ export class OutboxSender {
 function hasFullTopicName(row: ClaimedRow): boolean {
   try {
     // Most rows need no parsing.
-    return row.headers.includes('hasFullName') && decodeOutboxRow(row).hasFullName;
+    return row.headers.includes('hasFullName') && decodeOutboxRow(row).hasFullTopicName;
   } catch {
     return false;
   }
@@ -146,6 +146,6 @@ function isRowSchemaRejection(error: unknown, schema: EncodedMessage['schema']):
   return schema !== undefined && error instanceof TransportError && error.code === 'SCHEMA_INCOMPATIBLE';
 }
 
-function rowRejected(cause: unknown): RowRejected {
+function rowRejectedError(cause: unknown): RowRejected {
   return new RowRejected(toError(cause).message, { cause });
 }

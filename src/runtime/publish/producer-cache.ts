@@ -3,26 +3,26 @@ import { evictOldest } from '../../core/base/bounded.js';
 import { TransportError, catchIfPromise, isClosedError } from '../../core/base/errors.js';
 import type { ProducerOptions } from '../../core/message/producer-options.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
-import { unsupportedOptions } from '../base/client-options.js';
+import { describeUnsupportedOptions } from '../base/client-options.js';
 import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
 import type { TimedCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 
 /** Selects a producer. Routes with equal values share one. */
-export interface Route {
+export interface ProducerRoute {
   /** Full topic name. */
   readonly topic: string;
-  readonly producer: ProducerOptions | undefined;
+  readonly producerOptions: ProducerOptions | undefined;
   readonly schema: SchemaInfo | undefined;
   readonly initialSubscription: string | undefined;
 }
 
 interface CachedProducer {
-  readonly opening: Promise<Publisher>;
+  readonly openPromise: Promise<Publisher>;
   /** Set once the producer is open. */
   publisher: Publisher | undefined;
-  /** Callers of `use` that wait for `opening`. A later caller must not overtake them. */
-  waiters: number;
+  /** Callers of `withProducer` that wait for `opening`. A later caller must not overtake them. */
+  waitingCallerCount: number;
 }
 
 /** Topic names can be generated at run time. */
@@ -31,15 +31,15 @@ const MAX_RECENT_ROUTES = 10_000;
 export class ProducerCache {
   readonly #transport: Transport;
   readonly #calls: TimedCalls;
-  readonly #byKey: Map<string, CachedProducer> = new Map();
+  readonly #producersByKey: Map<string, CachedProducer> = new Map();
   readonly #keyByProducer: Map<Publisher, string> = new Map();
   /** The last route of each topic, because building a key for every message is expensive. */
-  readonly #recentRoutes: Map<string, { readonly route: Route; readonly key: string }> = new Map();
+  readonly #lastRouteByTopic: Map<string, { readonly route: ProducerRoute; readonly key: string }> = new Map();
   /** The key of the producer that holds a name or exclusive access on a topic. */
   readonly #exclusiveKeyByTopic: Map<string, string> = new Map();
   readonly #exclusiveProducers: WeakSet<Publisher> = new WeakSet();
   /** Short stand-ins for schema definitions, which would make keys slow to compare. */
-  readonly #schemaIds: Map<string, number> = new Map();
+  readonly #schemaIdByIdentity: Map<string, number> = new Map();
 
   constructor(transport: Transport, calls: TimedCalls) {
     this.#transport = transport;
@@ -50,13 +50,17 @@ export class ProducerCache {
    * Calls `send` with the route's producer, in call order, and synchronously if the producer is open.
    * @param notOpened receives the error if the producer cannot be opened. The next call tries again.
    */
-  use<T>(route: Route, send: (publisher: Publisher) => Promise<T>, notOpened: (error: unknown) => T): Promise<T> {
-    const key = this.#keyOf(route);
-    const cached = this.#byKey.get(key) ?? this.#add(route, key);
-    if (cached.publisher !== undefined && cached.waiters === 0) return send(cached.publisher);
-    cached.waiters++;
-    return cached.opening.then((publisher) => {
-      cached.waiters--;
+  withProducer<T>(
+    route: ProducerRoute,
+    send: (publisher: Publisher) => Promise<T>,
+    notOpened: (error: unknown) => T,
+  ): Promise<T> {
+    const key = this.#cacheKeyOf(route);
+    const cached = this.#producersByKey.get(key) ?? this.#openAndCache(route, key);
+    if (cached.publisher !== undefined && cached.waitingCallerCount === 0) return send(cached.publisher);
+    cached.waitingCallerCount++;
+    return cached.openPromise.then((publisher) => {
+      cached.waitingCallerCount--;
       return send(publisher);
     }, notOpened);
   }
@@ -72,32 +76,38 @@ export class ProducerCache {
     const isFenced = error instanceof TransportError && error.code === 'PRODUCER_FENCED';
     if (isFenced && this.#exclusiveProducers.has(publisher)) return;
     this.#keyByProducer.delete(publisher);
-    this.#byKey.delete(key);
-    catchIfPromise(this.#close(publisher));
+    this.#producersByKey.delete(key);
+    catchIfPromise(this.#closeProducer(publisher));
   }
 
   async close(): Promise<void> {
-    await Promise.allSettled([...this.#byKey.values()].map(async ({ opening }) => this.#close(await opening)));
-    this.#byKey.clear();
+    await Promise.allSettled(
+      [...this.#producersByKey.values()].map(async ({ openPromise }) => this.#closeProducer(await openPromise)),
+    );
+    this.#producersByKey.clear();
     this.#keyByProducer.clear();
   }
 
-  #add({ topic, producer, schema, initialSubscription }: Route, key: string): CachedProducer {
-    const request: PublisherRequest = { ...producer, ...(schema !== undefined && { schema }), initialSubscription };
-    const replaced = this.#closeConflicting(topic, request, key);
+  #openAndCache({ topic, producerOptions, schema, initialSubscription }: ProducerRoute, key: string): CachedProducer {
+    const request: PublisherRequest = {
+      ...producerOptions,
+      ...(schema !== undefined && { schema }),
+      initialSubscription,
+    };
+    const replaced = this.#closeConflictingProducer(topic, request, key);
     const open = (): Promise<Publisher> => this.#open(topic, request);
     let call: Promise<Publisher> | undefined;
     const opening = this.#calls.run(`opening a publisher on ${topic}`, () => (call = replaced?.then(open) ?? open()));
-    const cached: CachedProducer = { opening, publisher: undefined, waiters: 0 };
-    this.#byKey.set(key, cached);
+    const cached: CachedProducer = { openPromise: opening, publisher: undefined, waitingCallerCount: 0 };
+    this.#producersByKey.set(key, cached);
     opening.then(
       (publisher) => {
         cached.publisher = publisher;
-        if (this.#byKey.get(key) === cached) this.#keyByProducer.set(publisher, key);
+        if (this.#producersByKey.get(key) === cached) this.#keyByProducer.set(publisher, key);
         if ((request.accessMode ?? 'shared') !== 'shared') this.#exclusiveProducers.add(publisher);
       },
       () => {
-        if (this.#byKey.get(key) === cached) this.#byKey.delete(key);
+        if (this.#producersByKey.get(key) === cached) this.#producersByKey.delete(key);
         // The producer may still open after the timeout.
         catchIfPromise(call?.then((publisher) => publisher.close()));
       },
@@ -108,53 +118,60 @@ export class ProducerCache {
   #open(topic: string, request: PublisherRequest): Promise<Publisher> {
     // A stored message may reach a transport that was not checked at start. Ignoring `batching` or `compression` is harmless.
     const { encryptWith, replicationClusters, keyHash, accessMode } = request;
-    const problems = unsupportedOptions(this.#transport, { encryptWith, replicationClusters, keyHash, accessMode });
+    const problems = describeUnsupportedOptions(this.#transport, {
+      encryptWith,
+      replicationClusters,
+      keyHash,
+      accessMode,
+    });
     if (problems.length === 0) return this.#transport.publisher(topic, request);
     throw new TransportError('NOT_ALLOWED', `cannot publish to ${topic}: ${problems.join('; ')}`, { retriable: false });
   }
 
   /** A producer with other settings must close before its name or its exclusive access can be used again. */
-  #closeConflicting(topic: string, request: PublisherRequest, key: string): Promise<void> | undefined {
+  #closeConflictingProducer(topic: string, request: PublisherRequest, key: string): Promise<void> | undefined {
     const { producerName, accessMode = 'shared' } = request;
     if (producerName === undefined && accessMode === 'shared') return undefined;
     const claim = `${topic} ${producerName ?? ''}`;
     const conflictingKey = this.#exclusiveKeyByTopic.get(claim) ?? key;
-    const conflicting = this.#byKey.get(conflictingKey);
+    const conflicting = this.#producersByKey.get(conflictingKey);
     this.#exclusiveKeyByTopic.set(claim, key);
-    this.#byKey.delete(conflictingKey);
-    const closed = conflicting?.opening.then((publisher) => {
+    this.#producersByKey.delete(conflictingKey);
+    const closed = conflicting?.openPromise.then((publisher) => {
       this.#keyByProducer.delete(publisher);
-      return this.#close(publisher);
+      return this.#closeProducer(publisher);
     });
     return closed?.catch(() => undefined);
   }
 
-  #keyOf(route: Route): string {
-    const recent = this.#recentRoutes.get(route.topic);
-    if (recent !== undefined && hasSameSettings(recent.route, route)) return recent.key;
-    const key = this.#buildKey(route);
-    this.#recentRoutes.set(route.topic, { route, key });
-    evictOldest(this.#recentRoutes, MAX_RECENT_ROUTES);
+  #cacheKeyOf(route: ProducerRoute): string {
+    const recent = this.#lastRouteByTopic.get(route.topic);
+    if (recent !== undefined && hasSameProducerSettings(recent.route, route)) return recent.key;
+    const key = this.#buildCacheKey(route);
+    this.#lastRouteByTopic.set(route.topic, { route, key });
+    evictOldest(this.#lastRouteByTopic, MAX_RECENT_ROUTES);
     return key;
   }
 
-  #buildKey({ topic, producer = {}, schema, initialSubscription }: Route): string {
+  #buildCacheKey({ topic, producerOptions = {}, schema, initialSubscription }: ProducerRoute): string {
     let key = initialSubscription === undefined ? topic : `${topic} ${initialSubscription}`;
     // Most routes set no option or one, so reading every known option would be slower.
-    for (const [name, value] of Object.entries(producer).sort(([a], [b]) => (a < b ? -1 : 1)))
+    for (const [name, value] of Object.entries(producerOptions).sort(([a], [b]) => (a < b ? -1 : 1)))
       if (value !== undefined) key += ` ${name}=${JSON.stringify(value)}`;
     if (schema === undefined) return key;
     const identity = schemaIdentity(schema);
-    if (!this.#schemaIds.has(identity)) this.#schemaIds.set(identity, this.#schemaIds.size);
-    return `${key} schema=${String(this.#schemaIds.get(identity))}`;
+    if (!this.#schemaIdByIdentity.has(identity)) this.#schemaIdByIdentity.set(identity, this.#schemaIdByIdentity.size);
+    return `${key} schema=${String(this.#schemaIdByIdentity.get(identity))}`;
   }
 
-  #close(publisher: Publisher): Promise<void> {
+  #closeProducer(publisher: Publisher): Promise<void> {
     return this.#calls.run('closing a publisher', () => publisher.close());
   }
 }
 
 /** Compares by identity, because the messages of one `topic()` share these objects. */
-function hasSameSettings(a: Route, b: Route): boolean {
-  return a.producer === b.producer && a.schema === b.schema && a.initialSubscription === b.initialSubscription;
+function hasSameProducerSettings(a: ProducerRoute, b: ProducerRoute): boolean {
+  return (
+    a.producerOptions === b.producerOptions && a.schema === b.schema && a.initialSubscription === b.initialSubscription
+  );
 }

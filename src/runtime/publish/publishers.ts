@@ -1,23 +1,23 @@
 // Publishes the messages of a runtime through its plugins and telemetry. Failures are returned, not thrown.
 import type { ProducerOptions } from '../../core/message/producer-options.js';
 import { toError } from '../../core/base/errors.js';
-import { messageBytes } from '../../core/message/message-bytes.js';
+import { estimateMessageBytes } from '../../core/message/message-bytes.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import { orderKeyOf } from '../../core/message/message-key.js';
+import { effectiveOrderingKey } from '../../core/message/message-key.js';
 import type { PublishRequest } from '../../ports/plugin.js';
 import type { RunObserver } from '../../ports/telemetry.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Publisher, Transport } from '../../ports/transport.js';
-import { unsupportedOptions } from '../base/client-options.js';
-import { withDeliverAt } from '../base/delayed-delivery.js';
+import { describeUnsupportedOptions } from '../base/client-options.js';
+import { withDeliverAtProperty } from '../base/delayed-delivery.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
 import type { TimedCalls } from '../base/port-calls.js';
 import { ProducerCache } from './producer-cache.js';
-import { isOutage, publishFailure, type PublishFailure } from '../base/publish-failure.js';
+import { isOutage, classifyPublishFailure, type PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { EncodingContext } from '../base/payload-encoder.js';
-import { schemaRegistry } from '../base/schema-registry.js';
+import { createSchemaRegistry } from '../base/schema-registry.js';
 
 export interface PublishersDependencies {
   readonly calls: TimedCalls;
@@ -42,7 +42,7 @@ export class Publishers {
 
   constructor(transport: Transport, parts: PublishersDependencies) {
     this.audience = parts.audience;
-    this.registry = schemaRegistry(transport, parts.calls);
+    this.registry = createSchemaRegistry(transport, parts.calls);
     this.#transport = transport;
     this.#calls = parts.calls;
     this.#plugins = parts.plugins;
@@ -91,7 +91,7 @@ export class Publishers {
 
   /** One sentence for each option that the transport cannot apply. */
   unsupported(options: ProducerOptions | undefined): readonly string[] {
-    return unsupportedOptions(this.#transport, options);
+    return describeUnsupportedOptions(this.#transport, options);
   }
 
   close(): Promise<void> {
@@ -156,12 +156,12 @@ export class Publishers {
   }
 
   /** A dead letter or retry letter can exceed the broker's limit if its message arrived compressed or in chunks. */
-  #producerOptions({ kind, topic, message }: PendingPublish): ProducerOptions | undefined {
+  #producerOptionsFor({ kind, topic, message }: PendingPublish): ProducerOptions | undefined {
     const { producer } = message;
     if (kind === 'message' || topic.startsWith('non-persistent:')) return producer;
-    if (messageBytes(message) > this.#transport.maxMessageBytes)
+    if (estimateMessageBytes(message) > this.#transport.maxMessageBytes)
       return { ...producer, chunking: true, compression: 'zlib' };
-    // Encryption adds bytes that `messageBytes` does not count.
+    // Encryption adds bytes that `estimateMessageBytes` does not count.
     return producer?.encryptWith === undefined ? producer : { ...producer, chunking: true };
   }
 
@@ -174,14 +174,14 @@ export class Publishers {
   ): Promise<PublishFailure | undefined> {
     const { topic } = request;
     const { message, initialSubscription } = publish;
-    return this.#producers.use<PublishFailure | undefined>(
-      { topic, producer: this.#producerOptions(publish), schema: message.schema, initialSubscription },
-      (publisher) => this.#sendWith(publisher, request, publish, observer, where),
-      (error) => publishFailure(error, topic),
+    return this.#producers.withProducer<PublishFailure | undefined>(
+      { topic, producerOptions: this.#producerOptionsFor(publish), schema: message.schema, initialSubscription },
+      (publisher) => this.#sendWithProducer(publisher, request, publish, observer, where),
+      (error) => classifyPublishFailure(error, topic),
     );
   }
 
-  #sendWith(
+  #sendWithProducer(
     publisher: Publisher,
     { topic, message }: PublishRequest,
     publish: PendingPublish,
@@ -193,7 +193,7 @@ export class Publishers {
     const sent = observed === undefined ? message : { ...message, properties: observed.properties };
     // Every try takes a new sequence id. Deduplication drops an old id once a later message is stored.
     const send = (): Promise<MessageId> =>
-      publisher.publish(withDeliverAt(sent, this.#transport.capabilities), publisher.nextSequenceId(), where);
+      publisher.publish(withDeliverAtProperty(sent, this.#transport.capabilities), publisher.nextSequenceId(), where);
     return this.#calls.run(`publishing to ${topic}`, send).then(
       (receipt) => {
         publish.receipt = receipt;
@@ -201,7 +201,7 @@ export class Publishers {
         return undefined;
       },
       (error: unknown) => {
-        const failure = publishFailure(error, topic, message);
+        const failure = classifyPublishFailure(error, topic, message);
         this.#telemetry.failed(observed?.observer, failure.error);
         this.#producers.evictIfUnusable(publisher, failure);
         return failure;
@@ -216,7 +216,7 @@ function splitAtRepeatedKeys(publishes: readonly PendingPublish[]): PendingPubli
   const groups = [group];
   const seen = new Set<string>();
   for (const publish of publishes) {
-    const key = orderKeyOf(publish.message);
+    const key = effectiveOrderingKey(publish.message);
     if (key !== undefined) {
       const topicAndKey = `${publish.topic} ${key}`;
       if (seen.has(topicAndKey)) {

@@ -4,15 +4,15 @@ import { PulseworkError, TransportError, catchIfPromise, toError, type ErrorCode
 import { OptionChecker } from '../../core/base/options.js';
 import { deferred, sleep, type Deferred } from '../../core/base/waits.js';
 import type { Topic } from '../../core/message/topic.js';
-import { DEFAULT_TRANSACTIONAL, type TransactionalOptions } from '../../core/handler/transactional-options.js';
+import { DEFAULT_TRANSACTIONAL_OPTIONS, type TransactionalOptions } from '../../core/handler/transactional-options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { Transport } from '../../ports/transport.js';
-import { startFailed } from '../base/lifecycle.js';
+import { startFailedError } from '../base/lifecycle.js';
 import type { TimedCalls } from '../base/port-calls.js';
-import { publishFailure, rememberOutage } from '../base/publish-failure.js';
+import { classifyPublishFailure, tagErrorAsOutage } from '../base/publish-failure.js';
 import type { Publishers } from './publishers.js';
-import { topicPublisher, type TopicPublisher } from './topic-publisher.js';
+import { createTopicPublisher, type TopicPublisher } from './topic-publisher.js';
 
 export interface RuntimeTransaction {
   /**
@@ -41,7 +41,7 @@ export interface RuntimeTransactionsDependencies {
 const ENABLE_TRANSACTIONS_HINT =
   'enable transactions on the brokers (transactionCoordinatorEnabled=true), or remove "transactional"';
 
-const UNAVAILABLE_CODES: readonly ErrorCode[] = ['TRANSACTIONS_UNAVAILABLE', 'NOT_SUPPORTED', 'NOT_ALLOWED'];
+const NO_TRANSACTION_SUPPORT_CODES: readonly ErrorCode[] = ['TRANSACTIONS_UNAVAILABLE', 'NOT_SUPPORTED', 'NOT_ALLOWED'];
 
 /** Backoff for retrying an unconfirmed commit. */
 const COMMIT_BACKOFF = exponentialBackoff({ minMs: 100, maxMs: 5_000 });
@@ -55,13 +55,16 @@ export class RuntimeTransactions {
   }
 
   /** Opens and aborts a trial transaction for `handler`. @throws PulseworkError START_FAILED if that fails. */
-  async checkSupport(handler: string, scalable: boolean): Promise<void> {
+  async checkBrokerSupport(handler: string, scalable: boolean): Promise<void> {
     try {
-      const transaction = await this.#begin(DEFAULT_TRANSACTIONAL.timeoutMs, scalable);
+      const transaction = await this.#begin(DEFAULT_TRANSACTIONAL_OPTIONS.timeoutMs, scalable);
       await this.#deps.calls.run('aborting a transaction', () => transaction.abort());
     } catch (error) {
       const what = `handler ${JSON.stringify(handler)} cannot start: it is "transactional", but opening a transaction failed`;
-      throw startFailed(lacksTransactions(error) ? `${what}; ${ENABLE_TRANSACTIONS_HINT}` : what, error);
+      throw startFailedError(
+        isTransactionsUnavailableError(error) ? `${what}; ${ENABLE_TRANSACTIONS_HINT}` : what,
+        error,
+      );
     }
   }
 
@@ -73,7 +76,7 @@ export class RuntimeTransactions {
     check.boolean('scalable', options.scalable);
     check.durationMs('timeoutMs', options.timeoutMs, { minMs: 1 });
     check.throwIfAny();
-    const { timeoutMs = DEFAULT_TRANSACTIONAL.timeoutMs, scalable = false } = options;
+    const { timeoutMs = DEFAULT_TRANSACTIONAL_OPTIONS.timeoutMs, scalable = false } = options;
     const deadlineMs = this.#deps.clock.now() + timeoutMs;
     const open = new TransactionScope(await this.#begin(timeoutMs, scalable), {
       ...this.#deps,
@@ -115,7 +118,7 @@ export class RuntimeTransactions {
     } catch (error) {
       // Abort a transaction that begins after the timeout, so that consumers do not wait for it.
       catchIfPromise(begun?.then((late) => late.abort()));
-      rememberOutage(publishFailure(error, undefined));
+      tagErrorAsOutage(classifyPublishFailure(error, undefined));
       throw error;
     }
   }
@@ -134,7 +137,7 @@ class TransactionScope implements RuntimeTransaction {
   readonly #deps: TransactionScopeDependencies;
   readonly #abortController = new AbortController();
   readonly #pendingPublishes = new Set<Promise<unknown>>();
-  #failure: Error | undefined;
+  #firstPublishError: Error | undefined;
   #acceptsPublishes = true;
 
   constructor(transaction: Transaction, deps: TransactionScopeDependencies) {
@@ -148,7 +151,7 @@ class TransactionScope implements RuntimeTransaction {
 
   publisher<In>(topic: Topic<In>): TopicPublisher<In> {
     const where = { transaction: this.#transaction };
-    const inner = topicPublisher(topic, { ...this.#deps, where, requireOpen: () => this.#requireOpen() });
+    const inner = createTopicPublisher(topic, { ...this.#deps, where, requireOpen: () => this.#requireOpen() });
     return { publish: (payload, options) => this.#trackPublish(inner.publish(payload, options)) };
   }
 
@@ -189,7 +192,7 @@ class TransactionScope implements RuntimeTransaction {
     this.#pendingPublishes.add(publishing);
     const done = (): void => void this.#pendingPublishes.delete(publishing);
     publishing.then(done, (error: unknown) => {
-      this.#failure ??= toError(error);
+      this.#firstPublishError ??= toError(error);
       done();
     });
     return publishing;
@@ -210,9 +213,9 @@ class TransactionScope implements RuntimeTransaction {
   async #awaitPublishes(): Promise<void> {
     while (this.#pendingPublishes.size > 0) await Promise.allSettled(this.#pendingPublishes);
     this.#acceptsPublishes = false;
-    if (this.#failure === undefined) return;
-    const message = `the transaction was aborted, not committed, because a publish in it failed: ${this.#failure.message}`;
-    throw new TransportError('TRANSACTION_ABORTED', message, { retriable: false, cause: this.#failure });
+    if (this.#firstPublishError === undefined) return;
+    const message = `the transaction was aborted, not committed, because a publish in it failed: ${this.#firstPublishError.message}`;
+    throw new TransportError('TRANSACTION_ABORTED', message, { retriable: false, cause: this.#firstPublishError });
   }
 
   /** Retries an unconfirmed commit until the result is known or the transaction times out. */
@@ -227,7 +230,7 @@ class TransactionScope implements RuntimeTransaction {
         const isPermanent = error instanceof TransportError && !error.retriable;
         // On a retry, "transaction ended" does not reveal whether the earlier commit succeeded.
         if (isPermanent && repeats === 0) throw error;
-        if (isPermanent || calls.closed || clock.now() >= deadlineMs) throw outcomeUnknown(error);
+        if (isPermanent || calls.closed || clock.now() >= deadlineMs) throw commitOutcomeUnknownError(error);
       }
       await sleep(clock, COMMIT_BACKOFF(repeats, random));
     }
@@ -243,17 +246,17 @@ class TransactionScope implements RuntimeTransaction {
     const message = `the transaction was not committed within ${this.#deps.timeoutMs} ms; its messages are discarded`;
     const error = new TransportError('TRANSACTION_ENDED', message, { retriable: false });
     // The broker was slow, not the caller's function.
-    if (this.#pendingPublishes.size > 0) rememberOutage({ kind: 'transient', error });
+    if (this.#pendingPublishes.size > 0) tagErrorAsOutage({ kind: 'transient', error });
     return error;
   }
 }
 
-function outcomeUnknown(cause: unknown): TransportError {
+function commitOutcomeUnknownError(cause: unknown): TransportError {
   const message = 'the broker did not confirm the commit; the transaction may or may not be committed';
   return new TransportError('TRANSACTION_OUTCOME_UNKNOWN', message, { retriable: false, cause });
 }
 
 /** Whether transactions are disabled or forbidden for this client. Other errors carry their own advice. */
-function lacksTransactions(error: unknown): boolean {
-  return error instanceof TransportError && UNAVAILABLE_CODES.includes(error.code);
+function isTransactionsUnavailableError(error: unknown): boolean {
+  return error instanceof TransportError && NO_TRANSACTION_SUPPORT_CODES.includes(error.code);
 }

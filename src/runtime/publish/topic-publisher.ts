@@ -5,9 +5,9 @@ import type { MessageId } from '../../core/message/message-id.js';
 import { isTopic, type Topic } from '../../core/message/topic.js';
 import type { Clock } from '../../ports/clock.js';
 import type { InTransaction } from '../../ports/transaction.js';
-import { encodeMessageNow } from '../base/message-encoder.js';
+import { encodeMessageSyncIfPossible } from '../base/message-encoder.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
-import { rememberOutage, type PublishFailure } from '../base/publish-failure.js';
+import { tagErrorAsOutage, type PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from './publishers.js';
 
 export interface TopicPublisher<In> {
@@ -21,7 +21,7 @@ export interface TopicPublisher<In> {
   publish(payload: In, options?: MessageOptions): Promise<MessageId>;
 }
 
-export function topicPublisher<In>(
+export function createTopicPublisher<In>(
   topic: Topic<In>,
   parts: {
     readonly publishers: Publishers;
@@ -40,7 +40,12 @@ export function topicPublisher<In>(
   return {
     async publish(payload, options) {
       parts.requireOpen();
-      const encoded = encodeMessageNow(topic.message(payload, options), parts.clock, {}, parts.publishers.audience);
+      const encoded = encodeMessageSyncIfPossible(
+        topic.message(payload, options),
+        parts.clock,
+        {},
+        parts.publishers.audience,
+      );
       const message = encoded instanceof Promise ? await encoded : encoded;
       const pending: PendingPublish = {
         kind: 'message',
@@ -50,22 +55,22 @@ export function topicPublisher<In>(
       };
       const failure = await parts.publishers.publishAll([pending], undefined, parts.where);
       if (failure === undefined) return pending.receipt as MessageId;
-      throw publishError(name, failure);
+      throw toPublishError(name, failure);
     },
   };
 }
 
 /** Returns the error to throw to the caller of a failed publish. */
-export function publishError(topic: string, failure: PublishFailure): Error {
-  rememberOutage(failure);
+export function toPublishError(topic: string, failure: PublishFailure): Error {
+  tagErrorAsOutage(failure);
   const isRejected = failure.kind === 'message-rejected' || failure.kind === 'topic-rejected';
-  return isRejected && !isPublishRejection(failure.error) ? publishRejected(topic, failure.error) : failure.error;
+  return isRejected && !isPublishRejection(failure.error) ? publishRejectedError(topic, failure.error) : failure.error;
 }
 
 function isPublishRejection(error: Error): boolean {
   return error instanceof PulseworkError && error.code === 'PUBLISH_REFUSED';
 }
 
-function publishRejected(topic: string, cause: Error): PulseworkError {
+function publishRejectedError(topic: string, cause: Error): PulseworkError {
   return new PulseworkError('PUBLISH_REFUSED', `message for topic ${topic} was rejected: ${cause.message}`, { cause });
 }

@@ -22,7 +22,7 @@ export interface OpenSubscriptionOptions {
 }
 
 export interface JoinedSubscriptionOptions {
-  readonly source: Subscription;
+  readonly sourceSubscription: Subscription;
   readonly retrySubscription: Subscription;
   /** Full names of the topics that `retries` is on. */
   readonly retryTopics: readonly string[];
@@ -48,7 +48,7 @@ export async function openSubscription(plan: HandlerPlan, options: OpenSubscript
   try {
     const source = await subscribeToSource();
     return new JoinedSubscription({
-      source,
+      sourceSubscription: source,
       retrySubscription: retries,
       retryTopics: retry.spec.topics,
       handler: plan.name,
@@ -64,9 +64,9 @@ export async function openSubscription(plan: HandlerPlan, options: OpenSubscript
 interface InnerSubscription {
   readonly subscription: Subscription;
   readonly toArrivedMessage: (message: ReceivedMessage) => ArrivedMessage;
-  receiving: boolean;
-  arrived: ReceivedMessage | undefined;
-  ended: boolean;
+  isReceiving: boolean;
+  bufferedMessage: ReceivedMessage | undefined;
+  hasEnded: boolean;
 }
 
 export class JoinedSubscription implements Subscription {
@@ -77,13 +77,13 @@ export class JoinedSubscription implements Subscription {
   /** Alternates, so that a busy subscription cannot starve the other. */
   #prefersRetrySubscription = true;
   /** Wakes `receive`. Promise.race would leak a reaction per message on the idle subscription. */
-  #wakeReceiver: () => void = () => undefined;
+  #wakePendingReceive: () => void = () => undefined;
 
   constructor(options: JoinedSubscriptionOptions) {
-    const { source, retrySubscription, retryTopics } = options;
-    const part = { receiving: false, arrived: undefined, ended: false };
+    const { sourceSubscription, retrySubscription, retryTopics } = options;
+    const part = { isReceiving: false, bufferedMessage: undefined, hasEnded: false };
     this.#options = options;
-    this.#sourceSubscription = { ...part, subscription: source, toArrivedMessage: (message) => message };
+    this.#sourceSubscription = { ...part, subscription: sourceSubscription, toArrivedMessage: (message) => message };
     this.#retrySubscription = {
       ...part,
       subscription: retrySubscription,
@@ -104,19 +104,21 @@ export class JoinedSubscription implements Subscription {
     if (first === undefined || controls.length < parts.length) return undefined;
     const controlOf = (topic: string) => this.#subscriptionOf({ topic }).subscription.prefetchControl;
     const dropBuffered = (matches: (id: MessageId) => boolean): void => {
-      for (const part of parts) if (part.arrived !== undefined && matches(part.arrived.id)) part.arrived = undefined;
+      for (const part of parts)
+        if (part.bufferedMessage !== undefined && matches(part.bufferedMessage.id)) part.bufferedMessage = undefined;
     };
     return {
-      canReturnWithoutSideEffects: first.canReturnWithoutSideEffects,
+      returnKeepsCountsAndOrder: first.returnKeepsCountsAndOrder,
       attach: (worker) => controls.forEach((control) => control.attach(worker)),
       queuedMessages: () => [
-        ...parts.flatMap(({ arrived }) => arrived ?? []),
+        ...parts.flatMap(({ bufferedMessage }) => bufferedMessage ?? []),
         ...controls.flatMap((control) => control.queuedMessages()),
       ],
       overRequestedTopics: () => controls.flatMap((control) => control.overRequestedTopics?.() ?? []),
-      returnEntries: (ids) => {
+      returnEntriesToBroker: (ids) => {
         dropBuffered((buffered) => ids.some((id) => id.topic === buffered.topic && sameEntry(id, buffered)));
-        for (const control of controls) control.returnEntries(ids.filter(({ topic }) => controlOf(topic) === control));
+        for (const control of controls)
+          control.returnEntriesToBroker(ids.filter(({ topic }) => controlOf(topic) === control));
       },
       ...(first.replaceConsumer !== undefined && {
         replaceConsumer: async (topic, isAllowed) =>
@@ -134,10 +136,10 @@ export class JoinedSubscription implements Subscription {
     for (;;) {
       const message = this.#takeBuffered();
       if (message !== undefined) return message;
-      if (this.#sourceSubscription.ended || this.#retrySubscription.ended || signal.aborted) return undefined;
+      if (this.#sourceSubscription.hasEnded || this.#retrySubscription.hasEnded || signal.aborted) return undefined;
       this.#receiveFrom(this.#sourceSubscription, signal);
       this.#receiveFrom(this.#retrySubscription, signal);
-      await new Promise<void>((resolve) => (this.#wakeReceiver = resolve));
+      await new Promise<void>((resolve) => (this.#wakePendingReceive = resolve));
     }
   }
 
@@ -186,7 +188,7 @@ export class JoinedSubscription implements Subscription {
     for (const part of this.#subscriptionsInPollOrder()) {
       part.subscription.onState((state) => {
         // Drop the stale copy. The broker redelivers it after the reconnect.
-        if (state.state === 'lost' && part.arrived?.id.topic === state.topic) part.arrived = undefined;
+        if (state.state === 'lost' && part.bufferedMessage?.id.topic === state.topic) part.bufferedMessage = undefined;
         report(state);
       });
     }
@@ -204,9 +206,9 @@ export class JoinedSubscription implements Subscription {
 
   #takeBuffered(): ArrivedMessage | undefined {
     for (const part of this.#subscriptionsInPollOrder()) {
-      const message = part.arrived;
+      const message = part.bufferedMessage;
       if (message === undefined) continue;
-      part.arrived = undefined;
+      part.bufferedMessage = undefined;
       this.#prefersRetrySubscription = part !== this.#retrySubscription;
       return part.toArrivedMessage(message);
     }
@@ -214,23 +216,23 @@ export class JoinedSubscription implements Subscription {
   }
 
   #receiveFrom(part: InnerSubscription, signal: AbortSignal): void {
-    if (part.receiving) return;
+    if (part.isReceiving) return;
     const { subscription } = part;
     const { handler, clock, logger } = this.#options;
-    part.receiving = true;
+    part.isReceiving = true;
     void subscription
       .receive(signal)
       .catch((error: unknown) => retryReceive(error, { subscription, signal, handler, clock, logger }))
       .then((message) => {
-        part.receiving = false;
-        if (message !== undefined) part.arrived = message;
+        part.isReceiving = false;
+        if (message !== undefined) part.bufferedMessage = message;
         else if (!signal.aborted) this.#onSubscriptionEnded(part);
-        this.#wakeReceiver();
+        this.#wakePendingReceive();
       });
   }
 
   #onSubscriptionEnded(part: InnerSubscription): void {
-    part.ended = true;
+    part.hasEnded = true;
     if (part !== this.#retrySubscription) return;
     const { handler, retryTopics, logger } = this.#options;
     logger.error('the transport closed the retry topic subscription unexpectedly; restart the worker', {

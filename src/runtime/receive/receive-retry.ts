@@ -9,7 +9,7 @@ import type { Subscription } from '../../ports/transport.js';
 /** Long enough not to spin, short enough to go on soon after a reconnect. */
 export const RECEIVE_RETRY_MS = 1_000;
 
-export interface ReceiveContext {
+export interface ReceiveRetryContext {
   readonly subscription: Pick<Subscription, 'receive'>;
   readonly signal: AbortSignal;
   /** The handler's name. */
@@ -20,7 +20,10 @@ export interface ReceiveContext {
 }
 
 /** @returns the next message; undefined once the subscription is closed or `signal` aborted. */
-export async function retryReceive(failure: unknown, context: ReceiveContext): Promise<ReceivedMessage | undefined> {
+export async function retryReceive(
+  failure: unknown,
+  context: ReceiveRetryContext,
+): Promise<ReceivedMessage | undefined> {
   const { subscription, signal, handler, logger } = context;
   let error = toError(failure);
   while (!signal.aborted && !isClosedError(error)) {

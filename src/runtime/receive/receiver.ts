@@ -11,14 +11,18 @@ import { brokerDeliverAtMsOf } from '../base/delayed-delivery.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { DeliveryRecord } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
-import { NonPersistentIds, isNonPersistent, nonPersistentTopics } from '../state/non-persistent-messages.js';
+import {
+  NonPersistentIdGenerator,
+  isNonPersistent,
+  classifyNonPersistentTopics,
+} from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import type { TopicConnections } from '../state/topic-connections.js';
-import { MixedKeyBatches } from './mixed-key-batches.js';
+import { MixedKeyBatchDetector } from './mixed-key-batches.js';
 import { retryReceive } from './receive-retry.js';
 
 /** Yield after this many messages, so that a handler that feeds its own topic cannot starve I/O and timers. */
-const MESSAGES_PER_TICK = 256;
+const MAX_MESSAGES_PER_TICK = 256;
 
 /** A delivery to schedule, or a duplicate of an acknowledged message, which must be acknowledged again. */
 export type AdmissionResult = DeliveryRecord | { readonly duplicateId: MessageId };
@@ -38,63 +42,63 @@ export interface ReceiverOptions {
 export class Receiver {
   readonly #options: ReceiverOptions;
   #stopController: AbortController = new AbortController();
-  #signal: AbortSignal = this.#stopController.signal;
-  readonly #localIds: NonPersistentIds | undefined;
-  readonly #mixedKeyBatches: MixedKeyBatches | undefined;
+  #stopSignal: AbortSignal = this.#stopController.signal;
+  readonly #nonPersistentIds: NonPersistentIdGenerator | undefined;
+  readonly #mixedKeyBatchDetector: MixedKeyBatchDetector | undefined;
   /** The latest message of each topic, if more of its producer batch may follow. */
-  readonly #lastOfOpenBatch: Map<string, ReceivedMessage> = new Map();
+  readonly #lastMidBatchMessageByTopic: Map<string, ReceivedMessage> = new Map();
   #bufferedMessage: ReceivedMessage | undefined;
   #isReceiving = false;
   #isStopped = false;
-  #hasEnded = false;
-  #requestsThisTick = 0;
-  #shouldWarnAboutBatches: boolean;
+  #hasSubscriptionEnded = false;
+  #receiveCountThisTick = 0;
+  #needsTransactionalBatchWarning: boolean;
 
   constructor(options: ReceiverOptions) {
     const { plan, clock, logger } = options;
     this.#options = options;
     // A pattern can match non-persistent topics without starting with that prefix.
     const isPersistent = [plan.spec, plan.retry?.spec ?? plan.spec].every(
-      (spec) => spec.pattern === undefined && nonPersistentTopics(spec) === 'none',
+      (spec) => spec.pattern === undefined && classifyNonPersistentTopics(spec) === 'none',
     );
-    this.#localIds = isPersistent ? undefined : new NonPersistentIds(clock);
-    this.#mixedKeyBatches = plan.ordering === 'key' ? new MixedKeyBatches(plan.name, logger) : undefined;
-    this.#shouldWarnAboutBatches = plan.transactional !== undefined;
+    this.#nonPersistentIds = isPersistent ? undefined : new NonPersistentIdGenerator(clock);
+    this.#mixedKeyBatchDetector = plan.ordering === 'key' ? new MixedKeyBatchDetector(plan.name, logger) : undefined;
+    this.#needsTransactionalBatchWarning = plan.transactional !== undefined;
   }
 
   /** Whether `requestMessage` may be called. */
-  get isReady(): boolean {
-    return !this.#isReceiving && !this.#hasEnded && !this.#isStopped;
+  get canRequestMessage(): boolean {
+    return !this.#isReceiving && !this.#hasSubscriptionEnded && !this.#isStopped;
   }
 
   /** Whether the transport closed the subscription unexpectedly. */
-  get hasEnded(): boolean {
-    return this.#hasEnded;
+  get hasSubscriptionEnded(): boolean {
+    return this.#hasSubscriptionEnded;
   }
 
-  /** The id of the message that `take` admits next, if it has arrived. */
-  get arrivedId(): MessageId | undefined {
+  /** The id of the message that `admitBufferedMessage` admits next, if it has arrived. */
+  get bufferedMessageId(): MessageId | undefined {
     return this.#bufferedMessage?.id;
   }
 
   /** Whether more messages of this producer batch may follow. A topic delivers them one after the other. */
   isReceivingBatch(batch: MessageId): boolean {
-    const latest = this.#lastOfOpenBatch.get(batch.topic);
+    const latest = this.#lastMidBatchMessageByTopic.get(batch.topic);
     return latest !== undefined && sameEntry(latest.id, batch) && this.#options.connections.isConnected(latest);
   }
 
   /** Asks the transport for the next message. Calls `wake` when it can be taken. */
   requestMessage(): void {
     this.#isReceiving = true;
-    if (++this.#requestsThisTick <= MESSAGES_PER_TICK) return this.#receive();
+    if (++this.#receiveCountThisTick <= MAX_MESSAGES_PER_TICK) return this.#receive();
     this.#options.clock.nextTurn(() => {
-      this.#requestsThisTick = 0;
+      this.#receiveCountThisTick = 0;
       this.#receive();
     });
   }
 
   /** Admits the requested message. Returns undefined if it has not arrived or needs no further action. */
-  take(): AdmissionResult | undefined {
+  admitBufferedMessage(): AdmissionResult | undefined {
     const message = this.#bufferedMessage;
     this.#bufferedMessage = undefined;
     return message && this.#admit(message);
@@ -109,11 +113,11 @@ export class Receiver {
   resume(): void {
     this.#isStopped = false;
     this.#stopController = new AbortController();
-    this.#signal = this.#stopController.signal;
+    this.#stopSignal = this.#stopController.signal;
   }
 
   #receive(): void {
-    this.#options.source.receive(this.#signal).then(this.#onReceived, this.#onFailed);
+    this.#options.source.receive(this.#stopSignal).then(this.#onReceived, this.#onReceiveFailed);
   }
 
   readonly #onReceived = (message: ReceivedMessage | undefined): void => {
@@ -123,16 +127,16 @@ export class Receiver {
     if (this.#isStopped) return;
     this.#bufferedMessage = message;
     if (message !== undefined) return wake();
-    this.#hasEnded = true;
+    this.#hasSubscriptionEnded = true;
     logger.error('the transport closed the subscription unexpectedly; restart the worker to resume consuming', {
       handler: plan.name,
     });
   };
 
-  readonly #onFailed = async (failure: unknown): Promise<void> => {
+  readonly #onReceiveFailed = async (failure: unknown): Promise<void> => {
     const { plan, source: subscription, stalls } = this.#options;
     const onReceiveFailed = (error: Error): void => stalls.receiveFailed(error);
-    const context = { ...this.#options, subscription, handler: plan.name, signal: this.#signal, onReceiveFailed };
+    const context = { ...this.#options, subscription, handler: plan.name, signal: this.#stopSignal, onReceiveFailed };
     this.#onReceived(await retryReceive(failure, context));
   };
 
@@ -140,11 +144,11 @@ export class Receiver {
     const { connections, registry } = this.#options;
     if (connections.isFromLostConnection(message)) return undefined;
     const { topic, batchIndex, batchSize } = message.id;
-    if (batchIndex + 1 < batchSize) this.#lastOfOpenBatch.set(topic, message);
-    else if (this.#lastOfOpenBatch.size > 0) this.#lastOfOpenBatch.delete(topic);
-    this.#mixedKeyBatches?.onMessage(message);
-    if (this.#shouldWarnAboutBatches && batchSize > 1) this.#warnAboutBatches(message);
-    const arrival = registry.admit(this.#localIds?.assign(message) ?? message);
+    if (batchIndex + 1 < batchSize) this.#lastMidBatchMessageByTopic.set(topic, message);
+    else if (this.#lastMidBatchMessageByTopic.size > 0) this.#lastMidBatchMessageByTopic.delete(topic);
+    this.#mixedKeyBatchDetector?.onMessage(message);
+    if (this.#needsTransactionalBatchWarning && batchSize > 1) this.#warnAboutTransactionalBatch(message);
+    const arrival = registry.admit(this.#nonPersistentIds?.assignSyntheticId(message) ?? message);
     if (arrival instanceof DeliveryRecord) return this.#admitNew(arrival, message);
     if (arrival.duplicateOf === 'acknowledged') return { duplicateId: message.id };
     return arrival.duplicateOf === 'in-progress' && arrival.record.awaitsRedelivery ? arrival.record : undefined;
@@ -152,7 +156,7 @@ export class Receiver {
 
   #admitNew(record: DeliveryRecord, received: ReceivedMessage): DeliveryRecord | undefined {
     const { registry, orderedNegativeAcks } = this.#options;
-    if (orderedNegativeAcks?.returnIfKeyBlocked(received) !== true) return this.#delayIfEarly(record);
+    if (orderedNegativeAcks?.returnToBrokerIfKeyBlocked(received) !== true) return this.#delayUntilDeliverAt(record);
     registry.leaveUnacked(record);
     return undefined;
   }
@@ -161,7 +165,7 @@ export class Receiver {
    * Delays a message that arrived before its delivery time (Y-20). Uses a delayed nack if the message can be
    * redelivered individually. Otherwise returns the record, which waits in memory.
    */
-  #delayIfEarly(record: DeliveryRecord): DeliveryRecord | undefined {
+  #delayUntilDeliverAt(record: DeliveryRecord): DeliveryRecord | undefined {
     const { plan, registry, clock } = this.#options;
     const { id, letter } = record.message;
     if (!plan.delaysInClient && !(letter !== undefined && isNonPersistent(id))) {
@@ -185,13 +189,13 @@ export class Receiver {
       letter !== undefined
     )
       return record;
-    registry.defer(record, record.dueMs);
+    registry.nackWithoutCountingAttempt(record, record.dueMs);
     return undefined;
   }
 
   /** By default, a broker never deletes a batch whose messages were committed by different consumers. */
-  #warnAboutBatches({ id }: ReceivedMessage): void {
-    this.#shouldWarnAboutBatches = false;
+  #warnAboutTransactionalBatch({ id }: ReceivedMessage): void {
+    this.#needsTransactionalBatchWarning = false;
     this.#options.logger.warn(
       'transactional handler received a producer batch, which can stay in the backlog after a crash or an aborted transaction; set acknowledgmentAtBatchIndexLevelEnabled=true on the brokers or turn off producer batching',
       { handler: this.#options.plan.name, topic: id.topic },

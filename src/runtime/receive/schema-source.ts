@@ -9,10 +9,14 @@ import type { SchemaInfo } from '../../core/message/schema-info.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
 
-type Source = Pick<Subscription, 'receive'>;
+type MessageSource = Pick<Subscription, 'receive'>;
 
 /** Returns `source` itself unless the handler has a schema codec. */
-export function withWriterSchemas(source: Source, plan: HandlerPlan, registry: Pick<Transport, 'schemaOf'>): Source {
+export function withWriterSchemas(
+  source: MessageSource,
+  plan: HandlerPlan,
+  registry: Pick<Transport, 'schemaOf'>,
+): MessageSource {
   const readers = [...plan.readers.values(), plan.patternReader];
   if (readers.every((reader) => reader?.codec.pulsar === undefined)) return source;
   const schemas = new WriterSchemas(registry);
@@ -21,9 +25,12 @@ export function withWriterSchemas(source: Source, plan: HandlerPlan, registry: P
     async receive(signal) {
       const message = (waiting ??= await source.receive(signal));
       if (message === undefined || signal.aborted) return undefined;
-      const found = registry.schemaOf === undefined ? declaredSchema(message, plan) : schemas.of(message);
+      const found =
+        registry.schemaOf === undefined ? handlerSchemaFor(message, plan) : schemas.schemaOfMessage(message);
       const schema =
-        found instanceof Promise ? await found.catch((error: unknown) => throwLookupError(message, error)) : found;
+        found instanceof Promise
+          ? await found.catch((error: unknown) => throwSchemaLookupError(message, error))
+          : found;
       waiting = undefined;
       if (schema !== 'deleted') return withSchema(message, schema);
       return { ...message, unreadable: `its schema version 0x${message.schemaVersion} was deleted from the registry` };
@@ -40,7 +47,7 @@ function withSchema(message: ReceivedMessage, schema: SchemaInfo | undefined): R
 }
 
 /** Without a registry, the handler's schema is the best guess: the broker accepted it as compatible. */
-function declaredSchema(
+function handlerSchemaFor(
   { id, letter }: ArrivedMessage,
   { readers, patternReader }: HandlerPlan,
 ): SchemaInfo | undefined {
@@ -49,7 +56,7 @@ function declaredSchema(
   return reader?.codec.pulsar?.schema;
 }
 
-function throwLookupError({ id }: ReceivedMessage, thrown: unknown): never {
+function throwSchemaLookupError({ id }: ReceivedMessage, thrown: unknown): never {
   const cause = toError(thrown);
   if (isClosedError(cause)) throw cause;
   const code = cause instanceof PulseworkError ? cause.code : 'BROKER_ERROR';

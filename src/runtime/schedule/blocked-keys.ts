@@ -5,13 +5,13 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import { ConfigurationError, describeValue } from '../../core/base/errors.js';
 import type { MessageKey } from '../../core/message/message.js';
 import { formatMessageId } from '../../core/message/message-id.js';
-import { orderKeyOf } from '../../core/message/message-key.js';
+import { effectiveOrderingKey } from '../../core/message/message-key.js';
 import type { BlockedKey } from '../../ports/runtime-view.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { DelayedDeliveries } from './delayed-deliveries.js';
 import type { KeyQueues } from './key-queues.js';
 
-const STILL_RUNNING_REASON =
+const HANDLER_STILL_RUNNING_REASON =
   'a timed-out handler is still running; the key continues when it ends or after release(key)';
 
 interface AbandonedRun {
@@ -24,7 +24,7 @@ export class BlockedKeys {
   readonly #keyQueues: KeyQueues | undefined;
   readonly #delayedDeliveries: DelayedDeliveries;
   /** By key queue. Outlives the message's settlement and its connection. */
-  readonly #abandonedRuns: Map<string, AbandonedRun> = new Map();
+  readonly #abandonedRunByKey: Map<string, AbandonedRun> = new Map();
 
   constructor(keyQueues: KeyQueues | undefined, delayedDeliveries: DelayedDeliveries) {
     this.#keyQueues = keyQueues;
@@ -32,7 +32,7 @@ export class BlockedKeys {
   }
 
   get size(): number {
-    return this.#delayedDeliveries.blockedRecords.length + this.#blockedOnlyByAbandonedRun().length;
+    return this.#delayedDeliveries.blockedRecords.length + this.#abandonedRunsNotYetFailed().length;
   }
 
   list(redact?: Redact): readonly BlockedKey[] {
@@ -40,10 +40,17 @@ export class BlockedKeys {
       const { blockedBy } = record;
       return blockedBy === undefined
         ? []
-        : this.#describe(record, { cause: blockedBy.cause, reason: redactedReason(blockedBy.failure, redact) });
+        : this.#toBlockedKeys(record, { cause: blockedBy.cause, reason: redactedReason(blockedBy.failure, redact) });
     });
-    const details = { cause: 'redeliveries-exhausted', reason: STILL_RUNNING_REASON, stillRunning: true } as const;
-    return [...failed, ...this.#blockedOnlyByAbandonedRun().flatMap(({ record }) => this.#describe(record, details))];
+    const details = {
+      cause: 'redeliveries-exhausted',
+      reason: HANDLER_STILL_RUNNING_REASON,
+      stillRunning: true,
+    } as const;
+    return [
+      ...failed,
+      ...this.#abandonedRunsNotYetFailed().flatMap(({ record }) => this.#toBlockedKeys(record, details)),
+    ];
   }
 
   /** Call after each run. If the run was abandoned, blocks its key until it ends. */
@@ -52,14 +59,14 @@ export class BlockedKeys {
     const queueKey = ended && this.#keyQueues?.keyOf(record);
     if (ended === undefined || queueKey === undefined) return;
     const run: AbandonedRun = { record, nextDelivery: undefined };
-    this.#abandonedRuns.set(queueKey, run);
-    void ended.then(() => this.#abandonedRuns.get(queueKey) === run && this.#resume(queueKey));
+    this.#abandonedRunByKey.set(queueKey, run);
+    void ended.then(() => this.#abandonedRunByKey.get(queueKey) === run && this.#unblockKey(queueKey));
   }
 
   /** Keeps a due record if an abandoned run blocks its key. @returns whether it does. */
   delayIfBlocked(record: DeliveryRecord): boolean {
-    const queueKey = this.#abandonedRuns.size === 0 ? undefined : this.#keyQueues?.keyOf(record);
-    const run = queueKey === undefined ? undefined : this.#abandonedRuns.get(queueKey);
+    const queueKey = this.#abandonedRunByKey.size === 0 ? undefined : this.#keyQueues?.keyOf(record);
+    const run = queueKey === undefined ? undefined : this.#abandonedRunByKey.get(queueKey);
     if (run === undefined) return false;
     run.nextDelivery = record;
     record.enterWait('delayed');
@@ -69,9 +76,9 @@ export class BlockedKeys {
   }
 
   /** Stops waiting for the abandoned run of `key`. @returns false if there is none. */
-  ignoreAbandonedRun(key: MessageKey): boolean {
+  stopWaitingForAbandonedRun(key: MessageKey): boolean {
     const queueKey = this.#queueKeyOf(key);
-    return queueKey !== undefined && this.#resume(queueKey);
+    return queueKey !== undefined && this.#unblockKey(queueKey);
   }
 
   /** Removes and returns the failed message that blocks `key`, if any. */
@@ -86,25 +93,27 @@ export class BlockedKeys {
   #queueKeyOf(key: MessageKey): string | undefined {
     if (typeof key !== 'string' && !((key as unknown) instanceof Uint8Array))
       throw new ConfigurationError([`"key" must be a string or a Uint8Array, got ${describeValue(key)}`]);
-    return this.#keyQueues?.isOrderedByPartition === true && typeof key === 'string' ? key : orderKeyOf({ key });
+    return this.#keyQueues?.isOrderedByPartition === true && typeof key === 'string'
+      ? key
+      : effectiveOrderingKey({ key });
   }
 
-  #resume(queueKey: string): boolean {
-    const next = this.#abandonedRuns.get(queueKey)?.nextDelivery;
-    if (next !== undefined) this.#delayedDeliveries.expedite(next);
-    return this.#abandonedRuns.delete(queueKey);
+  #unblockKey(queueKey: string): boolean {
+    const next = this.#abandonedRunByKey.get(queueKey)?.nextDelivery;
+    if (next !== undefined) this.#delayedDeliveries.makeDueNow(next);
+    return this.#abandonedRunByKey.delete(queueKey);
   }
 
-  #describe(record: DeliveryRecord, details: Pick<BlockedKey, 'cause' | 'reason' | 'stillRunning'>): BlockedKey[] {
+  #toBlockedKeys(record: DeliveryRecord, details: Pick<BlockedKey, 'cause' | 'reason' | 'stillRunning'>): BlockedKey[] {
     const { id, orderingKey, key: messageKey } = record.message;
     const key = this.#keyQueues?.isOrderedByPartition === true ? id.topic : (orderingKey ?? messageKey);
-    const waiting = this.#keyQueues?.countBehind(record) ?? 0;
+    const waiting = this.#keyQueues?.countQueuedBehind(record) ?? 0;
     return key === undefined ? [] : [{ key, topic: id.topic, messageId: formatMessageId(id), ...details, waiting }];
   }
 
   /** Excludes runs whose message also failed permanently, so that each key is reported once. */
-  #blockedOnlyByAbandonedRun(): readonly AbandonedRun[] {
-    return [...this.#abandonedRuns.values()].filter(({ record }) => record.blockedBy === undefined);
+  #abandonedRunsNotYetFailed(): readonly AbandonedRun[] {
+    return [...this.#abandonedRunByKey.values()].filter(({ record }) => record.blockedBy === undefined);
   }
 
   /** A message without a key never blocks a key. */

@@ -5,11 +5,11 @@ import type { DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
 import type { Settlement } from '../../core/outcome/settlement.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { DeliveryPauseHealth } from '../../ports/runtime-view.js';
-import type { Pauses } from './pauses.js';
+import type { SubscriptionPauses } from './pauses.js';
 
 export interface DeliveryPauseDependencies {
   readonly policy: DeliveryPausePolicy;
-  readonly pauses: Pauses;
+  readonly pauses: SubscriptionPauses;
   readonly clock: Clock;
   /** Called when receiving may resume. */
   readonly wake: () => void;
@@ -19,8 +19,8 @@ export class DeliveryPause {
   readonly #deps: DeliveryPauseDependencies;
   readonly #breaker: CircuitBreaker;
   /** Times the pause while open, and the wait for trial results while half-open. */
-  #timer: Timer | undefined;
-  #closed = false;
+  #breakerStateTimer: Timer | undefined;
+  #isClosed = false;
 
   constructor(deps: DeliveryPauseDependencies) {
     this.#deps = deps;
@@ -28,8 +28,8 @@ export class DeliveryPause {
   }
 
   get health(): DeliveryPauseHealth {
-    const { state, openCount, delayMs } = this.#breaker;
-    return { state, opened: openCount, delayMs };
+    const { state, timesOpened, openDurationMs } = this.#breaker;
+    return { state, opened: timesOpened, delayMs: openDurationMs };
   }
 
   /**
@@ -38,21 +38,21 @@ export class DeliveryPause {
    */
   canReceive(inProgress: number): boolean {
     const breaker = this.#breaker;
-    if (breaker.state !== 'half-open' || inProgress < breaker.missingResultCount) return true;
-    this.#startTrialTimeout();
+    if (breaker.state !== 'half-open' || inProgress < breaker.resultsUntilWindowFull) return true;
+    this.#startHalfOpenTimeout();
     return false;
   }
 
   /** Records the result of a handler run. */
   settled(settlement: Settlement): void {
-    if (this.#closed) return;
+    if (this.#isClosed) return;
     const failed = countsAsFailure(settlement);
-    if (failed !== undefined) this.#updateBreaker((breaker) => breaker.add(failed));
+    if (failed !== undefined) this.#updateBreaker((breaker) => breaker.recordResult(failed));
   }
 
   close(): void {
-    this.#closed = true;
-    this.#timer?.cancel();
+    this.#isClosed = true;
+    this.#breakerStateTimer?.cancel();
   }
 
   #updateBreaker(change: (breaker: CircuitBreaker) => void): void {
@@ -62,12 +62,12 @@ export class DeliveryPause {
     if (breaker.state !== state) this.#onStateChanged(breaker);
   }
 
-  #onStateChanged({ state, delayMs }: CircuitBreaker): void {
+  #onStateChanged({ state, openDurationMs }: CircuitBreaker): void {
     const { pauses, clock, wake } = this.#deps;
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#breakerStateTimer?.cancel();
+    this.#breakerStateTimer = undefined;
     if (state === 'open') {
-      this.#timer = clock.setTimer(delayMs, () => {
+      this.#breakerStateTimer = clock.setTimer(openDurationMs, () => {
         this.#updateBreaker((breaker) => breaker.halfOpen());
         wake();
       });
@@ -76,12 +76,12 @@ export class DeliveryPause {
   }
 
   /** A hanging trial must not block the subscription. After `maxDelayMs`, decide with the available results. */
-  #startTrialTimeout(): void {
-    if (this.#timer !== undefined || this.#closed) return;
+  #startHalfOpenTimeout(): void {
+    if (this.#breakerStateTimer !== undefined || this.#isClosed) return;
     const { policy, clock, wake } = this.#deps;
-    this.#timer = clock.setTimer(policy.maxDelayMs, () => {
-      this.#timer = undefined;
-      this.#updateBreaker((breaker) => breaker.evaluateTrial());
+    this.#breakerStateTimer = clock.setTimer(policy.maxDelayMs, () => {
+      this.#breakerStateTimer = undefined;
+      this.#updateBreaker((breaker) => breaker.evaluateHalfOpenResults());
       wake();
     });
   }

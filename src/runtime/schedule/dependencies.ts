@@ -3,15 +3,15 @@
 
 export interface DependencyWatcher {
   /** One of the dependencies it watches went down or came back. */
-  onDependenciesChanged(): void;
+  onAvailabilityChanged(): void;
   /** The probe keeps failing, so another message should test the dependency. */
-  trialDue(dependency: string): void;
+  onTrialDeliveryDue(dependency: string): void;
   /** Another message succeeded while the probe was failing. */
-  trialSucceeded(dependency: string): void;
+  onTrialDeliverySucceeded(dependency: string): void;
 }
 
-export class Dependencies {
-  readonly #watchers = new Map<string, Set<DependencyWatcher>>();
+export class DependencyOutages {
+  readonly #watchersByDependency = new Map<string, Set<DependencyWatcher>>();
   /** The probing subscription of each dependency that is down. */
   readonly #proberByDependency = new Map<string, DependencyWatcher>();
 
@@ -20,8 +20,8 @@ export class Dependencies {
   }
 
   watch(dependency: string, watcher: DependencyWatcher): void {
-    const watchers = this.#watchers.get(dependency);
-    if (watchers === undefined) this.#watchers.set(dependency, new Set([watcher]));
+    const watchers = this.#watchersByDependency.get(dependency);
+    if (watchers === undefined) this.#watchersByDependency.set(dependency, new Set([watcher]));
     else watchers.add(watcher);
   }
 
@@ -42,10 +42,10 @@ export class Dependencies {
   }
 
   watchersOf(dependency: string): Iterable<DependencyWatcher> {
-    return this.#watchers.get(dependency) ?? [];
+    return this.#watchersByDependency.get(dependency) ?? [];
   }
 
   #notifyWatchers(dependency: string): void {
-    for (const watcher of this.watchersOf(dependency)) watcher.onDependenciesChanged();
+    for (const watcher of this.watchersOf(dependency)) watcher.onAvailabilityChanged();
   }
 }

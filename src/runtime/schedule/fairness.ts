@@ -2,7 +2,7 @@
 // only once it is first in its key queue.
 import { catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
 import type { FairnessMessage } from '../../core/handler/fairness.js';
-import { orderKeyOf, keyAsString } from '../../core/message/message-key.js';
+import { effectiveOrderingKey, keyAsString } from '../../core/message/message-key.js';
 import { TokenBucket } from '../../core/base/token-bucket.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -10,7 +10,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 
 /** A queue counts as full until it drops below this fraction, to avoid pausing and resuming for each message. */
-const RESUME_FRACTION = 0.9;
+const QUEUE_LOW_WATERMARK_RATIO = 0.9;
 /** Minimum number of tracked keys before idle ones are evicted. */
 const MIN_KEYS_BEFORE_EVICTION = 1_000;
 
@@ -28,21 +28,21 @@ export interface FairnessDependencies {
 interface KeyQuota {
   readonly key: string;
   /** Number of admitted deliveries that wait for a slot. */
-  admitted: number;
-  running: number;
-  waiting: DeliveryRecord[];
-  full: boolean;
-  readonly tokens: TokenBucket | undefined;
+  admittedCount: number;
+  runningCount: number;
+  waitingRecords: DeliveryRecord[];
+  isQueueFull: boolean;
+  readonly tokenBucket: TokenBucket | undefined;
   /** Set while a delivery waits only for the next token. */
-  timer: Timer | undefined;
+  nextTokenTimer: Timer | undefined;
 }
 
-export class Fairness {
+export class FairnessLimiter {
   readonly #deps: FairnessDependencies;
-  readonly #quotas = new Map<string, KeyQuota>();
+  readonly #quotaByKey = new Map<string, KeyQuota>();
   /** Holds each record from admission until its run ends. */
   readonly #quotaByRecord = new Map<DeliveryRecord, KeyQuota>();
-  #evictionThreshold = MIN_KEYS_BEFORE_EVICTION;
+  #keyCountForNextEviction = MIN_KEYS_BEFORE_EVICTION;
   #fullQuotaCount = 0;
   #waitingCount = 0;
   #waitingBytes = 0;
@@ -63,21 +63,21 @@ export class Fairness {
   /** A key whose quota queue is full, if any. */
   get keyWithFullQueue(): string | undefined {
     if (this.#fullQuotaCount === 0) return undefined;
-    for (const { key, full } of this.#quotas.values()) if (full) return key;
+    for (const { key, isQueueFull } of this.#quotaByKey.values()) if (isQueueFull) return key;
     return undefined;
   }
 
   /** Number of tracked keys. */
-  get size(): number {
-    return this.#quotas.size;
+  get trackedKeyCount(): number {
+    return this.#quotaByKey.size;
   }
 
   /** Admits the record as soon as its key's quota allows. */
   enqueue(record: DeliveryRecord): void {
-    const key = this.#keyOf(record);
+    const key = this.#fairnessKeyOf(record);
     if (key === undefined) return this.#deps.onAdmitted(record);
     const quota = this.#quotaFor(key);
-    quota.waiting.push(record);
+    quota.waitingRecords.push(record);
     this.#waitingCount++;
     this.#waitingBytes += record.payloadBytes;
     this.#admitWaiting(quota);
@@ -87,34 +87,34 @@ export class Fairness {
   onRunStarted(record: DeliveryRecord): void {
     const quota = this.#quotaByRecord.get(record);
     if (quota === undefined) return;
-    quota.admitted--;
-    quota.running++;
-    quota.tokens?.take(this.#deps.clock.now());
+    quota.admittedCount--;
+    quota.runningCount++;
+    quota.tokenBucket?.take(this.#deps.clock.now());
     this.#admitWaiting(quota);
   }
 
   onRunEnded(record: DeliveryRecord): void {
     const quota = this.#quotaByRecord.get(record);
     if (quota === undefined) return;
-    quota.running--;
+    quota.runningCount--;
     this.#releaseQuota(record, quota);
   }
 
   /** Call when an admitted record will not run. */
-  onWithdrawn(record: DeliveryRecord): void {
+  onAdmittedRecordRemoved(record: DeliveryRecord): void {
     const quota = this.#quotaByRecord.get(record);
     if (quota === undefined) return;
-    quota.admitted--;
+    quota.admittedCount--;
     this.#releaseQuota(record, quota);
   }
 
   /** Admits a matching record regardless of its quota, because other deliveries depend on it. */
   takeWaiting(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
-    for (const quota of this.#quotas.values()) {
-      const at = quota.waiting.findIndex(matches);
-      const [record] = at < 0 ? [] : quota.waiting.splice(at, 1);
+    for (const quota of this.#quotaByKey.values()) {
+      const at = quota.waitingRecords.findIndex(matches);
+      const [record] = at < 0 ? [] : quota.waitingRecords.splice(at, 1);
       if (record === undefined) continue;
-      this.#decrementWaiting(record);
+      this.#decrementWaitingCounters(record);
       this.#admit(record, quota);
       this.#admitWaiting(quota);
       return record;
@@ -124,11 +124,11 @@ export class Fairness {
 
   removeWaiting(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
     const removed: DeliveryRecord[] = [];
-    for (const quota of this.#quotas.values()) {
-      const matching = quota.waiting.filter(matches);
+    for (const quota of this.#quotaByKey.values()) {
+      const matching = quota.waitingRecords.filter(matches);
       if (matching.length === 0) continue;
-      quota.waiting = quota.waiting.filter((record) => !matches(record));
-      for (const record of matching) this.#decrementWaiting(record);
+      quota.waitingRecords = quota.waitingRecords.filter((record) => !matches(record));
+      for (const record of matching) this.#decrementWaitingCounters(record);
       removed.push(...matching);
       this.#admitWaiting(quota);
     }
@@ -138,109 +138,119 @@ export class Fairness {
   #releaseQuota(record: DeliveryRecord, quota: KeyQuota): void {
     this.#quotaByRecord.delete(record);
     this.#admitWaiting(quota);
-    if (isIdle(quota) && quota.tokens === undefined) this.#quotas.delete(quota.key);
+    if (isIdle(quota) && quota.tokenBucket === undefined) this.#quotaByKey.delete(quota.key);
   }
 
   /** Admits records up to the quota, then sets the rate limit timer if needed. */
   #admitWaiting(quota: KeyQuota): void {
-    while (quota.waiting.length > 0 && this.#hasRoom(quota)) {
-      const record = quota.waiting.shift() as DeliveryRecord;
-      this.#decrementWaiting(record);
+    while (quota.waitingRecords.length > 0 && this.#canAdmit(quota)) {
+      const record = quota.waitingRecords.shift() as DeliveryRecord;
+      this.#decrementWaitingCounters(record);
       this.#admit(record, quota);
       this.#deps.onAdmitted(record);
     }
     this.#updateQueueFullFlag(quota);
-    this.#setTimer(quota);
+    this.#updateNextTokenTimer(quota);
   }
 
   /** Tokens are consumed when a run starts, so one is reserved for each admitted record. */
-  #hasRoom(quota: KeyQuota): boolean {
-    if (quota.admitted + quota.running >= this.#maxConcurrent) return false;
-    return quota.tokens === undefined || quota.tokens.available(this.#deps.clock.now()) > quota.admitted;
+  #canAdmit(quota: KeyQuota): boolean {
+    if (quota.admittedCount + quota.runningCount >= this.#maxConcurrentPerKey) return false;
+    return (
+      quota.tokenBucket === undefined || quota.tokenBucket.availableTokens(this.#deps.clock.now()) > quota.admittedCount
+    );
   }
 
   #admit(record: DeliveryRecord, quota: KeyQuota): void {
-    quota.admitted++;
+    quota.admittedCount++;
     this.#quotaByRecord.set(record, quota);
   }
 
-  #decrementWaiting(record: DeliveryRecord): void {
+  #decrementWaitingCounters(record: DeliveryRecord): void {
     this.#waitingCount--;
     this.#waitingBytes -= record.payloadBytes;
   }
 
   #updateQueueFullFlag(quota: KeyQuota): void {
-    const limit = this.#deps.plan.maxLaneMessages * (quota.full ? RESUME_FRACTION : 1);
-    const full = quota.waiting.length >= limit;
-    if (full === quota.full) return;
-    quota.full = full;
+    const limit = this.#deps.plan.maxLaneMessages * (quota.isQueueFull ? QUEUE_LOW_WATERMARK_RATIO : 1);
+    const full = quota.waitingRecords.length >= limit;
+    if (full === quota.isQueueFull) return;
+    quota.isQueueFull = full;
     this.#fullQuotaCount += full ? 1 : -1;
   }
 
-  #setTimer(quota: KeyQuota): void {
-    const { tokens, waiting, admitted, running } = quota;
-    const waitsForTime = waiting.length > 0 && admitted === 0 && running < this.#maxConcurrent;
-    if (tokens === undefined || !waitsForTime) {
-      quota.timer?.cancel();
-      quota.timer = undefined;
+  #updateNextTokenTimer(quota: KeyQuota): void {
+    const { tokenBucket, waitingRecords, admittedCount, runningCount } = quota;
+    const waitsForTime = waitingRecords.length > 0 && admittedCount === 0 && runningCount < this.#maxConcurrentPerKey;
+    if (tokenBucket === undefined || !waitsForTime) {
+      quota.nextTokenTimer?.cancel();
+      quota.nextTokenTimer = undefined;
       return;
     }
     const { clock, onRateLimitTimer } = this.#deps;
-    quota.timer ??= clock.setTimer(tokens.msUntilNextToken(clock.now()), () => {
-      quota.timer = undefined;
+    quota.nextTokenTimer ??= clock.setTimer(tokenBucket.msUntilNextToken(clock.now()), () => {
+      quota.nextTokenTimer = undefined;
       this.#admitWaiting(quota);
       onRateLimitTimer();
     });
   }
 
-  get #maxConcurrent(): number {
+  get #maxConcurrentPerKey(): number {
     return this.#deps.plan.fairness?.maxConcurrent ?? Infinity;
   }
 
   #quotaFor(key: string): KeyQuota {
-    const known = this.#quotas.get(key);
+    const known = this.#quotaByKey.get(key);
     if (known !== undefined) return known;
-    this.#evictIdle();
+    this.#evictIdleQuotas();
     const { plan, clock } = this.#deps;
     const perSecond = plan.fairness?.ratePerSecond;
     const rate = perSecond === undefined ? undefined : { perSecond, burst: Math.max(1, perSecond) };
     const tokens = rate && new TokenBucket(rate, clock.now());
-    const created = { key, admitted: 0, running: 0, waiting: [], full: false, tokens, timer: undefined };
-    this.#quotas.set(key, created);
+    const created: KeyQuota = {
+      key,
+      admittedCount: 0,
+      runningCount: 0,
+      waitingRecords: [],
+      isQueueFull: false,
+      tokenBucket: tokens,
+      nextTokenTimer: undefined,
+    };
+    this.#quotaByKey.set(key, created);
     return created;
   }
 
   /** Evicts idle keys whose bucket is full. New keys trigger this, so no timer is needed. */
-  #evictIdle(): void {
-    if (this.#quotas.size < this.#evictionThreshold) return;
+  #evictIdleQuotas(): void {
+    if (this.#quotaByKey.size < this.#keyCountForNextEviction) return;
     const nowMs = this.#deps.clock.now();
-    for (const [key, quota] of this.#quotas)
-      if (isIdle(quota) && quota.tokens?.isFull(nowMs) !== false) this.#quotas.delete(key);
-    this.#evictionThreshold = Math.max(MIN_KEYS_BEFORE_EVICTION, 2 * this.#quotas.size);
+    for (const [key, quota] of this.#quotaByKey)
+      if (isIdle(quota) && quota.tokenBucket?.isFull(nowMs) !== false) this.#quotaByKey.delete(key);
+    this.#keyCountForNextEviction = Math.max(MIN_KEYS_BEFORE_EVICTION, 2 * this.#quotaByKey.size);
   }
 
-  #keyOf(record: DeliveryRecord): string | undefined {
+  #fairnessKeyOf(record: DeliveryRecord): string | undefined {
     const { plan, logger } = this.#deps;
     const by = plan.fairness?.by;
-    if (by === undefined) return orderKeyOf(record.message);
+    if (by === undefined) return effectiveOrderingKey(record.message);
     try {
-      const key: unknown = by(messageOf(record));
+      const key: unknown = by(toFairnessMessage(record));
       if (key === undefined || typeof key === 'string') return key;
       catchIfPromise(key);
       throw new TypeError(`"fairness.by" must return a string or undefined, got ${describeValue(key)}`);
     } catch (error) {
       const fields = { ...record.lineFields(plan.name), error: toError(error) };
       logger.error('"fairness.by" failed; using the message\'s ordering key or key instead', fields);
-      return orderKeyOf(record.message);
+      return effectiveOrderingKey(record.message);
     }
   }
 }
 
-function isIdle({ admitted, running, waiting }: KeyQuota): boolean {
-  return admitted + running + waiting.length === 0;
+function isIdle({ admittedCount, runningCount, waitingRecords }: KeyQuota): boolean {
+  return admittedCount + runningCount + waitingRecords.length === 0;
 }
 
-function messageOf({ message, originTopic: topic }: DeliveryRecord): FairnessMessage {
+function toFairnessMessage({ message, originTopic: topic }: DeliveryRecord): FairnessMessage {
   const { key, orderingKey, properties } = message;
   return { topic, key: keyAsString(key), orderingKey, properties };
 }

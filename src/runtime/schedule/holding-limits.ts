@@ -8,31 +8,31 @@ import type { KeyQueues } from './key-queues.js';
 import type { ReadyDeliveries } from './ready-deliveries.js';
 
 /** Resume below this fraction of the limits, to avoid pausing for each message. */
-const RESUME_FRACTION = 0.9;
+const RESUME_BELOW_LIMIT_RATIO = 0.9;
 /** Enough to read past a typical producer batch of one key. */
-const READ_AHEAD_PER_SETTLEMENT = 128;
+const READ_AHEAD_MESSAGES_PER_SETTLEMENT = 128;
 /** Well below the broker's default limit of 50,000 unacknowledged messages per consumer. */
-const MAX_READ_AHEAD = 10_000;
+const MAX_READ_AHEAD_MESSAGES = 10_000;
 /** Bounds waiting and queued messages together. Leaves room for the prefetch below the same broker limit. */
 const MAX_UNACKNOWLEDGED = 40_000;
 /** Four workers with this many waiting messages approach the 10,000 acknowledged ranges that a broker persists. */
 const ACK_HOLE_WARNING_THRESHOLD = 2_000;
 /** Warn at this fraction of a limit. */
-const WARN_FRACTION = 0.8;
+const WARN_AT_LIMIT_RATIO = 0.8;
 
-const NEAR_LIMIT_WARNING =
+const NEAR_MAX_HELD_WARNING =
   'waiting messages are close to "maxHeld" or "maxHeldBytes", where the subscription pauses; fix the failures, set "retryTopic", or raise these limits and the broker\'s maxUnackedMessagesPerConsumer';
-const NEAR_BATCH_LIMIT_WARNING =
+const MANY_UNACKED_BATCHES_WARNING =
   'waiting messages keep many producer batches unacknowledged; the broker may stop delivering at 50,000 messages; set "retryTopic", enable batch index acknowledgement or raise the broker\'s maxUnackedMessagesPerConsumer';
-const NEAR_RANGE_LIMIT_WARNING =
+const MANY_ACK_HOLES_WARNING =
   'many messages are waiting unacknowledged; above 10,000 across all workers, a broker restart can repeat finished messages; set "retryTopic" or raise the broker\'s managedLedgerMaxUnackedRangesToPersist';
 
 export interface BackpressureLimitsOptions {
   readonly plan: HandlerPlan;
   readonly registry: Pick<DeliveryRegistry, 'delayedNackCount'>;
-  readonly delayed: DelayedDeliveries;
+  readonly delayedDeliveries: DelayedDeliveries;
   readonly keyQueues: KeyQueues | undefined;
-  readonly ready: ReadyDeliveries;
+  readonly readyDeliveries: ReadyDeliveries;
   readonly gate: { readonly isDraining: boolean };
   readonly logger: Logger;
 }
@@ -52,15 +52,15 @@ export class BackpressureLimits {
   }
 
   /** Whether any message waits for a retry or a delay. */
-  get hasDelayed(): boolean {
-    const { registry, delayed } = this.#options;
-    return registry.delayedNackCount + delayed.size > 0;
+  get hasDelayedDeliveries(): boolean {
+    const { registry, delayedDeliveries } = this.#options;
+    return registry.delayedNackCount + delayedDeliveries.size > 0;
   }
 
   /** A key whose ordering or quota queue is full, if any. */
   get keyWithFullQueue(): string | undefined {
-    const { keyQueues, ready } = this.#options;
-    return keyQueues?.keyWithFullQueue ?? ready.keyWithFullQueue;
+    const { keyQueues, readyDeliveries } = this.#options;
+    return keyQueues?.keyWithFullQueue ?? readyDeliveries.keyWithFullQueue;
   }
 
   /**
@@ -68,44 +68,57 @@ export class BackpressureLimits {
    * keys, so reading ahead stops at half of each limit that would pause the subscription.
    */
   mayReadAhead(inSettlementWindow: number): boolean {
-    const { plan, keyQueues, ready } = this.#options;
-    const queued = (keyQueues?.waitingCount ?? 0) + ready.throttledCount;
+    const { plan, keyQueues, readyDeliveries } = this.#options;
+    const queued = (keyQueues?.waitingCount ?? 0) + readyDeliveries.throttledCount;
     if (queued === 0) return true;
-    if (keyQueues?.hasHalfFullQueue === true || ready.throttledCount >= plan.maxLaneMessages / 2) return false;
+    if (keyQueues?.hasHalfFullQueue === true || readyDeliveries.throttledCount >= plan.maxLaneMessages / 2)
+      return false;
     return (
       this.#bufferedBytes < plan.maxHeldBytes / 2 &&
-      queued < Math.min(inSettlementWindow * READ_AHEAD_PER_SETTLEMENT, MAX_READ_AHEAD)
+      queued < Math.min(inSettlementWindow * READ_AHEAD_MESSAGES_PER_SETTLEMENT, MAX_READ_AHEAD_MESSAGES)
     );
   }
 
   /** Excludes delayed messages that the broker released early, usually by less than a second. */
   get #waitingRetryCount(): number {
-    const { plan, registry, delayed } = this.#options;
-    return registry.delayedNackCount + delayed.size - (plan.delaysInClient ? 0 : delayed.notYetDeliverableCount);
+    const { plan, registry, delayedDeliveries } = this.#options;
+    return (
+      registry.delayedNackCount +
+      delayedDeliveries.size -
+      (plan.delaysInClient ? 0 : delayedDeliveries.awaitingDeliverAtCount)
+    );
   }
 
   get #bufferedBytes(): number {
-    const { delayed, keyQueues, ready } = this.#options;
-    return delayed.bytes + (keyQueues?.waitingBytes ?? 0) + ready.throttledBytes;
+    const { delayedDeliveries, keyQueues, readyDeliveries } = this.#options;
+    return delayedDeliveries.totalPayloadBytes + (keyQueues?.waitingBytes ?? 0) + readyDeliveries.throttledBytes;
   }
 
   /** Whether receiving must pause. @param waiting whether it is already paused. */
-  mustPause(waiting: boolean): boolean {
-    const { plan, registry, delayed, keyQueues, ready } = this.#options;
+  mustPauseReceiving(waiting: boolean): boolean {
+    const { plan, registry, delayedDeliveries, keyQueues, readyDeliveries } = this.#options;
     const retries = this.#waitingRetryCount;
-    const all = registry.delayedNackCount + delayed.size + (keyQueues?.waitingCount ?? 0) + ready.throttledCount;
+    const all =
+      registry.delayedNackCount +
+      delayedDeliveries.size +
+      (keyQueues?.waitingCount ?? 0) +
+      readyDeliveries.throttledCount;
     if (all === 0 && this.#activeWarnings.size === 0) return false;
     const maxAll = Math.max(MAX_UNACKNOWLEDGED, plan.maxHeld, plan.maxLaneMessages);
     const used = Math.max(retries / plan.maxHeld, all / maxAll, this.#bufferedBytes / plan.maxHeldBytes);
     // Full queues without a failed or delayed message are ordinary backpressure.
-    this.#warn(NEAR_LIMIT_WARNING, retries === 0 ? 0 : used / WARN_FRACTION, all);
-    this.#warn(NEAR_RANGE_LIMIT_WARNING, retries / ACK_HOLE_WARNING_THRESHOLD, all);
-    this.#warn(NEAR_BATCH_LIMIT_WARNING, delayed.pinnedBatchMessages / MAX_UNACKNOWLEDGED, all);
-    return used >= (waiting ? RESUME_FRACTION : 1);
+    this.#warnOnceAtThreshold(NEAR_MAX_HELD_WARNING, retries === 0 ? 0 : used / WARN_AT_LIMIT_RATIO, all);
+    this.#warnOnceAtThreshold(MANY_ACK_HOLES_WARNING, retries / ACK_HOLE_WARNING_THRESHOLD, all);
+    this.#warnOnceAtThreshold(
+      MANY_UNACKED_BATCHES_WARNING,
+      delayedDeliveries.unackedBatchMessageCount / MAX_UNACKNOWLEDGED,
+      all,
+    );
+    return used >= (waiting ? RESUME_BELOW_LIMIT_RATIO : 1);
   }
 
   /** Warns when `level` reaches 1, and again only after it has dropped below half. */
-  #warn(text: string, level: number, waiting: number): void {
+  #warnOnceAtThreshold(text: string, level: number, waiting: number): void {
     if (level < 0.5) this.#activeWarnings.delete(text);
     if (level < 1 || this.#activeWarnings.has(text)) return;
     this.#activeWarnings.add(text);

@@ -1,19 +1,19 @@
 // One queue per key or partition under `ordering`. Later messages wait until its head is settled.
-import { orderKeyOf } from '../../core/message/message-key.js';
+import { effectiveOrderingKey } from '../../core/message/message-key.js';
 import type { Ordering } from '../../core/message/subscription-spec.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 
 /** A queue counts as full until it drops below this fraction, to avoid pausing and resuming for each message. */
-const RESUME_FRACTION = 0.9;
+const QUEUE_LOW_WATERMARK_RATIO = 0.9;
 
 export class KeyQueues {
   readonly #ordering: Exclude<Ordering, 'none'>;
-  readonly #maxWaiting: number;
+  readonly #maxQueueLength: number;
   /** The waiting records of each key queue, excluding its head. */
-  readonly #queues = new Map<string, DeliveryRecord[]>();
-  readonly #fullKeys: Set<string> = new Set();
-  readonly #halfFullKeys: Set<string> = new Set();
-  readonly #maxDelayed: number;
+  readonly #waitingRecordsByKey = new Map<string, DeliveryRecord[]>();
+  readonly #keysWithFullQueue: Set<string> = new Set();
+  readonly #keysWithHalfFullQueue: Set<string> = new Set();
+  readonly #maxLengthBehindDelayedHead: number;
   /** Queues whose head has had to wait. Pausing for them would stop all other keys for as long as the head fails. */
   readonly #keysWithDelayedHead: Set<string> = new Set();
   #waitingCount = 0;
@@ -24,21 +24,21 @@ export class KeyQueues {
    * @param maxDelayed the same limit behind a delayed head.
    */
   constructor(ordering: Exclude<Ordering, 'none'>, maxWaiting: number, maxDelayed: number = maxWaiting) {
-    this.#maxDelayed = maxDelayed;
+    this.#maxLengthBehindDelayedHead = maxDelayed;
     this.#ordering = ordering;
-    this.#maxWaiting = maxWaiting;
+    this.#maxQueueLength = maxWaiting;
   }
 
   /** Queues with messages waiting behind their head. */
   get waitingKeyCount(): number {
     let waitingKeyCount = 0;
-    for (const { length } of this.#queues.values()) if (length > 0) waitingKeyCount++;
+    for (const { length } of this.#waitingRecordsByKey.values()) if (length > 0) waitingKeyCount++;
     return waitingKeyCount;
   }
 
   /** The number of keys with a message in this worker. */
-  get size(): number {
-    return this.#queues.size;
+  get activeKeyCount(): number {
+    return this.#waitingRecordsByKey.size;
   }
 
   /** Whether a key queue is a partition; else it is a key. */
@@ -48,16 +48,16 @@ export class KeyQueues {
 
   /** The key of a full key queue, if any. */
   get keyWithFullQueue(): string | undefined {
-    return this.#fullKeys.size === 0 ? undefined : [...this.#fullKeys][0];
+    return this.#keysWithFullQueue.size === 0 ? undefined : [...this.#keysWithFullQueue][0];
   }
 
   get hasHalfFullQueue(): boolean {
-    return this.#halfFullKeys.size > 0;
+    return this.#keysWithHalfFullQueue.size > 0;
   }
 
-  countBehind(head: DeliveryRecord): number {
+  countQueuedBehind(head: DeliveryRecord): number {
     const key = this.keyOf(head);
-    return key === undefined ? 0 : (this.#queues.get(key)?.length ?? 0);
+    return key === undefined ? 0 : (this.#waitingRecordsByKey.get(key)?.length ?? 0);
   }
 
   /** Number of records behind a head. */
@@ -74,14 +74,14 @@ export class KeyQueues {
   enqueue(record: DeliveryRecord): boolean {
     const key = this.keyOf(record);
     if (key === undefined) return true;
-    const waiting = this.#queues.get(key);
+    const waiting = this.#waitingRecordsByKey.get(key);
     if (waiting === undefined) {
-      this.#queues.set(key, []);
+      this.#waitingRecordsByKey.set(key, []);
       return true;
     }
     waiting.push(record);
-    this.#updateCounters(record, 1);
-    this.#updateFullness(key, waiting.length);
+    this.#updateWaitingCounters(record, 1);
+    this.#updateFullKeySets(key, waiting.length);
     return false;
   }
 
@@ -90,74 +90,76 @@ export class KeyQueues {
     const key = this.keyOf(head);
     if (key === undefined) return;
     this.#keysWithDelayedHead.add(key);
-    this.#updateFullness(key, this.countBehind(head));
+    this.#updateFullKeySets(key, this.countQueuedBehind(head));
   }
 
   /** Removes the settled head and returns the new head, if any. */
   removeHead(record: DeliveryRecord): DeliveryRecord | undefined {
     const key = this.keyOf(record);
-    const waiting = key === undefined ? undefined : this.#queues.get(key);
+    const waiting = key === undefined ? undefined : this.#waitingRecordsByKey.get(key);
     if (key === undefined || waiting === undefined) return undefined;
     const next = waiting.shift();
     if (this.#keysWithDelayedHead.size > 0) this.#keysWithDelayedHead.delete(key);
-    this.#updateFullness(key, waiting.length);
-    if (next === undefined) this.#queues.delete(key);
-    else this.#updateCounters(next, -1);
+    this.#updateFullKeySets(key, waiting.length);
+    if (next === undefined) this.#waitingRecordsByKey.delete(key);
+    else this.#updateWaitingCounters(next, -1);
     return next;
   }
 
   /** Removes the first record behind the head of `key` if it matches. */
   takeNext(key: string, matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
-    const waiting = this.#queues.get(key) ?? [];
+    const waiting = this.#waitingRecordsByKey.get(key) ?? [];
     const [next] = waiting;
     if (next === undefined || !matches(next)) return undefined;
     waiting.shift();
-    this.#updateCounters(next, -1);
-    this.#updateFullness(key, waiting.length);
+    this.#updateWaitingCounters(next, -1);
+    this.#updateFullKeySets(key, waiting.length);
     return next;
   }
 
   /** Undoes `takeNext`. */
-  putBack(record: DeliveryRecord): void {
+  requeueAtFront(record: DeliveryRecord): void {
     const key = this.keyOf(record) ?? '';
-    const waiting = this.#queues.get(key) ?? [];
+    const waiting = this.#waitingRecordsByKey.get(key) ?? [];
     waiting.unshift(record);
-    this.#updateCounters(record, 1);
-    this.#updateFullness(key, waiting.length);
+    this.#updateWaitingCounters(record, 1);
+    this.#updateFullKeySets(key, waiting.length);
   }
 
   /** Removes the records behind `head` that have the same topic. */
-  takeBehind(head: DeliveryRecord): readonly DeliveryRecord[] {
+  takeQueuedBehind(head: DeliveryRecord): readonly DeliveryRecord[] {
     const { topic } = head.message.id;
     const key = this.keyOf(head);
     return key === undefined ? [] : this.#takeWaiting(key, ({ message }) => message.id.topic === topic);
   }
 
   removeWaiting(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
-    return [...this.#queues.keys()].flatMap((key) => this.#takeWaiting(key, matches));
+    return [...this.#waitingRecordsByKey.keys()].flatMap((key) => this.#takeWaiting(key, matches));
   }
 
   #takeWaiting(key: string, matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
-    const waiting = this.#queues.get(key) ?? [];
+    const waiting = this.#waitingRecordsByKey.get(key) ?? [];
     const taken = waiting.filter(matches);
     if (taken.length === 0) return taken;
     const remaining = waiting.filter((record) => !matches(record));
-    this.#updateFullness(key, remaining.length);
-    this.#queues.set(key, remaining);
-    for (const record of taken) this.#updateCounters(record, -1);
+    this.#updateFullKeySets(key, remaining.length);
+    this.#waitingRecordsByKey.set(key, remaining);
+    for (const record of taken) this.#updateWaitingCounters(record, -1);
     return taken;
   }
 
-  #updateFullness(key: string, length: number): void {
+  #updateFullKeySets(key: string, length: number): void {
     const max =
-      this.#keysWithDelayedHead.size > 0 && this.#keysWithDelayedHead.has(key) ? this.#maxDelayed : this.#maxWaiting;
-    if (length >= max) this.#fullKeys.add(key);
-    else if (length < max * RESUME_FRACTION) this.#fullKeys.delete(key);
-    if (length >= this.#maxWaiting / 2) this.#halfFullKeys.add(key);
-    else this.#halfFullKeys.delete(key);
+      this.#keysWithDelayedHead.size > 0 && this.#keysWithDelayedHead.has(key)
+        ? this.#maxLengthBehindDelayedHead
+        : this.#maxQueueLength;
+    if (length >= max) this.#keysWithFullQueue.add(key);
+    else if (length < max * QUEUE_LOW_WATERMARK_RATIO) this.#keysWithFullQueue.delete(key);
+    if (length >= this.#maxQueueLength / 2) this.#keysWithHalfFullQueue.add(key);
+    else this.#keysWithHalfFullQueue.delete(key);
   }
 
-  #updateCounters(record: DeliveryRecord, change: 1 | -1): void {
+  #updateWaitingCounters(record: DeliveryRecord, change: 1 | -1): void {
     this.#waitingCount += change;
     this.#waitingBytes += change * record.payloadBytes;
   }
@@ -165,6 +167,6 @@ export class KeyQueues {
   /** The name of its key queue. A message without a key has no order to keep. */
   keyOf({ message }: DeliveryRecord): string | undefined {
     if (this.#ordering === 'partition') return message.id.topic;
-    return orderKeyOf(message);
+    return effectiveOrderingKey(message);
   }
 }

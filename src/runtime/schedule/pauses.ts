@@ -8,12 +8,12 @@ interface PauseTarget {
   onReasonChanged(reason: PauseReason, on: boolean): void;
 }
 
-export class Pauses {
+export class SubscriptionPauses {
   readonly #reasons = new Set<PauseReason>();
   readonly #handlerName: string;
   readonly #logger: Logger;
   readonly #target: PauseTarget;
-  #awaitsTrial = false;
+  #isAwaitingTrialDelivery = false;
   #stopsReceiving = false;
 
   constructor(handlerName: string, logger: Logger, target: PauseTarget) {
@@ -31,9 +31,9 @@ export class Pauses {
   }
 
   /** While set, an outage alone does not stop receiving, because a new message is needed to test the dependency. */
-  setAwaitingTrial(on: boolean): void {
-    this.#awaitsTrial = on;
-    this.#updateTarget();
+  setAwaitingTrialDelivery(on: boolean): void {
+    this.#isAwaitingTrialDelivery = on;
+    this.#pauseOrResumeTarget();
   }
 
   has(reason: PauseReason): boolean {
@@ -41,7 +41,7 @@ export class Pauses {
   }
 
   /** Whether messages that were already received must wait too. Other reasons only stop receiving. */
-  get stopsRuns(): boolean {
+  get stopsHandlerRuns(): boolean {
     return this.has('operator') || this.has('abandoned-runs');
   }
 
@@ -57,12 +57,12 @@ export class Pauses {
     if (on) this.#logger[level]('subscription paused', { handler: this.#handlerName, reason, ...cause });
     else this.#logger.info('pause ended', { handler: this.#handlerName, reason, stillPaused: this.reasons });
     this.#target.onReasonChanged(reason, on);
-    this.#updateTarget();
+    this.#pauseOrResumeTarget();
     return true;
   }
 
-  #updateTarget(): void {
-    const stops = this.#reasons.size > (this.#awaitsTrial && this.has('outage') ? 1 : 0);
+  #pauseOrResumeTarget(): void {
+    const stops = this.#reasons.size > (this.#isAwaitingTrialDelivery && this.has('outage') ? 1 : 0);
     if (stops === this.#stopsReceiving) return;
     this.#stopsReceiving = stops;
     if (stops) this.#target.pause();

@@ -1,14 +1,14 @@
 // A FIFO queue of deliveries that wait for a slot. With `fairness`, each first waits for its key's quota.
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import { Fairness, type FairnessDependencies } from './fairness.js';
+import { FairnessLimiter, type FairnessDependencies } from './fairness.js';
 
 export class ReadyDeliveries {
   #records: DeliveryRecord[] = [];
-  readonly #fairness: Fairness | undefined;
+  readonly #fairness: FairnessLimiter | undefined;
 
   constructor(parts: Omit<FairnessDependencies, 'onAdmitted'>) {
     const onAdmitted = (record: DeliveryRecord): void => void this.#records.push(record);
-    this.#fairness = parts.plan.fairness && new Fairness({ ...parts, onAdmitted });
+    this.#fairness = parts.plan.fairness && new FairnessLimiter({ ...parts, onAdmitted });
   }
 
   /** Number of admitted deliveries that wait for a slot. */
@@ -46,14 +46,14 @@ export class ReadyDeliveries {
   }
 
   /** Removes the first matching record to run, ignoring order and quota. */
-  takeFirst(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
+  takeFirstIgnoringQuota(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
     const at = this.#records.findIndex(matches);
     return this.#markStarted(at < 0 ? this.#fairness?.takeWaiting(matches) : this.#records.splice(at, 1)[0]);
   }
 
-  /** Like `takeFirst`, but only among records that are within their quota. */
-  takeAdmitted(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
-    return this.#records.some(matches) ? this.takeFirst(matches) : undefined;
+  /** Like `takeFirstIgnoringQuota`, but only among records that are within their quota. */
+  takeFirstWithinQuota(matches: (record: DeliveryRecord) => boolean): DeliveryRecord | undefined {
+    return this.#records.some(matches) ? this.takeFirstIgnoringQuota(matches) : undefined;
   }
 
   onRunEnded(record: DeliveryRecord): void {
@@ -65,7 +65,7 @@ export class ReadyDeliveries {
     const throttled = this.#fairness?.removeWaiting(matches) ?? [];
     const removed = this.#records.filter(matches);
     this.#records = this.#records.filter((record) => !matches(record));
-    for (const record of removed) this.#fairness?.onWithdrawn(record);
+    for (const record of removed) this.#fairness?.onAdmittedRecordRemoved(record);
     return [...removed, ...throttled];
   }
 

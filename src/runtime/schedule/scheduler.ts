@@ -1,6 +1,6 @@
 // The second stage of the pipeline. Decides which delivery runs next, given key order, fairness, delays and pauses.
 // Deliveries that wait for a retry hold no slot. Due retries run before new messages.
-import { OrderedBatches, type FinishedMember } from './ordered-batches.js';
+import { OrderedBatches, type FinishedGroupMember } from './ordered-batches.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { SubscriptionHealth } from '../../ports/runtime-view.js';
@@ -11,32 +11,32 @@ import type { DeliveryRecord, WaitState } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
 import type { Disposition, RunResult } from '../state/disposition.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
-import type { Slots } from '../state/slots.js';
+import type { ConcurrencySlots } from '../state/slots.js';
 import type { TopicConnections } from '../state/topic-connections.js';
 import { BlockedKeys } from './blocked-keys.js';
 import type { DeliveryPause } from './delivery-pause.js';
 import { BackpressureLimits } from './holding-limits.js';
 import { DelayedDeliveries } from './delayed-deliveries.js';
 import { KeyQueues } from './key-queues.js';
-import type { Outage } from './outage.js';
-import type { Pauses } from './pauses.js';
+import type { OutageController } from './outage.js';
+import type { SubscriptionPauses } from './pauses.js';
 import { ReadyDeliveries } from './ready-deliveries.js';
 import type { StalledDeliveries } from './stalled-deliveries.js';
-import type { StartGate } from './start-gate.js';
+import type { DeliveryStartGate } from './start-gate.js';
 import { TimeSlice } from './time-slice.js';
 
 /** How long to wait for a redelivery after the message's transaction has timed out. */
-const REDELIVERY_WAIT_MS = 30_000;
+const REDELIVERY_TIMEOUT_MS = 30_000;
 
 export interface SchedulerOptions {
   readonly plan: HandlerPlan;
   readonly registry: DeliveryRegistry;
   readonly connections: TopicConnections;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
-  readonly slots: Slots;
-  readonly pauses: Pauses;
-  readonly outage: Outage;
-  readonly gate: StartGate;
+  readonly slots: ConcurrencySlots;
+  readonly pauses: SubscriptionPauses;
+  readonly outage: OutageController;
+  readonly gate: DeliveryStartGate;
   readonly deliveryPause: DeliveryPause | undefined;
   readonly stalled: StalledDeliveries;
   readonly stalls: { updateBackpressure(hasProgressed: boolean, hasDelayed: boolean): void };
@@ -61,18 +61,18 @@ export class Scheduler {
   readonly #keyQueues: KeyQueues | undefined;
   readonly #readyDeliveries: ReadyDeliveries;
   readonly #delayedDeliveries: DelayedDeliveries;
-  readonly #dueSettlements: DeliveryRecord[] = [];
+  readonly #dueSettlementRetries: DeliveryRecord[] = [];
   readonly #timeSlice: TimeSlice;
   /** The payload bytes that a batch handler's slots hold. An oversized message counts as one full batch. */
-  #batchBytes = 0;
-  readonly #maxBatchBytes: number;
+  #inProgressBatchBytes = 0;
+  readonly #maxInProgressBatchBytes: number;
   /** Once set, unfinished settlements are left for redelivery. */
   #isClosed = false;
 
   constructor(options: SchedulerOptions) {
     const { plan, clock, logger, wake } = options;
     this.#options = options;
-    this.#maxBatchBytes = plan.concurrency * (plan.batch?.maxBytes ?? Infinity);
+    this.#maxInProgressBatchBytes = plan.concurrency * (plan.batch?.maxBytes ?? Infinity);
     this.#keyQueues =
       plan.ordering === 'none'
         ? undefined
@@ -81,41 +81,41 @@ export class Scheduler {
     this.#delayedDeliveries = new DelayedDeliveries(clock, (record) => this.#onDelayEnded(record));
     this.#timeSlice = new TimeSlice(clock, wake);
     this.limits = new BackpressureLimits({
-      delayed: this.#delayedDeliveries,
+      delayedDeliveries: this.#delayedDeliveries,
       keyQueues: this.#keyQueues,
-      ready: this.#readyDeliveries,
+      readyDeliveries: this.#readyDeliveries,
       ...options,
     });
     this.blockedKeys = new BlockedKeys(this.#keyQueues, this.#delayedDeliveries);
     this.orderedBatches =
       plan.batch && this.#keyQueues && new OrderedBatches(plan.batch, this.#keyQueues, options.connections);
-    options.outage.onTrialSucceeded((probe) => this.#delayedDeliveries.expedite(probe));
+    options.outage.setRetryProbeCallback((probe) => this.#delayedDeliveries.makeDueNow(probe));
   }
 
   /** Whether a drain has nothing left to wait for. */
   get isIdle(): boolean {
-    return this.#options.slots.inProgress === 0 && !this.#delayedDeliveries.hasSettlementRetry;
+    return this.#options.slots.inProgressCount === 0 && !this.#delayedDeliveries.hasSettlementRetry;
   }
 
   /** Whether a delivery waits only for a slot or its quota. */
-  get hasReady(): boolean {
+  get hasReadyDeliveries(): boolean {
     return this.#readyDeliveries.size + this.#readyDeliveries.throttledCount > 0;
   }
 
-  get readyTopics(): readonly string[] {
+  get readyDeliveryTopics(): readonly string[] {
     return this.#readyDeliveries.topics;
   }
 
   /** How many messages can be in progress at once. For a batch handler, this depends on their size. */
-  get slotCount(): number {
+  get concurrencyLimit(): number {
     const { outage, slots } = this.#options;
-    if (this.#batchBytes === 0) return outage.maxInFlight;
-    const fitting = Math.ceil((this.#maxBatchBytes * slots.inProgress) / this.#batchBytes);
+    if (this.#inProgressBatchBytes === 0) return outage.maxInFlight;
+    const fitting = Math.ceil((this.#maxInProgressBatchBytes * slots.inProgressCount) / this.#inProgressBatchBytes);
     return Math.min(outage.maxInFlight, fitting);
   }
 
-  get freeSlots(): number {
-    return Math.max(0, this.slotCount - this.#options.slots.occupiedCount);
+  get freeSlotCount(): number {
+    return Math.max(0, this.concurrencyLimit - this.#options.slots.occupiedCount);
   }
 
   health(): SchedulerHealth {
@@ -123,7 +123,7 @@ export class Scheduler {
     const running = Math.min(slots.occupiedCount, plan.maxInFlight);
     return {
       running,
-      pendingSettlements: slots.inProgress - running,
+      pendingSettlements: slots.inProgressCount - running,
       kept: this.#delayedDeliveries.size,
       blocked: this.blockedKeys.size,
       waitingKeys: this.#keyQueues?.waitingKeyCount ?? 0,
@@ -133,16 +133,16 @@ export class Scheduler {
   }
 
   /** Whether another message should be received. Pauses or resumes the subscription according to its limits. */
-  wantsMessage(): boolean {
+  shouldReceiveMessage(): boolean {
     const { slots, pauses, outage, deliveryPause } = this.#options;
-    const busy = this.limits.mayReadAhead(slots.settlingCount) ? slots.occupiedCount : slots.inProgress;
+    const busy = this.limits.mayReadAhead(slots.settlingWithoutSlotCount) ? slots.occupiedCount : slots.inProgressCount;
     if (busy >= outage.maxInFlight || this.#timeSlice.isExhausted) return false;
-    if (this.#batchBytes >= this.#maxBatchBytes) return false;
+    if (this.#inProgressBatchBytes >= this.#maxInProgressBatchBytes) return false;
     if (deliveryPause?.canReceive(slots.unacknowledgedCount + this.#readyDeliveries.size) === false) return false;
-    const isLimitReached = this.limits.mustPause(pauses.has('held-full'));
+    const isLimitReached = this.limits.mustPauseReceiving(pauses.has('held-full'));
     const isKeyQueueFull = this.limits.keyWithFullQueue !== undefined;
     if (!isLimitReached && !isKeyQueueFull && !pauses.isPaused) return true;
-    this.#options.stalls.updateBackpressure(false, this.limits.hasDelayed);
+    this.#options.stalls.updateBackpressure(false, this.limits.hasDelayedDeliveries);
     pauses.set('held-full', isLimitReached);
     pauses.set('lane-full', isKeyQueueFull);
     return !pauses.stopsReceiving;
@@ -154,33 +154,36 @@ export class Scheduler {
       this.#delayedDeliveries.remove(record);
       this.#requeue(record);
     } else if (this.#keyQueues?.enqueue(record) ?? true) {
-      if (this.#options.stalled.wantsTrial) this.#options.stalled.onTrialStarted();
-      this.#scheduleHead(record);
+      if (this.#options.stalled.needsTrialDelivery) this.#options.stalled.onTrialDeliveryStarted();
+      this.#scheduleKeyQueueHead(record);
     } else {
       this.orderedBatches?.onQueuedBehindHead(record);
     }
   }
 
   /** Returns the next delivery to invoke and gives it a slot. While a dependency is down, only probes and trials run. */
-  next(): DeliveryRecord | undefined {
+  startNextDelivery(): DeliveryRecord | undefined {
     const { plan, slots, outage, pauses, gate, stalled, clock } = this.#options;
     const { orderedBatches } = this;
-    outage.setOutputStalled(stalled.mustPause, stalled.wantsTrial);
-    if (this.#readyDeliveries.size === 0 && !outage.isActive && orderedBatches?.hasOpenGroup !== true) return undefined;
-    if (slots.occupiedCount >= outage.maxInFlight || pauses.stopsRuns || gate.mode === 'quiescing') return undefined;
+    outage.setPublishingStalled(stalled.mustPauseSubscription, stalled.needsTrialDelivery);
+    if (this.#readyDeliveries.size === 0 && !outage.isAnyDependencyDown && orderedBatches?.hasJoinableGroup !== true)
+      return undefined;
+    if (slots.occupiedCount >= outage.maxInFlight || pauses.stopsHandlerRuns || gate.mode === 'quiescing')
+      return undefined;
     const nowMs = clock.now();
-    if (!this.#timeSlice.allowsStart(nowMs)) return undefined;
-    const record = orderedBatches === undefined ? this.#takeReady() : this.#takeNextGroupMember(orderedBatches, nowMs);
+    if (!this.#timeSlice.allowsHandlerStart(nowMs)) return undefined;
+    const record =
+      orderedBatches === undefined ? this.#takeReadyDelivery() : this.#takeNextGroupMember(orderedBatches, nowMs);
     if (record === undefined) return undefined;
     slots.take();
-    if (plan.batch !== undefined) this.#batchBytes += Math.min(record.payloadBytes, plan.batch.maxBytes);
+    if (plan.batch !== undefined) this.#inProgressBatchBytes += Math.min(record.payloadBytes, plan.batch.maxBytes);
     record.beginRun(nowMs);
     return record;
   }
 
   /** Returns a delivery whose failed settlement is due for a retry. It needs no slot. */
-  nextSettlement(): DeliveryRecord | undefined {
-    return this.#dueSettlements.length === 0 ? undefined : this.#dueSettlements.shift();
+  takeDueSettlementRetry(): DeliveryRecord | undefined {
+    return this.#dueSettlementRetries.length === 0 ? undefined : this.#dueSettlementRetries.shift();
   }
 
   /** Call before settling. @returns the result to settle, which differs if a reported outage is the message's fault. */
@@ -193,32 +196,32 @@ export class Scheduler {
   releaseSlot(record: DeliveryRecord): void {
     const { plan, slots } = this.#options;
     slots.release();
-    if (plan.batch !== undefined) this.#batchBytes -= Math.min(record.payloadBytes, plan.batch.maxBytes);
+    if (plan.batch !== undefined) this.#inProgressBatchBytes -= Math.min(record.payloadBytes, plan.batch.maxBytes);
     this.#readyDeliveries.onRunEnded(record);
   }
 
   /** Forgets the matching deliveries that wait for a slot or a quota. Not for handlers with `ordering`. */
-  removeReady(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
+  removeReadyDeliveries(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
     const removed = this.#readyDeliveries.remove(matches);
     for (const record of removed) this.#options.registry.leaveUnacked(record);
     return removed;
   }
 
   /** Acts on the result of a settlement: the delivery is done, waits in memory, or returns to the broker. */
-  complete(record: DeliveryRecord, disposition: Disposition): void {
+  completeDelivery(record: DeliveryRecord, disposition: Disposition): void {
     const { pauses, stalls } = this.#options;
-    const group = this.orderedBatches?.finish(record, disposition);
+    const group = this.orderedBatches?.finishGroupMember(record, disposition);
     if (group === undefined) this.#applyDisposition(record, disposition);
-    else if (group.length > 0) this.#completeGroup(group);
+    else if (group.length > 0) this.#completeKeyGroup(group);
     if (pauses.isPaused)
       stalls.updateBackpressure(
         disposition.kind === 'settled' || disposition.kind === 'republished',
-        this.limits.hasDelayed,
+        this.limits.hasDelayedDeliveries,
       );
   }
 
   /** The first member that is not settled becomes the head of its key queue. Later ones wait behind it again. */
-  #completeGroup(members: readonly FinishedMember[]): void {
+  #completeKeyGroup(members: readonly FinishedGroupMember[]): void {
     const { gate, connections, registry, stalled } = this.#options;
     for (const { record, disposition } of members) if (disposition.kind === 'settled') stalled.delete(record);
     const [head = members[0], ...later] = members.filter(({ disposition }) => disposition.kind !== 'settled');
@@ -226,10 +229,10 @@ export class Scheduler {
       if (record.state === 'ended') continue;
       record.requeue();
       if (gate.isDraining) this.#leaveUnacked(record);
-      else if (connections.isConnected(record.message)) this.#keyQueues?.putBack(record);
+      else if (connections.isConnected(record.message)) this.#keyQueues?.requeueAtFront(record);
       else {
         this.#options.telemetry.dropped(record.detachSettlementObserver());
-        registry.suspend(record);
+        registry.suspendUntilRedelivery(record);
       }
     }
     if (head !== undefined) this.#applyDisposition(head.record, head.disposition);
@@ -253,10 +256,10 @@ export class Scheduler {
       case 'delayed':
         record.delayUntil(clock.now() + disposition.delayMs);
         this.#delayRecord(record, 'delayed', disposition.stalledBy);
-        if (disposition.outage !== undefined) outage.report(disposition.outage, record);
+        if (disposition.outage !== undefined) outage.reportDependencyDown(disposition.outage, record);
         return;
       case 'awaiting-redelivery':
-        record.delayUntil(clock.now() + (plan.transactional?.timeoutMs ?? 0) + REDELIVERY_WAIT_MS);
+        record.delayUntil(clock.now() + (plan.transactional?.timeoutMs ?? 0) + REDELIVERY_TIMEOUT_MS);
         return this.#delayRecord(record, 'awaiting-redelivery');
       case 'retrying-settlement':
         record.delayUntil(clock.now() + disposition.delayMs);
@@ -278,8 +281,10 @@ export class Scheduler {
       this.#advanceKeyQueue(record);
       outage.removeProbe(record);
     }
-    for (const record of this.#delayedDeliveries.take((delayed) => isOfTopic(delayed) && !delayed.survivesReconnect))
-      this.#suspend(record);
+    for (const record of this.#delayedDeliveries.takeMatching(
+      (delayed) => isOfTopic(delayed) && !delayed.survivesReconnect,
+    ))
+      this.#suspendUntilRedelivery(record);
     registry.connectionLost(topic);
     wake();
   }
@@ -289,11 +294,13 @@ export class Scheduler {
     const { plan, registry, gate, clock } = this.#options;
     gate.drain();
     const delayed =
-      plan.retry === undefined ? [] : this.#delayedDeliveries.take((record) => record.needsRetryLetter(clock.now()));
+      plan.retry === undefined
+        ? []
+        : this.#delayedDeliveries.takeMatching((record) => record.needsRetryLetter(clock.now()));
     const released = [
       ...this.#readyDeliveries.remove(() => true),
       ...(this.#keyQueues?.removeWaiting(() => true) ?? []),
-      ...this.#delayedDeliveries.take(({ pending }) => pending === undefined),
+      ...this.#delayedDeliveries.takeMatching(({ pending }) => pending === undefined),
     ];
     for (const record of released) registry.leaveUnacked(record);
     return delayed;
@@ -302,31 +309,31 @@ export class Scheduler {
   /** Leaves all waiting deliveries for redelivery. */
   close(): void {
     this.#isClosed = true;
-    for (const record of this.#delayedDeliveries.take(() => true)) this.#leaveUnacked(record);
+    for (const record of this.#delayedDeliveries.takeMatching(() => true)) this.#leaveUnacked(record);
   }
 
   #takeNextGroupMember(batches: OrderedBatches, nowMs: number): DeliveryRecord | undefined {
     // Ordered messages start from their key queues, so limiting what is received is not enough.
-    if (this.#batchBytes >= this.#maxBatchBytes) return undefined;
-    const follower = this.#options.outage.isActive ? undefined : batches.takeNextGroupMember(nowMs);
+    if (this.#inProgressBatchBytes >= this.#maxInProgressBatchBytes) return undefined;
+    const follower = this.#options.outage.isAnyDependencyDown ? undefined : batches.takeNextGroupMember(nowMs);
     if (follower !== undefined) return follower;
-    const head = this.#takeReady();
+    const head = this.#takeReadyDelivery();
     if (head !== undefined) batches.onHeadStarted(head);
     return head;
   }
 
-  #takeReady(): DeliveryRecord | undefined {
+  #takeReadyDelivery(): DeliveryRecord | undefined {
     const { outage } = this.#options;
-    if (!outage.isActive) return this.#readyDeliveries.take();
-    const probe = this.#readyDeliveries.takeFirst((record) => outage.isProbe(record));
-    if (probe !== undefined || !outage.wantsTrial) return probe;
-    const trial = this.#readyDeliveries.takeAdmitted((record) => outage.isTrialCandidate(record));
-    if (trial !== undefined) outage.beginTrial(trial);
+    if (!outage.isAnyDependencyDown) return this.#readyDeliveries.take();
+    const probe = this.#readyDeliveries.takeFirstIgnoringQuota((record) => outage.isProbeOrTrialDelivery(record));
+    if (probe !== undefined || !outage.needsTrialDelivery) return probe;
+    const trial = this.#readyDeliveries.takeFirstWithinQuota((record) => outage.isTrialCandidate(record));
+    if (trial !== undefined) outage.beginTrialDelivery(trial);
     return trial;
   }
 
   /** The record is first in its key queue. Run it, or resume a delay that began before a disconnect. */
-  #scheduleHead(record: DeliveryRecord): void {
+  #scheduleKeyQueueHead(record: DeliveryRecord): void {
     // After a reconnect the broker does not know that the key is blocked.
     if (record.blockedBy !== undefined) this.#nackInOrder(record);
     if (record.pending !== undefined) this.#delayRecord(record, 'retrying-settlement');
@@ -337,7 +344,7 @@ export class Scheduler {
   #advanceKeyQueue(record: DeliveryRecord): void {
     this.#options.stalled.delete(record);
     const next = this.#keyQueues?.removeHead(record);
-    if (next !== undefined) this.#scheduleHead(next);
+    if (next !== undefined) this.#scheduleKeyQueueHead(next);
   }
 
   #nackLater(record: DeliveryRecord): void {
@@ -354,10 +361,10 @@ export class Scheduler {
   #nackInOrder(record: DeliveryRecord): boolean {
     const { orderedNegativeAcks, registry } = this.#options;
     if (orderedNegativeAcks?.canNack(record.message) !== true) return false;
-    const behind = this.#keyQueues?.takeBehind(record) ?? [];
+    const behind = this.#keyQueues?.takeQueuedBehind(record) ?? [];
     for (const waiting of behind) registry.leaveUnacked(waiting);
     const returned = behind.map(({ message }) => message);
-    orderedNegativeAcks.reportFailure(record.message, returned);
+    orderedNegativeAcks.nackWithQueuedMessages(record.message, returned);
     return true;
   }
 
@@ -370,7 +377,8 @@ export class Scheduler {
     const { connections, stalled, registry, gate } = this.#options;
     record.enterWait(state);
     if (this.#isClosed || (gate.isDraining && state !== 'retrying-settlement')) return this.#leaveUnacked(record);
-    if (!record.survivesReconnect && !connections.isConnected(record.message)) return this.#suspend(record);
+    if (!record.survivesReconnect && !connections.isConnected(record.message))
+      return this.#suspendUntilRedelivery(record);
     this.#delayedDeliveries.add(record);
     this.#keyQueues?.markHeadDelayed(record);
     if (stalledBy === undefined) stalled.delete(record);
@@ -381,7 +389,7 @@ export class Scheduler {
   #onDelayEnded(record: DeliveryRecord): void {
     const { registry, clock, wake } = this.#options;
     if (record.state === 'awaiting-redelivery') registry.scheduleNack(record, clock.now());
-    if (record.state === 'retrying-settlement') this.#dueSettlements.push(record);
+    if (record.state === 'retrying-settlement') this.#dueSettlementRetries.push(record);
     else if (record.state === 'ended') this.#advanceKeyQueue(record);
     else this.#requeue(record);
     wake();
@@ -401,10 +409,10 @@ export class Scheduler {
   }
 
   /** After a disconnect another consumer may own the message. Wait for its redelivery. */
-  #suspend(record: DeliveryRecord): void {
+  #suspendUntilRedelivery(record: DeliveryRecord): void {
     const { telemetry, registry, outage } = this.#options;
     telemetry.dropped(record.detachSettlementObserver());
-    registry.suspend(record);
+    registry.suspendUntilRedelivery(record);
     outage.removeProbe(record);
     this.#advanceKeyQueue(record);
   }

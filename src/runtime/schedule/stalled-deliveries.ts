@@ -9,7 +9,7 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import { TopicStalls, type StallCause } from '../base/topic-stalls.js';
 
 /** Slow, because each trial during a real outage leaves one more result waiting in memory. */
-const TRIAL_INTERVAL_MS = 1_000;
+const TRIAL_DELIVERY_INTERVAL_MS = 1_000;
 
 export interface StalledDeliveriesOptions {
   readonly plan: HandlerPlan;
@@ -21,7 +21,7 @@ export interface StalledDeliveriesOptions {
 /** A topic that the broker rejects, and the deliveries that wait for it. */
 interface RejectedTopic {
   readonly name: string;
-  readonly sinceMs: number;
+  readonly rejectedSinceMs: number;
   readonly waitingRecords: Set<DeliveryRecord>;
 }
 
@@ -29,14 +29,14 @@ export class StalledDeliveries {
   readonly #options: StalledDeliveriesOptions;
   readonly #stalls: TopicStalls<DeliveryRecord>;
   /** The deliveries that count towards the pause. */
-  readonly #countedTowardsPause: Set<DeliveryRecord> = new Set();
-  readonly #rejectedTopics: Map<string, RejectedTopic> = new Map();
+  readonly #recordsCountedTowardsPause: Set<DeliveryRecord> = new Set();
+  readonly #rejectedTopicByName: Map<string, RejectedTopic> = new Map();
   readonly #rejectedTopicByRecord: Map<DeliveryRecord, RejectedTopic> = new Map();
   /** The rejected topics that every message may need. */
-  readonly #requiredTopics: Set<RejectedTopic> = new Set();
-  #lastPublished: PendingSettlement['publishes'];
-  #trialTimer: Timer | undefined;
-  #isTrialDue = false;
+  readonly #rejectedTopicsNeededByAll: Set<RejectedTopic> = new Set();
+  #lastSuccessfulPublishes: PendingSettlement['publishes'];
+  #trialDeliveryTimer: Timer | undefined;
+  #isTrialDeliveryDue = false;
 
   constructor(options: StalledDeliveriesOptions) {
     const { plan, reporter } = options;
@@ -45,65 +45,65 @@ export class StalledDeliveries {
   }
 
   /** Whether as many deliveries wait for an outage to end as the handler may run at once. */
-  get mustPause(): boolean {
-    return this.#countedTowardsPause.size >= this.#options.plan.maxInFlight;
+  get mustPauseSubscription(): boolean {
+    return this.#recordsCountedTowardsPause.size >= this.#options.plan.maxInFlight;
   }
 
   /** Whether one new message may run despite the pause. */
-  get wantsTrial(): boolean {
-    return this.#isTrialDue;
+  get needsTrialDelivery(): boolean {
+    return this.#isTrialDeliveryDue;
   }
 
-  onTrialStarted(): void {
-    this.#isTrialDue = false;
-    this.#scheduleTrial();
+  onTrialDeliveryStarted(): void {
+    this.#isTrialDeliveryDue = false;
+    this.#scheduleTrialDelivery();
   }
 
   set(record: DeliveryRecord, cause: StallCause): void {
-    this.#stalls.set(record, cause);
-    const rejected = hasOutput(record) ? this.#rejectedTopicOf(cause) : undefined;
+    this.#stalls.addWaiter(record, cause);
+    const rejected = hasOutgoingMessages(record) ? this.#rejectedTopicOf(cause) : undefined;
     this.#setRejectedTopic(record, rejected);
-    if (rejected === undefined ? hasOutput(record) : this.#requiredTopics.has(rejected))
-      this.#countedTowardsPause.add(record);
-    else this.#countedTowardsPause.delete(record);
-    this.#scheduleTrial();
+    if (rejected === undefined ? hasOutgoingMessages(record) : this.#rejectedTopicsNeededByAll.has(rejected))
+      this.#recordsCountedTowardsPause.add(record);
+    else this.#recordsCountedTowardsPause.delete(record);
+    this.#scheduleTrialDelivery();
   }
 
   delete(record: DeliveryRecord): void {
     if (this.#stalls.isEmpty) return;
-    this.#stalls.delete(record);
-    this.#countedTowardsPause.delete(record);
+    this.#stalls.removeWaiter(record);
+    this.#recordsCountedTowardsPause.delete(record);
     this.#setRejectedTopic(record, undefined);
-    this.#scheduleTrial();
+    this.#scheduleTrialDelivery();
   }
 
   /** Call when a delivery is acknowledged. A success shows that the topics rejected before it began are not needed. */
   acknowledged({ outcome, publishes, startedMs }: PendingSettlement): void {
     if (outcome.kind !== 'success') return;
-    this.#lastPublished = publishes ?? this.#lastPublished;
-    if (this.#requiredTopics.size === 0) return;
-    for (const rejected of this.#requiredTopics) {
-      if (startedMs <= rejected.sinceMs && !this.#lastPublishSkippedTopic(rejected.name)) continue;
-      this.#requiredTopics.delete(rejected);
-      for (const record of rejected.waitingRecords) this.#countedTowardsPause.delete(record);
+    this.#lastSuccessfulPublishes = publishes ?? this.#lastSuccessfulPublishes;
+    if (this.#rejectedTopicsNeededByAll.size === 0) return;
+    for (const rejected of this.#rejectedTopicsNeededByAll) {
+      if (startedMs <= rejected.rejectedSinceMs && !this.#lastSucceededWithoutTopic(rejected.name)) continue;
+      this.#rejectedTopicsNeededByAll.delete(rejected);
+      for (const record of rejected.waitingRecords) this.#recordsCountedTowardsPause.delete(record);
     }
-    this.#scheduleTrial();
+    this.#scheduleTrialDelivery();
   }
 
   #rejectedTopicOf({ topic: name, error }: StallCause): RejectedTopic | undefined {
     const { plan, clock } = this.#options;
     // With one slot, outgoing messages must be stored in input order.
     if (name === undefined || plan.concurrency === 1 || !isPermanentError(error)) return undefined;
-    const known = this.#rejectedTopics.get(name);
+    const known = this.#rejectedTopicByName.get(name);
     if (known !== undefined) return known;
-    const rejected: RejectedTopic = { name, sinceMs: clock.now(), waitingRecords: new Set() };
-    this.#rejectedTopics.set(name, rejected);
-    if (!this.#lastPublishSkippedTopic(name)) this.#requiredTopics.add(rejected);
+    const rejected: RejectedTopic = { name, rejectedSinceMs: clock.now(), waitingRecords: new Set() };
+    this.#rejectedTopicByName.set(name, rejected);
+    if (!this.#lastSucceededWithoutTopic(name)) this.#rejectedTopicsNeededByAll.add(rejected);
     return rejected;
   }
 
-  #lastPublishSkippedTopic(name: string): boolean {
-    return this.#lastPublished?.every(({ topic }) => topic !== name) === true;
+  #lastSucceededWithoutTopic(name: string): boolean {
+    return this.#lastSuccessfulPublishes?.every(({ topic }) => topic !== name) === true;
   }
 
   /** Forget a rejected topic once no delivery waits for it. */
@@ -115,20 +115,20 @@ export class StalledDeliveries {
     rejected?.waitingRecords.add(record);
     earlier?.waitingRecords.delete(record);
     if (earlier?.waitingRecords.size !== 0) return;
-    this.#rejectedTopics.delete(earlier.name);
-    this.#requiredTopics.delete(earlier);
+    this.#rejectedTopicByName.delete(earlier.name);
+    this.#rejectedTopicsNeededByAll.delete(earlier);
   }
 
-  #scheduleTrial(): void {
+  #scheduleTrialDelivery(): void {
     const { clock, wake } = this.#options;
-    if (!this.mustPause || this.#requiredTopics.size === 0) {
-      this.#trialTimer?.cancel();
-      this.#trialTimer = undefined;
-      this.#isTrialDue = false;
-    } else if (!this.#isTrialDue) {
-      this.#trialTimer ??= clock.setTimer(TRIAL_INTERVAL_MS, () => {
-        this.#trialTimer = undefined;
-        this.#isTrialDue = true;
+    if (!this.mustPauseSubscription || this.#rejectedTopicsNeededByAll.size === 0) {
+      this.#trialDeliveryTimer?.cancel();
+      this.#trialDeliveryTimer = undefined;
+      this.#isTrialDeliveryDue = false;
+    } else if (!this.#isTrialDeliveryDue) {
+      this.#trialDeliveryTimer ??= clock.setTimer(TRIAL_DELIVERY_INTERVAL_MS, () => {
+        this.#trialDeliveryTimer = undefined;
+        this.#isTrialDeliveryDue = true;
         wake();
       });
     }
@@ -136,6 +136,6 @@ export class StalledDeliveries {
 }
 
 /** A failing dead letter topic does not stop good messages. Without a settlement, the handler's own publish failed. */
-function hasOutput({ pending }: DeliveryRecord): boolean {
+function hasOutgoingMessages({ pending }: DeliveryRecord): boolean {
   return pending === undefined || (pending.settlement.kind === 'acknowledge' && pending.settlement.messages.length > 0);
 }

@@ -1,8 +1,8 @@
 // Decides whether deliveries may start. A delivery asks again after it has waited for its batch or for the attempt store.
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { TopicConnections } from '../state/topic-connections.js';
-import type { Outage } from './outage.js';
-import type { Pauses } from './pauses.js';
+import type { OutageController } from './outage.js';
+import type { SubscriptionPauses } from './pauses.js';
 
 /**
  * - `quiescing`: no run starts until the current ones have ended, so that prefetched messages can go back to the broker.
@@ -10,13 +10,13 @@ import type { Pauses } from './pauses.js';
  */
 type GateMode = 'open' | 'quiescing' | 'draining' | 'running-leftovers';
 
-export class StartGate {
-  readonly #pauses: Pauses;
-  readonly #outage: Outage;
+export class DeliveryStartGate {
+  readonly #pauses: SubscriptionPauses;
+  readonly #outage: OutageController;
   readonly #connections: TopicConnections;
   #mode: GateMode = 'open';
 
-  constructor(pauses: Pauses, outage: Outage, connections: TopicConnections) {
+  constructor(pauses: SubscriptionPauses, outage: OutageController, connections: TopicConnections) {
     this.#pauses = pauses;
     this.#outage = outage;
     this.#connections = connections;
@@ -32,7 +32,7 @@ export class StartGate {
 
   /** Whether messages that are already received must wait, apart from probes and trials. */
   get stopsNewRuns(): boolean {
-    return this.#mode !== 'open' || this.#pauses.stopsRuns || this.#outage.isActive;
+    return this.#mode !== 'open' || this.#pauses.stopsHandlerRuns || this.#outage.isAnyDependencyDown;
   }
 
   setQuiescing(on: boolean): void {
@@ -43,7 +43,7 @@ export class StartGate {
     this.#mode = 'draining';
   }
 
-  allowUnreturnableRuns(): void {
+  allowPrefetchedRunsInDrain(): void {
     this.#mode = 'running-leftovers';
   }
 
@@ -53,7 +53,7 @@ export class StartGate {
 
   /** Unlike `mayStart`, this allows partial batches to start during shutdown. */
   mayJoinBatch(record: DeliveryRecord): boolean {
-    const waitsForProbe = this.#outage.isActive && !this.#outage.isProbe(record);
-    return !this.#pauses.stopsRuns && !waitsForProbe && this.#connections.isConnected(record.message);
+    const waitsForProbe = this.#outage.isAnyDependencyDown && !this.#outage.isProbeOrTrialDelivery(record);
+    return !this.#pauses.stopsHandlerRuns && !waitsForProbe && this.#connections.isConnected(record.message);
   }
 }

@@ -2,17 +2,17 @@
 // otherwise delay timers, keep-alives and their own acknowledgements until the receiver queue is empty.
 import type { Clock } from '../../ports/clock.js';
 
-const SLICE_MS = 5;
+const MAX_TIME_SLICE_MS = 5;
 
 export class TimeSlice {
   readonly #clock: Clock;
-  readonly #wake: () => void;
+  readonly #wakeConsumerLoop: () => void;
   #startedMs: number;
   #state: 'idle' | 'running' | 'over' = 'idle';
 
-  constructor(clock: Clock, wake: () => void) {
+  constructor(clock: Clock, wakeConsumerLoop: () => void) {
     this.#clock = clock;
-    this.#wake = wake;
+    this.#wakeConsumerLoop = wakeConsumerLoop;
     this.#startedMs = clock.now();
   }
 
@@ -21,9 +21,9 @@ export class TimeSlice {
   }
 
   /** Whether another handler may start. If not, `wake` is called in the next turn. */
-  allowsStart(nowMs: number): boolean {
+  allowsHandlerStart(nowMs: number): boolean {
     if (this.#state === 'idle' && nowMs !== this.#startedMs) this.#start(nowMs);
-    else if (nowMs - this.#startedMs >= SLICE_MS) this.#state = 'over';
+    else if (nowMs - this.#startedMs >= MAX_TIME_SLICE_MS) this.#state = 'over';
     return !this.isExhausted;
   }
 
@@ -33,7 +33,7 @@ export class TimeSlice {
     this.#clock.nextTurn(() => {
       const wasOver = this.isExhausted;
       this.#state = 'idle';
-      if (wasOver) this.#wake();
+      if (wasOver) this.#wakeConsumerLoop();
     });
   }
 }

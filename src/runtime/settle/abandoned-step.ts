@@ -1,7 +1,7 @@
 // Tells a workflow that the request of its remote step was dead-lettered or skipped, so that the step fails.
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import { truncateText, type Failure } from '../../core/outcome/failure-report.js';
+import { truncateErrorText, type Failure } from '../../core/outcome/failure-report.js';
 import { redactedReason } from '../../core/outcome/redacted-error.js';
 import { readStepRequest } from '../../core/records/step-request.js';
 import type { EncodingContext } from '../base/payload-encoder.js';
@@ -10,10 +10,10 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 
 /** The handlers that have replied to a remote step since they started. */
-export const replyingHandlers: WeakSet<HandlerPlan> = new WeakSet();
+export const handlersThatRepliedToSteps: WeakSet<HandlerPlan> = new WeakSet();
 
 /** Returns undefined if no workflow sent the message, or if the handler's `publishes` shows that it never replies. */
-export function abandonedStepReply(
+export function buildStepFailureReply(
   { message: { properties }, originTopic }: DeliveryRecord,
   failure: Failure,
   plan: HandlerPlan,
@@ -29,13 +29,18 @@ export function abandonedStepReply(
   if (!mayReply(plan)) return undefined;
   const source = withoutPartition(originTopic);
   // Another subscription, possibly in another process, may be the one that replies.
-  const mayBeObserver = plan.publishes === undefined && !replyingHandlers.has(plan);
+  const mayBeObserver = plan.publishes === undefined && !handlersThatRepliedToSteps.has(plan);
   const isOnlyLocalHandler =
     publishers.audience?.extensionConsumes?.(request.replyTopic) === true &&
     !(plan.peers ?? []).some((peer) => peer.name !== plan.name && subscribesTo(peer.spec, source) && mayReply(peer));
-  const text = `handler "${plan.name}" abandoned the request: ${truncateText(redactedReason(failure, plan.redact))}`;
+  const text = `handler "${plan.name}" abandoned the request: ${truncateErrorText(redactedReason(failure, plan.redact))}`;
   const isDelayed = mayBeObserver && !isOnlyLocalHandler;
   const codec = publishers.audience?.workflowCodec;
-  const message = request.failureReply(text, { mayBeObserver, isDelayed, nowMs, codec });
+  const message = request.createFailureReply(text, {
+    mayHaveOtherExecutor: mayBeObserver,
+    shouldDelayReply: isDelayed,
+    nowMs,
+    codec,
+  });
   return { kind: 'message', topic: request.replyTopic, message, receipt: undefined };
 }

@@ -24,7 +24,7 @@ export class AckGroups {
   readonly #subscription: Subscription;
   readonly #calls: TimedCalls;
   readonly #clock: Clock;
-  #byTopic: Map<string, AckGroup> = new Map();
+  #pendingGroupByTopic: Map<string, AckGroup> = new Map();
   #isDraining = false;
 
   constructor(subscription: Subscription, calls: TimedCalls, clock: Clock) {
@@ -35,7 +35,7 @@ export class AckGroups {
 
   /** Resolves when the broker has answered or the call has failed. Never rejects. */
   add(id: MessageId): Promise<AckReceipt> {
-    const group = this.#byTopic.get(id.topic) ?? this.#createGroup(id.topic);
+    const group = this.#pendingGroupByTopic.get(id.topic) ?? this.#createGroup(id.topic);
     group.ids.push(id);
     if (this.#isDraining) this.#flush();
     return group.receipt;
@@ -48,8 +48,8 @@ export class AckGroups {
   }
 
   #flush(): void {
-    const groups = this.#byTopic;
-    this.#byTopic = new Map();
+    const groups = this.#pendingGroupByTopic;
+    this.#pendingGroupByTopic = new Map();
     for (const group of groups.values()) void this.#send(group);
   }
 
@@ -64,11 +64,11 @@ export class AckGroups {
   }
 
   #createGroup(topic: string): AckGroup {
-    if (this.#byTopic.size === 0) afterMicrotasks(() => this.#flush());
+    if (this.#pendingGroupByTopic.size === 0) afterMicrotasks(() => this.#flush());
     let resolve!: AckGroup['resolve'];
     const receipt = new Promise<AckReceipt>((resolveReceipt) => (resolve = resolveReceipt));
     const group: AckGroup = { ids: [], receipt, resolve };
-    this.#byTopic.set(topic, group);
+    this.#pendingGroupByTopic.set(topic, group);
     return group;
   }
 }

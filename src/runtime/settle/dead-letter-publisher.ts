@@ -1,6 +1,6 @@
 // Publishes dead letters. The Settler acknowledges the original only after the receipt. A failure is logged and the
 // original stays unacknowledged, unless `onDeadLetterRefused` decides otherwise.
-import { deadLetterMessage } from '../../core/outcome/dead-letter.js';
+import { buildDeadLetterMessage } from '../../core/outcome/dead-letter.js';
 import { isClosedError, toError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { DeadLetterSettlement, PermanentFailure } from '../../core/outcome/settlement.js';
@@ -14,8 +14,8 @@ import type { TimedCalls } from '../base/port-calls.js';
 import { isPermanent, type PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
-import { abandonedStepReply } from './abandoned-step.js';
-import { LetterSender } from './letter-sender.js';
+import { buildStepFailureReply } from './abandoned-step.js';
+import { DeadOrRetryLetterSender } from './letter-sender.js';
 
 export interface DeadLetterPublisherOptions {
   readonly plan: HandlerPlan;
@@ -31,27 +31,27 @@ export interface DeadLetterPublisherOptions {
 
 export class DeadLetterPublisher {
   readonly #options: DeadLetterPublisherOptions;
-  readonly #sender: LetterSender;
-  #failureReason: string | undefined;
+  readonly #sender: DeadOrRetryLetterSender;
+  #lastPublishFailureReason: string | undefined;
 
   constructor(options: DeadLetterPublisherOptions) {
     this.#options = options;
-    this.#sender = new LetterSender(options.publishers);
+    this.#sender = new DeadOrRetryLetterSender(options.publishers);
   }
 
   /** The reason, if the last dead letter could not be published. */
   get degradedReason(): string | undefined {
-    return this.#failureReason;
+    return this.#lastPublishFailureReason;
   }
 
   /** Fails the remote workflow step that sent an abandoned message, if any. Returns a failure that is worth a retry. */
-  async failRemoteStep(
+  async publishWorkflowStepFailure(
     record: DeliveryRecord,
     settlement: DeadLetterSettlement | PermanentFailure,
     { observer }: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
     const { plan, publishers, logger, clock } = this.#options;
-    const reply = abandonedStepReply(record, settlement.failure, plan, { publishers, nowMs: clock.now() });
+    const reply = buildStepFailureReply(record, settlement.failure, plan, { publishers, nowMs: clock.now() });
     const failure = reply && (await publishers.publishAll([reply], observer));
     if (failure === undefined || failure.kind === 'transient') return failure;
     // The reply address comes from the message, so it may never become valid.
@@ -73,14 +73,14 @@ export class DeadLetterPublisher {
     const [letter] = pending.publishes;
     if (letter === undefined || letter.receipt !== undefined) return undefined;
     const failure = await this.#sender.send(letter, record, pending.observer);
-    this.#failureReason =
+    this.#lastPublishFailureReason =
       failure === undefined ? undefined : `dead letters cannot be published to ${topic}: ${failure.error.message}`;
     if (failure === undefined) return undefined;
     if (!isClosedError(failure.error)) this.#logFailure(record, settlement, pending, topic, failure);
     if (failure.kind === 'transient') return failure;
     const unresolved = await this.#applyRejectionPolicy(record, settlement, pending, failure);
     // `onDeadLetterRefused` resolved the failure.
-    if (unresolved === undefined) this.#failureReason = undefined;
+    if (unresolved === undefined) this.#lastPublishFailureReason = undefined;
     return unresolved;
   }
 
@@ -96,7 +96,7 @@ export class DeadLetterPublisher {
     const { topic, message } = letter;
     const { plan, logger, calls, fullName } = this.#options;
     const { originId } = record;
-    const fields = this.#logFields(record, pending, topic);
+    const fields = this.#buildLogFields(record, pending, topic);
     const rule = plan.onDeadLetterRefused;
     const decide = typeof rule === 'function' ? rule : () => rule;
     try {
@@ -145,7 +145,7 @@ export class DeadLetterPublisher {
     failure: PublishFailure,
   ): void {
     const tries = pending.failures + 1;
-    const fields = { ...this.#logFields(record, pending, topic), cause, tries, forGood: isPermanent(failure) };
+    const fields = { ...this.#buildLogFields(record, pending, topic), cause, tries, forGood: isPermanent(failure) };
     const level = failure.kind === 'transient' ? 'warn' : 'error';
     this.#options.logger[level]('dead letter not published; keeping the message and retrying', {
       ...fields,
@@ -153,7 +153,7 @@ export class DeadLetterPublisher {
     });
   }
 
-  #logFields(record: DeliveryRecord, { observer }: PendingSettlement, deadLetterTopic: string): LogFields {
+  #buildLogFields(record: DeliveryRecord, { observer }: PendingSettlement, deadLetterTopic: string): LogFields {
     const { plan, telemetry } = this.#options;
     return { ...record.lineFields(plan.name), ...telemetry.logFields(observer), deadLetterTopic };
   }
@@ -161,7 +161,7 @@ export class DeadLetterPublisher {
   #buildDeadLetter(record: DeliveryRecord, { cause, failure }: DeadLetterSettlement): EncodedMessage {
     const { plan, clock, environment, maxMessageBytes } = this.#options;
     const now = clock.now();
-    return deadLetterMessage(record.message, {
+    return buildDeadLetterMessage(record.message, {
       originTopic: record.originTopic,
       originId: record.originId,
       cause,

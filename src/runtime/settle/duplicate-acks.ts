@@ -12,7 +12,7 @@ import type { SettlementReporter } from './settlement-reporter.js';
 /** The same backoff as for other settlement retries. */
 const RETRY_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
 
-export interface DuplicateAcksOptions {
+export interface DuplicateAcknowledgerOptions {
   readonly subscription: Subscription;
   readonly registry: Pick<DeliveryRegistry, 'isUnsettled'>;
   readonly calls: TimedCalls;
@@ -21,25 +21,25 @@ export interface DuplicateAcksOptions {
   readonly random: () => number;
 }
 
-export class DuplicateAcks {
-  readonly #options: DuplicateAcksOptions;
+export class DuplicateAcknowledger {
+  readonly #options: DuplicateAcknowledgerOptions;
   /** The retry timer of each message's latest duplicate. */
-  readonly #retryTimers = new Map<string, Timer>();
-  #closed = false;
+  readonly #retryTimerByMessageId = new Map<string, Timer>();
+  #isClosed = false;
 
-  constructor(options: DuplicateAcksOptions) {
+  constructor(options: DuplicateAcknowledgerOptions) {
     this.#options = options;
   }
 
   add(id: MessageId): void {
-    this.#retryTimers.get(keyOf(id))?.cancel();
+    this.#retryTimerByMessageId.get(messageIdKey(id))?.cancel();
     void this.#acknowledge(id, 0);
   }
 
   close(): void {
-    this.#closed = true;
-    for (const timer of this.#retryTimers.values()) timer.cancel();
-    this.#retryTimers.clear();
+    this.#isClosed = true;
+    for (const timer of this.#retryTimerByMessageId.values()) timer.cancel();
+    this.#retryTimerByMessageId.clear();
   }
 
   async #acknowledge(id: MessageId, failures: number): Promise<void> {
@@ -47,22 +47,22 @@ export class DuplicateAcks {
     try {
       await calls.run('acknowledging a duplicate', () => subscription.acknowledge([id]));
     } catch (error) {
-      reporter.reportCallFailure('acknowledging a duplicate', id, toError(error), undefined);
-      if (!this.#closed && !isClosedError(error)) this.#scheduleRetry(id, failures);
+      reporter.logBrokerCallFailure('acknowledging a duplicate', id, toError(error), undefined);
+      if (!this.#isClosed && !isClosedError(error)) this.#scheduleRetry(id, failures);
     }
   }
 
   #scheduleRetry(id: MessageId, failures: number): void {
     const { clock, random, registry } = this.#options;
     const timer = clock.setTimer(RETRY_BACKOFF(failures, random), () => {
-      this.#retryTimers.delete(keyOf(id));
+      this.#retryTimerByMessageId.delete(messageIdKey(id));
       // After a seek the message may be running again, and may fail.
       if (!registry.isUnsettled(id)) void this.#acknowledge(id, failures + 1);
     });
-    this.#retryTimers.set(keyOf(id), timer);
+    this.#retryTimerByMessageId.set(messageIdKey(id), timer);
   }
 }
 
-function keyOf(id: MessageId): string {
+function messageIdKey(id: MessageId): string {
   return `${id.topic} ${formatMessageId(id)}`;
 }

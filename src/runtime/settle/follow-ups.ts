@@ -3,24 +3,24 @@
 import { PulseworkError, catchIfPromise, isPermanentError, toError } from '../../core/base/errors.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
-import { PreparedMessage } from '../../core/records/recorded-outcome.js';
+import { PreEncodedMessage } from '../../core/records/recorded-outcome.js';
 import { fullTopicName, localName } from '../../core/message/topic-name.js';
 import type { Clock } from '../../ports/clock.js';
 import type { RunObserver } from '../../ports/telemetry.js';
 import type { Transaction } from '../../ports/transaction.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import { encodeMessageNow, type Provenance } from '../base/message-encoder.js';
+import { encodeMessageSyncIfPossible, type MessageCorrelationIds } from '../base/message-encoder.js';
 import type { PendingPublish, PendingSettlement } from '../state/pending-settlement.js';
 import type { TimedCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
-import { replyingHandlers } from './abandoned-step.js';
+import { handlersThatRepliedToSteps } from './abandoned-step.js';
 
 export class OutgoingMessagePublisher {
   readonly #plan: HandlerPlan;
   readonly #publishers: Publishers;
-  readonly #fullName: (name: string) => string;
+  readonly #toFullTopicName: (name: string) => string;
   readonly #clock: Clock;
   readonly #calls: TimedCalls;
 
@@ -35,7 +35,7 @@ export class OutgoingMessagePublisher {
   ) {
     this.#plan = plan;
     this.#publishers = parts.publishers;
-    this.#fullName = parts.fullName;
+    this.#toFullTopicName = parts.fullName;
     this.#clock = parts.clock;
     this.#calls = parts.calls;
   }
@@ -60,7 +60,7 @@ export class OutgoingMessagePublisher {
       return false;
     return settlement.messages.some(
       ({ topic, replyTo }) =>
-        replyTo !== undefined && fullTopicName(replyTo) === missing && this.#fullName(topic.name) !== missing,
+        replyTo !== undefined && fullTopicName(replyTo) === missing && this.#toFullTopicName(topic.name) !== missing,
     );
   }
 
@@ -76,27 +76,31 @@ export class OutgoingMessagePublisher {
       for (const message of messages) encoded.push(this.#encodeOne(record, message, encoded.length, pending.observer));
     } catch (error) {
       for (const earlier of encoded) catchIfPromise(earlier);
-      return encodingFailure(error);
+      return toEncodingFailure(error);
     }
-    if (encoded.some((publish) => publish instanceof Promise)) return this.#awaitSchemas(encoded, pending);
+    if (encoded.some((publish) => publish instanceof Promise)) return this.#awaitAsyncEncoding(encoded, pending);
     pending.publishes = encoded as PendingPublish[];
     return undefined;
   }
 
   /** Encodes one message. @throws PulseworkError PUBLISH_REFUSED if it is invalid. */
-  async prepare(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): Promise<PreparedMessage> {
-    if (outgoing instanceof PreparedMessage) return outgoing;
+  async encodeAsPreparedMessage(
+    record: DeliveryRecord,
+    outgoing: OutgoingMessage,
+    index: number,
+  ): Promise<PreEncodedMessage> {
+    if (outgoing instanceof PreEncodedMessage) return outgoing;
     const { topic, message } = await this.#encodeOne(record, outgoing, index, undefined);
-    return new PreparedMessage(topic, message);
+    return new PreEncodedMessage(topic, message);
   }
 
   /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */
-  provenanceOf(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): Provenance {
-    this.#topicOf(outgoing);
-    return this.#provenanceOf(record, index);
+  provenanceOf(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): MessageCorrelationIds {
+    this.#resolveAllowedTopic(outgoing);
+    return this.#buildProvenance(record, index);
   }
 
-  #provenanceOf({ originId, message: { properties } }: DeliveryRecord, index: number): Provenance {
+  #buildProvenance({ originId, message: { properties } }: DeliveryRecord, index: number): MessageCorrelationIds {
     return {
       messageId: `${originId}/${this.#plan.name}/${index}`,
       correlationId: properties['pulsework-correlation-id'] ?? originId,
@@ -112,15 +116,15 @@ export class OutgoingMessagePublisher {
     run: RunObserver | undefined,
   ): PendingPublish | Promise<PendingPublish> {
     // A recorded message is sent unchanged, with its original id.
-    if (outgoing instanceof PreparedMessage) return pendingPublish(outgoing.topic.name, outgoing.message, run);
-    const topic = this.#topicOf(outgoing);
-    const provenance = this.#provenanceOf(record, index);
-    const encoded = encodeMessageNow(outgoing, this.#clock, provenance, this.#publishers.audience);
-    if (encoded instanceof Promise) return encoded.then((message) => pendingPublish(topic, message, run));
-    return pendingPublish(topic, encoded, run);
+    if (outgoing instanceof PreEncodedMessage) return createPendingPublish(outgoing.topic.name, outgoing.message, run);
+    const topic = this.#resolveAllowedTopic(outgoing);
+    const provenance = this.#buildProvenance(record, index);
+    const encoded = encodeMessageSyncIfPossible(outgoing, this.#clock, provenance, this.#publishers.audience);
+    if (encoded instanceof Promise) return encoded.then((message) => createPendingPublish(topic, message, run));
+    return createPendingPublish(topic, encoded, run);
   }
 
-  async #awaitSchemas(
+  async #awaitAsyncEncoding(
     encoded: readonly (PendingPublish | Promise<PendingPublish>)[],
     pending: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
@@ -131,15 +135,15 @@ export class OutgoingMessagePublisher {
       pending.publishes = await this.#calls.run('encoding outgoing messages', () => all, 'a codec or a schema');
       return undefined;
     } catch (error) {
-      return encodingFailure(error);
+      return toEncodingFailure(error);
     }
   }
 
   /** @throws PulseworkError PUBLISH_REFUSED */
-  #topicOf(outgoing: OutgoingMessage): string {
+  #resolveAllowedTopic(outgoing: OutgoingMessage): string {
     const { topic, replyTo } = outgoing;
-    if (replyTo !== undefined) replyingHandlers.add(this.#plan);
-    const declared = this.#fullName(topic.name);
+    if (replyTo !== undefined) handlersThatRepliedToSteps.add(this.#plan);
+    const declared = this.#toFullTopicName(topic.name);
     const to = replyTo === undefined ? declared : fullTopicName(replyTo);
     const { publishes, name } = this.#plan;
     const isListed = publishes === undefined || publishes.has(to);
@@ -150,11 +154,11 @@ export class OutgoingMessagePublisher {
   }
 }
 
-function pendingPublish(topic: string, message: EncodedMessage, run: RunObserver | undefined): PendingPublish {
+function createPendingPublish(topic: string, message: EncodedMessage, run: RunObserver | undefined): PendingPublish {
   return { kind: 'message', topic, message, run, receipt: undefined };
 }
 
 /** A schema that throws or never ends is a fault of the program, not of the message. */
-function encodingFailure(error: unknown): PublishFailure {
+function toEncodingFailure(error: unknown): PublishFailure {
   return { kind: isPermanentError(error) ? 'message-rejected' : 'user-code', error: toError(error) };
 }

@@ -5,9 +5,9 @@ import type { PendingPublish } from '../state/pending-settlement.js';
 
 const BATCHING_ONLY_OPTIONS: ProducerOptions = { batching: true };
 /** The producer cache recognises options fastest by identity. */
-const batchedOptions = new WeakMap<ProducerOptions, ProducerOptions>();
+const batchingOptionsByOriginal = new WeakMap<ProducerOptions, ProducerOptions>();
 
-export function withGroupBatching(publish: PendingPublish): PendingPublish {
+export function withProducerBatching(publish: PendingPublish): PendingPublish {
   const producer = withBatching(publish.message.producer);
   return producer === publish.message.producer ? publish : { ...publish, message: { ...publish.message, producer } };
 }
@@ -17,7 +17,7 @@ function withBatching(options: ProducerOptions | undefined): ProducerOptions {
   const { batching, chunking = false, producerName, accessMode = 'shared' } = options;
   // A named or exclusive producer cannot exist twice, and other code may use it without batching.
   if (batching !== undefined || chunking || producerName !== undefined || accessMode !== 'shared') return options;
-  const batched = batchedOptions.get(options) ?? { ...options, batching: true };
-  batchedOptions.set(options, batched);
+  const batched = batchingOptionsByOriginal.get(options) ?? { ...options, batching: true };
+  batchingOptionsByOriginal.set(options, batched);
   return batched;
 }

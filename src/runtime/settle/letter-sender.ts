@@ -8,7 +8,7 @@ import type { Publishers } from '../publish/publishers.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 
-export class LetterSender {
+export class DeadOrRetryLetterSender {
   readonly #publishers: Publishers;
   readonly #schemas: WriterSchemas;
 
@@ -26,7 +26,7 @@ export class LetterSender {
     const { topic, message } = letter;
     let failure: PublishFailure | undefined;
     try {
-      const found = await this.#schemas.of(record.message);
+      const found = await this.#schemas.schemaOfMessage(record.message);
       const copy = { ...message, schema: found === 'deleted' ? undefined : found };
       await withSchemaFallback(topic, copy, publishers.registry, async (variant) => {
         const attempt: PendingPublish = { ...letter, message: variant };

@@ -1,29 +1,29 @@
 // Publishes to the retry topic. The Settler acknowledges the original only after the receipt.
-import { retryLetterMessage } from '../../core/outcome/retry-letter.js';
-import type { Redeliver } from '../../core/outcome/settlement.js';
+import { buildRetryLetterMessage } from '../../core/outcome/retry-letter.js';
+import type { RedeliverSettlement } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { RetryPlan } from '../plan/handler-plan.js';
 import type { Publishers } from '../publish/publishers.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
-import { LetterSender } from './letter-sender.js';
+import { DeadOrRetryLetterSender } from './letter-sender.js';
 
 export class RetryLetterPublisher {
   readonly #retryPlan: RetryPlan;
-  readonly #sender: LetterSender;
+  readonly #sender: DeadOrRetryLetterSender;
   readonly #clock: Clock;
 
   constructor(retryPlan: RetryPlan, publishers: Publishers, clock: Clock) {
     this.#retryPlan = retryPlan;
-    this.#sender = new LetterSender(publishers);
+    this.#sender = new DeadOrRetryLetterSender(publishers);
     this.#clock = clock;
   }
 
   /** A retry publishes the same message with the same due time. */
   async publish(
     record: DeliveryRecord,
-    settlement: Redeliver,
+    settlement: RedeliverSettlement,
     pending: PendingSettlement,
   ): Promise<PublishFailure | undefined> {
     pending.publishes ??= [
@@ -41,12 +41,12 @@ export class RetryLetterPublisher {
 
   #buildRetryLetter(
     record: DeliveryRecord,
-    { delayMs, spendsAttempt }: Redeliver,
-  ): ReturnType<typeof retryLetterMessage> {
+    { delayMs, spendsAttempt }: RedeliverSettlement,
+  ): ReturnType<typeof buildRetryLetterMessage> {
     const now = this.#clock.now();
     const { message, attempt, history } = record;
-    return retryLetterMessage(message, message.letter, {
-      attempts: spendsAttempt ? attempt : attempt - 1,
+    return buildRetryLetterMessage(message, message.letter, {
+      failedAttemptCount: spendsAttempt ? attempt : attempt - 1,
       delayMs,
       now,
       firstFailureMs: history.firstFailureMs ?? (spendsAttempt ? now : undefined),

@@ -12,7 +12,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
-import type { RunMeter } from '../hooks/run-meter.js';
+import type { OutcomeCounter } from '../hooks/run-meter.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
 
@@ -20,7 +20,7 @@ export interface SettlementReporterOptions {
   readonly plan: HandlerPlan;
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
-  readonly meter: RunMeter;
+  readonly meter: OutcomeCounter;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly deliveryPause: { settled(settlement: Settlement): void } | undefined;
@@ -37,17 +37,17 @@ export class SettlementReporter {
    * Tells the circuit breaker and the meter, once. A success must count before its acknowledgement is confirmed.
    * Otherwise failures, which need no receipt, would appear to be consecutive.
    */
-  countResult(record: DeliveryRecord, pending: PendingSettlement): void {
+  recordInBreakerAndMeter(record: DeliveryRecord, pending: PendingSettlement): void {
     if (pending.isCounted) return;
     this.#options.deliveryPause?.settled(pending.settlement);
-    this.#options.meter.settled(record, pending);
+    this.#options.meter.recordSettlement(record, pending);
     pending.isCounted = true;
   }
 
   reportSettled(record: DeliveryRecord, pending: PendingSettlement): void {
     const { plugins, telemetry, logger } = this.#options;
-    this.countResult(record, pending);
-    const level = levelOf(pending);
+    this.recordInBreakerAndMeter(record, pending);
+    const level = logLevelOf(pending);
     const logged = logger.isEnabled?.(level) ?? true;
     const { observer } = pending;
     const observed = observer !== undefined || telemetry.observesSettlements || plugins.observesSettlements;
@@ -55,13 +55,13 @@ export class SettlementReporter {
     const report = this.#buildReport(record, pending);
     if (logged) this.#log(level, report, pending);
     if (!observed) return;
-    const redacted = this.#redacted(report);
+    const redacted = this.#redactReport(report);
     plugins.settled(redacted);
     telemetry.settled(observer, redacted);
   }
 
   /** Logs a failed broker call. @param delayMs the retry delay, or undefined if there is no retry. */
-  reportCallFailure(
+  logBrokerCallFailure(
     call: string,
     id: MessageId,
     error: Error,
@@ -86,12 +86,12 @@ export class SettlementReporter {
       ...record.lineFields(this.#options.plan.name),
       ...this.#options.telemetry.logFields(observer),
     };
-    this.reportCallFailure(call, record.message.id, error, delayMs, extraFields);
-    this.traceFailure(record, pending, call, error);
+    this.logBrokerCallFailure(call, record.message.id, error, delayMs, extraFields);
+    this.reportFailureToTelemetry(record, pending, call, error);
   }
 
   /** Reports a failed settlement call to telemetry only. */
-  traceFailure(record: DeliveryRecord, pending: PendingSettlement, call: string, error: Error): void {
+  reportFailureToTelemetry(record: DeliveryRecord, pending: PendingSettlement, call: string, error: Error): void {
     const { observer } = pending;
     if (observer === undefined) return;
     const { telemetry, plan } = this.#options;
@@ -99,11 +99,11 @@ export class SettlementReporter {
       observer,
       call,
       redactedError(error, plan.redact),
-      this.#redacted(this.#buildReport(record, pending)),
+      this.#redactReport(this.#buildReport(record, pending)),
     );
   }
 
-  reportInterrupted(record: DeliveryRecord): void {
+  logInterruptedRun(record: DeliveryRecord): void {
     const { logger, plan, telemetry } = this.#options;
     logger.info('shutdown interrupted the handler; the message will be redelivered', {
       ...record.lineFields(plan.name),
@@ -119,7 +119,7 @@ export class SettlementReporter {
     });
   }
 
-  reportPolicyFailure(record: DeliveryRecord, error: Error): void {
+  logRedeliveryPolicyFailure(record: DeliveryRecord, error: Error): void {
     const { logger, plan } = this.#options;
     logger.error('the redelivery policy failed; the default backoff is used', {
       ...record.lineFields(plan.name),
@@ -152,13 +152,13 @@ export class SettlementReporter {
   }
 
   /** Plugins and telemetry do not know the handler's `redact`. The logger applies it itself. */
-  #redacted(report: SettlementReport): SettlementReport {
+  #redactReport(report: SettlementReport): SettlementReport {
     const { redact } = this.#options.plan;
     if (redact === undefined || report.failure === undefined) return report;
     return { ...report, failure: redactedFailure(report.failure, redact) };
   }
 
-  #log(level: Level, report: SettlementReport, { observer }: PendingSettlement): void {
+  #log(level: SettlementLogLevel, report: SettlementReport, { observer }: PendingSettlement): void {
     // Keys and properties are the users' data: they go to observers, not into every log line.
     // A logger without `isEnabled` gets a line per message, and copying with a rest pattern is slow.
     const { failure, id } = report;
@@ -179,13 +179,13 @@ export class SettlementReporter {
       error: failure?.error,
       ...this.#options.telemetry.logFields(observer),
     };
-    this.#options.logger[level](LOG_MESSAGES[report.settlement], fields);
+    this.#options.logger[level](LOG_MESSAGE_BY_SETTLEMENT[report.settlement], fields);
   }
 }
 
-type Level = 'debug' | 'info' | 'error';
+type SettlementLogLevel = 'debug' | 'info' | 'error';
 
-const LOG_MESSAGES: Readonly<Record<SettlementReport['settlement'], string>> = {
+const LOG_MESSAGE_BY_SETTLEMENT: Readonly<Record<SettlementReport['settlement'], string>> = {
   acknowledge: 'delivery acknowledged',
   redeliver: 'delivery will run again',
   'dead-letter': 'delivery dead-lettered',
@@ -195,7 +195,7 @@ const LOG_MESSAGES: Readonly<Record<SettlementReport['settlement'], string>> = {
 };
 
 /** Program bugs are always logged as errors. Other failures are errors only when they are final. */
-function levelOf({ settlement: { kind }, outcome }: PendingSettlement): Level {
+function logLevelOf({ settlement: { kind }, outcome }: PendingSettlement): SettlementLogLevel {
   if (outcome.kind === 'success') return 'debug';
   if (isProgrammingError(failureOf(outcome)?.error)) return 'error';
   if (kind === 'redeliver') return 'info';

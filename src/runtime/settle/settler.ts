@@ -2,20 +2,20 @@
 // message stays unacknowledged, and the settlement resumes at the failed step.
 import { isClosedError, toError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import { orderKeyOf } from '../../core/message/message-key.js';
+import { effectiveOrderingKey } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
-import { defer, publishRefused, retry, type Outcome } from '../../core/outcome/outcome.js';
+import { defer, publishRejectedOutcome, retry, type Outcome } from '../../core/outcome/outcome.js';
 import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.js';
 import {
-  probeDelayMs,
+  outageProbeDelayMs,
   settlementFor,
   settlementOfPermanentFailure,
   settlementOfSuccess,
   type DeadLetterSettlement,
   type PermanentFailure,
-  type Redeliver,
+  type RedeliverSettlement,
   type Settlement,
   type SettlementContext,
 } from '../../core/outcome/settlement.js';
@@ -27,13 +27,13 @@ import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord, FinalFailure } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
-import { POSTPONED, type Disposition, type RunResult } from '../state/disposition.js';
+import { POSTPONED_DISPOSITION, type Disposition, type RunResult } from '../state/disposition.js';
 import { isNonPersistent } from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import { PendingSettlement } from '../state/pending-settlement.js';
-import type { Slots } from '../state/slots.js';
+import type { ConcurrencySlots } from '../state/slots.js';
 import { AckGroups, type AckReceipt } from './ack-groups.js';
-import { DuplicateAcks } from './duplicate-acks.js';
+import { DuplicateAcknowledger } from './duplicate-acks.js';
 import type { DeadLetterPublisher } from './dead-letter-publisher.js';
 import type { OutgoingMessagePublisher } from './follow-ups.js';
 import type { RetryLetterPublisher } from './retry-letter-publisher.js';
@@ -48,20 +48,20 @@ const AWAITING_REDELIVERY: Disposition = { kind: 'awaiting-redelivery' };
 const LEFT_UNACKED: Disposition = { kind: 'left-unacked', fatal: undefined };
 
 /** Retry delay after an internal error. Long enough to avoid flooding the log. */
-const INTERNAL_ERROR_DELAY_MS = 60_000;
+const INTERNAL_ERROR_RETRY_DELAY_MS = 60_000;
 /** Settlement retries start quickly, because most failures are reconnects. */
 const RETRY_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
 /** A rejected dead letter needs manual intervention, so frequent retries would only fill the log. */
-const REJECTION_BACKOFF = exponentialBackoff({ minMs: 10_000, maxMs: 600_000 });
+const REJECTED_DEAD_LETTER_BACKOFF = exponentialBackoff({ minMs: 10_000, maxMs: 600_000 });
 /** A grouped transaction that takes longer than this part of its timeout shrinks the settlement window. */
-const SLOW_COMMIT_FRACTION = 0.1;
+const SLOW_COMMIT_TIMEOUT_RATIO = 0.1;
 
 export interface SettlerOptions {
   readonly plan: HandlerPlan;
   readonly subscription: Subscription;
   readonly registry: DeliveryRegistry;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
-  readonly slots: Slots;
+  readonly slots: ConcurrencySlots;
   readonly followUps: OutgoingMessagePublisher;
   /** Undefined for a handler without transactions. */
   readonly transactions: TransactionalSettlement | undefined;
@@ -80,14 +80,14 @@ export interface SettlerOptions {
 export class Settler {
   readonly #options: SettlerOptions;
   readonly #acks: AckGroups;
-  readonly #duplicateAcks: DuplicateAcks;
+  readonly #duplicateAcks: DuplicateAcknowledger;
   /** The latest failed acknowledgement call. The members of its group finish one after the other. */
-  #failedReceipt: AckReceipt | undefined;
+  #lastFailedAckReceipt: AckReceipt | undefined;
 
   constructor(options: SettlerOptions) {
     this.#options = options;
     this.#acks = new AckGroups(options.subscription, options.calls, options.clock);
-    this.#duplicateAcks = new DuplicateAcks(options);
+    this.#duplicateAcks = new DuplicateAcknowledger(options);
   }
 
   /** Decides and performs the settlement of a run. Returns a disposition at once unless it calls the broker. */
@@ -99,9 +99,9 @@ export class Settler {
     }
     const { telemetry, reporter } = this.#options;
     telemetry.dropped(record.observer);
-    if (result === 'postponed') return POSTPONED;
+    if (result === 'postponed') return POSTPONED_DISPOSITION;
     if (result === 'reassigned') return LEFT_UNACKED;
-    reporter.reportInterrupted(record);
+    reporter.logInterruptedRun(record);
     return this.leaveUnacked(record);
   }
 
@@ -113,8 +113,8 @@ export class Settler {
     if (retainedBytes !== undefined) slots.onAckFinished(retainedBytes);
     if (error !== undefined) {
       telemetry.failed(observer, error);
-      const isLogged = receipt === this.#failedReceipt;
-      this.#failedReceipt = receipt;
+      const isLogged = receipt === this.#lastFailedAckReceipt;
+      this.#lastFailedAckReceipt = receipt;
       return this.#retrySettlement(record, pendingSettlement, 'acknowledging', { kind: 'transient', error, isLogged });
     }
     telemetry.done(observer);
@@ -131,17 +131,17 @@ export class Settler {
   retryAfterInternalError(record: DeliveryRecord, error: unknown): Disposition {
     this.#options.telemetry.dropped(record.pending?.observer ?? record.observer);
     this.#options.reporter.reportInternalError(record, toError(error));
-    return { kind: 'delayed', delayMs: INTERNAL_ERROR_DELAY_MS, outage: undefined };
+    return { kind: 'delayed', delayMs: INTERNAL_ERROR_RETRY_DELAY_MS, outage: undefined };
   }
 
   /** Resumes a failed settlement. */
-  async resume(record: DeliveryRecord): Promise<Disposition> {
+  async resumeFailedSettlement(record: DeliveryRecord): Promise<Disposition> {
     record.beginSettlement(this.#options.clock.now());
     return record.pending === undefined ? LEFT_UNACKED : this.#performSettlement(record, record.pending);
   }
 
   /** Applies `deadLetter` to a blocked message that an operator skipped. */
-  async skipBlocked(record: DeliveryRecord, { outcome, ...why }: FinalFailure): Promise<Disposition> {
+  async skipBlockedMessage(record: DeliveryRecord, { outcome, ...why }: FinalFailure): Promise<Disposition> {
     const { plan, clock } = this.#options;
     record.beginSettlement(clock.now());
     record.unblock();
@@ -187,19 +187,19 @@ export class Settler {
       policy,
       type: spec.type,
       ordering,
-      canRedeliver: isNackedIndividually(record.message.id),
+      canRedeliver: canBeNackedIndividually(record.message.id),
       brokerKeepsOrder: plan.brokerMayKeepOrder && orderedNegativeAcks?.canNack(record.message) === true,
       republishes: plan.retry !== undefined && record.mayRepublish,
-      isWaitLimitReached: this.#options.limits.isFull,
-      deadLetter: effectiveDeadLetterPolicy(plan, record.message),
-      blocksKeyOnFailure: blocksKey(plan, record.message),
+      hasTooManyWaitingDeliveries: this.#options.limits.isFull,
+      deadLetterChoice: effectiveDeadLetterPolicy(plan, record.message),
+      blocksKeyOnFailure: blocksKeyOnPermanentFailure(plan, record.message),
       now: clock.now(),
       random,
     };
     try {
       return settlementFor(outcome, facts);
     } catch (error) {
-      reporter.reportPolicyFailure(record, toError(error));
+      reporter.logRedeliveryPolicyFailure(record, toError(error));
       const defaultPolicy = { ...policy, backoff: DEFAULT_REDELIVERY_POLICY.backoff };
       return settlementFor(withoutBackoff(outcome), { ...facts, policy: defaultPolicy });
     }
@@ -209,17 +209,17 @@ export class Settler {
     const { settlement } = pending;
     switch (settlement.kind) {
       case 'acknowledge':
-        if (settlement.messages.length > 0) return this.#publish(record, pending, settlement.messages);
+        if (settlement.messages.length > 0) return this.#publishOutgoingAndAck(record, pending, settlement.messages);
         return this.#acknowledge(record, pending);
       case 'dead-letter':
         return this.#deadLetter(record, pending, settlement);
       case 'redeliver':
         if (settlement.strategy === 'republish') return this.#publishRetryLetter(record, pending, settlement);
-        return this.#redeliver(record, pending, settlement);
+        return this.#scheduleRedelivery(record, pending, settlement);
       case 'skip':
         return this.#acknowledgeFailedMessage(record, pending, settlement);
       case 'block':
-        return this.#block(record, pending, settlement);
+        return this.#blockUntilOperatorActs(record, pending, settlement);
       case 'leave':
         this.#options.reporter.reportSettled(record, pending);
         this.#options.registry.leaveUnacked(record);
@@ -227,7 +227,7 @@ export class Settler {
     }
   }
 
-  async #publish(
+  async #publishOutgoingAndAck(
     record: DeliveryRecord,
     pending: PendingSettlement,
     messages: readonly OutgoingMessage[],
@@ -236,11 +236,11 @@ export class Settler {
     const encoding = followUps.encode(record, messages, pending);
     const encodingFailure = encoding instanceof Promise ? await encoding : encoding;
     if (encodingFailure !== undefined) return this.#onPublishFailed(record, pending, encodingFailure);
-    if (transactions !== undefined) return this.#transact(record, pending, transactions);
+    if (transactions !== undefined) return this.#settleInTransaction(record, pending, transactions);
 
     // The delivery frees its slot while it waits for the receipts.
     const slots = record.hasSlot ? this.#options.slots : undefined;
-    const bytes = retainedBytes(record, pending);
+    const bytes = inputAndOutputBytes(record, pending);
     const publishing = followUps.publish(pending);
     let failure: PublishFailure | undefined;
     try {
@@ -255,34 +255,34 @@ export class Settler {
   }
 
   /** Only a grouped transaction frees the delivery's slot. Otherwise `concurrency` limits the open transactions. */
-  async #transact(
+  async #settleInTransaction(
     record: DeliveryRecord,
     pending: PendingSettlement,
     transactions: TransactionalSettlement,
   ): Promise<Disposition> {
     const { plan, slots, clock } = this.#options;
-    const ending = transactions.perform(record, pending);
+    const ending = transactions.settleInTransaction(record, pending);
     if (plan.transactional?.group !== true || !record.hasSlot)
-      return this.#afterTransaction(record, pending, await ending);
-    const bytes = retainedBytes(record, pending);
-    const slowAtMs = clock.elapsedMs() + plan.transactional.timeoutMs * SLOW_COMMIT_FRACTION;
+      return this.#handleTransactionResult(record, pending, await ending);
+    const bytes = inputAndOutputBytes(record, pending);
+    const slowAtMs = clock.elapsedMs() + plan.transactional.timeoutMs * SLOW_COMMIT_TIMEOUT_RATIO;
     let end: TransactionResult | undefined;
     try {
-      slots.transactionJoined(bytes);
+      slots.onTransactionJoined(bytes);
       end = await ending;
     } finally {
       const pace = clock.elapsedMs() > slowAtMs ? 'slow' : 'fast';
-      slots.transactionEnded(bytes, end === undefined || suggestsOutage(end) ? 'outage' : pace);
+      slots.onTransactionEnded(bytes, end === undefined || suggestsOutage(end) ? 'outage' : pace);
     }
-    return this.#afterTransaction(record, pending, end);
+    return this.#handleTransactionResult(record, pending, end);
   }
 
   /** Frees the delivery's slot while it waits for the receipt of its retry letter or dead letter. */
-  #awaitLetterWithoutSlot<T>({ hasSlot, payloadBytes }: DeliveryRecord, publishing: Promise<T>): Promise<T> {
+  #freeSlotWhilePublishing<T>({ hasSlot, payloadBytes }: DeliveryRecord, publishing: Promise<T>): Promise<T> {
     const { slots } = this.#options;
     if (!hasSlot) return publishing;
-    slots.onLetterSent(payloadBytes);
-    return publishing.finally(() => slots.onLetterFinished(payloadBytes));
+    slots.onDeadOrRetryLetterSent(payloadBytes);
+    return publishing.finally(() => slots.onDeadOrRetryLetterFinished(payloadBytes));
   }
 
   async #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
@@ -292,9 +292,9 @@ export class Settler {
 
   #sendAcknowledgement(record: DeliveryRecord, pending: PendingSettlement): SentAcknowledgement {
     const { reporter, telemetry, orderedNegativeAcks, slots } = this.#options;
-    const windowBytes = record.hasSlot ? retainedBytes(record, pending) : undefined;
+    const windowBytes = record.hasSlot ? inputAndOutputBytes(record, pending) : undefined;
     const { id } = record.message;
-    reporter.countResult(record, pending);
+    reporter.recordInBreakerAndMeter(record, pending);
     orderedNegativeAcks?.acknowledging(id);
     const observer = telemetry.startAcknowledge(pending.observer);
     const receipt = this.#acks.add(id);
@@ -311,7 +311,7 @@ export class Settler {
   }
 
   /** Converts the result of a transactional settlement to a disposition. */
-  #afterTransaction(
+  #handleTransactionResult(
     record: DeliveryRecord,
     pending: PendingSettlement,
     end: TransactionResult,
@@ -328,7 +328,7 @@ export class Settler {
         reporter.reportSettlementFailure(record, pending, end.call, end.error, undefined);
         telemetry.dropped(pending.observer);
         record.discardSettlement();
-        return end.isRedelivered ? POSTPONED : AWAITING_REDELIVERY;
+        return end.isRedelivered ? POSTPONED_DISPOSITION : AWAITING_REDELIVERY;
     }
   }
 
@@ -337,12 +337,12 @@ export class Settler {
     pending: PendingSettlement,
     settlement: DeadLetterSettlement,
   ): Promise<Disposition> {
-    const failure = await this.#awaitLetterWithoutSlot(
+    const failure = await this.#freeSlotWhilePublishing(
       record,
       this.#options.deadLetters.publish(record, settlement, pending),
     );
     if (failure === undefined) return this.#acknowledgeFailedMessage(record, pending, settlement);
-    const backoff = isPermanent(failure) ? REJECTION_BACKOFF : RETRY_BACKOFF;
+    const backoff = isPermanent(failure) ? REJECTED_DEAD_LETTER_BACKOFF : RETRY_BACKOFF;
     return this.#retrySettlement(record, pending, 'publishing the dead letter', failure, backoff);
   }
 
@@ -352,13 +352,17 @@ export class Settler {
     pending: PendingSettlement,
     settlement: DeadLetterSettlement | PermanentFailure,
   ): Promise<Disposition> {
-    const failure = await this.#options.deadLetters.failRemoteStep(record, settlement, pending);
+    const failure = await this.#options.deadLetters.publishWorkflowStepFailure(record, settlement, pending);
     if (failure === undefined) return this.#acknowledge(record, pending);
     return this.#retrySettlement(record, pending, 'publishing the failure of a remote step', failure);
   }
 
   /** Keeps the message unacknowledged until an operator intervenes. With `ordering`, its key is blocked. */
-  #block(record: DeliveryRecord, pending: PendingSettlement, { cause, failure }: PermanentFailure): Disposition {
+  #blockUntilOperatorActs(
+    record: DeliveryRecord,
+    pending: PendingSettlement,
+    { cause, failure }: PermanentFailure,
+  ): Disposition {
     this.#options.reporter.reportSettled(record, pending);
     record.block({ cause, failure, outcome: pending.outcome }, this.#options.clock.now());
     return BLOCKED;
@@ -368,11 +372,11 @@ export class Settler {
   async #publishRetryLetter(
     record: DeliveryRecord,
     pending: PendingSettlement,
-    settlement: Redeliver,
+    settlement: RedeliverSettlement,
   ): Promise<Disposition> {
     const { retryLetters, reporter } = this.#options;
     if (retryLetters === undefined) throw new Error('the handler has no retry topic');
-    const failure = await this.#awaitLetterWithoutSlot(record, retryLetters.publish(record, settlement, pending));
+    const failure = await this.#freeSlotWhilePublishing(record, retryLetters.publish(record, settlement, pending));
     if (failure === undefined) {
       const attempts = settlement.spendsAttempt ? record.attempt : record.attempt - 1;
       const disposition = await this.#acknowledge(record, pending);
@@ -380,17 +384,21 @@ export class Settler {
     }
     if (failure.kind === 'transient')
       return this.#retrySettlement(record, pending, 'publishing the retry letter', failure);
-    reporter.reportCallFailure('publishing the retry letter', record.message.id, failure.error, undefined);
+    reporter.logBrokerCallFailure('publishing the retry letter', record.message.id, failure.error, undefined);
     record.retryLetterRejected();
-    const strategy = settlement.spendsAttempt && isNackedIndividually(record.message.id) ? 'hold' : 'local';
-    return this.#redeliver(record, pending, { ...settlement, strategy });
+    const strategy = settlement.spendsAttempt && canBeNackedIndividually(record.message.id) ? 'hold' : 'local';
+    return this.#scheduleRedelivery(record, pending, { ...settlement, strategy });
   }
 
-  #redeliver(record: DeliveryRecord, pending: PendingSettlement, settlement: Redeliver): Disposition {
+  #scheduleRedelivery(
+    record: DeliveryRecord,
+    pending: PendingSettlement,
+    settlement: RedeliverSettlement,
+  ): Disposition {
     const { clock, reporter } = this.#options;
     // Retries that use no attempt are unlimited, so a zero delay would cause a busy loop.
     const minDelayMs = settlement.spendsAttempt ? settlement.delayMs : Math.max(settlement.delayMs, 1);
-    const delayMs = settlement.outage === undefined ? minDelayMs : probeDelayMs(minDelayMs, record.probes);
+    const delayMs = settlement.outage === undefined ? minDelayMs : outageProbeDelayMs(minDelayMs, record.probes);
     const delayed = { ...settlement, delayMs };
     reporter.reportSettled(record, pending.with({ settlement: delayed }));
     record.scheduleRetry(delayed, clock.now());
@@ -414,7 +422,7 @@ export class Settler {
   ): Promise<Disposition> | Disposition {
     if (isOutage(failure) && !this.#options.followUps.hasUnknownReplyAddress(pending, failure))
       return this.#retrySettlement(record, pending, 'publishing', failure);
-    const outcome = failure.kind === 'user-code' ? retry(failure.error) : publishRefused(failure.error);
+    const outcome = failure.kind === 'user-code' ? retry(failure.error) : publishRejectedOutcome(failure.error);
     return this.#performSettlement(
       record,
       new PendingSettlement(outcome, this.#decideSettlement(record, outcome), pending),
@@ -440,18 +448,18 @@ export class Settler {
     pending.isRejected = kind !== 'transient';
     pending.stalledBy = { error, topic };
     record.settlementFailed(pending);
-    if (isLogged === true) reporter.traceFailure(record, pending, call, error);
+    if (isLogged === true) reporter.reportFailureToTelemetry(record, pending, call, error);
     else reporter.reportSettlementFailure(record, pending, call, error, delayMs);
     return { kind: 'retrying-settlement', delayMs };
   }
 }
 
 /** A nack would also redeliver the other messages of a producer batch, possibly to another worker. */
-function isNackedIndividually(id: MessageId): boolean {
+function canBeNackedIndividually(id: MessageId): boolean {
   return id.batchSize <= 1 && !isNonPersistent(id);
 }
 
-function retainedBytes({ payloadBytes }: DeliveryRecord, { publishes }: PendingSettlement): number {
+function inputAndOutputBytes({ payloadBytes }: DeliveryRecord, { publishes }: PendingSettlement): number {
   return publishes?.reduce((sum, { message }) => sum + (message.payload?.length ?? 0), payloadBytes) ?? payloadBytes;
 }
 
@@ -468,8 +476,8 @@ function effectiveDeadLetterPolicy(
 }
 
 /** A message without a key never blocks, because an operator could not release it. */
-function blocksKey({ keyBlocks, ordering }: HandlerPlan, message: ReceivedMessage): boolean {
-  return keyBlocks && (ordering === 'partition' || orderKeyOf(message) !== undefined);
+function blocksKeyOnPermanentFailure({ keyBlocks, ordering }: HandlerPlan, message: ReceivedMessage): boolean {
+  return keyBlocks && (ordering === 'partition' || effectiveOrderingKey(message) !== undefined);
 }
 
 /** The outcome's own backoff may have caused the failure. */

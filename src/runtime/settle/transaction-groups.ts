@@ -12,10 +12,10 @@ const MAX_GROUP_BYTES = 1024 * 1024;
 const MAX_OPEN_TRANSACTIONS_PER_QUEUE = 8;
 const MAX_OPEN_TRANSACTIONS = 64;
 
-export interface GroupMember {
+export interface TransactionGroupMember {
   readonly record: DeliveryRecord;
   /** Its outgoing messages are encoded. */
-  readonly pending: PendingSettlement;
+  readonly pendingSettlement: PendingSettlement;
 }
 
 /**
@@ -27,95 +27,110 @@ export type RunTransaction<M> = (first: M, takeMembers: () => readonly M[]) => P
 
 /** Outcomes that publish to the same topics, so that a failing topic delays only the messages that need it. */
 interface GroupQueue<M> {
-  readonly key: string;
+  readonly outputTopicsKey: string;
   readonly maxMembers: number;
-  readonly waiting: M[];
+  readonly waitingMembers: M[];
   /** Transactions that have not taken their members yet. */
-  beginning: number;
-  open: number;
+  beginningTransactionCount: number;
+  openTransactionCount: number;
 }
 
-export class TransactionGroups<M extends GroupMember> {
+export class TransactionGroups<M extends TransactionGroupMember> {
   readonly #runTransaction: RunTransaction<M>;
-  readonly #maxOpenPerQueue: number;
-  readonly #queues = new Map<string, GroupQueue<M>>();
+  readonly #maxOpenTransactionsPerQueue: number;
+  readonly #queueByOutputTopics = new Map<string, GroupQueue<M>>();
   /** The queues that may need another transaction, longest waiting first. */
-  readonly #readyQueues = new Set<GroupQueue<M>>();
+  readonly #queuesNeedingTransaction = new Set<GroupQueue<M>>();
   /** Set for messages whose group has failed. They never share a transaction with new messages again. */
-  readonly #sizeLimits = new WeakMap<DeliveryRecord, number>();
-  #openTransactions = 0;
-  #isScheduled = false;
+  readonly #maxGroupSizeByRecord = new WeakMap<DeliveryRecord, number>();
+  #openTransactionCount = 0;
+  #isBeginScheduled = false;
 
   constructor(concurrency: number, runTransaction: RunTransaction<M>) {
-    this.#maxOpenPerQueue = Math.min(concurrency, MAX_OPEN_TRANSACTIONS_PER_QUEUE);
+    this.#maxOpenTransactionsPerQueue = Math.min(concurrency, MAX_OPEN_TRANSACTIONS_PER_QUEUE);
     this.#runTransaction = runTransaction;
   }
 
   add(member: M): void {
-    const limit = this.#sizeLimits.get(member.record);
-    const topics = outputTopicsOf(member.pending);
+    const limit = this.#maxGroupSizeByRecord.get(member.record);
+    const topics = outputTopicsKey(member.pendingSettlement);
     const key = limit === undefined ? topics : `${limit} ${topics}`;
-    let queue = this.#queues.get(key);
+    let queue = this.#queueByOutputTopics.get(key);
     if (queue === undefined) {
-      queue = { key, maxMembers: limit ?? MAX_GROUP_MESSAGES, waiting: [], beginning: 0, open: 0 };
-      this.#queues.set(key, queue);
+      queue = {
+        outputTopicsKey: key,
+        maxMembers: limit ?? MAX_GROUP_MESSAGES,
+        waitingMembers: [],
+        beginningTransactionCount: 0,
+        openTransactionCount: 0,
+      };
+      this.#queueByOutputTopics.set(key, queue);
     }
-    queue.waiting.push(member);
-    this.#schedule(queue);
+    queue.waitingMembers.push(member);
+    this.#scheduleBeginIfNeeded(queue);
   }
 
   /** Spreads the next try of these members over several groups. Repeated failures leave the culprit alone. */
-  split(members: readonly GroupMember[], parts: number): void {
+  splitGroupForRetry(members: readonly TransactionGroupMember[], parts: number): void {
     const limit = Math.ceil(members.length / parts);
-    for (const { record } of members) this.#sizeLimits.set(record, limit);
+    for (const { record } of members) this.#maxGroupSizeByRecord.set(record, limit);
   }
 
-  #schedule(queue: GroupQueue<M>): void {
-    if (this.#needsTransaction(queue)) this.#readyQueues.add(queue);
-    if (this.#isScheduled || this.#readyQueues.size === 0) return;
-    this.#isScheduled = true;
+  #scheduleBeginIfNeeded(queue: GroupQueue<M>): void {
+    if (this.#needsTransaction(queue)) this.#queuesNeedingTransaction.add(queue);
+    if (this.#isBeginScheduled || this.#queuesNeedingTransaction.size === 0) return;
+    this.#isBeginScheduled = true;
     afterMicrotasks(() => this.#beginReadyGroups());
   }
 
-  #needsTransaction({ waiting, beginning, open, maxMembers }: GroupQueue<M>): boolean {
-    return waiting.length > beginning * maxMembers && open < this.#maxOpenPerQueue;
+  #needsTransaction({
+    waitingMembers,
+    beginningTransactionCount,
+    openTransactionCount,
+    maxMembers,
+  }: GroupQueue<M>): boolean {
+    return (
+      waitingMembers.length > beginningTransactionCount * maxMembers &&
+      openTransactionCount < this.#maxOpenTransactionsPerQueue
+    );
   }
 
   #beginReadyGroups(): void {
-    this.#isScheduled = false;
-    for (const queue of this.#readyQueues) {
-      if (this.#openTransactions >= MAX_OPEN_TRANSACTIONS) return;
-      this.#readyQueues.delete(queue);
-      const first = queue.waiting[queue.beginning * queue.maxMembers];
+    this.#isBeginScheduled = false;
+    for (const queue of this.#queuesNeedingTransaction) {
+      if (this.#openTransactionCount >= MAX_OPEN_TRANSACTIONS) return;
+      this.#queuesNeedingTransaction.delete(queue);
+      const first = queue.waitingMembers[queue.beginningTransactionCount * queue.maxMembers];
       if (first === undefined || !this.#needsTransaction(queue)) continue;
-      void this.#transact(queue, first);
-      this.#readyQueues.add(queue);
+      void this.#runGroupTransaction(queue, first);
+      this.#queuesNeedingTransaction.add(queue);
     }
   }
 
-  async #transact(queue: GroupQueue<M>, first: M): Promise<void> {
-    this.#openTransactions++;
-    queue.open++;
-    queue.beginning++;
+  async #runGroupTransaction(queue: GroupQueue<M>, first: M): Promise<void> {
+    this.#openTransactionCount++;
+    queue.openTransactionCount++;
+    queue.beginningTransactionCount++;
     await this.#runTransaction(first, () => {
-      queue.beginning--;
-      const members = queue.waiting.splice(0, groupSize(queue));
-      this.#schedule(queue);
+      queue.beginningTransactionCount--;
+      const members = queue.waitingMembers.splice(0, countMembersThatFit(queue));
+      this.#scheduleBeginIfNeeded(queue);
       return members;
     });
-    this.#openTransactions--;
-    if (--queue.open === 0 && queue.waiting.length === 0) this.#queues.delete(queue.key);
-    this.#schedule(queue);
+    this.#openTransactionCount--;
+    if (--queue.openTransactionCount === 0 && queue.waitingMembers.length === 0)
+      this.#queueByOutputTopics.delete(queue.outputTopicsKey);
+    this.#scheduleBeginIfNeeded(queue);
   }
 }
 
 /** How many of the oldest members fit into one transaction. */
-function groupSize({ waiting, maxMembers }: GroupQueue<GroupMember>): number {
+function countMembersThatFit({ waitingMembers, maxMembers }: GroupQueue<TransactionGroupMember>): number {
   const inputs = new Set<string>();
   let messages = 0;
   let bytes = 0;
-  for (const { record, pending } of waiting) {
-    for (const { message } of pending.publishes ?? []) {
+  for (const { record, pendingSettlement } of waitingMembers) {
+    for (const { message } of pendingSettlement.publishes ?? []) {
       messages++;
       bytes += message.payload?.length ?? 0;
     }
@@ -128,7 +143,7 @@ function groupSize({ waiting, maxMembers }: GroupQueue<GroupMember>): number {
   return inputs.size;
 }
 
-function outputTopicsOf({ publishes = [] }: PendingSettlement): string {
+function outputTopicsKey({ publishes = [] }: PendingSettlement): string {
   const [first] = publishes;
   if (first !== undefined && publishes.length === 1) return first.topic;
   return [...new Set(publishes.map(({ topic }) => topic))].sort().join(' ');

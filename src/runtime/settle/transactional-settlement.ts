@@ -2,7 +2,7 @@
 // sent (`TransportError.sent`) retries the same outcome in a new transaction. After that, an abort causes redelivery.
 import { TransportError, catchIfPromise, toError, isError, type ErrorCode } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
-import type { TransactionalPlan } from '../../core/handler/transactional-options.js';
+import type { ResolvedTransactionalOptions } from '../../core/handler/transactional-options.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Clock } from '../../ports/clock.js';
 import type { TransactionCall } from '../../ports/telemetry.js';
@@ -18,15 +18,15 @@ import type { TransactionalAck, PendingSettlement } from '../state/pending-settl
 import type { TimedCalls } from '../base/port-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
-import { withGroupBatching } from './group-batching.js';
-import { TransactionGroups, type GroupMember } from './transaction-groups.js';
+import { withProducerBatching } from './group-batching.js';
+import { TransactionGroups, type TransactionGroupMember } from './transaction-groups.js';
 
 /** The result of one try. `call` names the call that failed. */
 export type TransactionResult =
   | { readonly kind: 'committed' }
   /** Nothing was committed and the message is still owned, so the outcome can be retried in a new transaction. */
   | { readonly kind: 'not-published'; readonly failure: PublishFailure }
-  /** Call `perform` later to finish this transaction or begin another, depending on `pending`. */
+  /** Call `settleInTransaction` later to finish this transaction or begin another, depending on `pending`. */
   | { readonly kind: 'retrying-settlement'; readonly call: string; readonly error: Error }
   /** The message will be redelivered, unless the transaction did commit. */
   | {
@@ -49,12 +49,12 @@ const CALL_DESCRIPTIONS: Readonly<Record<TransactionCall, string>> = {
 };
 
 /** A failed publish names its message, so a group is only halved. Other failures need a search for the culprit. */
-const SPLIT_FACTOR_AFTER_PUBLISH_FAILURE = 2;
-const SPLIT_FACTOR_AFTER_ACK_FAILURE = 8;
+const SUBGROUPS_AFTER_PUBLISH_FAILURE = 2;
+const SUBGROUPS_AFTER_ACK_FAILURE = 8;
 
 export interface TransactionalSettlementOptions {
   readonly plan: HandlerPlan;
-  readonly transactional: TransactionalPlan;
+  readonly transactional: ResolvedTransactionalOptions;
   readonly transport: Pick<Transport, 'newTransaction'>;
   readonly subscription: Subscription;
   readonly registry: Pick<DeliveryRegistry, 'requestRedelivery'>;
@@ -65,7 +65,7 @@ export interface TransactionalSettlementOptions {
   readonly clock: Clock;
 }
 
-interface TransactionMember extends GroupMember {
+interface TransactionMember extends TransactionGroupMember {
   readonly resolve: (end: TransactionResult) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -80,7 +80,7 @@ interface AcknowledgedMember {
 interface AckCall {
   readonly members: readonly TransactionMember[];
   /** The copy of each member's input that was acknowledged. */
-  readonly copies: readonly ArrivedMessage[];
+  readonly ackedMessages: readonly ArrivedMessage[];
   readonly failure: Error | undefined;
 }
 
@@ -92,32 +92,35 @@ export class TransactionalSettlement {
   constructor(options: TransactionalSettlementOptions) {
     this.#options = options;
     this.#groups = options.transactional.group
-      ? new TransactionGroups<TransactionMember>(options.plan.concurrency, (first, take) => this.#run(first, take))
+      ? new TransactionGroups<TransactionMember>(options.plan.concurrency, (first, take) =>
+          this.#runGroupTransaction(first, take),
+        )
       : undefined;
   }
 
   /** The outgoing messages must be encoded. A retry resumes from the progress in `pending`. */
-  perform(record: DeliveryRecord, pending: PendingSettlement): Promise<TransactionResult> {
+  settleInTransaction(record: DeliveryRecord, pending: PendingSettlement): Promise<TransactionResult> {
     return new Promise((resolve, reject) => {
-      const member = { record, pending, resolve, reject };
+      const member: TransactionMember = { record, pendingSettlement: pending, resolve, reject };
       const ack = pending.transaction;
       if (ack !== undefined) this.#commitOrAbort(ack.transaction, ack.abortCause, [{ member, ack }]).catch(reject);
-      else if (this.#groups === undefined) void this.#run(member, () => [member]);
+      else if (this.#groups === undefined) void this.#runGroupTransaction(member, () => [member]);
       else {
-        pending.publishes = pending.publishes?.map(withGroupBatching);
+        pending.publishes = pending.publishes?.map(withProducerBatching);
         this.#groups.add(member);
       }
     });
   }
 
-  async #run(first: TransactionMember, takeMembers: () => readonly TransactionMember[]): Promise<void> {
+  async #runGroupTransaction(first: TransactionMember, takeMembers: () => readonly TransactionMember[]): Promise<void> {
     const transaction = await this.#begin(first);
     const members = takeMembers();
     try {
       if (isError(transaction))
-        resolveAll(members, { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.begin, error: transaction });
-      else if (members.length === 0) await this.#abortUnused(transaction, members);
-      else if (await this.#publish(transaction, members)) await this.#acknowledgeAndEnd(transaction, members);
+        resolveAllMembers(members, { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.begin, error: transaction });
+      else if (members.length === 0) await this.#abortBeforeAnyAck(transaction, members);
+      else if (await this.#publish(transaction, members))
+        await this.#acknowledgeThenCommitOrAbort(transaction, members);
     } catch (error) {
       for (const { reject } of members) reject(error);
     }
@@ -143,7 +146,7 @@ export class TransactionalSettlement {
   async #publish(transaction: Transaction, members: readonly TransactionMember[]): Promise<boolean> {
     const { followUps, transactional, clock } = this.#options;
     const unconfirmed = new Map<TransactionMember, Promise<PublishFailure | undefined>>();
-    for (const member of members) unconfirmed.set(member, followUps.publishIn(transaction, member.pending));
+    for (const member of members) unconfirmed.set(member, followUps.publishIn(transaction, member.pendingSettlement));
     const published = Promise.all(
       Array.from(unconfirmed, async ([member, publishing]) => {
         if ((await publishing) === undefined) unconfirmed.delete(member);
@@ -155,8 +158,8 @@ export class TransactionalSettlement {
       : endsWithin(clock, Promise.allSettled([published]), transactional.timeoutMs));
     if (unconfirmed.size === 0) return true;
 
-    const discarded = this.#abortUnused(transaction, members);
-    this.#groups?.split([...unconfirmed.keys()], SPLIT_FACTOR_AFTER_PUBLISH_FAILURE);
+    const discarded = this.#abortBeforeAnyAck(transaction, members);
+    this.#groups?.splitGroupForRetry([...unconfirmed.keys()], SUBGROUPS_AFTER_PUBLISH_FAILURE);
     for (const [member, publishing] of unconfirmed) {
       Promise.all([publishing, discarded]).then(([failure]) => {
         if (failure === undefined) this.#groups?.add(member);
@@ -164,27 +167,27 @@ export class TransactionalSettlement {
       }, member.reject);
     }
     const confirmed = members.filter((member) => !unconfirmed.has(member));
-    this.#groups?.split(confirmed, SPLIT_FACTOR_AFTER_PUBLISH_FAILURE);
+    this.#groups?.splitGroupForRetry(confirmed, SUBGROUPS_AFTER_PUBLISH_FAILURE);
     for (const member of confirmed) this.#groups?.add(member);
     return false;
   }
 
   /** Aborts a transaction that holds no acknowledgement, so the inputs are unaffected. */
-  async #abortUnused(transaction: Transaction, members: readonly TransactionMember[]): Promise<void> {
+  async #abortBeforeAnyAck(transaction: Transaction, members: readonly TransactionMember[]): Promise<void> {
     // If this fails, the broker aborts the transaction when it times out.
     await this.#callBroker('abort', members, () => transaction.abort()).catch(() => undefined);
   }
 
-  async #acknowledgeAndEnd(transaction: Transaction, members: readonly TransactionMember[]): Promise<void> {
-    const ackCalls = await Promise.all(byInputTopic(members).map((part) => this.#acknowledge(transaction, part)));
+  async #acknowledgeThenCommitOrAbort(transaction: Transaction, members: readonly TransactionMember[]): Promise<void> {
+    const ackCalls = await Promise.all(groupByInputTopic(members).map((part) => this.#acknowledge(transaction, part)));
     const abortCause = ackCalls.find(({ failure }) => failure !== undefined)?.failure;
     for (const call of ackCalls)
-      if (call.failure !== undefined) this.#groups?.split(call.members, SPLIT_FACTOR_AFTER_ACK_FAILURE);
+      if (call.failure !== undefined) this.#groups?.splitGroupForRetry(call.members, SUBGROUPS_AFTER_ACK_FAILURE);
 
     const acknowledged = ackCalls
       .filter((call) => !canRetryWithoutRedelivery(call))
-      .flatMap((call) => acknowledgedMembers(call, transaction, abortCause));
-    if (acknowledged.length === 0) await this.#abortUnused(transaction, members);
+      .flatMap((call) => toAcknowledgedMembers(call, transaction, abortCause));
+    if (acknowledged.length === 0) await this.#abortBeforeAnyAck(transaction, members);
     else await this.#commitOrAbort(transaction, abortCause, acknowledged);
 
     for (const call of ackCalls) {
@@ -192,7 +195,12 @@ export class TransactionalSettlement {
       // Another member may have caused a rejection, and waiting would not help.
       if (members.length > 1 && isNonRetriable(call.failure))
         for (const member of call.members) this.#groups?.add(member);
-      else resolveAll(call.members, { kind: 'retrying-settlement', call: ACK_CALL_DESCRIPTION, error: call.failure });
+      else
+        resolveAllMembers(call.members, {
+          kind: 'retrying-settlement',
+          call: ACK_CALL_DESCRIPTION,
+          error: call.failure,
+        });
     }
   }
 
@@ -201,16 +209,16 @@ export class TransactionalSettlement {
     const { subscription, orderedNegativeAcks, telemetry, calls } = this.#options;
     const copies = members.map(({ record }) => record.message);
     const ids = copies.map(({ id }) => id);
-    const observers = members.map(({ pending }) => telemetry.startAcknowledge(pending.observer));
+    const observers = members.map(({ pendingSettlement }) => telemetry.startAcknowledge(pendingSettlement.observer));
     for (const id of ids) orderedNegativeAcks?.acknowledging(id);
     try {
       await calls.run(ACK_CALL_DESCRIPTION, () => subscription.acknowledge(ids, { transaction }));
       for (const observer of observers) telemetry.done(observer);
-      return { members, copies, failure: undefined };
+      return { members, ackedMessages: copies, failure: undefined };
     } catch (error) {
       const failure = toError(error);
       for (const observer of observers) telemetry.failed(observer, failure);
-      return { members, copies, failure };
+      return { members, ackedMessages: copies, failure };
     }
   }
 
@@ -220,24 +228,24 @@ export class TransactionalSettlement {
     abortCause: Error | undefined,
     acknowledged: readonly AcknowledgedMember[],
   ): Promise<void> {
-    for (const { member, ack } of acknowledged) member.pending.transaction = ack;
+    for (const { member, ack } of acknowledged) member.pendingSettlement.transaction = ack;
     const members = acknowledged.map(({ member }) => member);
-    const error = await this.#requestEnd(abortCause === undefined ? 'commit' : 'abort', transaction, members);
+    const error = await this.#sendCommitOrAbort(abortCause === undefined ? 'commit' : 'abort', transaction, members);
     // A smaller group may commit before its timeout.
     if (abortCause === undefined && error !== undefined && members.length > 1)
-      this.#groups?.split(members, SPLIT_FACTOR_AFTER_PUBLISH_FAILURE);
+      this.#groups?.splitGroupForRetry(members, SUBGROUPS_AFTER_PUBLISH_FAILURE);
     for (const { member, ack } of acknowledged) {
       const end =
         abortCause === undefined
-          ? this.#afterCommit(member.record, ack, error)
-          : this.#afterAbort(member.record, ack, abortCause, error);
-      if (end.kind !== 'retrying-settlement') member.pending.transaction = undefined;
+          ? this.#resultOfCommit(member.record, ack, error)
+          : this.#resultOfAbort(member.record, ack, abortCause, error);
+      if (end.kind !== 'retrying-settlement') member.pendingSettlement.transaction = undefined;
       member.resolve(end);
     }
   }
 
   /** @returns the error, unless the transaction is known to have ended as requested. */
-  async #requestEnd(
+  async #sendCommitOrAbort(
     call: 'commit' | 'abort',
     transaction: Transaction,
     members: readonly TransactionMember[],
@@ -253,17 +261,17 @@ export class TransactionalSettlement {
     }
   }
 
-  #afterCommit(record: DeliveryRecord, ack: TransactionalAck, error: Error | undefined): TransactionResult {
+  #resultOfCommit(record: DeliveryRecord, ack: TransactionalAck, error: Error | undefined): TransactionResult {
     if (error === undefined) return COMMITTED;
     if (!isNonRetriable(error)) {
       ack.mayBeCommitted = true;
       return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.commit, error };
     }
     const isAborted = !ack.mayBeCommitted && NOT_COMMITTED_CODES.includes(error.code);
-    return this.#expectRedelivery(record, ack, { isAborted, call: CALL_DESCRIPTIONS.commit, error });
+    return this.#ensureRedelivery(record, ack, { isAborted, call: CALL_DESCRIPTIONS.commit, error });
   }
 
-  #afterAbort(
+  #resultOfAbort(
     record: DeliveryRecord,
     ack: TransactionalAck,
     cause: Error,
@@ -272,14 +280,14 @@ export class TransactionalSettlement {
     // No commit was requested, so an ended transaction must have been aborted.
     if (error !== undefined && !isNonRetriable(error))
       return { kind: 'retrying-settlement', call: CALL_DESCRIPTIONS.abort, error };
-    return this.#expectRedelivery(record, ack, { isAborted: true, call: ACK_CALL_DESCRIPTION, error: cause });
+    return this.#ensureRedelivery(record, ack, { isAborted: true, call: ACK_CALL_DESCRIPTION, error: cause });
   }
 
   /**
    * On Shared and Key_Shared, an abort redelivers the messages that the transaction has acknowledged. Other types, unknown
    * results and failed acknowledgements need a request. That is safe because an acknowledged message is not resent (S-22).
    */
-  #expectRedelivery(
+  #ensureRedelivery(
     record: DeliveryRecord,
     { message, isHeldByTransaction }: TransactionalAck,
     { isAborted, ...why }: { readonly isAborted: boolean; readonly call: string; readonly error: Error },
@@ -299,7 +307,9 @@ export class TransactionalSettlement {
     run: () => Promise<T>,
   ): Promise<T> {
     const { calls, telemetry } = this.#options;
-    const observers = members.map(({ pending }) => pending.observer).filter((observer) => observer !== undefined);
+    const observers = members
+      .map(({ pendingSettlement }) => pendingSettlement.observer)
+      .filter((observer) => observer !== undefined);
     const observed = telemetry.startTransaction(observers, call);
     try {
       const result = await calls.run(CALL_DESCRIPTIONS[call], run);
@@ -312,12 +322,12 @@ export class TransactionalSettlement {
   }
 }
 
-function resolveAll(members: readonly TransactionMember[], end: TransactionResult): void {
+function resolveAllMembers(members: readonly TransactionMember[], end: TransactionResult): void {
   for (const { resolve } of members) resolve(end);
 }
 
 /** An acknowledgement is atomic only within one topic or partition, so each gets its own call and result. */
-function byInputTopic(members: readonly TransactionMember[]): readonly TransactionMember[][] {
+function groupByInputTopic(members: readonly TransactionMember[]): readonly TransactionMember[][] {
   const parts = new Map<string, TransactionMember[]>();
   for (const member of members) {
     const { topic } = member.record.message.id;
@@ -328,14 +338,14 @@ function byInputTopic(members: readonly TransactionMember[]): readonly Transacti
   return [...parts.values()];
 }
 
-function acknowledgedMembers(
-  { members, copies, failure }: AckCall,
+function toAcknowledgedMembers(
+  { members, ackedMessages, failure }: AckCall,
   transaction: Transaction,
   abortCause: Error | undefined,
 ): readonly AcknowledgedMember[] {
-  const isHeldByTransaction = failure === undefined || isConflict(failure);
+  const isHeldByTransaction = failure === undefined || isTransactionConflict(failure);
   return members.map((member, index) => {
-    const message = copies[index] ?? member.record.message;
+    const message = ackedMessages[index] ?? member.record.message;
     return { member, ack: { transaction, message, abortCause, isHeldByTransaction, mayBeCommitted: false } };
   });
 }
@@ -345,10 +355,10 @@ function acknowledgedMembers(
  * conflict rejects all inputs of a call for the sake of one. Pulsar would not redeliver the others, even on request.
  */
 function canRetryWithoutRedelivery(call: AckCall): call is AckCall & { readonly failure: Error } {
-  return isUnsentAckError(call.failure) || (call.members.length > 1 && isConflict(call.failure));
+  return isUnsentAckError(call.failure) || (call.members.length > 1 && isTransactionConflict(call.failure));
 }
 
-function isConflict(failure: Error | undefined): boolean {
+function isTransactionConflict(failure: Error | undefined): boolean {
   return failure !== undefined && isNonRetriable(failure) && failure.code === 'TRANSACTION_CONFLICT';
 }
 

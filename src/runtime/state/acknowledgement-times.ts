@@ -3,11 +3,11 @@
 import { EntryMap } from '../../core/client/entry-map.js';
 import type { EntryPosition } from '../../core/message/message-id.js';
 
-const BLOCK_SIZE = 16;
-const EMPTY_BLOCK: readonly number[] = Array.from({ length: BLOCK_SIZE }, () => NaN);
+const ENTRIES_PER_BLOCK = 16;
+const EMPTY_ACK_TIME_BLOCK: readonly number[] = Array.from({ length: ENTRIES_PER_BLOCK }, () => NaN);
 
 export class AcknowledgementTimes {
-  readonly #blocks: EntryMap<number[]> = new EntryMap();
+  readonly #ackTimeBlocks: EntryMap<number[]> = new EntryMap();
   /** The latest lookup. Consecutive messages usually repeat it. */
   #lastLookupKey: EntryPosition = { ledgerId: -1, entryId: -1, partition: -1 };
   #lastLookupBlock: number[] | undefined;
@@ -19,38 +19,38 @@ export class AcknowledgementTimes {
   }
 
   get(entry: EntryPosition): number | undefined {
-    const timeMs = this.#findBlock(entry)?.[offsetOf(entry)];
+    const timeMs = this.#findBlock(entry)?.[offsetInBlock(entry)];
     return Number.isNaN(timeMs) ? undefined : timeMs;
   }
 
   set(entry: EntryPosition, timeMs: number): void {
     let block = this.#findBlock(entry);
     if (block === undefined) {
-      block = this.#lastLookupBlock = EMPTY_BLOCK.slice();
-      this.#blocks.set(this.#lastLookupKey, block);
+      block = this.#lastLookupBlock = EMPTY_ACK_TIME_BLOCK.slice();
+      this.#ackTimeBlocks.set(this.#lastLookupKey, block);
     }
-    const offset = offsetOf(entry);
+    const offset = offsetInBlock(entry);
     if (Number.isNaN(block[offset])) this.#size++;
     block[offset] = timeMs;
   }
 
   clear(): void {
-    this.#blocks.clear();
+    this.#ackTimeBlocks.clear();
     this.#lastLookupBlock = undefined;
     this.#size = 0;
   }
 
   #findBlock({ ledgerId, entryId, partition }: EntryPosition): number[] | undefined {
     const key = this.#lastLookupKey;
-    const blockId = Math.floor(entryId / BLOCK_SIZE);
+    const blockId = Math.floor(entryId / ENTRIES_PER_BLOCK);
     if (blockId !== key.entryId || ledgerId !== key.ledgerId || partition !== key.partition) {
       this.#lastLookupKey = { ledgerId, entryId: blockId, partition };
-      this.#lastLookupBlock = this.#blocks.get(this.#lastLookupKey);
+      this.#lastLookupBlock = this.#ackTimeBlocks.get(this.#lastLookupKey);
     }
     return this.#lastLookupBlock;
   }
 }
 
-function offsetOf({ entryId }: EntryPosition): number {
-  return entryId & (BLOCK_SIZE - 1);
+function offsetInBlock({ entryId }: EntryPosition): number {
+  return entryId & (ENTRIES_PER_BLOCK - 1);
 }

@@ -4,30 +4,30 @@
 /** How a delivery's transaction ended: `slow` if it used a large part of its timeout. */
 export type CommitPace = 'fast' | 'slow' | 'outage';
 
-export class CommitWindow {
-  readonly #maxWindowLimit: number;
+export class PendingCommitWindow {
+  readonly #maxCapacity: number;
   #uncommittedCount = 0;
-  #windowLimit = 0;
+  #currentCapacity = 0;
 
-  constructor(maxWindowLimit: number) {
-    this.#maxWindowLimit = maxWindowLimit;
+  constructor(maxCapacity: number) {
+    this.#maxCapacity = maxCapacity;
   }
 
   /** The waiting deliveries that need no slot. */
   get size(): number {
-    return Math.min(this.#uncommittedCount, this.#windowLimit);
+    return Math.min(this.#uncommittedCount, this.#currentCapacity);
   }
 
-  enter(): void {
+  addPendingCommit(): void {
     this.#uncommittedCount++;
   }
 
-  leave(pace: CommitPace): void {
+  finishPendingCommit(pace: CommitPace): void {
     // Fast commits under a light load say nothing about a burst.
-    const isInUse = this.#uncommittedCount * 4 > this.#windowLimit;
+    const isInUse = this.#uncommittedCount * 4 > this.#currentCapacity;
     this.#uncommittedCount--;
-    if (pace === 'outage') this.#windowLimit = 0;
-    else if (pace === 'slow') this.#windowLimit = Math.max(0, this.#windowLimit - 1);
-    else if (isInUse) this.#windowLimit = Math.min(this.#windowLimit + 1, this.#maxWindowLimit);
+    if (pace === 'outage') this.#currentCapacity = 0;
+    else if (pace === 'slow') this.#currentCapacity = Math.max(0, this.#currentCapacity - 1);
+    else if (isInUse) this.#currentCapacity = Math.min(this.#currentCapacity + 1, this.#maxCapacity);
   }
 }

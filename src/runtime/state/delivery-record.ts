@@ -3,11 +3,11 @@ import { formatMessageId } from '../../core/message/message-id.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { DeadLetterCause, Failure } from '../../core/outcome/failure-report.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
-import type { Redeliver } from '../../core/outcome/settlement.js';
+import type { RedeliverSettlement } from '../../core/outcome/settlement.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { RunObserver } from '../../ports/telemetry.js';
 import type { ArrivedMessage } from './arrived-message.js';
-import { NO_FAILURES, afterFailure, withUncountedRedelivery, type FailureHistory } from './failure-histories.js';
+import { NO_FAILURES, withFailedAttempt, withUncountedRedelivery, type FailureHistory } from './failure-histories.js';
 import type { PendingSettlement } from './pending-settlement.js';
 
 /**
@@ -36,32 +36,32 @@ export type WaitState = Extract<DeliveryState, 'delayed' | 'retrying-settlement'
 export type RetryState = Pick<DeliveryRecord, 'history' | 'probes' | 'pending' | 'blockedBy'>;
 
 export class DeliveryRecord {
-  readonly #usesBrokerCount: boolean;
+  readonly #trustsBrokerRedeliveryCount: boolean;
   #message: ArrivedMessage;
   #state: DeliveryState = 'queued';
   #failureHistory: FailureHistory;
-  #probeCount = 0;
+  #failedOutageProbeCount = 0;
   #pendingSettlement: PendingSettlement | undefined;
-  #blockedBy: FinalFailure | undefined;
+  #blockingFailure: FinalFailure | undefined;
   #mayUseRetryTopic = true;
-  #startedMs = 0;
+  #runStartedMs = 0;
   #observer: RunObserver | undefined;
-  #dueMs = 0;
+  #retryDueMs = 0;
   #needsRedeliveryRequest = false;
-  #hasSlot = false;
-  #maxBatchSize: number | undefined;
-  #abandonedRun: Promise<unknown> | undefined;
+  #holdsConcurrencySlot = false;
+  #maxHandlerBatchSize: number | undefined;
+  #timedOutRunPromise: Promise<unknown> | undefined;
 
   /** @param usesBrokerCount whether the broker's redelivery count includes only failures. */
   constructor(message: ArrivedMessage, failureHistory: FailureHistory, usesBrokerCount = true) {
-    this.#usesBrokerCount = usesBrokerCount;
+    this.#trustsBrokerRedeliveryCount = usesBrokerCount;
     this.#message = message;
     this.#failureHistory = failureHistory;
     const { letter } = message;
     if (letter === undefined) return;
     const { attempts: failures, firstFailureMs } = letter;
     if (failureHistory === NO_FAILURES) this.#failureHistory = { failures, firstFailureMs, uncountedRedeliveries: 0 };
-    this.#dueMs = letter.dueMs;
+    this.#retryDueMs = letter.dueMs;
   }
 
   /** The latest copy of the message. */
@@ -80,7 +80,7 @@ export class DeliveryRecord {
 
   /** Number of consecutive probes that found the dependency down. */
   get probes(): number {
-    return this.#probeCount;
+    return this.#failedOutageProbeCount;
   }
 
   /** The progress of a failed settlement. Undefined if the next step is to run the handler. */
@@ -90,7 +90,7 @@ export class DeliveryRecord {
 
   /** Set while the message needs manual intervention. */
   get blockedBy(): FinalFailure | undefined {
-    return this.#blockedBy;
+    return this.#blockingFailure;
   }
 
   /** False once the broker has rejected a retry letter. Further retries then wait in this worker. */
@@ -100,7 +100,7 @@ export class DeliveryRecord {
 
   /** Start of the current or latest run or settlement, in epoch milliseconds. */
   get startedMs(): number {
-    return this.#startedMs;
+    return this.#runStartedMs;
   }
 
   get observer(): RunObserver | undefined {
@@ -109,17 +109,17 @@ export class DeliveryRecord {
 
   /** When the retry is due, in epoch milliseconds. */
   get dueMs(): number {
-    return this.#dueMs;
+    return this.#retryDueMs;
   }
 
   /** False for a settlement that no run started, such as a retry. */
   get hasSlot(): boolean {
-    return this.#hasSlot;
+    return this.#holdsConcurrencySlot;
   }
 
   /** The largest batch in which the handler may get this message. Undefined unless a batch timed out. */
   get maxBatchSize(): number | undefined {
-    return this.#maxBatchSize;
+    return this.#maxHandlerBatchSize;
   }
 
   /** The id of the original message. Stable across attempts and retry topics. */
@@ -140,7 +140,7 @@ export class DeliveryRecord {
     const { id, redeliveryCount, letter } = this.message;
     const { failures, uncountedRedeliveries } = this.history;
     const counted =
-      !this.#usesBrokerCount || id.batchSize > 1
+      !this.#trustsBrokerRedeliveryCount || id.batchSize > 1
         ? 0
         : (letter?.attempts ?? 0) + redeliveryCount - uncountedRedeliveries;
     return Math.max(counted, failures) + 1;
@@ -148,7 +148,12 @@ export class DeliveryRecord {
 
   /** Whether it has neither run nor waited for a retry in this worker. */
   get isUnstarted(): boolean {
-    return this.#state === 'queued' && !this.#hasSlot && this.#dueMs === 0 && this.#pendingSettlement === undefined;
+    return (
+      this.#state === 'queued' &&
+      !this.#holdsConcurrencySlot &&
+      this.#retryDueMs === 0 &&
+      this.#pendingSettlement === undefined
+    );
   }
 
   get payloadBytes(): number {
@@ -170,10 +175,12 @@ export class DeliveryRecord {
    * worker knows. The delay of an outage probe may be lost.
    */
   needsRetryLetter(nowMs: number): boolean {
-    if (this.#state !== 'delayed' || this.#pendingSettlement !== undefined || this.#dueMs === Infinity) return false;
+    if (this.#state !== 'delayed' || this.#pendingSettlement !== undefined || this.#retryDueMs === Infinity)
+      return false;
     const { id, letter, deliverAtMs = 0 } = this.#message;
     return (
-      id.batchSize > 1 || (this.#probeCount === 0 && this.#dueMs > Math.max(nowMs, letter?.dueMs ?? 0, deliverAtMs))
+      id.batchSize > 1 ||
+      (this.#failedOutageProbeCount === 0 && this.#retryDueMs > Math.max(nowMs, letter?.dueMs ?? 0, deliverAtMs))
     );
   }
 
@@ -184,34 +191,34 @@ export class DeliveryRecord {
   }
 
   beginRun(nowMs: number): void {
-    this.#begin(nowMs, true);
+    this.#markRunning(nowMs, true);
   }
 
   /** Starts a settlement without a handler run. */
   beginSettlement(nowMs: number): void {
-    this.#begin(nowMs, false);
+    this.#markRunning(nowMs, false);
   }
 
-  #begin(nowMs: number, hasSlot: boolean): void {
-    this.#hasSlot = hasSlot;
+  #markRunning(nowMs: number, hasSlot: boolean): void {
+    this.#holdsConcurrencySlot = hasSlot;
     this.#state = 'running';
-    this.#startedMs = nowMs;
+    this.#runStartedMs = nowMs;
     this.#observer = undefined;
   }
 
   /** Excludes the wait for a batch or for the attempt store from the run's duration. */
   resetStartTime(nowMs: number): void {
-    this.#startedMs = nowMs;
+    this.#runStartedMs = nowMs;
   }
 
   /** The run timed out, but its code is still executing until `ended` resolves. */
   abandonRun(ended: Promise<unknown>): void {
-    this.#abandonedRun = ended;
+    this.#timedOutRunPromise = ended;
   }
 
   takeAbandonedRun(): Promise<unknown> | undefined {
-    const ended = this.#abandonedRun;
-    this.#abandonedRun = undefined;
+    const ended = this.#timedOutRunPromise;
+    this.#timedOutRunPromise = undefined;
     return ended;
   }
 
@@ -237,7 +244,7 @@ export class DeliveryRecord {
   }
 
   delayUntil(dueMs: number): void {
-    this.#dueMs = dueMs;
+    this.#retryDueMs = dueMs;
   }
 
   /** Replaces the message with a later copy, because the acknowledgement must use the current connection. */
@@ -247,12 +254,12 @@ export class DeliveryRecord {
 
   /** Continues a retry that a disconnect suspended. */
   restore(dueMs: number, retry: RetryState | undefined): void {
-    this.#dueMs = dueMs;
+    this.#retryDueMs = dueMs;
     if (retry === undefined) return;
     this.#failureHistory = retry.history;
-    this.#probeCount = retry.probes;
+    this.#failedOutageProbeCount = retry.probes;
     this.#pendingSettlement = retry.pending;
-    this.#blockedBy = retry.blockedBy;
+    this.#blockingFailure = retry.blockedBy;
   }
 
   /** Raises the number of failures to a count from the attempt store or from ack timeouts. */
@@ -266,31 +273,31 @@ export class DeliveryRecord {
   }
 
   /** The handler runs again after the delay. */
-  scheduleRetry(retry: Pick<Redeliver, 'delayMs' | 'spendsAttempt' | 'outage'>, nowMs: number): void {
-    if (retry.spendsAttempt) this.#failureHistory = afterFailure(this.#failureHistory, this.attempt, nowMs);
-    this.#probeCount = retry.outage === undefined ? 0 : this.#probeCount + 1;
+  scheduleRetry(retry: Pick<RedeliverSettlement, 'delayMs' | 'spendsAttempt' | 'outage'>, nowMs: number): void {
+    if (retry.spendsAttempt) this.#failureHistory = withFailedAttempt(this.#failureHistory, this.attempt, nowMs);
+    this.#failedOutageProbeCount = retry.outage === undefined ? 0 : this.#failedOutageProbeCount + 1;
     this.#pendingSettlement = undefined;
-    this.#dueMs = nowMs + retry.delayMs;
+    this.#retryDueMs = nowMs + retry.delayMs;
   }
 
   /** The message failed permanently and needs manual intervention. */
   block(reason: Omit<FinalFailure, 'history'>, nowMs: number): void {
-    this.#blockedBy = { ...reason, history: this.#failureHistory };
-    this.#failureHistory = afterFailure(this.#failureHistory, this.attempt, nowMs);
+    this.#blockingFailure = { ...reason, history: this.#failureHistory };
+    this.#failureHistory = withFailedAttempt(this.#failureHistory, this.attempt, nowMs);
     this.#pendingSettlement = undefined;
-    this.#dueMs = Infinity;
+    this.#retryDueMs = Infinity;
   }
 
   /** An operator skipped the blocked message. It is settled as of its final attempt. */
   unblock(): void {
-    this.#failureHistory = this.#blockedBy?.history ?? this.#failureHistory;
-    this.#blockedBy = undefined;
+    this.#failureHistory = this.#blockingFailure?.history ?? this.#failureHistory;
+    this.#blockingFailure = undefined;
   }
 
   /** An operator released the blocked message. */
   resetAttempts(): void {
-    this.#blockedBy = undefined;
-    this.#dueMs = 0;
+    this.#blockingFailure = undefined;
+    this.#retryDueMs = 0;
     this.#failureHistory = { ...NO_FAILURES, uncountedRedeliveries: this.#message.redeliveryCount };
   }
 
@@ -311,7 +318,7 @@ export class DeliveryRecord {
   }
 
   limitBatchSize(size: number): void {
-    this.#maxBatchSize = size;
+    this.#maxHandlerBatchSize = size;
   }
 
   retryLetterRejected(): void {
@@ -327,10 +334,11 @@ export class DeliveryRecord {
   }
 }
 
-let topicNameCache = { partition: '', topic: '' };
+let lastPartitionToTopic = { partition: '', topic: '' };
 
 /** Consecutive messages usually come from the same partition, so the last result is cached. */
 function withoutPartitionCached(partition: string): string {
-  if (partition !== topicNameCache.partition) topicNameCache = { partition, topic: withoutPartition(partition) };
-  return topicNameCache.topic;
+  if (partition !== lastPartitionToTopic.partition)
+    lastPartitionToTopic = { partition, topic: withoutPartition(partition) };
+  return lastPartitionToTopic.topic;
 }

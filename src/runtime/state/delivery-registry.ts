@@ -28,7 +28,7 @@ export interface WaitingRetry {
   readonly id: MessageId;
   /** Epoch milliseconds. */
   readonly dueMs: number;
-  readonly failures: number;
+  readonly failureCount: number;
 }
 
 /** Why a topic's consumer must stay open: for runs and nacks that end by themselves, or for messages that wait longer. */
@@ -48,7 +48,7 @@ export interface DeliveryRegistryOptions {
    * False without acknowledgement receipts. Such a client can also miss the disconnect of a cursor reset, so only
    * copies of redelivered messages count as duplicates. @default true
    */
-  readonly confirmsAcks?: boolean | undefined;
+  readonly hasAckReceipts?: boolean | undefined;
   /** If true, a batch in progress remembers its committed messages across a disconnect. @default false */
   readonly isTransactional?: boolean | undefined;
   /** Asks the broker for redelivery of these entries. */
@@ -58,26 +58,26 @@ export interface DeliveryRegistryOptions {
   /** Whether the message's topic is attached on a newer connection. @default always false */
   readonly hasReconnected?: ((message: ArrivedMessage) => boolean) | undefined;
   /** False if transactions can raise the redelivery count without a failure. @default true */
-  readonly usesBrokerCount?: boolean | undefined;
+  readonly trustsBrokerRedeliveryCount?: boolean | undefined;
   /**
    * Whether a delayed nack may resume after a reconnect. Otherwise the message waits in memory.
    * @default always true
    */
-  readonly canResumeNack?: ((message: ArrivedMessage) => boolean) | undefined;
+  readonly canResumeNackAfterReconnect?: ((message: ArrivedMessage) => boolean) | undefined;
   /** Called when the number of delayed nacks drops. */
-  readonly onReleased: () => void;
+  readonly onDelayedNackRemoved: () => void;
   /** Called when a redelivery request fails. The request is retried. */
-  readonly onRequestFailed: (error: Error, ids: readonly MessageId[]) => void;
+  readonly onRedeliveryRequestFailed: (error: Error, ids: readonly MessageId[]) => void;
 }
 
 export class DeliveryRegistry {
   readonly failureHistories: FailureHistories = new FailureHistories((id) => this.isUnsettled(id));
   readonly #clock: Clock;
-  readonly #usesBrokerCount: boolean;
+  readonly #trustsBrokerRedeliveryCount: boolean;
   readonly #isConnected: (message: ArrivedMessage) => boolean;
   readonly #hasReconnected: (message: ArrivedMessage) => boolean;
-  readonly #canResumeNack: (message: ArrivedMessage) => boolean;
-  readonly #confirmsAcks: boolean;
+  readonly #canResumeNackAfterReconnect: (message: ArrivedMessage) => boolean;
+  readonly #hasAckReceipts: boolean;
   readonly #isTransactional: boolean;
   readonly #duplicateFilter: DuplicateFilter;
   readonly #nackTracker: NegativeAckTracker;
@@ -89,11 +89,11 @@ export class DeliveryRegistry {
 
   constructor(options: DeliveryRegistryOptions) {
     this.#clock = options.clock;
-    this.#usesBrokerCount = options.usesBrokerCount ?? true;
+    this.#trustsBrokerRedeliveryCount = options.trustsBrokerRedeliveryCount ?? true;
     this.#isConnected = options.isConnected ?? (() => true);
     this.#hasReconnected = options.hasReconnected ?? (() => false);
-    this.#canResumeNack = options.canResumeNack ?? (() => true);
-    this.#confirmsAcks = options.confirmsAcks ?? true;
+    this.#canResumeNackAfterReconnect = options.canResumeNackAfterReconnect ?? (() => true);
+    this.#hasAckReceipts = options.hasAckReceipts ?? true;
     this.#isTransactional = options.isTransactional ?? false;
     this.#duplicateFilter = new DuplicateFilter(options.clock, options.duplicateWindowMs);
     this.#nackTracker = new NegativeAckTracker({
@@ -103,8 +103,8 @@ export class DeliveryRegistry {
         for (const id of ready) this.#markRedeliveryRequested(id);
         return ready.length === 0 ? Promise.resolve() : options.redeliver(ready);
       },
-      onReleased: options.onReleased,
-      onRequestFailed: options.onRequestFailed,
+      onReleased: options.onDelayedNackRemoved,
+      onRequestFailed: options.onRedeliveryRequestFailed,
     });
   }
 
@@ -114,7 +114,7 @@ export class DeliveryRegistry {
   }
 
   /** Start of the oldest run in progress, in epoch milliseconds. */
-  get oldestRunMs(): number | undefined {
+  get oldestRunStartMs(): number | undefined {
     let oldestMs = Infinity;
     for (const record of this.#records())
       if (record.state === 'running') oldestMs = Math.min(oldestMs, record.startedMs);
@@ -122,7 +122,7 @@ export class DeliveryRegistry {
   }
 
   /** Start of the newest run in progress, in epoch milliseconds. */
-  get newestRunMs(): number | undefined {
+  get newestRunStartMs(): number | undefined {
     let newestMs = -Infinity;
     for (const record of this.#records())
       if (record.state === 'running') newestMs = Math.max(newestMs, record.startedMs);
@@ -133,7 +133,7 @@ export class DeliveryRegistry {
    * The earliest first failure among unsettled messages, in epoch milliseconds. If only the settlement fails, the start
    * of the run is used.
    */
-  get oldestFailureMs(): number | undefined {
+  get oldestFailureAtMs(): number | undefined {
     let oldestMs = Infinity;
     for (const { history, pending } of this.#records())
       oldestMs = Math.min(oldestMs, history.firstFailureMs ?? pending?.startedMs ?? Infinity);
@@ -145,13 +145,13 @@ export class DeliveryRegistry {
   /** In-memory retries and delayed nacks, in no particular order. */
   *waitingRetries(): Generator<WaitingRetry> {
     for (const { state, message, dueMs, history } of this.#records())
-      if (state === 'delayed' && dueMs < Infinity) yield { id: message.id, dueMs, failures: history.failures };
+      if (state === 'delayed' && dueMs < Infinity) yield { id: message.id, dueMs, failureCount: history.failures };
     for (const { id, dueMs } of this.#delayedNacks())
-      yield { id, dueMs, failures: this.failureHistories.get(id).failures };
+      yield { id, dueMs, failureCount: this.failureHistories.get(id).failures };
   }
 
   /** The producer batches that are not known to be fully acknowledged. */
-  batches(): readonly BatchEntry[] {
+  unsettledBatches(): readonly BatchEntry[] {
     return this.#unsettledEntries.values().filter((known) => known instanceof BatchEntry);
   }
 
@@ -168,7 +168,7 @@ export class DeliveryRegistry {
     for (const record of this.#records()) {
       const { id } = record.message;
       if (!record.isUnstarted) pin(id, record.state === 'running');
-      else if (this.isEntryStarted(id)) pin(id, false);
+      else if (this.hasEntryStartedProcessing(id)) pin(id, false);
       else if (!ignoresUnstarted) pin(id, true);
     }
     for (const { id, dueMs } of this.#nackTracker.pending()) pin(id, dueMs <= soonMs);
@@ -176,32 +176,36 @@ export class DeliveryRegistry {
   }
 
   /** Whether returning the entry to the broker would repeat work or lose a retry delay. */
-  isEntryStarted(id: MessageId): boolean {
+  hasEntryStartedProcessing(id: MessageId): boolean {
     const known = this.#unsettledEntries.get(id);
     if (!(known instanceof BatchEntry))
       return known === undefined ? this.#nackTracker.isPending(id) : !known.isUnstarted;
-    if (known.acknowledgedIndexes.size > 0 || known.nackDueTimes.size > 0) return true;
-    for (const record of known.records.values()) if (!record.isUnstarted) return true;
+    if (known.acknowledgedIndexes.size > 0 || known.nackDueMsByBatchIndex.size > 0) return true;
+    for (const record of known.recordByBatchIndex.values()) if (!record.isUnstarted) return true;
     return false;
   }
 
   /** Whether the entry has started, or any of its messages is queued in the pipeline. */
-  holdsEntry(id: MessageId): boolean {
+  isEntryQueuedOrStarted(id: MessageId): boolean {
     const known = this.#unsettledEntries.get(id);
-    return (known instanceof BatchEntry ? known.records.size > 0 : known !== undefined) || this.isEntryStarted(id);
+    return (
+      (known instanceof BatchEntry ? known.recordByBatchIndex.size > 0 : known !== undefined) ||
+      this.hasEntryStartedProcessing(id)
+    );
   }
 
   admit(message: ArrivedMessage): AdmitResult {
     const known = this.#unsettledEntries.get(message.id);
-    if (known === undefined) return this.#admitUnknown(message);
+    if (known === undefined) return this.#admitUntrackedEntry(message);
     if (known instanceof BatchEntry) return this.#admitToBatch(known, message);
-    return attachDuplicate(known, message);
+    return adoptRedeliveredCopy(known, message);
   }
 
   /** Whether the message has a live record or a delayed nack. */
   isUnsettled(id: MessageId): boolean {
     const known = this.#unsettledEntries.get(id);
-    if (known instanceof BatchEntry) return known.records.has(id.batchIndex) || known.nackDueTimes.has(id.batchIndex);
+    if (known instanceof BatchEntry)
+      return known.recordByBatchIndex.has(id.batchIndex) || known.nackDueMsByBatchIndex.has(id.batchIndex);
     return known !== undefined || this.#nackTracker.isPending(id);
   }
 
@@ -213,17 +217,17 @@ export class DeliveryRegistry {
     const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) {
       if (!known.remove(record)) return;
-      known.nackDueTimes.delete(id.batchIndex);
+      known.nackDueMsByBatchIndex.delete(id.batchIndex);
       known.acknowledgedIndexes.add(id.batchIndex);
-      if (!known.isComplete) return this.#checkBatchIdle(known);
+      if (!known.isFullyAcknowledged) return this.#handleBatchIfIdle(known);
       this.#idleBatches.delete(known);
     }
     this.#unsettledEntries.delete(id);
-    if (known instanceof BatchEntry && known.hasEarlierAcks) return;
+    if (known instanceof BatchEntry && known.hasAcksBeforeDisconnect) return;
     // The new connection may have prefetched a copy, which a pause can hold back for longer than the duplicate window.
-    if (this.#confirmsAcks && this.#hasReconnected(record.message)) this.#duplicateFilter.expectDuplicate(id, true);
+    if (this.#hasAckReceipts && this.#hasReconnected(record.message)) this.#duplicateFilter.expectDuplicate(id, true);
     // A busy broker can answer one redelivery request with two copies.
-    if (this.#confirmsAcks || record.message.redeliveryCount > 0) this.#duplicateFilter.recordAck(id, nowMs);
+    if (this.#hasAckReceipts || record.message.redeliveryCount > 0) this.#duplicateFilter.recordAck(id, nowMs);
     else this.#duplicateFilter.markExpectedAcknowledged(id);
   }
 
@@ -236,15 +240,16 @@ export class DeliveryRegistry {
     this.failureHistories.remember(id, record.history);
     const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) {
-      known.records.delete(id.batchIndex);
-      known.nackDueTimes.set(id.batchIndex, dueMs);
+      known.recordByBatchIndex.delete(id.batchIndex);
+      known.nackDueMsByBatchIndex.set(id.batchIndex, dueMs);
     } else {
       this.#unsettledEntries.delete(id);
     }
     // A lost connection needs no nack. The broker redelivers the message, and the delay then resumes.
     if (needsNack) this.#nackTracker.add(id, dueMs);
-    else if (!(known instanceof BatchEntry)) this.#suspendedDeliveries.add(id, { dueMs, retryState: undefined });
-    if (known instanceof BatchEntry) this.#checkBatchIdle(known);
+    else if (!(known instanceof BatchEntry))
+      this.#suspendedDeliveries.add(id, { retryDueMs: dueMs, retryState: undefined });
+    if (known instanceof BatchEntry) this.#handleBatchIfIdle(known);
   }
 
   /** The redelivered copy may arrive long after the slow run has acknowledged the message. */
@@ -262,7 +267,7 @@ export class DeliveryRegistry {
   }
 
   /** Schedules a nack for a message that arrived early. The redelivery is not an attempt (Y-22). */
-  defer(record: DeliveryRecord, dueMs: number): void {
+  nackWithoutCountingAttempt(record: DeliveryRecord, dueMs: number): void {
     record.discountRedelivery();
     this.scheduleNack(record, dueMs);
   }
@@ -270,7 +275,7 @@ export class DeliveryRegistry {
   /** Call when a record becomes idle, so that a due redelivery of its batch can be requested. */
   onRecordIdle(record: DeliveryRecord): void {
     const known = this.#unsettledEntries.get(record.message.id);
-    if (known instanceof BatchEntry) this.#checkBatchIdle(known);
+    if (known instanceof BatchEntry) this.#handleBatchIfIdle(known);
   }
 
   /** Drops the record. The broker redelivers the message when the subscription closes. */
@@ -280,7 +285,7 @@ export class DeliveryRegistry {
     if (record.history !== NO_FAILURES) this.failureHistories.remember(id, record.history);
     const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) {
-      if (known.remove(record)) this.#checkBatchIdle(known);
+      if (known.remove(record)) this.#handleBatchIfIdle(known);
     } else if (known === record) {
       this.#unsettledEntries.delete(id);
     }
@@ -288,11 +293,11 @@ export class DeliveryRegistry {
 
   /** Drops queued messages of `topic` and suspends its delayed nacks, because the broker redelivers them all. */
   connectionLost(topic: string): void {
-    for (const batch of this.batches()) {
+    for (const batch of this.unsettledBatches()) {
       if (batch.id.topic !== topic) continue;
-      const isInProgress = batch.records.size > 0 || batch.hasSuspendedRetry;
+      const isInProgress = batch.recordByBatchIndex.size > 0 || batch.hasSuspendedRetry;
       if (!this.#isTransactional || !isInProgress) batch.connectionLost();
-      batch.redeliverWhenIdle = batch.hasSuspendedRetry = false;
+      batch.shouldRedeliverWhenIdle = batch.hasSuspendedRetry = false;
     }
     for (const record of [...this.#records()]) {
       if (record.message.id.topic !== topic) continue;
@@ -302,18 +307,22 @@ export class DeliveryRegistry {
     this.#duplicateFilter.connectionLost(topic);
     for (const { id, dueMs } of this.#nackTracker.takeAll(topic)) {
       // A BatchEntry keeps its own due times.
-      if (id.batchSize <= 1) this.#suspendedDeliveries.add(id, { dueMs, retryState: undefined });
+      if (id.batchSize <= 1) this.#suspendedDeliveries.add(id, { retryDueMs: dueMs, retryState: undefined });
     }
   }
 
   /** Drops the payload after a disconnect, but remembers the retry state. */
-  suspend(record: DeliveryRecord): void {
+  suspendUntilRedelivery(record: DeliveryRecord): void {
     const { history, probes, pending, blockedBy, dueMs } = record;
     const { id, connection } = record.message;
     const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) known.hasSuspendedRetry = true;
     this.leaveUnacked(record);
-    this.#suspendedDeliveries.add(id, { connection, dueMs, retryState: { history, probes, pending, blockedBy } });
+    this.#suspendedDeliveries.add(id, {
+      connectionGeneration: connection,
+      retryDueMs: dueMs,
+      retryState: { history, probes, pending, blockedBy },
+    });
   }
 
   close(): void {
@@ -327,7 +336,7 @@ export class DeliveryRegistry {
 
   *#records(): Generator<DeliveryRecord> {
     for (const known of this.#unsettledEntries.values())
-      if (known instanceof BatchEntry) yield* known.records.values();
+      if (known instanceof BatchEntry) yield* known.recordByBatchIndex.values();
       else yield known;
   }
 
@@ -336,21 +345,21 @@ export class DeliveryRegistry {
     for (const nack of this.#nackTracker.pending()) {
       const known = this.#unsettledEntries.get(nack.id);
       if (known instanceof BatchEntry)
-        for (const [batchIndex, dueMs] of known.nackDueTimes) yield { id: { ...known.id, batchIndex }, dueMs };
+        for (const [batchIndex, dueMs] of known.nackDueMsByBatchIndex) yield { id: { ...known.id, batchIndex }, dueMs };
       else yield nack;
     }
   }
 
-  #admitUnknown(message: ArrivedMessage): AdmitResult {
+  #admitUntrackedEntry(message: ArrivedMessage): AdmitResult {
     const { id } = message;
     if (this.#duplicateFilter.isDuplicate(id)) return DUPLICATE_OF_ACKNOWLEDGED;
     this.#completeRedeliveryRequest(id);
     if (this.#nackTracker.isPending(id)) return DUPLICATE_OF_NACKED;
     const suspended = this.#suspendedDeliveries.take(id);
     const isNackPending =
-      suspended !== undefined && suspended.retryState === undefined && suspended.dueMs > this.#clock.now();
-    if (isNackPending && this.#canResumeNack(message)) {
-      this.#nackTracker.add(id, suspended.dueMs);
+      suspended !== undefined && suspended.retryState === undefined && suspended.retryDueMs > this.#clock.now();
+    if (isNackPending && this.#canResumeNackAfterReconnect(message)) {
+      this.#nackTracker.add(id, suspended.retryDueMs);
       return DUPLICATE_OF_NACKED;
     }
     if (id.batchSize > 1) {
@@ -373,28 +382,32 @@ export class DeliveryRegistry {
   #admitToBatch(batch: BatchEntry, message: ArrivedMessage): AdmitResult {
     const index = message.id.batchIndex;
     // A message seen for the first time may have been in the receiver queue, so it is not a redelivery.
-    if (batch.hasSeen(index)) this.#completeRedeliveryRequest(message.id);
+    if (batch.hasSeenBatchIndex(index)) this.#completeRedeliveryRequest(message.id);
     if (batch.acknowledgedIndexes.has(index)) {
-      if (this.#confirmsAcks && !batch.wasAcknowledgedBeforeDisconnect(index)) return DUPLICATE_OF_ACKNOWLEDGED;
-      batch.rerunFrom(index, (later) => !later.survivesReconnect && !this.#isConnected(later.message));
+      if (this.#hasAckReceipts && !batch.wasAcknowledgedBeforeDisconnect(index)) return DUPLICATE_OF_ACKNOWLEDGED;
+      batch.rerunFromBatchIndex(index, (later) => !later.survivesReconnect && !this.#isConnected(later.message));
     }
-    const record = batch.records.get(index);
-    if (record !== undefined) return attachDuplicate(record, message);
-    const dueMs = batch.nackDueTimes.get(index);
+    const record = batch.recordByBatchIndex.get(index);
+    if (record !== undefined) return adoptRedeliveredCopy(record, message);
+    const dueMs = batch.nackDueMsByBatchIndex.get(index);
     if (dueMs !== undefined && dueMs > this.#clock.now()) {
       this.#nackTracker.add(message.id, dueMs);
       return DUPLICATE_OF_NACKED;
     }
-    batch.nackDueTimes.delete(index);
+    batch.nackDueMsByBatchIndex.delete(index);
     return this.#newBatchRecord(batch, message, this.#suspendedDeliveries.take(message.id));
   }
 
   #newRecord(message: ArrivedMessage, suspended: SuspendedDelivery | undefined): DeliveryRecord {
-    const record = new DeliveryRecord(message, this.failureHistories.get(message.id), this.#usesBrokerCount);
+    const record = new DeliveryRecord(
+      message,
+      this.failureHistories.get(message.id),
+      this.#trustsBrokerRedeliveryCount,
+    );
     if (suspended === undefined) return record;
-    record.restore(suspended.dueMs, suspended.retryState);
+    record.restore(suspended.retryDueMs, suspended.retryState);
     // The message did not return on the next connection. Another worker may have settled it before a cursor reset.
-    if (message.connection > (suspended.connection ?? Infinity) + 1) record.discardSettlement();
+    if (message.connection > (suspended.connectionGeneration ?? Infinity) + 1) record.discardSettlement();
     return record;
   }
 
@@ -404,32 +417,33 @@ export class DeliveryRegistry {
     suspended: SuspendedDelivery | undefined,
   ): DeliveryRecord {
     const record = this.#newRecord(message, suspended);
-    if (batch.isRerunning) record.discardSettlement();
-    batch.records.set(message.id.batchIndex, record);
+    if (batch.isRerunningAckedMessages) record.discardSettlement();
+    batch.recordByBatchIndex.set(message.id.batchIndex, record);
     this.#idleBatches.delete(batch);
     return record;
   }
 
   #canRequestRedelivery(id: MessageId): boolean {
     const known = this.#unsettledEntries.get(id);
-    if (!(known instanceof BatchEntry) || known.isIdle) return true;
-    known.redeliverWhenIdle = true;
+    if (!(known instanceof BatchEntry) || known.hasNoQueuedOrRunningMessage) return true;
+    known.shouldRedeliverWhenIdle = true;
     return false;
   }
 
   /** Copies that arrive from now on may result from the request. */
   #markRedeliveryRequested(id: MessageId): void {
     const known = this.#unsettledEntries.get(id);
-    if (known instanceof BatchEntry) for (const record of known.records.values()) record.redeliveryRequested();
+    if (known instanceof BatchEntry)
+      for (const record of known.recordByBatchIndex.values()) record.redeliveryRequested();
     else if (known !== undefined) known.redeliveryRequested();
   }
 
-  #checkBatchIdle(batch: BatchEntry): void {
-    if (batch.redeliverWhenIdle && batch.isIdle) {
-      batch.redeliverWhenIdle = false;
+  #handleBatchIfIdle(batch: BatchEntry): void {
+    if (batch.shouldRedeliverWhenIdle && batch.hasNoQueuedOrRunningMessage) {
+      batch.shouldRedeliverWhenIdle = false;
       this.#nackTracker.add(batch.id, this.#clock.now());
     }
-    if (batch.records.size > 0) return;
+    if (batch.recordByBatchIndex.size > 0) return;
     this.#idleBatches.add(batch);
     evictOldest(this.#idleBatches, MAX_IDLE_BATCHES, this.#forgetBatch);
   }
@@ -440,7 +454,7 @@ export class DeliveryRegistry {
   };
 }
 
-function attachDuplicate(record: DeliveryRecord, copy: ArrivedMessage): AdmitResult {
+function adoptRedeliveredCopy(record: DeliveryRecord, copy: ArrivedMessage): AdmitResult {
   record.replaceMessage(copy);
   return { duplicateOf: 'in-progress', record };
 }

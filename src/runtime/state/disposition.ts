@@ -33,4 +33,4 @@ export type Disposition =
   | { readonly kind: 'retrying-settlement'; readonly delayMs: number };
 
 /** The run could not start because of shutdown, a disconnect or a pause. */
-export const POSTPONED: Disposition = { kind: 'delayed', delayMs: 0, outage: undefined };
+export const POSTPONED_DISPOSITION: Disposition = { kind: 'delayed', delayMs: 0, outage: undefined };

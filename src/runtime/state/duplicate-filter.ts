@@ -6,7 +6,7 @@ import type { Clock } from '../../ports/clock.js';
 import { AcknowledgementTimes } from './acknowledgement-times.js';
 
 /** Above this many entries per window, the oldest are evicted early and a late duplicate runs again. */
-const MAX_PER_GENERATION = 50_000;
+const MAX_ACKS_PER_CACHE_GENERATION = 50_000;
 /** Above this limit the oldest expected duplicate is evicted, and would run again. */
 const MAX_EXPECTED_DUPLICATES = 10_000;
 
@@ -17,44 +17,44 @@ interface ExpectedDuplicate {
 
 export class DuplicateFilter {
   readonly #clock: Clock;
-  readonly #windowMs: number;
+  readonly #duplicateWindowMs: number;
   /** Acknowledgement times in epoch milliseconds. Two generations bound memory and make eviction cheap. */
-  #currentGeneration: AcknowledgementTimes = new AcknowledgementTimes();
-  #previousGeneration: AcknowledgementTimes = new AcknowledgementTimes();
-  #generationStartMs = 0;
+  #recentAckTimes: AcknowledgementTimes = new AcknowledgementTimes();
+  #olderAckTimes: AcknowledgementTimes = new AcknowledgementTimes();
+  #lastRotationMs = 0;
   /**
    * Entries whose redelivery was requested while they ran. Such a duplicate can stay in the receiver queue for the life
    * of the connection, long after the window.
    */
   readonly #expectedDuplicates: Map<string, ExpectedDuplicate> = new Map();
 
-  constructor(clock: Clock, windowMs: number) {
+  constructor(clock: Clock, duplicateWindowMs: number) {
     this.#clock = clock;
-    this.#windowMs = windowMs;
+    this.#duplicateWindowMs = duplicateWindowMs;
   }
 
   isDuplicate(id: MessageId): boolean {
-    return this.#wasRecentlyAcked(id) || this.#findExpected(id)?.isAcknowledged === true;
+    return this.#wasRecentlyAcked(id) || this.#findExpectedDuplicate(id)?.isAcknowledged === true;
   }
 
   /** Call when the whole entry is acknowledged. */
   recordAck(id: MessageId, nowMs: number): void {
     this.markExpectedAcknowledged(id);
-    if (this.#windowMs === 0) return;
+    if (this.#duplicateWindowMs === 0) return;
     if (
-      Math.abs(nowMs - this.#generationStartMs) > this.#windowMs ||
-      this.#currentGeneration.size >= MAX_PER_GENERATION
+      Math.abs(nowMs - this.#lastRotationMs) > this.#duplicateWindowMs ||
+      this.#recentAckTimes.size >= MAX_ACKS_PER_CACHE_GENERATION
     ) {
-      this.#previousGeneration = this.#currentGeneration;
-      this.#currentGeneration = new AcknowledgementTimes();
-      this.#generationStartMs = nowMs;
+      this.#olderAckTimes = this.#recentAckTimes;
+      this.#recentAckTimes = new AcknowledgementTimes();
+      this.#lastRotationMs = nowMs;
     }
-    this.#currentGeneration.set(id, nowMs);
+    this.#recentAckTimes.set(id, nowMs);
   }
 
   /** Like `recordAck`, but only a copy that was announced with `expectDuplicate` counts as a duplicate. */
   markExpectedAcknowledged(id: MessageId): void {
-    const expected = this.#findExpected(id);
+    const expected = this.#findExpectedDuplicate(id);
     if (expected !== undefined) expected.isAcknowledged = true;
   }
 
@@ -69,24 +69,24 @@ export class DuplicateFilter {
 
   /** A cursor reset looks like any other disconnect, so messages that arrive afterwards must run. */
   connectionLost(lost: string): void {
-    this.#currentGeneration.clear();
-    this.#previousGeneration.clear();
+    this.#recentAckTimes.clear();
+    this.#olderAckTimes.clear();
     for (const [key, { topic }] of this.#expectedDuplicates) if (topic === lost) this.#expectedDuplicates.delete(key);
   }
 
   clear(): void {
-    this.#currentGeneration.clear();
-    this.#previousGeneration.clear();
+    this.#recentAckTimes.clear();
+    this.#olderAckTimes.clear();
     this.#expectedDuplicates.clear();
   }
 
   #wasRecentlyAcked(id: MessageId): boolean {
-    const acknowledgedMs = this.#currentGeneration.get(id) ?? this.#previousGeneration.get(id);
+    const acknowledgedMs = this.#recentAckTimes.get(id) ?? this.#olderAckTimes.get(id);
     // A clock that was set back must not stretch the window.
-    return acknowledgedMs !== undefined && Math.abs(this.#clock.now() - acknowledgedMs) <= this.#windowMs;
+    return acknowledgedMs !== undefined && Math.abs(this.#clock.now() - acknowledgedMs) <= this.#duplicateWindowMs;
   }
 
-  #findExpected(id: MessageId): ExpectedDuplicate | undefined {
+  #findExpectedDuplicate(id: MessageId): ExpectedDuplicate | undefined {
     return this.#expectedDuplicates.size === 0 ? undefined : this.#expectedDuplicates.get(positionKey(id));
   }
 }

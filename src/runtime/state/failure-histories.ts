@@ -15,7 +15,7 @@ export interface FailureHistory {
 export const NO_FAILURES: FailureHistory = { failures: 0, firstFailureMs: undefined, uncountedRedeliveries: 0 };
 
 /** A broker's default limit of unacknowledged messages per consumer. Evicted messages fall back to the broker's count. */
-const MAX_PER_GENERATION = 50_000;
+const MAX_RECENT_HISTORIES = 50_000;
 
 interface StoredHistory {
   readonly id: MessageId;
@@ -23,47 +23,47 @@ interface StoredHistory {
 }
 
 export class FailureHistories {
-  readonly #isWaiting: (id: MessageId) => boolean;
+  readonly #isMessageUnsettled: (id: MessageId) => boolean;
   /** Two generations allow eviction without tracking age. */
-  #currentGeneration = new EntryMap<StoredHistory>();
-  #previousGeneration = new EntryMap<StoredHistory>();
+  #recentHistories = new EntryMap<StoredHistory>();
+  #olderHistories = new EntryMap<StoredHistory>();
 
-  constructor(isWaiting: (id: MessageId) => boolean) {
-    this.#isWaiting = isWaiting;
+  constructor(isMessageUnsettled: (id: MessageId) => boolean) {
+    this.#isMessageUnsettled = isMessageUnsettled;
   }
 
   get(id: MessageId): FailureHistory {
     if (this.#isEmpty) return NO_FAILURES;
-    const key = keyOf(id);
-    return (this.#currentGeneration.get(key) ?? this.#previousGeneration.get(key))?.history ?? NO_FAILURES;
+    const key = historyKeyOf(id);
+    return (this.#recentHistories.get(key) ?? this.#olderHistories.get(key))?.history ?? NO_FAILURES;
   }
 
   remember(id: MessageId, history: FailureHistory): void {
-    if (this.#currentGeneration.size >= MAX_PER_GENERATION) this.#evict();
-    this.#currentGeneration.set(keyOf(id), { id, history });
+    if (this.#recentHistories.size >= MAX_RECENT_HISTORIES) this.#evictOlderHistories();
+    this.#recentHistories.set(historyKeyOf(id), { id, history });
   }
 
   forget(id: MessageId): void {
     if (this.#isEmpty) return;
-    const key = keyOf(id);
-    this.#currentGeneration.delete(key);
-    this.#previousGeneration.delete(key);
+    const key = historyKeyOf(id);
+    this.#recentHistories.delete(key);
+    this.#olderHistories.delete(key);
   }
 
   clear(): void {
-    this.#currentGeneration.clear();
-    this.#previousGeneration.clear();
+    this.#recentHistories.clear();
+    this.#olderHistories.clear();
   }
 
-  #evict(): void {
-    for (const [key, old] of this.#previousGeneration.entries())
-      if (!this.#currentGeneration.has(key) && this.#isWaiting(old.id)) this.#currentGeneration.set(key, old);
-    this.#previousGeneration = this.#currentGeneration;
-    this.#currentGeneration = new EntryMap<StoredHistory>();
+  #evictOlderHistories(): void {
+    for (const [key, old] of this.#olderHistories.entries())
+      if (!this.#recentHistories.has(key) && this.#isMessageUnsettled(old.id)) this.#recentHistories.set(key, old);
+    this.#olderHistories = this.#recentHistories;
+    this.#recentHistories = new EntryMap<StoredHistory>();
   }
 
   get #isEmpty(): boolean {
-    return this.#currentGeneration.size === 0 && this.#previousGeneration.size === 0;
+    return this.#recentHistories.size === 0 && this.#olderHistories.size === 0;
   }
 }
 
@@ -73,14 +73,14 @@ export function withUncountedRedelivery(history: FailureHistory): FailureHistory
 }
 
 /** Records that delivery number `attempt` failed. */
-export function afterFailure(history: FailureHistory, attempt: number, nowMs: number): FailureHistory {
+export function withFailedAttempt(history: FailureHistory, attempt: number, nowMs: number): FailureHistory {
   return { ...history, failures: attempt, firstFailureMs: history.firstFailureMs ?? nowMs };
 }
 
 /** Exceeds any batch size or partition count. */
-const BATCH_INDEX_RANGE = 2 ** 24;
+const PARTITION_KEY_MULTIPLIER = 2 ** 24;
 
 /** A position for each message of a batch. */
-function keyOf({ ledgerId, entryId, partition, batchIndex }: MessageId): EntryPosition {
-  return { ledgerId, entryId, partition: (partition + 1) * BATCH_INDEX_RANGE + batchIndex + 1 };
+function historyKeyOf({ ledgerId, entryId, partition, batchIndex }: MessageId): EntryPosition {
+  return { ledgerId, entryId, partition: (partition + 1) * PARTITION_KEY_MULTIPLIER + batchIndex + 1 };
 }

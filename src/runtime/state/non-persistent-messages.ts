@@ -11,27 +11,27 @@ export function isNonPersistent({ topic }: Pick<MessageId, 'topic'>): boolean {
 }
 
 /** How many of a subscription's topics are non-persistent. A pattern is persistent by default. */
-export function nonPersistentTopics({ topics, pattern }: SubscriptionSpec): 'none' | 'some' | 'all' {
+export function classifyNonPersistentTopics({ topics, pattern }: SubscriptionSpec): 'none' | 'some' | 'all' {
   const sources = pattern === undefined ? topics : [typeof pattern === 'string' ? pattern : pattern.source];
   const nonPersistent = sources.filter((topic) => isNonPersistent({ topic })).length;
   if (nonPersistent === 0) return 'none';
   return nonPersistent === sources.length ? 'all' : 'some';
 }
 
-export class NonPersistentIds {
+export class NonPersistentIdGenerator {
   /** Changes with each start, so that derived ids do not repeat after a restart. */
-  readonly #ledgerId: number;
+  readonly #syntheticLedgerId: number;
   #lastEntryId = -1;
 
   constructor(clock: Clock) {
-    this.#ledgerId = clock.now();
+    this.#syntheticLedgerId = clock.now();
   }
 
   /** Assigns an id to a non-persistent message. Other messages are returned unchanged. */
-  assign(message: ArrivedMessage): ArrivedMessage {
+  assignSyntheticId(message: ArrivedMessage): ArrivedMessage {
     if (!isNonPersistent(message.id)) return message;
     this.#lastEntryId += 1;
-    const position = { ledgerId: this.#ledgerId, entryId: this.#lastEntryId, batchIndex: -1, batchSize: 0 };
+    const position = { ledgerId: this.#syntheticLedgerId, entryId: this.#lastEntryId, batchIndex: -1, batchSize: 0 };
     return { ...message, id: { ...message.id, ...position } };
   }
 }

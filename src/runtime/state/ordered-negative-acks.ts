@@ -5,7 +5,7 @@ import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
-import { KeyGuards, guardKeyOf } from '../../redelivery/key-guards.js';
+import { KeyGuards, orderKeyUnlessChunked } from '../../redelivery/key-guards.js';
 import type { TopicConnections } from './topic-connections.js';
 
 export interface OrderedNegativeAcksOptions {
@@ -25,34 +25,34 @@ export class OrderedNegativeAcks {
 
   /** Whether an ordered nack can be used. Batched and chunked messages are excluded (K-43). */
   canNack(message: ReceivedMessage): boolean {
-    if (message.id.batchSize > 1 || guardKeyOf(message) === undefined) return false;
+    if (message.id.batchSize > 1 || orderKeyUnlessChunked(message) === undefined) return false;
     const { subscription, connections } = this.#options;
-    return subscription.negativeAcknowledgeOrdered !== undefined && connections.keepsOrder(message);
+    return subscription.negativeAcknowledgeOrdered !== undefined && connections.supportsOrderedNacks(message);
   }
 
   /** Reports a failure that `covers` accepts and returns `behind`. Must precede the redelivery request (K-41). */
-  reportFailure(message: ReceivedMessage, behind: readonly ReceivedMessage[]): void {
+  nackWithQueuedMessages(message: ReceivedMessage, behind: readonly ReceivedMessage[]): void {
     // The expiry of K-46 is not used. Messages can stay in the receiver queue for longer, during a pause or slow runs,
     // and would overtake. A needlessly returned message is redelivered at once, which ends the guard.
     this.#keyGuards.add(message, Infinity);
     for (const waiting of behind) this.#keyGuards.wentBack(waiting);
-    this.#send([message.id], onePerEntry(behind.map(({ id }) => id)));
+    this.#sendOrderedNack([message.id], dedupeIdsByEntry(behind.map(({ id }) => id)));
   }
 
   /**
    * Reports an earlier failure on a new connection, before later messages with the key can run.
    * @returns false if the broker cannot preserve the order.
    */
-  reportEarlierFailure(message: ReceivedMessage): boolean {
+  repeatNackAfterReconnect(message: ReceivedMessage): boolean {
     if (!this.canNack(message)) return false;
-    this.reportFailure(message, []);
+    this.nackWithQueuedMessages(message, []);
     return true;
   }
 
   /** Returns `message` to the broker if an unacknowledged failure precedes it (K-44). @returns whether it did. */
-  returnIfKeyBlocked(message: ReceivedMessage): boolean {
+  returnToBrokerIfKeyBlocked(message: ReceivedMessage): boolean {
     if (!this.#keyGuards.turnsBack(message)) return false;
-    this.#send([], [message.id]);
+    this.#sendOrderedNack([], [message.id]);
     return true;
   }
 
@@ -73,7 +73,7 @@ export class OrderedNegativeAcks {
   }
 
   /** A closed subscription has already released all its messages. */
-  #send(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
+  #sendOrderedNack(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     try {
       this.#options.subscription.negativeAcknowledgeOrdered?.(nacked, returned);
     } catch (error) {
@@ -83,6 +83,6 @@ export class OrderedNegativeAcks {
 }
 
 /** Entries are redelivered whole, so one id per entry is enough. */
-function onePerEntry(ids: readonly MessageId[]): readonly MessageId[] {
+function dedupeIdsByEntry(ids: readonly MessageId[]): readonly MessageId[] {
   return ids.filter((id, at) => at === 0 || !sameEntry(id, ids[at - 1] as MessageId));
 }

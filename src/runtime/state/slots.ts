@@ -1,46 +1,49 @@
 // Counts the deliveries in progress. A delivery occupies a concurrency slot until it only waits for broker receipts. It
 // then moves to the settlement window, or keeps its slot while the window is full.
 import type { DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
-import { CommitWindow, type CommitPace } from './commit-window.js';
+import { PendingCommitWindow, type CommitPace } from './commit-window.js';
 
 /** Half of a producer's usual queue limit of 1,000 messages, because handlers share producers. */
-const MAX_OUTGOING_MESSAGES = 500;
+const MAX_UNCONFIRMED_PUBLISHES = 500;
 
-export interface SlotsPlan {
+export interface ConcurrencySlotLimits {
   readonly concurrency: number;
   readonly deliveryPause: DeliveryPausePolicy | undefined;
   readonly maxPendingSettlements: number;
   readonly maxPendingSettlementBytes: number;
 }
 
-export class Slots {
-  readonly #plan: SlotsPlan;
-  readonly #wake: () => void;
-  readonly #maxPublishingCount: number;
+export class ConcurrencySlots {
+  readonly #limits: ConcurrencySlotLimits;
+  readonly #wakeConsumerLoop: () => void;
+  readonly #maxPublishingDeliveries: number;
   #inProgressCount = 0;
   #pendingAckCount = 0;
-  #publishingCount = 0;
-  #outgoingMessages = 0;
+  #publishingDeliveryCount = 0;
+  #unconfirmedPublishCount = 0;
   /** Retry letters and dead letters need no allowance, because healthy messages do not depend on their topics. */
-  #pendingLetterCount = 0;
-  #retainedBytes = 0;
+  #pendingDeadOrRetryLetterCount = 0;
+  #pendingSettlementBytes = 0;
   /**
    * How many publishing deliveries may use the window. Grows with each success and restarts at 0 after a failure, so
    * that handlers do not run far ahead of a destination that is down.
    */
-  #publishAllowance = 0;
-  readonly #commits: CommitWindow;
+  #publishingDeliveryLimit = 0;
+  readonly #commitWindow: PendingCommitWindow;
 
-  constructor(plan: SlotsPlan, wake: () => void) {
-    this.#plan = plan;
-    this.#wake = wake;
+  constructor(limits: ConcurrencySlotLimits, wakeConsumerLoop: () => void) {
+    this.#limits = limits;
+    this.#wakeConsumerLoop = wakeConsumerLoop;
     // With one slot, outgoing messages must be stored in input order. A circuit breaker must see results in run order.
-    this.#maxPublishingCount = plan.concurrency === 1 || plan.deliveryPause !== undefined ? 0 : MAX_OUTGOING_MESSAGES;
-    this.#commits = new CommitWindow(this.#maxPublishingCount === 0 ? 0 : plan.maxPendingSettlements);
+    this.#maxPublishingDeliveries =
+      limits.concurrency === 1 || limits.deliveryPause !== undefined ? 0 : MAX_UNCONFIRMED_PUBLISHES;
+    this.#commitWindow = new PendingCommitWindow(
+      this.#maxPublishingDeliveries === 0 ? 0 : limits.maxPendingSettlements,
+    );
   }
 
   /** Deliveries in a slot or in the window. */
-  get inProgress(): number {
+  get inProgressCount(): number {
     return this.#inProgressCount;
   }
 
@@ -49,17 +52,18 @@ export class Slots {
     return this.#inProgressCount - this.#pendingAckCount;
   }
 
-  get settlingCount(): number {
-    if (this.#retainedBytes > this.#plan.maxPendingSettlementBytes) return 0;
-    const allowance = this.#outgoingMessages > MAX_OUTGOING_MESSAGES ? 0 : this.#publishAllowance;
+  get settlingWithoutSlotCount(): number {
+    if (this.#pendingSettlementBytes > this.#limits.maxPendingSettlementBytes) return 0;
+    const allowance = this.#unconfirmedPublishCount > MAX_UNCONFIRMED_PUBLISHES ? 0 : this.#publishingDeliveryLimit;
     const publishing =
-      Math.min(this.#publishingCount, allowance) + Math.min(this.#pendingLetterCount, this.#maxPublishingCount);
-    return Math.min(this.#pendingAckCount + publishing + this.#commits.size, this.#plan.maxPendingSettlements);
+      Math.min(this.#publishingDeliveryCount, allowance) +
+      Math.min(this.#pendingDeadOrRetryLetterCount, this.#maxPublishingDeliveries);
+    return Math.min(this.#pendingAckCount + publishing + this.#commitWindow.size, this.#limits.maxPendingSettlements);
   }
 
   /** Can exceed the concurrency, because the window may shrink. */
   get occupiedCount(): number {
-    return this.#inProgressCount - this.settlingCount;
+    return this.#inProgressCount - this.settlingWithoutSlotCount;
   }
 
   take(): void {
@@ -72,48 +76,50 @@ export class Slots {
 
   onAckSent(bytes: number): void {
     this.#pendingAckCount++;
-    this.#retainedBytes += bytes;
-    this.#wake();
+    this.#pendingSettlementBytes += bytes;
+    this.#wakeConsumerLoop();
   }
 
   onAckFinished(bytes: number): void {
     this.#pendingAckCount--;
-    this.#retainedBytes -= bytes;
+    this.#pendingSettlementBytes -= bytes;
   }
 
-  onLetterSent(bytes: number): void {
-    this.#pendingLetterCount++;
-    this.#retainedBytes += bytes;
-    this.#wake();
+  onDeadOrRetryLetterSent(bytes: number): void {
+    this.#pendingDeadOrRetryLetterCount++;
+    this.#pendingSettlementBytes += bytes;
+    this.#wakeConsumerLoop();
   }
 
-  onLetterFinished(bytes: number): void {
-    this.#pendingLetterCount--;
-    this.#retainedBytes -= bytes;
+  onDeadOrRetryLetterFinished(bytes: number): void {
+    this.#pendingDeadOrRetryLetterCount--;
+    this.#pendingSettlementBytes -= bytes;
   }
 
-  transactionJoined(bytes: number): void {
-    this.#commits.enter();
-    this.#retainedBytes += bytes;
-    this.#wake();
+  onTransactionJoined(bytes: number): void {
+    this.#commitWindow.addPendingCommit();
+    this.#pendingSettlementBytes += bytes;
+    this.#wakeConsumerLoop();
   }
 
-  transactionEnded(bytes: number, pace: CommitPace): void {
-    this.#commits.leave(pace);
-    this.#retainedBytes -= bytes;
+  onTransactionEnded(bytes: number, pace: CommitPace): void {
+    this.#commitWindow.finishPendingCommit(pace);
+    this.#pendingSettlementBytes -= bytes;
   }
 
   onPublishSent(messages: number, bytes: number): void {
-    this.#publishingCount++;
-    this.#outgoingMessages += messages;
-    this.#retainedBytes += bytes;
-    this.#wake();
+    this.#publishingDeliveryCount++;
+    this.#unconfirmedPublishCount += messages;
+    this.#pendingSettlementBytes += bytes;
+    this.#wakeConsumerLoop();
   }
 
   onPublishFinished(messages: number, bytes: number, isStored: boolean): void {
-    this.#publishingCount--;
-    this.#outgoingMessages -= messages;
-    this.#retainedBytes -= bytes;
-    this.#publishAllowance = isStored ? Math.min(this.#publishAllowance + 1, this.#maxPublishingCount) : 0;
+    this.#publishingDeliveryCount--;
+    this.#unconfirmedPublishCount -= messages;
+    this.#pendingSettlementBytes -= bytes;
+    this.#publishingDeliveryLimit = isStored
+      ? Math.min(this.#publishingDeliveryLimit + 1, this.#maxPublishingDeliveries)
+      : 0;
   }
 }

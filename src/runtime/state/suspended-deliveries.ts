@@ -6,34 +6,34 @@ import type { RetryState } from './delivery-record.js';
 
 export interface SuspendedDelivery {
   /** The connection that delivered an in-memory retry. */
-  readonly connection?: number;
+  readonly connectionGeneration?: number;
   /** Epoch milliseconds. */
-  readonly dueMs: number;
+  readonly retryDueMs: number;
   /** The state of an in-memory retry. Undefined for a delayed nack. */
   readonly retryState: RetryState | undefined;
 }
 
 /** A broker's default limit of unacknowledged messages per consumer. Above it, the oldest entry is evicted and loses its delay. */
-const MAX_SUSPENDED = 50_000;
+const MAX_SUSPENDED_DELIVERIES = 50_000;
 
 export class SuspendedDeliveries {
-  readonly #byMessage = new Map<string, SuspendedDelivery>();
+  readonly #deliveryByMessageId = new Map<string, SuspendedDelivery>();
 
   add(id: MessageId, suspended: SuspendedDelivery): void {
-    this.#byMessage.set(formatMessageId(id), suspended);
-    evictOldest(this.#byMessage, MAX_SUSPENDED);
+    this.#deliveryByMessageId.set(formatMessageId(id), suspended);
+    evictOldest(this.#deliveryByMessageId, MAX_SUSPENDED_DELIVERIES);
   }
 
   /** Removes and returns the state of a redelivered message. */
   take(id: MessageId): SuspendedDelivery | undefined {
-    if (this.#byMessage.size === 0) return undefined;
+    if (this.#deliveryByMessageId.size === 0) return undefined;
     const key = formatMessageId(id);
-    const suspended = this.#byMessage.get(key);
-    this.#byMessage.delete(key);
+    const suspended = this.#deliveryByMessageId.get(key);
+    this.#deliveryByMessageId.delete(key);
     return suspended;
   }
 
   clear(): void {
-    this.#byMessage.clear();
+    this.#deliveryByMessageId.clear();
   }
 }

@@ -8,14 +8,14 @@ interface TopicConnection {
   readonly generation: number;
   readonly isConnected: boolean;
   /** Whether the broker supports ordered nacks. */
-  readonly keepsOrder: boolean;
+  readonly supportsOrderedNacks: boolean;
   /** Whether consumption is suspended because required ordered nacks are unsupported (K-50). */
-  readonly isSuspended: boolean;
+  readonly isConsumptionSuspended: boolean;
 }
 
 export class TopicConnections {
   /** By full topic or partition name. */
-  readonly #topics = new Map<string, TopicConnection>();
+  readonly #connectionByTopic = new Map<string, TopicConnection>();
 
   /** Full names of the topics that are attached now, without partitions. */
   get connectedTopics(): readonly string[] {
@@ -24,49 +24,49 @@ export class TopicConnections {
 
   /** Full names of the topics and partitions that are attached now. */
   get connectedPartitions(): readonly string[] {
-    return [...this.#topics].flatMap(([topic, { isConnected }]) => (isConnected ? [topic] : []));
+    return [...this.#connectionByTopic].flatMap(([topic, { isConnected }]) => (isConnected ? [topic] : []));
   }
 
   /** Full names of the suspended topics and partitions. */
   get suspendedPartitions(): readonly string[] {
-    return [...this.#topics]
-      .filter(([, { isConnected, isSuspended }]) => isConnected && isSuspended)
+    return [...this.#connectionByTopic]
+      .filter(([, { isConnected, isConsumptionSuspended }]) => isConnected && isConsumptionSuspended)
       .map(([topic]) => topic);
   }
 
   set({ topic, connection, state, orderedNegativeAck = false }: SubscriptionState): void {
     const suspended = state === 'suspended';
-    this.#topics.set(topic, {
+    this.#connectionByTopic.set(topic, {
       generation: connection,
       isConnected: true,
-      keepsOrder: orderedNegativeAck,
-      isSuspended: suspended,
+      supportsOrderedNacks: orderedNegativeAck,
+      isConsumptionSuspended: suspended,
     });
   }
 
   /** False when it was not attached. */
   markDisconnected(topic: string): boolean {
-    const known = this.#topics.get(topic);
+    const known = this.#connectionByTopic.get(topic);
     if (known?.isConnected !== true) return false;
-    this.#topics.set(topic, { ...known, isConnected: false });
+    this.#connectionByTopic.set(topic, { ...known, isConnected: false });
     return true;
   }
 
   /** Whether the message's connection is still open. */
   isConnected({ id, connection }: ReceivedMessage): boolean {
-    const known = this.#topics.get(id.topic);
+    const known = this.#connectionByTopic.get(id.topic);
     return known?.isConnected === true && known.generation === connection;
   }
 
   /** Whether the message's topic is attached on a newer connection. */
   hasReconnected({ id, connection }: ReceivedMessage): boolean {
-    const known = this.#topics.get(id.topic);
+    const known = this.#connectionByTopic.get(id.topic);
     return known?.isConnected === true && known.generation > connection;
   }
 
   /** Whether the message's connection is still open and its broker supports ordered nacks. */
-  keepsOrder(message: ReceivedMessage): boolean {
-    return this.isConnected(message) && this.#topics.get(message.id.topic)?.keepsOrder === true;
+  supportsOrderedNacks(message: ReceivedMessage): boolean {
+    return this.isConnected(message) && this.#connectionByTopic.get(message.id.topic)?.supportsOrderedNacks === true;
   }
 
   /**
@@ -74,7 +74,7 @@ export class TopicConnections {
    * redelivery.
    */
   isFromLostConnection({ id, connection }: ReceivedMessage): boolean {
-    const known = this.#topics.get(id.topic);
+    const known = this.#connectionByTopic.get(id.topic);
     if (known === undefined) return false;
     return known.isConnected ? connection < known.generation : connection <= known.generation;
   }

@@ -7,92 +7,97 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Timer } from '../../ports/clock.js';
 import { STALL_GRACE_MS } from '../../system/stall-registry.js';
 import type { StartPlan } from '../plan/start-checks.js';
-import { unblock } from './handler-controls.js';
-import { identityOf, type ObservedRunner } from './observed-runner.js';
+import { unblockKeys } from './handler-controls.js';
+import { handlerIdentityOf, type ObservedRunner } from './observed-runner.js';
 import { PauseState } from './pause-state.js';
-import type { Command, Confirmation } from './report-types.js';
-import { CONTROL_TOPIC, decodeCommand, identityKey } from './status-messages.js';
-import { TopicFollower, withRemedy } from './topic-follower.js';
+import type { OperatorCommand, CommandConfirmation } from './report-types.js';
+import { CONTROL_TOPIC, decodeCommand, handlerIdentityKey } from './status-messages.js';
+import { TopicFollower, withProvisioningHint } from './topic-follower.js';
 
-const START_WAIT_MS = seconds(5);
+const INITIAL_READ_TIMEOUT_MS = seconds(5);
 /** After a disconnect, a key may be blocked by another message than the operator saw. */
-const UNBLOCK_EXPIRY_MS = minutes(1);
-const MAX_CONFIRMATIONS = 20;
+const UNBLOCK_COMMAND_MAX_AGE_MS = minutes(1);
+const MAX_COMMAND_CONFIRMATIONS = 20;
 
 export class CommandListener {
   /** Resolves when the pauses are known, or after 5 s. Never rejects. */
-  readonly ready: Promise<void>;
+  readonly pausesLoadedPromise: Promise<void>;
   readonly #options: StartPlan['options'];
-  readonly #topic: string;
+  readonly #controlTopic: string;
   readonly #runners: () => readonly ObservedRunner[];
-  readonly #onChange: () => void;
+  readonly #onStatusChanged: () => void;
   readonly #pauses: PauseState = new PauseState();
-  readonly #confirmations: Map<string, Confirmation> = new Map();
+  readonly #confirmationByCommandId: Map<string, CommandConfirmation> = new Map();
   readonly #controlTopicReader: TopicFollower;
   /** The reader reconnects by itself, so only the transport's stalls show that it is cut off. */
-  readonly #stalls: Map<Timer, Error | undefined> = new Map();
-  #hasWarned = false;
+  readonly #stallErrorByGraceTimer: Map<Timer, Error | undefined> = new Map();
+  #hasWarnedOfReadError = false;
   #isClosed = false;
 
   /** @param onChange called when there is news for the next report. */
   constructor({ options, fullName }: StartPlan, runners: () => readonly ObservedRunner[], onChange: () => void) {
     const { transport, clock } = options;
     this.#options = options;
-    this.#topic = fullName(CONTROL_TOPIC);
+    this.#controlTopic = fullName(CONTROL_TOPIC);
     this.#runners = runners;
-    this.#onChange = onChange;
+    this.#onStatusChanged = onChange;
     this.#controlTopicReader = new TopicFollower({
       transport,
       clock,
-      topic: this.#topic,
-      start: () => 'earliest',
+      topic: this.#controlTopic,
+      getStartPosition: () => 'earliest',
       onMessage: (message, isLive) => this.#onMessage(message, isLive),
-      onState: (error) => (error === undefined ? this.#onCaughtUp() : this.#warn()),
+      onCaughtUpOrFailed: (error) => (error === undefined ? this.#onCaughtUp() : this.#warnOfReadError()),
     });
-    this.ready = endsWithin(clock, this.#controlTopicReader.firstResult, START_WAIT_MS).then(() => this.#warn());
+    this.pausesLoadedPromise = endsWithin(
+      clock,
+      this.#controlTopicReader.firstCatchUpOrFailure,
+      INITIAL_READ_TIMEOUT_MS,
+    ).then(() => this.#warnOfReadError());
   }
 
   /** Why the worker does not receive commands. */
-  get error(): string | undefined {
-    const { isLive, error } = this.#controlTopicReader;
-    if (isLive) return [...this.#stalls.values()].find((stalled) => stalled !== undefined)?.message;
-    return error?.message ?? `the broker did not answer within ${START_WAIT_MS / 1_000} s`;
+  get readErrorMessage(): string | undefined {
+    const { isCaughtUp, error } = this.#controlTopicReader;
+    if (isCaughtUp) return [...this.#stallErrorByGraceTimer.values()].find((stalled) => stalled !== undefined)?.message;
+    return error?.message ?? `the broker did not answer within ${INITIAL_READ_TIMEOUT_MS / 1_000} s`;
   }
 
-  get confirmations(): Confirmation[] {
-    return [...this.#confirmations.values()];
+  get confirmations(): CommandConfirmation[] {
+    return [...this.#confirmationByCommandId.values()];
   }
 
   /** Call it before new runners start. */
   applyPauses(): void {
-    for (const runner of this.#runners()) runner.setSharedPause(this.#pauses.of(identityOf(runner.plan)) !== undefined);
+    for (const runner of this.#runners())
+      runner.setAllWorkersPause(this.#pauses.findPause(handlerIdentityOf(runner.plan)) !== undefined);
   }
 
   /** Warns if a stall of the control topic lasts. @returns the function that ends the stall. */
-  stalled(error: Error): () => void {
+  trackControlTopicStall(error: Error): () => void {
     if (this.#isClosed) return () => undefined;
     const grace = this.#options.clock.setTimer(STALL_GRACE_MS, () => {
-      this.#stalls.set(grace, withRemedy(error));
-      this.#warn();
+      this.#stallErrorByGraceTimer.set(grace, withProvisioningHint(error));
+      this.#warnOfReadError();
     });
-    this.#stalls.set(grace, undefined);
+    this.#stallErrorByGraceTimer.set(grace, undefined);
     return () => {
       grace.cancel();
-      if (this.#stalls.delete(grace)) this.#logRecovery();
+      if (this.#stallErrorByGraceTimer.delete(grace)) this.#logReadRecovery();
     };
   }
 
   close(): Promise<void> {
     this.#isClosed = true;
-    for (const grace of this.#stalls.keys()) grace.cancel();
-    this.#stalls.clear();
+    for (const grace of this.#stallErrorByGraceTimer.keys()) grace.cancel();
+    this.#stallErrorByGraceTimer.clear();
     return this.#controlTopicReader.close();
   }
 
   #onMessage({ id, payload }: ReceivedMessage, isLive: boolean): void {
     const command = decodeCommand(payload);
     if (command === undefined) {
-      const fields = { topic: this.#topic, messageId: formatMessageId(id) };
+      const fields = { topic: this.#controlTopic, messageId: formatMessageId(id) };
       if (isLive) this.#options.logger.warn('ignored a control message that is invalid or has a newer format', fields);
       return;
     }
@@ -101,42 +106,44 @@ export class CommandListener {
     if (isLive) this.#execute(command);
   }
 
-  #execute(command: Command): void {
+  #execute(command: OperatorCommand): void {
     const { clock, logger } = this.#options;
     const { id: commandId, action, handler, atMs } = command;
-    const runner = this.#runners().find(({ plan }) => identityKey(identityOf(plan)) === identityKey(command));
-    if (runner === undefined || this.#confirmations.has(commandId)) return;
-    if ('keys' in command && clock.now() - atMs > UNBLOCK_EXPIRY_MS) {
+    const runner = this.#runners().find(
+      ({ plan }) => handlerIdentityKey(handlerIdentityOf(plan)) === handlerIdentityKey(command),
+    );
+    if (runner === undefined || this.#confirmationByCommandId.has(commandId)) return;
+    if ('keys' in command && clock.now() - atMs > UNBLOCK_COMMAND_MAX_AGE_MS) {
       logger.warn('ignored an expired operator command; check the clocks if it is new', { action, handler, commandId });
       return;
     }
     this.applyPauses();
     const isUnblock = command.action === 'release' || command.action === 'skip';
-    const unblocked = isUnblock ? unblock(runner, command.action, command.keys) : 0;
+    const unblocked = isUnblock ? unblockKeys(runner, command.action, command.keys) : 0;
     const detail = command.action === 'pause' ? { reason: command.reason } : isUnblock && { unblocked };
     logger.info('operator command applied', { action, handler, commandId, ...detail });
-    this.#confirmations.set(commandId, { commandId, unblocked });
-    evictOldest(this.#confirmations, MAX_CONFIRMATIONS);
-    this.#onChange();
+    this.#confirmationByCommandId.set(commandId, { commandId, unblocked });
+    evictOldest(this.#confirmationByCommandId, MAX_COMMAND_CONFIRMATIONS);
+    this.#onStatusChanged();
   }
 
   #onCaughtUp(): void {
-    this.#logRecovery();
+    this.#logReadRecovery();
     this.applyPauses();
-    this.#onChange();
+    this.#onStatusChanged();
   }
 
-  #logRecovery(): void {
-    if (!this.#hasWarned || this.error !== undefined) return;
-    this.#hasWarned = false;
-    this.#options.logger.info('the pause state is readable again', { topic: this.#topic });
+  #logReadRecovery(): void {
+    if (!this.#hasWarnedOfReadError || this.readErrorMessage !== undefined) return;
+    this.#hasWarnedOfReadError = false;
+    this.#options.logger.info('the pause state is readable again', { topic: this.#controlTopic });
   }
 
-  #warn(): void {
-    const { error } = this;
-    if (error === undefined || this.#hasWarned || this.#isClosed) return;
-    this.#hasWarned = true;
+  #warnOfReadError(): void {
+    const { readErrorMessage } = this;
+    if (readErrorMessage === undefined || this.#hasWarnedOfReadError || this.#isClosed) return;
+    this.#hasWarnedOfReadError = true;
     const message = 'cannot read the pause state; handlers run although an operator may have paused them';
-    this.#options.logger.warn(message, { topic: this.#topic, error });
+    this.#options.logger.warn(message, { topic: this.#controlTopic, error: readErrorMessage });
   }
 }

@@ -3,10 +3,14 @@ import { formatMessageId } from '../../core/message/message-id.js';
 import type { BlockedKey } from '../../ports/runtime-view.js';
 import type { WaitingRetry } from '../state/delivery-registry.js';
 import type { ObservedRunner } from './observed-runner.js';
-import type { BlockedKeyRow, Excerpt, KeySelection, WaitingRetryRow } from './report-types.js';
-import { displayKey, isKeyText, redactedText } from './shown-text.js';
+import type { BlockedKeyRow, TruncatedList, BlockedKeySelection, WaitingRetryRow } from './report-types.js';
+import { formatKeyForDisplay, keyMatchesText, redactAndTruncate } from './shown-text.js';
 
-export function waitingRetries(runner: ObservedRunner, nowMs: number, limit: number): Excerpt<WaitingRetryRow> {
+export function listWaitingRetries(
+  runner: ObservedRunner,
+  nowMs: number,
+  limit: number,
+): TruncatedList<WaitingRetryRow> {
   const earliest: WaitingRetry[] = [];
   let total = 0;
   for (const retry of runner.waitingRetries()) {
@@ -15,23 +19,23 @@ export function waitingRetries(runner: ObservedRunner, nowMs: number, limit: num
     earliest.push(retry);
     earliest.sort((a, b) => a.dueMs - b.dueMs).splice(limit);
   }
-  const rows = earliest.map(({ id, dueMs, failures }) => ({
+  const rows = earliest.map(({ id, dueMs, failureCount }) => ({
     topic: id.topic,
     messageId: formatMessageId(id),
     dueInMs: Math.max(0, dueMs - nowMs),
-    failures,
+    failures: failureCount,
   }));
   return { total, rows };
 }
 
-export function blockedKeys(runner: ObservedRunner, limit: number): Excerpt<BlockedKeyRow> {
+export function listBlockedKeys(runner: ObservedRunner, limit: number): TruncatedList<BlockedKeyRow> {
   const { plan } = runner;
   const all = runner.blockedKeys();
   const rows = all.slice(0, limit).map(({ key, topic, messageId, reason, waiting, stillRunning = false }) => ({
-    key: displayKey(key, plan),
+    key: formatKeyForDisplay(key, plan),
     topic,
     messageId,
-    reason: redactedText(reason, [plan]),
+    reason: redactAndTruncate(reason, [plan]),
     waiting,
     stillRunning,
   }));
@@ -42,10 +46,10 @@ export function blockedKeys(runner: ObservedRunner, limit: number): Excerpt<Bloc
  * Prefer a selection by message: a repeated request then cannot skip a later message that blocks the same key.
  * @returns the number of keys that were unblocked.
  */
-export function unblock(runner: ObservedRunner, action: 'release' | 'skip', keys: KeySelection): number {
+export function unblockKeys(runner: ObservedRunner, action: 'release' | 'skip', keys: BlockedKeySelection): number {
   const isSelected = ({ key, topic, messageId }: BlockedKey): boolean => {
     if ('message' in keys) return topic === keys.message.topic && messageId === keys.message.messageId;
-    return 'key' in keys ? isKeyText(key, keys.key) : true;
+    return 'key' in keys ? keyMatchesText(key, keys.key) : true;
   };
   return runner.blockedKeys().filter((blocked) => isSelected(blocked) && runner[action](blocked.key)).length;
 }

@@ -1,9 +1,9 @@
 // Records durations in constant time and memory. Percentiles are rounded up by at most 5%.
-import type { Latency, LatencyBuckets } from './report-types.js';
+import type { LatencySummary, LatencyBuckets } from './report-types.js';
 
-const FIRST_BUCKET_MS = 0.001;
+const FIRST_BUCKET_UPPER_BOUND_MS = 0.001;
 const BUCKET_GROWTH_FACTOR = 1.05;
-const BUCKETS_PER_LOG_UNIT = 1 / Math.log(BUCKET_GROWTH_FACTOR);
+const INVERSE_LOG_GROWTH_FACTOR = 1 / Math.log(BUCKET_GROWTH_FACTOR);
 /** The last bucket ends after about three days. */
 const BUCKET_COUNT = 540;
 
@@ -27,7 +27,7 @@ export class LatencyHistogram {
   add(durationMs: number, weight: number): void {
     const bucket = Math.min(
       BUCKET_COUNT - 1,
-      Math.ceil(Math.log(Math.max(1, durationMs / FIRST_BUCKET_MS)) * BUCKETS_PER_LOG_UNIT),
+      Math.ceil(Math.log(Math.max(1, durationMs / FIRST_BUCKET_UPPER_BOUND_MS)) * INVERSE_LOG_GROWTH_FACTOR),
     );
     this.#counts[bucket] = (this.#counts[bucket] ?? 0) + weight;
     if (durationMs > this.#maxMs) this.#maxMs = durationMs;
@@ -40,13 +40,13 @@ export class LatencyHistogram {
   }
 
   /** Undefined if the histogram is empty. */
-  summary(): Latency | undefined {
+  summary(): LatencySummary | undefined {
     const total = this.#counts.reduce((sum, count) => sum + count, 0);
     if (total === 0) return undefined;
     const percentile = (share: number): number => {
       let seen = 0;
       const bucket = this.#counts.findIndex((count) => (seen += count) >= share * total);
-      return Math.min(this.#maxMs, FIRST_BUCKET_MS * BUCKET_GROWTH_FACTOR ** bucket);
+      return Math.min(this.#maxMs, FIRST_BUCKET_UPPER_BOUND_MS * BUCKET_GROWTH_FACTOR ** bucket);
     };
     return { p50Ms: percentile(0.5), p99Ms: percentile(0.99), maxMs: this.#maxMs };
   }

@@ -1,22 +1,22 @@
 // The part of a `SubscriptionRunner` that status reports and operator commands use.
 import type { MessageKey } from '../../core/message/message.js';
 import type { BlockedKey, SubscriptionHealth } from '../../ports/runtime-view.js';
-import type { RunMeter } from '../hooks/run-meter.js';
+import type { OutcomeCounter } from '../hooks/run-meter.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { WaitingRetry } from '../state/delivery-registry.js';
 import type { HandlerIdentity } from './report-types.js';
 
 export interface ObservedRunner {
   readonly plan: HandlerPlan;
-  readonly meter: RunMeter;
+  readonly meter: OutcomeCounter;
   health(): SubscriptionHealth;
   waitingRetries(): Iterable<WaitingRetry>;
   blockedKeys(): readonly BlockedKey[];
   release(key: MessageKey): boolean;
   skip(key: MessageKey): boolean;
-  setSharedPause(isPaused: boolean): void;
+  setAllWorkersPause(isPaused: boolean): void;
 }
 
-export function identityOf({ name, spec }: HandlerPlan): HandlerIdentity {
+export function handlerIdentityOf({ name, spec }: HandlerPlan): HandlerIdentity {
   return { handler: name, subscription: spec.subscription };
 }

@@ -1,31 +1,31 @@
 // The handlers that are paused on all workers, according to the commands on the control topic.
 import { evictOldest } from '../../core/base/bounded.js';
-import type { Command, HandlerIdentity } from './report-types.js';
-import { identityKey } from './status-messages.js';
+import type { OperatorCommand, HandlerIdentity } from './report-types.js';
+import { handlerIdentityKey } from './status-messages.js';
 
-const MAX_PAUSES = 10_000;
+const MAX_PAUSED_HANDLERS = 10_000;
 
-export interface SharedPause extends HandlerIdentity {
+export interface AllWorkersPause extends HandlerIdentity {
   readonly atMs: number;
   readonly reason: string | undefined;
 }
 
 export class PauseState {
-  readonly #pauses: Map<string, SharedPause> = new Map();
+  readonly #pauseByHandler: Map<string, AllWorkersPause> = new Map();
 
-  apply(command: Command): void {
+  apply(command: OperatorCommand): void {
     const { handler, subscription, atMs } = command;
-    if (command.action === 'resume') this.#pauses.delete(identityKey(command));
+    if (command.action === 'resume') this.#pauseByHandler.delete(handlerIdentityKey(command));
     if (command.action !== 'pause') return;
-    this.#pauses.set(identityKey(command), { handler, subscription, atMs, reason: command.reason });
-    evictOldest(this.#pauses, MAX_PAUSES);
+    this.#pauseByHandler.set(handlerIdentityKey(command), { handler, subscription, atMs, reason: command.reason });
+    evictOldest(this.#pauseByHandler, MAX_PAUSED_HANDLERS);
   }
 
-  of(identity: HandlerIdentity): SharedPause | undefined {
-    return this.#pauses.get(identityKey(identity));
+  findPause(identity: HandlerIdentity): AllWorkersPause | undefined {
+    return this.#pauseByHandler.get(handlerIdentityKey(identity));
   }
 
-  list(): SharedPause[] {
-    return [...this.#pauses.values()];
+  list(): AllWorkersPause[] {
+    return [...this.#pauseByHandler.values()];
   }
 }

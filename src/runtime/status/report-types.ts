@@ -2,7 +2,7 @@
 import type { OutboxHealth, StallHealth, SubscriptionHealth } from '../../ports/runtime-view.js';
 import type { CountedOutcome, OutcomeCounts } from '../hooks/run-meter.js';
 
-export interface Latency {
+export interface LatencySummary {
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly maxMs: number;
@@ -42,7 +42,7 @@ export interface WaitingRetryRow extends MessageReference {
 }
 
 /** The first rows of a list. */
-export interface Excerpt<Row> {
+export interface TruncatedList<Row> {
   readonly total: number;
   readonly rows: readonly Row[];
 }
@@ -74,12 +74,12 @@ export interface HandlerReport extends HandlerIdentity {
   /** Newest first. */
   readonly recentFailures: readonly RecentFailure[];
   /** Earliest first. */
-  readonly waitingRetries: Excerpt<WaitingRetryRow>;
-  readonly blockedKeys: Excerpt<BlockedKeyRow>;
+  readonly waitingRetries: TruncatedList<WaitingRetryRow>;
+  readonly blockedKeys: TruncatedList<BlockedKeyRow>;
 }
 
 /** Confirms that a worker has carried out a command. */
-export interface Confirmation {
+export interface CommandConfirmation {
   readonly commandId: string;
   /** The number of keys that a `release` or `skip` unblocked. */
   readonly unblocked: number;
@@ -101,15 +101,18 @@ export interface WorkerReport {
   readonly handlers: readonly HandlerReport[];
   readonly stalls: readonly StallHealth[];
   readonly outbox: Pick<OutboxHealth, 'reason' | 'refused'> | undefined;
-  readonly confirmations: readonly Confirmation[];
+  readonly confirmations: readonly CommandConfirmation[];
 }
 
 /** The blocked keys that a command applies to. */
-export type KeySelection = { readonly message: MessageReference } | { readonly key: string } | { readonly all: true };
+export type BlockedKeySelection =
+  | { readonly message: MessageReference }
+  | { readonly key: string }
+  | { readonly all: true };
 
 export type CommandAction =
   | { readonly action: 'pause'; readonly reason: string | undefined }
   | { readonly action: 'resume' }
-  | { readonly action: 'release' | 'skip'; readonly keys: KeySelection };
+  | { readonly action: 'release' | 'skip'; readonly keys: BlockedKeySelection };
 
-export type Command = HandlerIdentity & CommandAction & { readonly id: string; readonly atMs: number };
+export type OperatorCommand = HandlerIdentity & CommandAction & { readonly id: string; readonly atMs: number };

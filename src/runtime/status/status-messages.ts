@@ -2,8 +2,8 @@
 // reader checks every field.
 import { seconds } from '../../core/base/options.js';
 import type { EncodedMessage } from '../../core/message/message.js';
-import { NO_OUTCOMES } from '../hooks/run-meter.js';
-import type { Command, HandlerIdentity, WorkerReport } from './report-types.js';
+import { ZERO_OUTCOME_COUNTS } from '../hooks/run-meter.js';
+import type { OperatorCommand, HandlerIdentity, WorkerReport } from './report-types.js';
 
 export const STATUS_TOPIC = 'pulsework-status';
 export const CONTROL_TOPIC = 'pulsework-control';
@@ -37,7 +37,7 @@ const anyOf =
   (value) =>
     guards.some((guard) => guard(value));
 
-function objectWith(fields: Readonly<Record<string, TypeGuard>>): TypeGuard {
+function objectGuard(fields: Readonly<Record<string, TypeGuard>>): TypeGuard {
   const entries = Object.entries(fields);
   return (value) =>
     typeof value === 'object' && value !== null && entries.every(([name, guard]) => guard(Reflect.get(value, name)));
@@ -45,13 +45,15 @@ function objectWith(fields: Readonly<Record<string, TypeGuard>>): TypeGuard {
 
 const HANDLER_IDENTITY_FIELDS = { handler: isString, subscription: isString };
 const MESSAGE_REFERENCE_FIELDS = { topic: isString, messageId: isString };
-const isOutcomeCounts = objectWith(Object.fromEntries(Object.keys(NO_OUTCOMES).map((name) => [name, isNumber])));
-const excerptOf = (row: Readonly<Record<string, TypeGuard>>): TypeGuard =>
-  objectWith({ total: isNumber, rows: listOf(objectWith({ ...MESSAGE_REFERENCE_FIELDS, ...row })) });
+const isOutcomeCounts = objectGuard(
+  Object.fromEntries(Object.keys(ZERO_OUTCOME_COUNTS).map((name) => [name, isNumber])),
+);
+const truncatedListGuard = (row: Readonly<Record<string, TypeGuard>>): TypeGuard =>
+  objectGuard({ total: isNumber, rows: listOf(objectGuard({ ...MESSAGE_REFERENCE_FIELDS, ...row })) });
 
-const isHandlerReport = objectWith({
+const isHandlerReport = objectGuard({
   ...HANDLER_IDENTITY_FIELDS,
-  health: objectWith({
+  health: objectGuard({
     state: isString,
     reason: optional(isString),
     pausedBy: listOf(isString),
@@ -64,11 +66,11 @@ const isHandlerReport = objectWith({
   totals: isOutcomeCounts,
   lastMinute: isOutcomeCounts,
   perSecond: isOutcomeCounts,
-  latency: objectWith({ maxMs: isNumber, counts: listOf(isNumber) }),
+  latency: objectGuard({ maxMs: isNumber, counts: listOf(isNumber) }),
   outputs: listOf(isString),
   finalFailure: optional(isString),
   recentFailures: listOf(
-    objectWith({
+    objectGuard({
       ...MESSAGE_REFERENCE_FIELDS,
       atMs: isNumber,
       key: optional(isString),
@@ -77,11 +79,11 @@ const isHandlerReport = objectWith({
       reason: isString,
     }),
   ),
-  waitingRetries: excerptOf({ dueInMs: Number.isFinite, failures: isNumber }),
-  blockedKeys: excerptOf({ key: isString, reason: isString, waiting: isNumber, stillRunning: isBoolean }),
+  waitingRetries: truncatedListGuard({ dueInMs: Number.isFinite, failures: isNumber }),
+  blockedKeys: truncatedListGuard({ key: isString, reason: isString, waiting: isNumber, stillRunning: isBoolean }),
 });
 
-const isWorkerReport = objectWith({
+const isWorkerReport = objectGuard({
   format: oneOf(FORMAT_VERSION),
   id: isString,
   host: isString,
@@ -93,29 +95,29 @@ const isWorkerReport = objectWith({
   controlError: optional(isString),
   handlers: listOf(isHandlerReport),
   stalls: listOf(
-    objectWith({ kind: isString, reason: isString, subscription: optional(isString), durationMs: isNumber }),
+    objectGuard({ kind: isString, reason: isString, subscription: optional(isString), durationMs: isNumber }),
   ),
-  outbox: optional(objectWith({ reason: optional(isString), refused: isNumber })),
-  confirmations: listOf(objectWith({ commandId: isString, unblocked: isNumber })),
+  outbox: optional(objectGuard({ reason: optional(isString), refused: isNumber })),
+  confirmations: listOf(objectGuard({ commandId: isString, unblocked: isNumber })),
 });
 
 const COMMAND_FIELDS = { format: oneOf(FORMAT_VERSION), id: isString, atMs: isNumber, ...HANDLER_IDENTITY_FIELDS };
 const isSingleKeySelection = anyOf(
-  objectWith({ message: objectWith(MESSAGE_REFERENCE_FIELDS) }),
-  objectWith({ message: oneOf(undefined), key: isString }),
+  objectGuard({ message: objectGuard(MESSAGE_REFERENCE_FIELDS) }),
+  objectGuard({ message: oneOf(undefined), key: isString }),
 );
-const isAllKeysSelection = objectWith({ message: oneOf(undefined), key: oneOf(undefined), all: oneOf(true) });
+const isAllKeysSelection = objectGuard({ message: oneOf(undefined), key: oneOf(undefined), all: oneOf(true) });
 const isCommand = anyOf(
-  objectWith({ ...COMMAND_FIELDS, action: oneOf('pause'), reason: optional(isString) }),
-  objectWith({ ...COMMAND_FIELDS, action: oneOf('resume') }),
-  objectWith({ ...COMMAND_FIELDS, action: oneOf('release'), keys: anyOf(isSingleKeySelection, isAllKeysSelection) }),
-  objectWith({ ...COMMAND_FIELDS, action: oneOf('skip'), keys: isSingleKeySelection }),
+  objectGuard({ ...COMMAND_FIELDS, action: oneOf('pause'), reason: optional(isString) }),
+  objectGuard({ ...COMMAND_FIELDS, action: oneOf('resume') }),
+  objectGuard({ ...COMMAND_FIELDS, action: oneOf('release'), keys: anyOf(isSingleKeySelection, isAllKeysSelection) }),
+  objectGuard({ ...COMMAND_FIELDS, action: oneOf('skip'), keys: isSingleKeySelection }),
 );
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-export function identityKey({ handler, subscription }: HandlerIdentity): string {
+export function handlerIdentityKey({ handler, subscription }: HandlerIdentity): string {
   return JSON.stringify([handler, subscription]);
 }
 
@@ -124,7 +126,7 @@ export function encodeReport(report: WorkerReport): EncodedMessage & { readonly 
 }
 
 /** The key keeps the commands for one handler in order on a partitioned topic. */
-export function encodeCommand(command: Command): EncodedMessage {
+export function encodeCommand(command: OperatorCommand): EncodedMessage {
   return encode(command.handler, command);
 }
 
@@ -134,8 +136,8 @@ export function decodeReport(payload: Uint8Array | null): WorkerReport | undefin
 }
 
 /** Undefined if the payload is invalid or has an unknown format. */
-export function decodeCommand(payload: Uint8Array | null): Command | undefined {
-  return decode(payload, isCommand) as Command | undefined;
+export function decodeCommand(payload: Uint8Array | null): OperatorCommand | undefined {
+  return decode(payload, isCommand) as OperatorCommand | undefined;
 }
 
 function encode(key: string, body: object): EncodedMessage & { readonly payload: Uint8Array } {

@@ -9,20 +9,20 @@ import type { OutboxHealth, StallHealth } from '../../ports/runtime-view.js';
 import type { Publisher, Stall } from '../../ports/transport.js';
 import type { StartPlan } from '../plan/start-checks.js';
 import { CommandListener } from './command-listener.js';
-import type { RowLimits } from './handler-activity.js';
+import type { ReportRowLimits } from './handler-activity.js';
 import type { ObservedRunner } from './observed-runner.js';
 import type { WorkerReport } from './report-types.js';
-import { redactedText } from './shown-text.js';
+import { redactAndTruncate } from './shown-text.js';
 import { CONTROL_TOPIC, MAX_MESSAGE_BYTES, STATUS_TOPIC, encodeReport } from './status-messages.js';
-import { withRemedy } from './topic-follower.js';
+import { withProvisioningHint } from './topic-follower.js';
 import type { WorkerActivity } from './worker-activity.js';
 
-const REPORT_ROW_LIMITS: RowLimits = { failures: 3, retries: 3, blockedKeys: 10 };
-const ZERO_ROW_LIMITS: RowLimits = { failures: 0, retries: 0, blockedKeys: 0 };
-const MAX_STALLS = 20;
-const LAST_REPORT_WAIT_MS = seconds(1);
+const REPORT_ROW_LIMITS: ReportRowLimits = { maxFailures: 3, maxRetries: 3, maxBlockedKeys: 10 };
+const ZERO_ROW_LIMITS: ReportRowLimits = { maxFailures: 0, maxRetries: 0, maxBlockedKeys: 0 };
+const MAX_REPORTED_STALLS = 20;
+const FINAL_REPORT_TIMEOUT_MS = seconds(1);
 
-export interface ReportedWorker {
+export interface WorkerStatusSources {
   readonly runners: () => readonly ObservedRunner[];
   readonly activity: WorkerActivity;
   readonly stalls: () => readonly StallHealth[];
@@ -30,57 +30,57 @@ export interface ReportedWorker {
 }
 
 export class StatusReporter {
-  readonly commands: CommandListener;
+  readonly commandListener: CommandListener;
   readonly #options: StartPlan['options'];
-  readonly #topic: string;
+  readonly #statusTopic: string;
   readonly #controlTopic: string;
-  readonly #worker: ReportedWorker;
-  readonly #id: string;
+  readonly #worker: WorkerStatusSources;
+  readonly #workerId: string;
   readonly #startedMs: number;
   /** Undefined until the worker runs. */
   #state: WorkerReport['state'] | undefined;
   #publisher: Publisher | undefined;
-  #publishing: Promise<void> | undefined;
-  #isOutdated = false;
-  #isFailing = false;
+  #publishLoopPromise: Promise<void> | undefined;
+  #isReportOutdated = false;
+  #isPublishFailing = false;
 
   /** Begins to read the pause state. */
-  constructor(plan: StartPlan, worker: ReportedWorker) {
+  constructor(plan: StartPlan, worker: WorkerStatusSources) {
     const { environment, clock } = plan.options;
-    const suffix = Math.floor(environment.idRandom() * 0x7fffffff).toString(36);
+    const suffix = Math.floor(environment.randomForIds() * 0x7fffffff).toString(36);
     this.#options = plan.options;
-    this.#topic = plan.fullName(STATUS_TOPIC);
+    this.#statusTopic = plan.fullName(STATUS_TOPIC);
     this.#controlTopic = plan.fullName(CONTROL_TOPIC);
     this.#worker = worker;
-    this.#id = `${environment.host}:${environment.processId}-${suffix}`;
+    this.#workerId = `${environment.host}:${environment.processId}-${suffix}`;
     this.#startedMs = clock.now();
-    this.commands = new CommandListener(plan, worker.runners, () => this.publish());
-    worker.activity.onSample = () => this.publish();
+    this.commandListener = new CommandListener(plan, worker.runners, () => this.publishReport());
+    worker.activity.onSample = () => this.publishReport();
   }
 
-  enter(state: 'running' | 'draining'): void {
+  setWorkerState(state: 'running' | 'draining'): void {
     this.#state = state;
-    this.publish();
+    this.publishReport();
   }
 
   /**
    * Takes over the stalls of the two topics. They stop no message, so they must not fail the health check.
    * @returns the function that ends the stall, or undefined for another topic.
    */
-  stalled({ topic = '', error }: Stall): (() => void) | undefined {
-    if (withoutPartition(topic) === this.#controlTopic) return this.commands.stalled(error);
+  interceptStatusTopicStall({ topic = '', error }: Stall): (() => void) | undefined {
+    if (withoutPartition(topic) === this.#controlTopic) return this.commandListener.trackControlTopicStall(error);
     // A report that cannot be published times out with a warning.
-    return withoutPartition(topic) === this.#topic ? () => undefined : undefined;
+    return withoutPartition(topic) === this.#statusTopic ? () => undefined : undefined;
   }
 
   /** At most one report is in flight, so reports do not pile up during an outage. */
-  publish(): void {
+  publishReport(): void {
     if (this.#state === undefined) return;
-    this.#isOutdated = true;
-    this.#publishing ??= this.#publishWhileOutdated();
+    this.#isReportOutdated = true;
+    this.#publishLoopPromise ??= this.#publishWhileOutdated();
   }
 
-  report(limits: RowLimits): WorkerReport {
+  buildReport(limits: ReportRowLimits): WorkerReport {
     const { environment, status } = this.#options;
     const { activity, stalls, outboxHealth, runners } = this.#worker;
     const plans = runners().map(({ plan }) => plan);
@@ -88,56 +88,60 @@ export class StatusReporter {
     // One outage stalls many topics with the same reason.
     const distinctStalls = new Map(stalls().map((stall) => [`${stall.kind} ${stall.reason}`, stall]));
     return {
-      id: this.#id,
+      id: this.#workerId,
       host: environment.host,
       processId: environment.processId,
       version: typeof status === 'object' ? status.version : undefined,
       pulseworkVersion: VERSION,
       startedMs: this.#startedMs,
       state: this.#state ?? 'running',
-      controlError: this.commands.error,
-      handlers: [...activity.handlers.values()].map((handler) => handler.report(limits)),
+      controlError: this.commandListener.readErrorMessage,
+      handlers: [...activity.activityByHandler.values()].map((handler) => handler.buildReport(limits)),
       stalls: [...distinctStalls.values()]
-        .slice(0, MAX_STALLS)
-        .map((stall) => ({ ...stall, reason: redactedText(stall.reason, plans) })),
-      outbox: outbox && { refused: outbox.refused, reason: outbox.reason && redactedText(outbox.reason, plans) },
-      confirmations: this.commands.confirmations,
+        .slice(0, MAX_REPORTED_STALLS)
+        .map((stall) => ({ ...stall, reason: redactAndTruncate(stall.reason, plans) })),
+      outbox: outbox && { refused: outbox.refused, reason: outbox.reason && redactAndTruncate(outbox.reason, plans) },
+      confirmations: this.commandListener.confirmations,
     };
   }
 
   /** Sends a last report, so that the worker is not shown as missing. The transport closes the producer. */
   async close(): Promise<void> {
     if (this.#state !== undefined) this.#state = 'stopped';
-    this.publish();
-    await endsWithin(this.#options.clock, Promise.all([this.#publishing, this.commands.close()]), LAST_REPORT_WAIT_MS);
+    this.publishReport();
+    await endsWithin(
+      this.#options.clock,
+      Promise.all([this.#publishLoopPromise, this.commandListener.close()]),
+      FINAL_REPORT_TIMEOUT_MS,
+    );
   }
 
   async #publishWhileOutdated(): Promise<void> {
     const { transport, logger } = this.#options;
-    const topic = this.#topic;
+    const topic = this.#statusTopic;
     try {
       // A burst of commands causes one report.
       await Promise.resolve();
       this.#publisher ??= await transport.publisher(topic);
-      while (this.#isOutdated) {
-        this.#isOutdated = false;
-        await this.#publisher.publish(this.#encodedReport(), this.#publisher.nextSequenceId());
+      while (this.#isReportOutdated) {
+        this.#isReportOutdated = false;
+        await this.#publisher.publish(this.#encodeReportWithinLimit(), this.#publisher.nextSequenceId());
       }
-      if (this.#isFailing) logger.info('status reports are published again', { topic });
-      this.#isFailing = false;
+      if (this.#isPublishFailing) logger.info('status reports are published again', { topic });
+      this.#isPublishFailing = false;
     } catch (thrown) {
-      const error = withRemedy(toError(thrown)).message;
-      if (!this.#isFailing && this.#state !== 'stopped')
+      const error = withProvisioningHint(toError(thrown)).message;
+      if (!this.#isPublishFailing && this.#state !== 'stopped')
         logger.warn('cannot publish the status report; messages are still handled', { topic, error });
-      this.#isFailing = true;
+      this.#isPublishFailing = true;
       void this.#publisher?.close().catch(() => undefined);
       this.#publisher = undefined;
     }
-    this.#publishing = undefined;
+    this.#publishLoopPromise = undefined;
   }
 
-  #encodedReport(): EncodedMessage {
-    const message = encodeReport(this.report(REPORT_ROW_LIMITS));
-    return message.payload.length <= MAX_MESSAGE_BYTES ? message : encodeReport(this.report(ZERO_ROW_LIMITS));
+  #encodeReportWithinLimit(): EncodedMessage {
+    const message = encodeReport(this.buildReport(REPORT_ROW_LIMITS));
+    return message.payload.length <= MAX_MESSAGE_BYTES ? message : encodeReport(this.buildReport(ZERO_ROW_LIMITS));
   }
 }

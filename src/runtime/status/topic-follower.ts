@@ -8,90 +8,92 @@ import type { TopicReader, Transport } from '../../ports/transport.js';
 
 const REOPEN_DELAY_MS = seconds(5);
 /** A reader can skip a message without returning it, so the check for the end also repeats on a timer. */
-const END_OF_TOPIC_CHECK_MS = 100;
+const END_OF_TOPIC_POLL_INTERVAL_MS = 100;
 
 export interface TopicFollowerOptions {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly topic: string;
   /** Called for each new reader. */
-  readonly start: () => 'earliest' | Date;
+  readonly getStartPosition: () => 'earliest' | Date;
   /** @param isLive false for the messages that were stored before the reader reached the end of the topic. */
   readonly onMessage: (message: ReceivedMessage, isLive: boolean) => void;
   /** Called when the reader reaches the end of the topic, and with the error when it fails. */
-  readonly onState?: ((error: Error | undefined) => void) | undefined;
+  readonly onCaughtUpOrFailed?: ((error: Error | undefined) => void) | undefined;
 }
 
 export class TopicFollower {
   /** Whether the reader has read all the messages that were stored when it opened. */
-  isLive = false;
+  isCaughtUp = false;
   /** The latest failure, until the reader is live again. */
   error: Error | undefined;
   readonly #options: TopicFollowerOptions;
-  readonly #closing: AbortController = new AbortController();
-  readonly #firstResult: Deferred = deferred();
-  #nextMessage: Deferred | undefined;
+  readonly #closeController: AbortController = new AbortController();
+  readonly #firstCatchUpDeferred: Deferred = deferred();
+  #nextMessageDeferred: Deferred | undefined;
   #reader: TopicReader | undefined;
 
   constructor(options: TopicFollowerOptions) {
     this.#options = options;
-    void this.#follow();
+    void this.#readUntilClosed();
   }
 
   /** Resolves when the first reader is live, has failed or is closed. */
-  get firstResult(): Promise<void> {
-    return this.#firstResult.promise;
+  get firstCatchUpOrFailure(): Promise<void> {
+    return this.#firstCatchUpDeferred.promise;
   }
 
   /** Does not wait for a reader that is still opening. Never rejects. */
   async close(): Promise<void> {
-    this.#closing.abort();
-    this.#firstResult.resolve();
-    this.#nextMessage?.resolve();
+    this.#closeController.abort();
+    this.#firstCatchUpDeferred.resolve();
+    this.#nextMessageDeferred?.resolve();
     await this.#closeReader();
   }
 
-  async #follow(): Promise<void> {
-    const { signal } = this.#closing;
+  async #readUntilClosed(): Promise<void> {
+    const { signal } = this.#closeController;
     while (!signal.aborted) {
-      await this.#readUntilFailure(signal).catch((error: unknown) => this.#changeState(withRemedy(toError(error))));
+      await this.#readUntilFailure(signal).catch((error: unknown) =>
+        this.#markCaughtUpOrFailed(withProvisioningHint(toError(error))),
+      );
       await this.#closeReader();
       await sleep(this.#options.clock, REOPEN_DELAY_MS, signal);
     }
   }
 
   async #readUntilFailure(signal: AbortSignal): Promise<void> {
-    const { transport, topic, start, onMessage } = this.#options;
-    const reader = await transport.reader?.(topic, start());
+    const { transport, topic, getStartPosition, onMessage } = this.#options;
+    const reader = await transport.reader?.(topic, getStartPosition());
     if (reader === undefined) throw new Error(`the ${transport.name} transport has no readers`);
     this.#reader = reader;
     void this.#awaitEndOfTopic(reader);
     while (!signal.aborted) {
       const message = await reader.read(signal);
       if (message === undefined) throw new Error('the reader was closed');
-      onMessage(message, this.isLive);
-      this.#nextMessage?.resolve();
+      onMessage(message, this.isCaughtUp);
+      this.#nextMessageDeferred?.resolve();
     }
   }
 
   /** Runs beside the reads, because each check costs a round trip. */
   async #awaitEndOfTopic(reader: TopicReader): Promise<void> {
-    const isCurrent = (): boolean => this.#reader === reader && !this.#closing.signal.aborted;
+    const isCurrent = (): boolean => this.#reader === reader && !this.#closeController.signal.aborted;
     while (isCurrent()) {
-      const { promise: arrived } = (this.#nextMessage = deferred());
+      const { promise: arrived } = (this.#nextMessageDeferred = deferred());
       const hasMore = await reader.hasMessageAvailable().catch(() => true);
       if (!hasMore || !isCurrent()) break;
-      await endsWithin(this.#options.clock, arrived, END_OF_TOPIC_CHECK_MS);
+      await endsWithin(this.#options.clock, arrived, END_OF_TOPIC_POLL_INTERVAL_MS);
     }
-    if (isCurrent()) this.#changeState(undefined);
+    if (isCurrent()) this.#markCaughtUpOrFailed(undefined);
   }
 
-  #changeState(error: Error | undefined): void {
-    if (this.#closing.signal.aborted) return;
-    this.isLive = error === undefined;
+  #markCaughtUpOrFailed(error: Error | undefined): void {
+    if (this.#closeController.signal.aborted) return;
+    this.isCaughtUp = error === undefined;
     this.error = error;
-    this.#options.onState?.(error);
-    this.#firstResult.resolve();
+    this.#options.onCaughtUpOrFailed?.(error);
+    this.#firstCatchUpDeferred.resolve();
   }
 
   async #closeReader(): Promise<void> {
@@ -102,7 +104,7 @@ export class TopicFollower {
 }
 
 /** Adds the remedy for a topic that is missing or forbidden. */
-export function withRemedy(error: Error): Error {
+export function withProvisioningHint(error: Error): Error {
   if (!(error instanceof PulseworkError) || (error.code !== 'TOPIC_NOT_FOUND' && error.code !== 'NOT_ALLOWED'))
     return error;
   const remedy = 'run "pulsework provision" to create the topics of "status" and grant access to them';

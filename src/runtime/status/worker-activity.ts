@@ -8,44 +8,44 @@ export class WorkerActivity {
   onSample: (() => void) | undefined;
   readonly #runners: () => readonly ObservedRunner[];
   readonly #clock: Clock;
-  readonly #fullName: (name: string) => string;
-  readonly #activities: Map<string, HandlerActivity> = new Map();
-  #sampledMs: number;
-  #timer: Timer;
+  readonly #toFullTopicName: (name: string) => string;
+  readonly #activityByHandler: Map<string, HandlerActivity> = new Map();
+  #lastSampleMs: number;
+  #sampleTimer: Timer;
 
   /** Create it before the first delivery. */
-  constructor(runners: () => readonly ObservedRunner[], clock: Clock, fullName: (name: string) => string) {
+  constructor(runners: () => readonly ObservedRunner[], clock: Clock, toFullTopicName: (name: string) => string) {
     this.#runners = runners;
     this.#clock = clock;
-    this.#fullName = fullName;
-    this.#sampledMs = clock.elapsedMs();
-    this.#timer = clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sample());
+    this.#toFullTopicName = toFullTopicName;
+    this.#lastSampleMs = clock.elapsedMs();
+    this.#sampleTimer = clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sampleAllHandlers());
     this.watchNewRunners();
   }
 
   /** By handler name. */
-  get handlers(): ReadonlyMap<string, HandlerActivity> {
-    return this.#activities;
+  get activityByHandler(): ReadonlyMap<string, HandlerActivity> {
+    return this.#activityByHandler;
   }
 
   /** Workflows add handlers to a running worker. */
   watchNewRunners(): void {
     for (const runner of this.#runners()) {
-      if (this.#activities.has(runner.plan.name)) continue;
-      const activity = new HandlerActivity(runner, this.#clock, this.#sampledMs, this.#fullName);
-      this.#activities.set(runner.plan.name, activity);
+      if (this.#activityByHandler.has(runner.plan.name)) continue;
+      const activity = new HandlerActivity(runner, this.#clock, this.#lastSampleMs, this.#toFullTopicName);
+      this.#activityByHandler.set(runner.plan.name, activity);
       runner.meter.listener = activity;
     }
   }
 
   close(): void {
-    this.#timer.cancel();
+    this.#sampleTimer.cancel();
   }
 
-  #sample(): void {
-    for (const activity of this.#activities.values()) activity.sample();
-    this.#sampledMs = this.#clock.elapsedMs();
-    this.#timer = this.#clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sample());
+  #sampleAllHandlers(): void {
+    for (const activity of this.#activityByHandler.values()) activity.recordSample();
+    this.#lastSampleMs = this.#clock.elapsedMs();
+    this.#sampleTimer = this.#clock.setTimer(SAMPLE_INTERVAL_MS, () => this.#sampleAllHandlers());
     this.onSample?.();
   }
 }

@@ -5,17 +5,17 @@ import { PulseworkError } from '../../core/base/errors.js';
 
 export class FileIdentity {
   readonly #path: string;
-  readonly #identity: string | undefined;
+  readonly #deviceAndInode: string | undefined;
 
   /** Remembers the file that is at `path` now. */
   constructor(path: string) {
     this.#path = resolve(path);
-    this.#identity = identityOf(this.#path);
+    this.#deviceAndInode = readDeviceAndInode(this.#path);
   }
 
   /** @throws PulseworkError STORE_NOT_WRITABLE if the path no longer leads to the same file. */
-  check(): void {
-    if (this.#identity !== undefined && identityOf(this.#path) === this.#identity) return;
+  checkStillAtPath(): void {
+    if (this.#deviceAndInode !== undefined && readDeviceAndInode(this.#path) === this.#deviceAndInode) return;
     throw new PulseworkError(
       'STORE_NOT_WRITABLE',
       `the store file ${this.#path} was removed, moved or replaced while it was open, so new writes would be lost; restore its folder and restart the process`,
@@ -23,7 +23,7 @@ export class FileIdentity {
   }
 }
 
-function identityOf(path: string): string | undefined {
+function readDeviceAndInode(path: string): string | undefined {
   const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
   return stats && `${stats.dev}:${stats.ino}`;
 }

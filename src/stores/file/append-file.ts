@@ -32,7 +32,7 @@ export class AppendFile {
     if (this.#hasTornWrite) await handle.truncate(this.#length);
     this.#hasTornWrite = true;
     const written = await writeAt(handle, text, this.#length);
-    this.#identity?.check();
+    this.#identity?.checkStillAtPath();
     this.#length += written;
     this.#hasTornWrite = false;
   }
@@ -40,7 +40,7 @@ export class AppendFile {
   /** Replaces the contents atomically. A crash leaves either the old file or the new one. */
   async replace(text: string): Promise<void> {
     // A file that took its place may belong to another process.
-    this.#identity?.check();
+    this.#identity?.checkStillAtPath();
     const fresh = `${this.#path}.new`;
     // Owner-only permissions, because keys may identify customers.
     const handle = await open(fresh, 'w', 0o600);

@@ -3,15 +3,15 @@
 import type { AttemptState, StoredAttempt } from '../../core/records/attempt-records.js';
 import { PulseworkError } from '../../core/base/errors.js';
 
-const FORMAT = 'pulsework-attempts';
-const VERSION = 1;
-export const HEADER = `${FORMAT} ${VERSION}\n`;
+const FILE_FORMAT_NAME = 'pulsework-attempts';
+const FILE_FORMAT_VERSION = 1;
+export const FILE_HEADER_LINE = `${FILE_FORMAT_NAME} ${FILE_FORMAT_VERSION}\n`;
 
 /** `state attempts deaths notBefore "key"`, or `deleted "key"`. JSON leaves U+2028 and U+2029 unescaped, hence the `s` flag. */
 const RECORD_LINE_PATTERN = /^(open|alone|closed|suspect) (\d{1,15}) (\d{1,15}) (-|\d{1,16}) (".*")$/s;
 const DELETED_LINE_PATTERN = /^deleted (".*")$/s;
 
-export function attemptLine(key: string, stored: StoredAttempt | undefined): string {
+export function formatAttemptLine(key: string, stored: StoredAttempt | undefined): string {
   if (stored === undefined) return `deleted ${JSON.stringify(key)}\n`;
   const { state, attempts, deaths, notBeforeMs } = stored;
   const notBefore = notBeforeMs === undefined ? '-' : String(Math.max(0, Math.ceil(notBeforeMs)));
@@ -31,7 +31,7 @@ export function parseAttempts(text: string, path: string): Map<string, StoredAtt
   for (let at = 1; at < lines.length - 1; at++) {
     const line = lines[at] ?? '';
     const parsed = parseLine(line);
-    if (parsed === undefined) throw unknownFormat(path, `line ${at + 1} of the file is corrupt`);
+    if (parsed === undefined) throw unknownFormatError(path, `line ${at + 1} of the file is corrupt`);
     const [key, stored] = parsed;
     records.delete(key);
     if (stored !== undefined) records.set(key, stored);
@@ -41,11 +41,11 @@ export function parseAttempts(text: string, path: string): Map<string, StoredAtt
 
 function checkHeader(line: string, path: string): void {
   const [format, version] = line.split(' ');
-  if (format !== FORMAT) throw unknownFormat(path, 'the file is not an attempt store');
-  if (version !== String(VERSION))
-    throw unknownFormat(
+  if (format !== FILE_FORMAT_NAME) throw unknownFormatError(path, 'the file is not an attempt store');
+  if (version !== String(FILE_FORMAT_VERSION))
+    throw unknownFormatError(
       path,
-      `it has format version ${version ?? 'unknown'}, but this Pulsework release supports version ${VERSION}`,
+      `it has format version ${version ?? 'unknown'}, but this Pulsework release supports version ${FILE_FORMAT_VERSION}`,
     );
 }
 
@@ -68,7 +68,7 @@ function parseKey(json: string): string | undefined {
   }
 }
 
-function unknownFormat(path: string, rule: string): PulseworkError {
+function unknownFormatError(path: string, rule: string): PulseworkError {
   const remedy = 'use another path, or move the file away to start with an empty store';
   return new PulseworkError('STORE_FORMAT_UNKNOWN', `attempt store ${JSON.stringify(path)}: ${rule}; ${remedy}`);
 }

@@ -12,8 +12,8 @@ import { OptionChecker } from '../../core/base/options.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import type { ProcessTable } from '../../ports/process-table.js';
 import { AppendFile } from './append-file.js';
-import { HEADER, attemptLine, parseAttempts } from './attempt-lines.js';
-import { storeError } from './file-errors.js';
+import { FILE_HEADER_LINE, formatAttemptLine, parseAttempts } from './attempt-lines.js';
+import { toFileStoreError } from './file-errors.js';
 import { lockFile, type FileLock } from './file-lock.js';
 
 export interface FileAttemptStoreOptions {
@@ -40,7 +40,7 @@ const DEFAULT_MAX_RECORDS = 100_000;
 /** Files with fewer lines (about 1 MB) are not worth compacting. */
 const MIN_LINES_TO_COMPACT = 10_000;
 /** Compact at this ratio of lines to records, so that each line is written at most about twice. */
-const COMPACTION_LINE_RATIO = 4;
+const LINES_PER_RECORD_TO_COMPACT = 4;
 
 const NOTHING_TO_WRITE = Promise.resolve();
 
@@ -48,7 +48,7 @@ const NOTHING_TO_WRITE = Promise.resolve();
 interface WriteBatch {
   text: string;
   readonly changes: AttemptChange[];
-  readonly written: Deferred;
+  readonly writtenDeferred: Deferred;
 }
 
 export class FileAttemptStore implements AttemptStore {
@@ -59,11 +59,11 @@ export class FileAttemptStore implements AttemptStore {
   /** Counts the runtimes that have the store open. */
   readonly #openRefCount: RefCountedResource;
   #records: AttemptRecords;
-  #suspectCount = 0;
+  #crashSuspectCount = 0;
   #lock: FileLock | undefined;
   #file: AppendFile;
   #lineCount = 0;
-  #rewriteAtLines = MIN_LINES_TO_COMPACT;
+  #lineCountForCompaction = MIN_LINES_TO_COMPACT;
   #queuedBatch: WriteBatch | undefined;
   #activeWrite: Promise<void> | undefined;
 
@@ -85,7 +85,7 @@ export class FileAttemptStore implements AttemptStore {
   open(): Promise<AttemptStoreSummary> {
     return this.#openRefCount.open(
       () => this.#lockAndRecover(),
-      () => ({ records: this.#records.size, suspects: this.#suspectCount }),
+      () => ({ records: this.#records.size, suspects: this.#crashSuspectCount }),
     );
   }
 
@@ -99,19 +99,19 @@ export class FileAttemptStore implements AttemptStore {
   }
 
   begin(key: string, start: AttemptStart): Promise<void> {
-    return this.#notOpenError() ?? this.#write(this.#records.begin(key, start));
+    return this.#rejectIfNotOpen() ?? this.#queueChange(this.#records.begin(key, start));
   }
 
   end(key: string, end: AttemptEnd): Promise<void> {
-    return this.#notOpenError() ?? this.#write(this.#records.end(key, end));
+    return this.#rejectIfNotOpen() ?? this.#queueChange(this.#records.end(key, end));
   }
 
   delete(key: string): Promise<void> {
-    return this.#notOpenError() ?? this.#write(this.#records.delete(key));
+    return this.#rejectIfNotOpen() ?? this.#queueChange(this.#records.delete(key));
   }
 
   close(): Promise<void> {
-    return this.#openRefCount.close(() => this.#release());
+    return this.#openRefCount.close(() => this.#closeAndUnlock());
   }
 
   /** Recovers the records of a crashed process. Rewriting the file also verifies write access. */
@@ -120,19 +120,19 @@ export class FileAttemptStore implements AttemptStore {
       this.#lock = await lockFile(this.#options.path, this.#processes, this.#options.takeOverFromOtherHosts ?? false);
       this.#file = new AppendFile(this.#lock.path);
       const records = new AttemptRecords(this.#maxRecords, parseAttempts(await this.#file.read(), this.#options.path));
-      this.#suspectCount = records.markRunningAsSuspects();
+      this.#crashSuspectCount = records.markRunningAsCrashSuspects();
       records.evictExcess();
       this.#records = records;
-      await this.#rewrite();
+      await this.#compactFile();
     } catch (error) {
       await this.#lock?.release();
       this.#lock = undefined;
-      throw storeError(this.#options.path, 'opening', error);
+      throw toFileStoreError(this.#options.path, 'opening', error);
     }
   }
 
-  async #release(): Promise<void> {
-    const closing = this.#records.closeRunning().map((change) => this.#write(change));
+  async #closeAndUnlock(): Promise<void> {
+    const closing = this.#records.closeRunningAttempts().map((change) => this.#queueChange(change));
     const [failed] = (await Promise.allSettled(closing)).filter(({ status }) => status === 'rejected');
     await this.#activeWrite;
     await this.#file.close();
@@ -142,44 +142,47 @@ export class FileAttemptStore implements AttemptStore {
   }
 
   /** Queues a change. All changes in one write share a promise. */
-  #write(change: AttemptChange | undefined): Promise<void> {
+  #queueChange(change: AttemptChange | undefined): Promise<void> {
     if (change === undefined) return NOTHING_TO_WRITE;
     const group = (this.#queuedBatch ??= newBatch());
-    this.#add(group, change);
-    for (const forgotten of this.#records.evictExcess()) this.#add(group, forgotten);
-    this.#activeWrite ??= this.#writeAll();
-    return group.written.promise;
+    this.#addToBatch(group, change);
+    for (const forgotten of this.#records.evictExcess()) this.#addToBatch(group, forgotten);
+    this.#activeWrite ??= this.#writeQueuedBatches();
+    return group.writtenDeferred.promise;
   }
 
-  #add(group: WriteBatch, change: AttemptChange): void {
-    group.text += attemptLine(change.key, change.after);
+  #addToBatch(group: WriteBatch, change: AttemptChange): void {
+    group.text += formatAttemptLine(change.key, change.after);
     group.changes.push(change);
   }
 
-  async #writeAll(): Promise<void> {
+  async #writeQueuedBatches(): Promise<void> {
     // Let other changes from this tick join the first write.
     await Promise.resolve();
     for (let group = this.#queuedBatch; group !== undefined; group = this.#queuedBatch) {
       this.#queuedBatch = undefined;
       try {
         await this.#writeBatch(group);
-        group.written.resolve();
+        group.writtenDeferred.resolve();
       } catch (error) {
         for (const change of group.changes.toReversed()) this.#records.undo(change);
-        group.written.reject(storeError(this.#options.path, 'writing', error));
+        group.writtenDeferred.reject(toFileStoreError(this.#options.path, 'writing', error));
       }
     }
     this.#activeWrite = undefined;
   }
 
   async #writeBatch(group: WriteBatch): Promise<void> {
-    if (this.#lineCount >= this.#rewriteAtLines && this.#lineCount >= this.#records.size * COMPACTION_LINE_RATIO) {
+    if (
+      this.#lineCount >= this.#lineCountForCompaction &&
+      this.#lineCount >= this.#records.size * LINES_PER_RECORD_TO_COMPACT
+    ) {
       try {
-        await this.#rewrite();
+        await this.#compactFile();
         return;
       } catch {
         // The disk may have room for an append but not for a new file. Postpone compaction.
-        this.#rewriteAtLines = this.#lineCount * 2;
+        this.#lineCountForCompaction = this.#lineCount * 2;
       }
     }
     await this.#file.append(group.text);
@@ -187,16 +190,16 @@ export class FileAttemptStore implements AttemptStore {
   }
 
   /** Writes all current records, including queued changes. */
-  async #rewrite(): Promise<void> {
-    let text = HEADER;
-    for (const [key, stored] of this.#records.entries()) text += attemptLine(key, stored);
+  async #compactFile(): Promise<void> {
+    let text = FILE_HEADER_LINE;
+    for (const [key, stored] of this.#records.entries()) text += formatAttemptLine(key, stored);
     const lines = this.#records.size;
     await this.#file.replace(text);
     this.#lineCount = lines;
-    this.#rewriteAtLines = MIN_LINES_TO_COMPACT;
+    this.#lineCountForCompaction = MIN_LINES_TO_COMPACT;
   }
 
-  #notOpenError(): Promise<never> | undefined {
+  #rejectIfNotOpen(): Promise<never> | undefined {
     const error = this.#openRefCount.notOpenError();
     return error === undefined ? undefined : Promise.reject(error);
   }
@@ -205,7 +208,7 @@ export class FileAttemptStore implements AttemptStore {
 /** @throws ConfigurationError listing every problem */
 export function checkFileAttemptStoreOptions(options: FileAttemptStoreOptions): void {
   const check = new OptionChecker('fileAttemptStore');
-  if (check.object('options', options, pathHint(options))) {
+  if (check.object('options', options, exampleOptionsText(options))) {
     check.required(options, { path: 'the path of a file' });
     check.unknownOptions(options, ['path', 'maxRecords', 'takeOverFromOtherHosts']);
     check.nonEmptyString('path', options.path);
@@ -215,10 +218,10 @@ export function checkFileAttemptStoreOptions(options: FileAttemptStoreOptions): 
   check.throwIfAny();
 }
 
-function pathHint(options: unknown): string {
+function exampleOptionsText(options: unknown): string {
   return typeof options === 'string' ? `{ path: ${JSON.stringify(options)} }` : '{ path }';
 }
 
 function newBatch(): WriteBatch {
-  return { text: '', changes: [], written: deferred() };
+  return { text: '', changes: [], writtenDeferred: deferred() };
 }

@@ -1,6 +1,6 @@
 // Maps file system errors to Pulsework codes, distinguishing a full disk from missing permissions.
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import { FILE_SYSTEM_CODES, FILE_SYSTEM_REMEDIES } from '../../core/records/file-system-codes.js';
+import { ERROR_CODE_BY_ERRNO, FILE_SYSTEM_ADVICE_BY_CODE } from '../../core/records/file-system-codes.js';
 
 export function errnoOf(error: unknown): string | undefined {
   const { code } = toError(error) as { code?: unknown };
@@ -8,11 +8,11 @@ export function errnoOf(error: unknown): string | undefined {
 }
 
 /** @param doing the failed operation, for example `writing` */
-export function storeError(path: string, doing: string, cause: unknown): PulseworkError {
+export function toFileStoreError(path: string, doing: string, cause: unknown): PulseworkError {
   if (cause instanceof PulseworkError) return cause;
   const errno = errnoOf(cause);
-  const code = FILE_SYSTEM_CODES[errno ?? ''] ?? 'STORE_FAILED';
-  const remedy = FILE_SYSTEM_REMEDIES[code];
+  const code = ERROR_CODE_BY_ERRNO[errno ?? ''] ?? 'STORE_FAILED';
+  const remedy = FILE_SYSTEM_ADVICE_BY_CODE[code];
   const message = `attempt store ${JSON.stringify(path)}: ${doing} failed with ${errno ?? toError(cause).message}`;
   return new PulseworkError(code, remedy === undefined ? message : `${message}; ${remedy}`, { cause });
 }

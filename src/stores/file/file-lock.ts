@@ -31,8 +31,8 @@ export async function lockFile(
   };
   try {
     await writeFile(own, `process ${processes.processId} on ${processes.host}\n`);
-    for (const other of await otherLocks(path, own)) {
-      const holder = holderOf(other, path, processes, takeOverFromOtherHosts);
+    for (const other of await listOtherLockFiles(path, own)) {
+      const holder = describeLockHolder(other, path, processes, takeOverFromOtherHosts);
       if (holder !== undefined) throw lockedError(path, holder);
       await rm(other, { force: true });
     }
@@ -43,7 +43,7 @@ export async function lockFile(
   return { path, release };
 }
 
-async function otherLocks(path: string, own: string): Promise<string[]> {
+async function listOtherLockFiles(path: string, own: string): Promise<string[]> {
   const folder = dirname(path);
   const names = await readdir(folder);
   return names
@@ -53,7 +53,7 @@ async function otherLocks(path: string, own: string): Promise<string[]> {
 }
 
 /** Describes the lock holder, or returns undefined if the lock is stale. */
-function holderOf(
+function describeLockHolder(
   lock: string,
   path: string,
   processes: ProcessTable,

@@ -48,7 +48,7 @@ class MemoryAttemptStore implements AttemptStore {
   readonly #maxRecords: number;
   #records: AttemptRecords | undefined;
   #openCount = 0;
-  #suspectCount = 0;
+  #crashSuspectCount = 0;
   #wasOpen = false;
 
   constructor(memory: AttemptMemory, maxRecords: number) {
@@ -67,11 +67,11 @@ class MemoryAttemptStore implements AttemptStore {
     }
     if (owner === undefined) this.#lockAndRecover();
     this.#openCount += 1;
-    return { records: this.#open().size, suspects: this.#suspectCount };
+    return { records: this.#requireOpenRecords().size, suspects: this.#crashSuspectCount };
   }
 
   find(key: string): AttemptRecord | undefined {
-    const stored = this.#open().get(key);
+    const stored = this.#requireOpenRecords().get(key);
     if (stored === undefined) return undefined;
     const { attempts, notBeforeMs, deaths, state } = stored;
     return { attempts, notBeforeMs, deaths, suspect: state === 'suspect' };
@@ -94,7 +94,7 @@ class MemoryAttemptStore implements AttemptStore {
     this.#openCount -= 1;
     if (this.#openCount > 0) return;
     if (this.#memory.owner === this) {
-      this.#write((records) => records.closeRunning());
+      this.#write((records) => records.closeRunningAttempts());
       this.#memory.owner = undefined;
     }
     this.#records = undefined;
@@ -102,7 +102,7 @@ class MemoryAttemptStore implements AttemptStore {
 
   #lockAndRecover(): void {
     const records = new AttemptRecords(this.#maxRecords, this.#memory.records?.entries());
-    this.#suspectCount = records.markRunningAsSuspects();
+    this.#crashSuspectCount = records.markRunningAsCrashSuspects();
     this.#records = records;
     this.#memory.records = records;
     this.#memory.owner = this;
@@ -111,12 +111,12 @@ class MemoryAttemptStore implements AttemptStore {
   }
 
   #write(change: (records: AttemptRecords) => unknown): void {
-    const records = this.#open();
+    const records = this.#requireOpenRecords();
     change(records);
     records.evictExcess();
   }
 
-  #open(): AttemptRecords {
+  #requireOpenRecords(): AttemptRecords {
     const records = this.#memory.owner === this ? this.#records : undefined;
     if (records !== undefined) return records;
     throw this.#wasOpen

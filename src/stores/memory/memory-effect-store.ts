@@ -11,14 +11,14 @@ interface MemoryTransaction {
 
 export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectStore<Tx> {
   readonly name = 'memory';
-  readonly #begin: () => Tx;
+  readonly #createTransaction: () => Tx;
   readonly #recordedOutcomes = new Map<string, RecordedOutcome>();
   readonly #clock: Clock;
   /** For each key with an open transaction, a promise that resolves when it ends. */
-  readonly #openTransactions = new Map<string, Promise<void>>();
+  readonly #transactionEndByKey = new Map<string, Promise<void>>();
 
-  constructor(begin: () => Tx, clock: Clock) {
-    this.#begin = begin;
+  constructor(createTransaction: () => Tx, clock: Clock) {
+    this.#createTransaction = createTransaction;
     this.#clock = clock;
   }
 
@@ -26,7 +26,7 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
 
   async begin(key: string, { waitMs }: EffectTimes): Promise<EffectAnswer<Tx>> {
     const untilMs = this.#clock.now() + waitMs;
-    for (let open = this.#openTransactions.get(key); open !== undefined; open = this.#openTransactions.get(key)) {
+    for (let open = this.#transactionEndByKey.get(key); open !== undefined; open = this.#transactionEndByKey.get(key)) {
       if (!(await endsWithin(this.#clock, open, untilMs - this.#clock.now())))
         return { kind: 'busy', remainingMs: waitMs };
     }
@@ -36,12 +36,12 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
 
   #startTransaction(key: string): EffectAnswer<Tx> {
     const { promise, resolve: ended } = deferred();
-    this.#openTransactions.set(key, promise);
-    const tx = this.#begin();
+    this.#transactionEndByKey.set(key, promise);
+    const tx = this.#createTransaction();
     let isOpen = true;
     const end = (): void => {
       // Another transaction may hold the key by now.
-      if (isOpen) this.#openTransactions.delete(key);
+      if (isOpen) this.#transactionEndByKey.delete(key);
       isOpen = false;
       ended();
     };

@@ -22,11 +22,11 @@ export interface MemoryIdempotencyStore extends IdempotencyStore {
 const DEFAULT_MAX_ENTRIES = 100_000;
 const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 /** Overhead per entry, excluding strings. */
-const ENTRY_BYTES = 256;
+const ENTRY_OVERHEAD_BYTES = 256;
 
 interface Claim {
   readonly owner: string;
-  readonly untilMs: number;
+  readonly leaseExpiresAtMs: number;
 }
 
 interface OutcomeRecord {
@@ -62,7 +62,7 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   readonly #claims = new Map<string, Claim>();
   /** Oldest first. */
   readonly #recordedOutcomes = new Map<string, OutcomeRecord>();
-  #bytes = 0;
+  #totalOutcomeBytes = 0;
   #evictedCount = 0;
 
   constructor(maxEntries: number, maxBytes: number) {
@@ -81,31 +81,32 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   async claim(key: string, owner: string, { nowMs, leaseMs }: LeaseTimes): Promise<ClaimAnswer> {
     const recorded = this.#recordedOutcomes.get(key);
     if (recorded !== undefined && recorded.expiresMs > nowMs) return { kind: 'recorded', outcome: recorded.outcome };
-    this.#drop(key);
+    this.#deleteOutcome(key);
     const claim = this.#claims.get(key);
-    if (claim !== undefined && claim.untilMs > nowMs) return { kind: 'busy', remainingMs: claim.untilMs - nowMs };
+    if (claim !== undefined && claim.leaseExpiresAtMs > nowMs)
+      return { kind: 'busy', remainingMs: claim.leaseExpiresAtMs - nowMs };
     if (claim === undefined) this.#ensureCapacity(nowMs);
-    this.#claims.set(key, { owner, untilMs: nowMs + leaseMs });
+    this.#claims.set(key, { owner, leaseExpiresAtMs: nowMs + leaseMs });
     return { kind: 'claimed' };
   }
 
   async renew(key: string, owner: string, { nowMs, leaseMs }: LeaseTimes): Promise<boolean> {
     if (this.#claims.get(key)?.owner !== owner) return false;
-    this.#claims.set(key, { owner, untilMs: nowMs + leaseMs });
+    this.#claims.set(key, { owner, leaseExpiresAtMs: nowMs + leaseMs });
     return true;
   }
 
   async record(key: string, owner: string, outcome: RecordedOutcome, times: RecordTimes): Promise<boolean> {
     if (this.#recordedOutcomes.get(key)?.owner === owner) return true;
     if (this.#claims.get(key)?.owner !== owner) return false;
-    const bytes = bytesOf(key, outcome);
+    const bytes = estimateEntryBytes(key, outcome);
     if (bytes > this.#maxBytes)
       throw storeFullError(`an outcome of ${bytes} bytes is larger than "maxBytes", ${this.#maxBytes}`);
     this.#claims.delete(key);
     this.#recordedOutcomes.set(key, { owner, outcome, expiresMs: times.nowMs + times.ttlMs, bytes });
-    this.#bytes += bytes;
+    this.#totalOutcomeBytes += bytes;
     this.#evictExpired(times.nowMs);
-    while (this.#bytes > this.#maxBytes) this.#evictOldest();
+    while (this.#totalOutcomeBytes > this.#maxBytes) this.#evictOldest();
     return true;
   }
 
@@ -119,7 +120,7 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
     this.#evictExpired(nowMs);
     if (this.size >= this.#maxEntries && this.#recordedOutcomes.size > 0) this.#evictOldest();
     if (this.size < this.#maxEntries) return;
-    for (const [key, { untilMs }] of this.#claims) if (untilMs <= nowMs) this.#claims.delete(key);
+    for (const [key, { leaseExpiresAtMs }] of this.#claims) if (leaseExpiresAtMs <= nowMs) this.#claims.delete(key);
     if (this.size >= this.#maxEntries)
       throw storeFullError(`running handlers hold all ${this.#maxEntries} keys ("maxEntries")`);
   }
@@ -128,32 +129,32 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   #evictExpired(nowMs: number): void {
     for (const [key, { expiresMs }] of this.#recordedOutcomes) {
       if (expiresMs > nowMs) return;
-      this.#drop(key);
+      this.#deleteOutcome(key);
     }
   }
 
   #evictOldest(): void {
     const oldest = this.#recordedOutcomes.keys().next();
     if (oldest.done === true) return;
-    this.#drop(oldest.value);
+    this.#deleteOutcome(oldest.value);
     this.#evictedCount += 1;
   }
 
-  #drop(key: string): void {
+  #deleteOutcome(key: string): void {
     const recorded = this.#recordedOutcomes.get(key);
     if (recorded === undefined) return;
     this.#recordedOutcomes.delete(key);
-    this.#bytes -= recorded.bytes;
+    this.#totalOutcomeBytes -= recorded.bytes;
   }
 }
 
-function bytesOf(key: string, outcome: RecordedOutcome): number {
-  const own = ENTRY_BYTES + key.length;
+function estimateEntryBytes(key: string, outcome: RecordedOutcome): number {
+  const own = ENTRY_OVERHEAD_BYTES + key.length;
   if (outcome.kind === 'skip') return own + outcome.reason.length;
   if (outcome.kind === 'poison') return own + outcome.reason.length + JSON.stringify(outcome.error ?? '').length;
   return outcome.messages.reduce((sum, { payload, properties }) => {
     const texts = Object.entries(properties).reduce((length, [name, value]) => length + name.length + value.length, 0);
-    return sum + ENTRY_BYTES + (payload?.length ?? 0) + texts;
+    return sum + ENTRY_OVERHEAD_BYTES + (payload?.length ?? 0) + texts;
   }, own);
 }
 

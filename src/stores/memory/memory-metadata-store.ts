@@ -8,7 +8,7 @@ import {
   compareMetadataNames,
   distinctIndexKeys,
   childNameOf,
-  sequencePath,
+  formatSequentialPath,
 } from '../../core/records/metadata-rules.js';
 import type {
   IndexedEntry,
@@ -21,7 +21,7 @@ import type {
   SequenceWatch,
 } from '../../ports/metadata-store.js';
 import { SortedList } from './sorted-list.js';
-import { inMicrotask } from '../../core/base/microtask.js';
+import { runInMicrotask } from '../../core/base/microtask.js';
 
 interface StoredEntry {
   readonly value: Uint8Array;
@@ -43,11 +43,11 @@ class MemoryMetadataStore implements MetadataStore {
   readonly name = 'memory';
   #state: 'new' | 'open' | 'closed' = 'new';
   /** The last version or sequence number assigned. */
-  #lastNumber = 0;
+  #lastVersionNumber = 0;
   readonly #entries = new Map<string, StoredEntry>();
   readonly #paths = new SortedList<string>(compareMetadataNames);
   readonly #indexes = new Map<string, SortedList<IndexPosition>>();
-  readonly #watches = new Map<string, Set<MemoryWatch>>();
+  readonly #watchesByPrefix = new Map<string, Set<MemoryWatch>>();
 
   async open(): Promise<void> {
     if (this.#state === 'closed') this.#checkOpen();
@@ -64,7 +64,7 @@ class MemoryMetadataStore implements MetadataStore {
     this.#checkOpen();
     checkMetadataWrite(path, value, options.indexes);
     checkExpectedVersion(path, options.expectedVersion, this.#entries.get(path)?.version);
-    return this.#store(path, value, options.indexes);
+    return this.#putEntry(path, value, options.indexes);
   }
 
   async delete(path: string, options: { readonly expectedVersion?: number | undefined } = {}): Promise<boolean> {
@@ -87,10 +87,10 @@ class MemoryMetadataStore implements MetadataStore {
     this.#checkOpen();
     checkMetadataWrite(prefix, value, options.indexes);
     // Skip sequence numbers whose path was already written with `put`.
-    while (this.#entries.has(sequencePath(prefix, this.#lastNumber + 1))) this.#lastNumber += 1;
-    const path = sequencePath(prefix, this.#lastNumber + 1);
-    const version = this.#store(path, value, options.indexes);
-    for (const watch of this.#watches.get(prefix) ?? []) watch.notify();
+    while (this.#entries.has(formatSequentialPath(prefix, this.#lastVersionNumber + 1))) this.#lastVersionNumber += 1;
+    const path = formatSequentialPath(prefix, this.#lastVersionNumber + 1);
+    const version = this.#putEntry(path, value, options.indexes);
+    for (const watch of this.#watchesByPrefix.get(prefix) ?? []) watch.notify();
     return { path, version };
   }
 
@@ -140,26 +140,30 @@ class MemoryMetadataStore implements MetadataStore {
     this.#checkOpen();
     checkMetadataPath(prefix);
     const watch = new MemoryWatch(onNewer, () => {
-      const watches = this.#watches.get(prefix);
+      const watches = this.#watchesByPrefix.get(prefix);
       watches?.delete(watch);
-      if (watches?.size === 0) this.#watches.delete(prefix);
+      if (watches?.size === 0) this.#watchesByPrefix.delete(prefix);
     });
-    const watches = this.#watches.get(prefix) ?? new Set<MemoryWatch>();
-    this.#watches.set(prefix, watches.add(watch));
+    const watches = this.#watchesByPrefix.get(prefix) ?? new Set<MemoryWatch>();
+    this.#watchesByPrefix.set(prefix, watches.add(watch));
     return watch;
   }
 
   async close(): Promise<void> {
     this.#state = 'closed';
-    for (const watches of [...this.#watches.values()]) for (const watch of [...watches]) watch.close();
+    for (const watches of [...this.#watchesByPrefix.values()]) for (const watch of [...watches]) watch.close();
   }
 
-  #store(path: string, value: Uint8Array, indexes: readonly IndexKey[] | undefined): number {
+  #putEntry(path: string, value: Uint8Array, indexes: readonly IndexKey[] | undefined): number {
     const before = this.#entries.get(path);
     if (before === undefined) this.#paths.add(path);
     else this.#removeFromIndexes(path, before);
-    this.#lastNumber += 1;
-    const stored = { value: new Uint8Array(value), version: this.#lastNumber, indexes: distinctIndexKeys(indexes) };
+    this.#lastVersionNumber += 1;
+    const stored = {
+      value: new Uint8Array(value),
+      version: this.#lastVersionNumber,
+      indexes: distinctIndexKeys(indexes),
+    };
     this.#entries.set(path, stored);
     for (const { index, key } of stored.indexes) {
       const places = this.#indexes.get(index) ?? new SortedList<IndexPosition>(comparePositions);
@@ -192,22 +196,22 @@ class MemoryMetadataStore implements MetadataStore {
 
 /** Notifies its listener asynchronously, coalescing appends into one call. */
 class MemoryWatch implements SequenceWatch {
-  readonly #onNewer: () => void;
+  readonly #onEntryAppended: () => void;
   readonly #unregister: () => void;
   #isClosed = false;
   #isNotifyPending = false;
 
-  constructor(onNewer: () => void, leave: () => void) {
-    this.#onNewer = onNewer;
+  constructor(onEntryAppended: () => void, leave: () => void) {
+    this.#onEntryAppended = onEntryAppended;
     this.#unregister = leave;
   }
 
   notify(): void {
     if (this.#isNotifyPending) return;
     this.#isNotifyPending = true;
-    inMicrotask(() => {
+    runInMicrotask(() => {
       this.#isNotifyPending = false;
-      if (!this.#isClosed) this.#onNewer();
+      if (!this.#isClosed) this.#onEntryAppended();
     });
   }
 

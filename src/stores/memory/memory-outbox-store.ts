@@ -1,5 +1,5 @@
 // An in-memory OutboxStore with its own transactions. Used in tests and as the model for the SQL stores.
-import { MAX_WAITING_COUNTED, nextOutboxNumber, type OutboxRecord } from '../../core/records/outbox-record.js';
+import { PENDING_ROW_COUNT_LIMIT, nextOutboxSequenceId, type OutboxRecord } from '../../core/records/outbox-record.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import { takeRowsUpToBytes } from '../../core/records/outbox-size.js';
@@ -8,7 +8,7 @@ import type { Clock } from '../../ports/clock.js';
 /** Counter for unique store ids. */
 let storeIdCounter = 0;
 
-interface Row extends OutboxRecord {
+interface StoredOutboxRow extends OutboxRecord {
   readonly id: number;
   readonly appendedMs: number;
   number?: number | undefined;
@@ -17,18 +17,18 @@ interface Row extends OutboxRecord {
 
 /** Returned by `MemoryOutboxStore.begin()`. Appended messages become visible on commit. */
 export class MemoryOutboxTransaction {
-  readonly #rows: Row[] = [];
+  readonly #rows: StoredOutboxRow[] = [];
   readonly #commitCallbacks: (() => void)[] = [];
-  readonly #commit: (rows: readonly Row[]) => void;
-  #ended = false;
+  readonly #commitRows: (rows: readonly StoredOutboxRow[]) => void;
+  #hasEnded = false;
 
-  constructor(commit: (rows: readonly Row[]) => void) {
-    this.#commit = commit;
+  constructor(commit: (rows: readonly StoredOutboxRow[]) => void) {
+    this.#commitRows = commit;
   }
 
   /** @throws PulseworkError ILLEGAL_STATE once it was committed or rolled back. */
-  append(row: Row): void {
-    if (this.#ended)
+  append(row: StoredOutboxRow): void {
+    if (this.#hasEnded)
       throw new PulseworkError('ILLEGAL_STATE', 'the transaction has ended; call begin() to start a new one');
     this.#rows.push(row);
   }
@@ -39,14 +39,14 @@ export class MemoryOutboxTransaction {
   }
 
   commit(): void {
-    if (this.#ended) return;
-    this.#ended = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     for (const effect of this.#commitCallbacks) effect();
-    this.#commit(this.#rows);
+    this.#commitRows(this.#rows);
   }
 
   rollback(): void {
-    this.#ended = true;
+    this.#hasEnded = true;
   }
 }
 
@@ -54,8 +54,8 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
   readonly name = 'memory';
   readonly outboxId: string;
   readonly #clock: Clock;
-  #rows: readonly Row[] = [];
-  #lastId = 0;
+  #rows: readonly StoredOutboxRow[] = [];
+  #lastRowId = 0;
   #lastSequenceId = 0;
   #leader: MemoryOutboxLeader | undefined;
 
@@ -70,15 +70,15 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
   begin(): MemoryOutboxTransaction {
     return new MemoryOutboxTransaction((rows) => {
       this.#rows = [...this.#rows, ...rows].sort((a, b) => a.id - b.id);
-      this.#leader?.notify();
+      this.#leader?.notifyNewRows();
     });
   }
 
   /** Assigns ids immediately, like a database sequence, so a later commit may have lower ids. */
   append(tx: MemoryOutboxTransaction, records: readonly OutboxRecord[]): void {
     for (const record of records) {
-      this.#lastId += 1;
-      tx.append({ ...record, id: this.#lastId, appendedMs: this.#clock.now() });
+      this.#lastRowId += 1;
+      tx.append({ ...record, id: this.#lastRowId, appendedMs: this.#clock.now() });
     }
   }
 
@@ -103,16 +103,16 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
   }
 
   async release(id: number): Promise<boolean> {
-    const row = this.#refusedRow(id);
+    const row = this.#findRejectedRow(id);
     if (row !== undefined) row.refusal = undefined;
-    this.#leader?.notify();
+    this.#leader?.notifyNewRows();
     return row !== undefined;
   }
 
   async skip(id: number): Promise<boolean> {
-    const row = this.#refusedRow(id);
+    const row = this.#findRejectedRow(id);
     this.#rows = this.#rows.filter((each) => each !== row);
-    this.#leader?.notify();
+    this.#leader?.notifyNewRows();
     return row !== undefined;
   }
 
@@ -124,12 +124,12 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
   /** Called only by the relay leader. */
   claim({ limit, maxBytes, exceptTopics, nowMs }: Parameters<OutboxLead['claim']>[0]): readonly ClaimedRow[] {
     const refused = this.#rows.filter(({ refusal }) => refusal !== undefined);
-    const isFree = (row: Row): boolean =>
+    const isFree = (row: StoredOutboxRow): boolean =>
       row.number === undefined &&
       !exceptTopics.includes(row.topic) &&
-      !refused.some((other) => other === row || isSameKey(other, row));
+      !refused.some((other) => other === row || hasSameTopicAndKey(other, row));
     const rows = takeRowsUpToBytes(this.#rows.filter(isFree).slice(0, limit), maxBytes);
-    for (const row of rows) row.number = this.#lastSequenceId = nextOutboxNumber(this.#lastSequenceId, nowMs);
+    for (const row of rows) row.number = this.#lastSequenceId = nextOutboxSequenceId(this.#lastSequenceId, nowMs);
     return copiesOf(rows.filter(isClaimed));
   }
 
@@ -144,7 +144,8 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
     if (row === undefined) return;
     const { number = Infinity } = row;
     for (const other of this.#rows)
-      if (other.number !== undefined && other.number > number && isSameKey(row, other)) other.number = undefined;
+      if (other.number !== undefined && other.number > number && hasSameTopicAndKey(row, other))
+        other.number = undefined;
     row.number = undefined;
     row.refusal = refusal;
   }
@@ -153,13 +154,13 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
   summary(): OutboxSummary {
     const going = this.#rows.filter(({ refusal }) => refusal === undefined);
     return {
-      waiting: Math.min(going.length, MAX_WAITING_COUNTED),
+      waiting: Math.min(going.length, PENDING_ROW_COUNT_LIMIT),
       oldestMs: going[0]?.appendedMs,
       refused: this.#rows.length - going.length,
     };
   }
 
-  #refusedRow(id: number): Row | undefined {
+  #findRejectedRow(id: number): StoredOutboxRow | undefined {
     return this.#rows.find((row) => row.id === id && row.refusal !== undefined);
   }
 }
@@ -167,17 +168,17 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
 class MemoryOutboxLeader implements OutboxLead {
   readonly outboxId: string;
   readonly #store: MemoryOutboxStore;
-  readonly #release: () => void;
+  readonly #releaseLeadership: () => void;
   #onNewRows: () => void = () => undefined;
   #state: 'leading' | 'lost' | 'ended' = 'leading';
 
-  constructor(store: MemoryOutboxStore, release: () => void) {
+  constructor(store: MemoryOutboxStore, releaseLeadership: () => void) {
     this.outboxId = store.outboxId;
     this.#store = store;
-    this.#release = release;
+    this.#releaseLeadership = releaseLeadership;
   }
 
-  notify(): void {
+  notifyNewRows(): void {
     this.#onNewRows();
   }
 
@@ -210,7 +211,7 @@ class MemoryOutboxLeader implements OutboxLead {
   }
 
   async end(): Promise<void> {
-    if (this.#state === 'leading') this.#release();
+    if (this.#state === 'leading') this.#releaseLeadership();
     this.#state = 'ended';
   }
 
@@ -220,15 +221,15 @@ class MemoryOutboxLeader implements OutboxLead {
   }
 }
 
-function isClaimed(row: Row): row is Row & ClaimedRow {
+function isClaimed(row: StoredOutboxRow): row is StoredOutboxRow & ClaimedRow {
   return row.number !== undefined;
 }
 
 /** Copies rows so that callers do not see later changes. */
-function copiesOf(rows: readonly (Row & ClaimedRow)[]): readonly ClaimedRow[] {
+function copiesOf(rows: readonly (StoredOutboxRow & ClaimedRow)[]): readonly ClaimedRow[] {
   return rows.map((row) => ({ ...row }));
 }
 
-function isSameKey(a: Row, b: Row): boolean {
+function hasSameTopicAndKey(a: StoredOutboxRow, b: StoredOutboxRow): boolean {
   return a.orderedBy !== undefined && a.orderedBy === b.orderedBy && a.topic === b.topic;
 }

@@ -27,28 +27,28 @@ import type {
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import {
   MAX_CONSUMED_EVENT_IDS,
-  endsLease,
-  hasVersion,
-  isWriteRejected,
+  writeEndsLease,
+  matchesVersionFilter,
+  isRejectedByNewEvent,
   isCacheCurrent,
   mayRestore,
 } from '../../ports/workflow-state.js';
 import {
-  changeWorkflow,
+  applyWorkflowWrite,
   clearInbox,
-  compareWakes,
-  keyText,
-  matches,
+  compareByWakeTime,
+  workflowKeyToString,
+  matchesFilter,
   newWorkflow,
-  recordOf,
-  wakeOf,
+  toWorkflowRecord,
+  toWakeIndexEntry,
   type BufferedSignals,
   type StoredWorkflow,
   type WakeIndexEntry,
 } from './stored-workflow.js';
 import { OutgoingQueue } from './outgoing-queue.js';
 import { SortedList } from './sorted-list.js';
-import { leaseLost } from '../../core/records/lease-lost.js';
+import { workflowLeaseLostError } from '../../core/records/lease-lost.js';
 
 /** Creates a workflow store for tests. Its workflows are lost when the process exits. */
 export function memoryWorkflowStore(): WorkflowStore {
@@ -63,18 +63,20 @@ class MemoryWorkflowStore implements WorkflowStore {
     guardsLastWrite: true,
     keepsEventIds: true,
   };
-  readonly changes: WorkflowChanges = { watch: (key, _intervalMs, listener) => this.#watch(keyText(key), listener) };
-  readonly #listeners: Map<string, Set<(news: WorkflowNews) => void>> = new Map();
+  readonly changes: WorkflowChanges = {
+    watch: (key, _intervalMs, listener) => this.#addChangeListener(workflowKeyToString(key), listener),
+  };
+  readonly #listenersByWorkflow: Map<string, Set<(news: WorkflowNews) => void>> = new Map();
   readonly #workflows = new Map<string, StoredWorkflow>();
   /** Signals for workflows that have not started. */
   readonly #bufferedSignals = new Map<string, BufferedSignals>();
-  readonly #wakeIndex = new SortedList<WakeIndexEntry>(compareWakes);
+  readonly #wakeTimeIndex = new SortedList<WakeIndexEntry>(compareByWakeTime);
   readonly #outgoing = new OutgoingQueue();
   #openCount = 0;
   #wasOpened = false;
-  #lastSeq = 0;
+  #lastInboxSeq = 0;
   /** Shared by all workflows, so that a reused id never repeats an epoch. */
-  #lastEpoch = 0;
+  #lastLeaseEpoch = 0;
 
   async open(): Promise<void> {
     this.#openCount += 1;
@@ -87,7 +89,7 @@ class MemoryWorkflowStore implements WorkflowStore {
 
   async start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean> {
     this.#requireOpen();
-    const text = keyText(key);
+    const text = workflowKeyToString(key);
     if (this.#workflows.has(text)) return false;
     const stored = newWorkflow(key, structuredClone(workflow), nowMs);
     for (const { event, untilMs } of this.#bufferedSignals.get(text)?.events ?? [])
@@ -104,31 +106,31 @@ class MemoryWorkflowStore implements WorkflowStore {
     { nowMs, keepMs }: { readonly nowMs: number; readonly keepMs: number },
   ): Promise<'added' | 'known' | 'ended' | 'unknown'> {
     this.#requireOpen();
-    const stored = this.#workflows.get(keyText(key));
-    const arrived = { ...structuredClone(event), seq: ++this.#lastSeq, atMs: nowMs };
+    const stored = this.#workflows.get(workflowKeyToString(key));
+    const arrived = { ...structuredClone(event), seq: ++this.#lastInboxSeq, atMs: nowMs };
     if (stored === undefined)
       return event.kind === 'signal' ? this.#bufferSignal(key, arrived, nowMs + keepMs) : 'unknown';
-    if (stored.eventIds.has(event.eventId)) return 'known';
+    if (stored.seenEventIds.has(event.eventId)) return 'known';
     if (hasEnded(stored.state.status)) return 'ended';
     this.#addToInbox(stored, arrived);
     this.#setWakeTime(stored, Math.max(nowMs, stored.leaseUntilMs));
-    this.#notify(key, { ended: false, inboxSeq: arrived.seq });
+    this.#notifyChangeListeners(key, { ended: false, inboxSeq: arrived.seq });
     return 'added';
   }
 
   async acquire(key: WorkflowKey, lease: AcquireRequest): Promise<AcquiredWorkflow | undefined> {
     this.#requireOpen();
-    const stored = this.#workflows.get(keyText(key));
+    const stored = this.#workflows.get(workflowKeyToString(key));
     if (stored === undefined || hasEnded(stored.state.status) || stored.leaseUntilMs > lease.nowMs) return undefined;
-    if (!hasVersion(stored.state, lease.versions)) return undefined;
-    stored.epoch = ++this.#lastEpoch;
-    stored.owner = lease.owner;
+    if (!matchesVersionFilter(stored.state, lease.versions)) return undefined;
+    stored.leaseEpoch = ++this.#lastLeaseEpoch;
+    stored.leaseOwner = lease.owner;
     stored.leaseUntilMs = lease.nowMs + lease.leaseMs;
     // The holder sets the next wake time. If it crashes, the workflow becomes due when the lease expires.
     this.#setWakeTime(stored, stored.leaseUntilMs);
-    const { epoch, writeVersion } = stored;
+    const { leaseEpoch, writeVersion } = stored;
     const isKnown = isCacheCurrent(lease.known, { ...stored.state, writeVersion });
-    return { ...snapshotOf(stored, isKnown ? [] : stored.journal), epoch, writeVersion };
+    return { ...snapshotOf(stored, isKnown ? [] : stored.journal), epoch: leaseEpoch, writeVersion };
   }
 
   async renew(
@@ -137,53 +139,56 @@ class MemoryWorkflowStore implements WorkflowStore {
     { nowMs, leaseMs }: Omit<LeaseRequest, 'owner'>,
   ): Promise<{ readonly inboxSeq: number } | undefined> {
     this.#requireOpen();
-    const stored = this.#workflows.get(keyText(key));
-    if (stored === undefined || stored.epoch !== epoch || stored.owner === undefined) return undefined;
+    const stored = this.#workflows.get(workflowKeyToString(key));
+    if (stored === undefined || stored.leaseEpoch !== epoch || stored.leaseOwner === undefined) return undefined;
     stored.leaseUntilMs = nowMs + leaseMs;
     this.#setWakeTime(stored, stored.leaseUntilMs);
-    return { inboxSeq: newestSeq(stored) };
+    return { inboxSeq: newestInboxSeq(stored) };
   }
 
   async inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]> {
     this.#requireOpen();
-    const inbox = this.#workflows.get(keyText(key))?.inbox ?? [];
+    const inbox = this.#workflows.get(workflowKeyToString(key))?.inbox ?? [];
     return structuredClone(inbox.filter(({ seq }) => seq > afterSeq));
   }
 
   async write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
     this.#requireOpen();
-    const stored = this.#workflows.get(keyText(key));
-    if (stored === undefined || stored.epoch !== write.epoch) throw leaseLost(key);
+    const stored = this.#workflows.get(workflowKeyToString(key));
+    if (stored === undefined || stored.leaseEpoch !== write.epoch) throw workflowLeaseLostError(key);
     // Writes within an epoch are sequential, so a match can only be a retry of the last write.
-    if (stored.writeVersion === write.expectedVersion + 1 && stored.lastWrite?.epoch === write.epoch)
+    if (stored.writeVersion === write.expectedVersion + 1 && stored.lastWrite?.leaseEpoch === write.epoch)
       return stored.lastWrite.answer;
-    if (stored.writeVersion !== write.expectedVersion || hasEnded(stored.state.status)) throw leaseLost(key);
-    if (isWriteRejected(write, () => newestSeq(stored))) return { writeVersion: stored.writeVersion, released: false };
-    changeWorkflow(stored, structuredClone(write));
+    if (stored.writeVersion !== write.expectedVersion || hasEnded(stored.state.status))
+      throw workflowLeaseLostError(key);
+    if (isRejectedByNewEvent(write, () => newestInboxSeq(stored)))
+      return { writeVersion: stored.writeVersion, released: false };
+    applyWorkflowWrite(stored, structuredClone(write));
     this.#outgoing.add(key, structuredClone(write.outgoing));
     const answer = {
       writeVersion: ++stored.writeVersion,
       released: this.#releaseLeaseIfDone(stored, write),
-      ...(write.keepsInbox === true && { inboxSeq: newestSeq(stored) }),
+      ...(write.keepsInbox === true && { inboxSeq: newestInboxSeq(stored) }),
     };
-    stored.lastWrite = { epoch: write.epoch, answer };
-    if (hasEnded(stored.state.status)) this.#notify(key, { ended: true, inboxSeq: 0 });
+    stored.lastWrite = { leaseEpoch: write.epoch, answer };
+    if (hasEnded(stored.state.status)) this.#notifyChangeListeners(key, { ended: true, inboxSeq: 0 });
     return answer;
   }
 
   async due({ names, versions, beforeMs, limit }: DueQuestion): Promise<readonly DueWorkflow[]> {
     this.#requireOpen();
     const found: DueWorkflow[] = [];
-    for (const { wakeMs, stored } of this.#wakeIndex.iterateFrom(() => true)) {
+    for (const { wakeMs, storedWorkflow } of this.#wakeTimeIndex.iterateFrom(() => true)) {
       if (found.length === limit || wakeMs > beforeMs) break;
-      if (names.includes(stored.key.name) && hasVersion(stored.state, versions)) found.push({ ...stored.key, wakeMs });
+      if (names.includes(storedWorkflow.key.name) && matchesVersionFilter(storedWorkflow.state, versions))
+        found.push({ ...storedWorkflow.key, wakeMs });
     }
     return found;
   }
 
   async takeOutgoing(request: OutgoingRequest): Promise<readonly TakenOutgoing[]> {
     this.#requireOpen();
-    return structuredClone(this.#outgoing.take(request));
+    return structuredClone(this.#outgoing.leaseMessages(request));
   }
 
   async sent(messageIds: readonly string[]): Promise<void> {
@@ -193,19 +198,19 @@ class MemoryWorkflowStore implements WorkflowStore {
 
   async get(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
     this.#requireOpen();
-    const stored = this.#workflows.get(keyText(key));
-    return stored && structuredClone(recordOf(stored));
+    const stored = this.#workflows.get(workflowKeyToString(key));
+    return stored && structuredClone(toWorkflowRecord(stored));
   }
 
   async read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined> {
     this.#requireOpen();
-    const stored = this.#workflows.get(keyText(key));
+    const stored = this.#workflows.get(workflowKeyToString(key));
     return stored && snapshotOf(stored);
   }
 
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
     this.#requireOpen();
-    const found = [...this.#workflows.values()].map(recordOf).filter((record) => matches(record, filter));
+    const found = [...this.#workflows.values()].map(toWorkflowRecord).filter((record) => matchesFilter(record, filter));
     found.sort(compareByCreation);
     if (filter.order === 'newest') found.reverse();
     return structuredClone(found.slice(0, filter.limit));
@@ -246,42 +251,43 @@ class MemoryWorkflowStore implements WorkflowStore {
   async restore(workflow: RestoredWorkflow): Promise<boolean> {
     this.#requireOpen();
     const { record, journal, inbox = [], replacesSeed, keepsEventIds } = structuredClone(workflow);
-    const existing = this.#workflows.get(keyText(record));
+    const existing = this.#workflows.get(workflowKeyToString(record));
     if (!mayRestore(existing?.state, replacesSeed)) return false;
     const stored = existing ?? newWorkflow(record, record, record.createdMs);
     stored.state = record;
     stored.journal = [...journal];
-    const keptIds = keepsEventIds === true ? [...stored.eventIds].slice(-MAX_CONSUMED_EVENT_IDS) : [];
+    const keptIds = keepsEventIds === true ? [...stored.seenEventIds].slice(-MAX_CONSUMED_EVENT_IDS) : [];
     clearInbox(stored);
-    for (const id of keptIds) stored.eventIds.add(id);
-    for (const event of inbox) this.#addToInbox(stored, { ...event, seq: ++this.#lastSeq, atMs: record.runStartedMs });
+    for (const id of keptIds) stored.seenEventIds.add(id);
+    for (const event of inbox)
+      this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq, atMs: record.runStartedMs });
     stored.writeVersion += 1;
     stored.lastWrite = undefined;
-    this.#workflows.set(keyText(record), stored);
+    this.#workflows.set(workflowKeyToString(record), stored);
     this.#setWakeTime(stored, record.runStartedMs);
     return true;
   }
 
   async delete(key: WorkflowKey): Promise<boolean> {
     this.#requireOpen();
-    const stored = this.#workflows.get(keyText(key));
-    return stored !== undefined && hasEnded(stored.state.status) && this.#workflows.delete(keyText(key));
+    const stored = this.#workflows.get(workflowKeyToString(key));
+    return stored !== undefined && hasEnded(stored.state.status) && this.#workflows.delete(workflowKeyToString(key));
   }
 
-  #watch(text: string, listener: (news: WorkflowNews) => void): () => void {
-    const listeners = this.#listeners.get(text) ?? new Set();
-    this.#listeners.set(text, listeners.add(listener));
+  #addChangeListener(text: string, listener: (news: WorkflowNews) => void): () => void {
+    const listeners = this.#listenersByWorkflow.get(text) ?? new Set();
+    this.#listenersByWorkflow.set(text, listeners.add(listener));
     return () => {
-      if (listeners.delete(listener) && listeners.size === 0) this.#listeners.delete(text);
+      if (listeners.delete(listener) && listeners.size === 0) this.#listenersByWorkflow.delete(text);
     };
   }
 
-  #notify(key: WorkflowKey, news: WorkflowNews): void {
-    for (const listener of this.#listeners.get(keyText(key)) ?? []) listener(news);
+  #notifyChangeListeners(key: WorkflowKey, news: WorkflowNews): void {
+    for (const listener of this.#listenersByWorkflow.get(workflowKeyToString(key)) ?? []) listener(news);
   }
 
   #bufferSignal(key: WorkflowKey, event: InboxEvent, untilMs: number): 'added' | 'known' {
-    const text = keyText(key);
+    const text = workflowKeyToString(key);
     const stored = this.#bufferedSignals.get(text) ?? { events: [] };
     if (stored.events.some((other) => other.event.eventId === event.eventId && other.untilMs > event.atMs))
       return 'known';
@@ -292,22 +298,22 @@ class MemoryWorkflowStore implements WorkflowStore {
 
   #addToInbox(stored: StoredWorkflow, event: InboxEvent): void {
     stored.inbox.push(event);
-    stored.eventIds.add(event.eventId);
+    stored.seenEventIds.add(event.eventId);
   }
 
   #releaseLeaseIfDone(stored: StoredWorkflow, { release }: WorkflowWrite): boolean {
     const hasEventBehind = (seen: number): boolean => stored.inbox.some(({ seq }) => seq > seen);
-    if (!endsLease(stored.state, release, hasEventBehind)) return false;
+    if (!writeEndsLease(stored.state, release, hasEventBehind)) return false;
     this.#setWakeTime(stored, hasEnded(stored.state.status) ? Infinity : (release?.wakeMs ?? Infinity));
-    stored.owner = undefined;
+    stored.leaseOwner = undefined;
     stored.leaseUntilMs = -Infinity;
     return true;
   }
 
   #setWakeTime(stored: StoredWorkflow, wakeMs: number): void {
-    this.#wakeIndex.delete(wakeOf(stored));
+    this.#wakeTimeIndex.delete(toWakeIndexEntry(stored));
     stored.wakeMs = wakeMs;
-    if (wakeMs !== Infinity) this.#wakeIndex.add(wakeOf(stored));
+    if (wakeMs !== Infinity) this.#wakeTimeIndex.add(toWakeIndexEntry(stored));
   }
 
   #requireOpen(): void {
@@ -318,12 +324,12 @@ class MemoryWorkflowStore implements WorkflowStore {
   }
 }
 
-function newestSeq({ inbox }: StoredWorkflow): number {
+function newestInboxSeq({ inbox }: StoredWorkflow): number {
   return inbox.at(-1)?.seq ?? 0;
 }
 
 function snapshotOf(stored: StoredWorkflow, journal: readonly JournalEntry[] = stored.journal): WorkflowSnapshot {
-  return structuredClone({ record: recordOf(stored), journal, inbox: stored.inbox });
+  return structuredClone({ record: toWorkflowRecord(stored), journal, inbox: stored.inbox });
 }
 
 function compareByCreation(a: WorkflowRecord, b: WorkflowRecord): number {

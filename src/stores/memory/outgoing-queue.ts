@@ -1,10 +1,10 @@
 // Outgoing workflow messages in write order, with their leases.
 import type { OutgoingRequest, OutgoingRow, TakenOutgoing, WorkflowKey } from '../../ports/workflow-store.js';
-import { keyText } from './stored-workflow.js';
+import { workflowKeyToString } from './stored-workflow.js';
 
 interface QueuedMessage extends TakenOutgoing {
-  takenBy: string | undefined;
-  untilMs: number;
+  leaseOwner: string | undefined;
+  leaseUntilMs: number;
 }
 
 export class OutgoingQueue {
@@ -13,20 +13,20 @@ export class OutgoingQueue {
 
   add(key: WorkflowKey, rows: readonly OutgoingRow[]): void {
     for (const row of rows)
-      this.#messagesById.set(row.messageId, { key, ...row, takenBy: undefined, untilMs: -Infinity });
+      this.#messagesById.set(row.messageId, { key, ...row, leaseOwner: undefined, leaseUntilMs: -Infinity });
   }
 
-  take({ owner, nowMs, leaseMs, limit, exceptWorkflows = [] }: OutgoingRequest): readonly TakenOutgoing[] {
+  leaseMessages({ owner, nowMs, leaseMs, limit, exceptWorkflows = [] }: OutgoingRequest): readonly TakenOutgoing[] {
     /** Workflows to skip: excluded by the caller, or another worker holds an earlier message. */
-    const busy = new Set(exceptWorkflows.map(keyText));
+    const busy = new Set(exceptWorkflows.map(workflowKeyToString));
     const taken: TakenOutgoing[] = [];
     for (const waiting of this.#messagesById.values()) {
       if (taken.length === limit) break;
-      const isOthers = waiting.takenBy !== undefined && waiting.takenBy !== owner && waiting.untilMs > nowMs;
-      if (isOthers) busy.add(keyText(waiting.key));
-      if (busy.has(keyText(waiting.key))) continue;
-      waiting.takenBy = owner;
-      waiting.untilMs = nowMs + leaseMs;
+      const isOthers = waiting.leaseOwner !== undefined && waiting.leaseOwner !== owner && waiting.leaseUntilMs > nowMs;
+      if (isOthers) busy.add(workflowKeyToString(waiting.key));
+      if (busy.has(workflowKeyToString(waiting.key))) continue;
+      waiting.leaseOwner = owner;
+      waiting.leaseUntilMs = nowMs + leaseMs;
       taken.push({ key: waiting.key, messageId: waiting.messageId, message: waiting.message });
     }
     return taken;

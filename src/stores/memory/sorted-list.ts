@@ -19,16 +19,16 @@ export class SortedList<T> {
 
   /** Ignores duplicates. */
   add(item: T): void {
-    const [at, within] = this.#find(item);
+    const [at, within] = this.#findPosition(item);
     const chunk = this.#chunks[at];
     if (chunk !== undefined) this.#insert(at, chunk, within, item);
     // The item sorts last, so append it to the last chunk.
-    else this.#insert(at - 1, this.#chunks.at(-1) ?? this.#firstChunk(), Infinity, item);
+    else this.#insert(at - 1, this.#chunks.at(-1) ?? this.#createFirstChunk(), Infinity, item);
   }
 
   /** Ignores missing items. */
   delete(item: T): void {
-    const [at, within] = this.#find(item);
+    const [at, within] = this.#findPosition(item);
     const chunk = this.#chunks[at];
     if (chunk === undefined || this.#compare(chunk[within] as T, item) !== 0) return;
     chunk.splice(within, 1);
@@ -40,22 +40,22 @@ export class SortedList<T> {
    * the list while iterating.
    */
   *iterateFrom(isReached: (item: T) => boolean): Generator<T, void> {
-    let [at, within] = this.#findFirst(isReached);
+    let [at, within] = this.#findFirstMatchPosition(isReached);
     for (; at < this.#chunks.length; at++, within = 0) {
       const chunk = this.#chunks[at] as T[];
       for (; within < chunk.length; within++) yield chunk[within] as T;
     }
   }
 
-  #find(item: T): [chunk: number, within: number] {
-    return this.#findFirst((other) => this.#compare(other, item) >= 0);
+  #findPosition(item: T): [chunk: number, within: number] {
+    return this.#findFirstMatchPosition((other) => this.#compare(other, item) >= 0);
   }
 
   /** Locates the first match. If there is none, the chunk index equals the number of chunks. */
-  #findFirst(isReached: (item: T) => boolean): [chunk: number, within: number] {
-    const at = firstWhere(this.#chunks, (chunk) => isReached(chunk.at(-1) as T));
+  #findFirstMatchPosition(isReached: (item: T) => boolean): [chunk: number, within: number] {
+    const at = binarySearchFirstIndex(this.#chunks, (chunk) => isReached(chunk.at(-1) as T));
     const chunk = this.#chunks[at];
-    return [at, chunk === undefined ? 0 : firstWhere(chunk, isReached)];
+    return [at, chunk === undefined ? 0 : binarySearchFirstIndex(chunk, isReached)];
   }
 
   #insert(at: number, chunk: T[], within: number, item: T): void {
@@ -64,7 +64,7 @@ export class SortedList<T> {
     if (chunk.length > MAX_CHUNK_SIZE) this.#chunks.splice(at + 1, 0, chunk.splice(MAX_CHUNK_SIZE / 2));
   }
 
-  #firstChunk(): T[] {
+  #createFirstChunk(): T[] {
     const chunk: T[] = [];
     this.#chunks.push(chunk);
     return chunk;
@@ -72,7 +72,7 @@ export class SortedList<T> {
 }
 
 /** Binary search. Returns `items.length` if nothing matches. */
-function firstWhere<T>(items: readonly T[], isReached: (item: T) => boolean): number {
+function binarySearchFirstIndex<T>(items: readonly T[], isReached: (item: T) => boolean): number {
   let [low, high] = [0, items.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

@@ -1,6 +1,11 @@
 // The in-memory store's representation of a workflow.
 import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
-import { MAX_CONSUMED_EVENT_IDS, changedState, newState, type WorkflowState } from '../../ports/workflow-state.js';
+import {
+  MAX_CONSUMED_EVENT_IDS,
+  applyStateChange,
+  createInitialState,
+  type WorkflowState,
+} from '../../ports/workflow-state.js';
 import type {
   InboxEvent,
   NewWorkflow,
@@ -18,14 +23,14 @@ export interface StoredWorkflow {
   journal: JournalEntry[];
   inbox: InboxEvent[];
   /** Ids of unconsumed events and retained consumed events, in arrival order. */
-  readonly eventIds: Set<string>;
+  readonly seenEventIds: Set<string>;
   /** Infinity if only an event can wake the workflow. */
   wakeMs: number;
-  epoch: number;
+  leaseEpoch: number;
   writeVersion: number;
-  owner: string | undefined;
+  leaseOwner: string | undefined;
   leaseUntilMs: number;
-  lastWrite: { readonly epoch: number; readonly answer: WriteAnswer } | undefined;
+  lastWrite: { readonly leaseEpoch: number; readonly answer: WriteAnswer } | undefined;
 }
 
 /** Signals for a workflow that has not started. */
@@ -37,19 +42,19 @@ export interface BufferedSignals {
 export interface WakeIndexEntry {
   readonly wakeMs: number;
   readonly keyString: string;
-  readonly stored: StoredWorkflow;
+  readonly storedWorkflow: StoredWorkflow;
 }
 
 /** The length prefix prevents collisions between keys. */
-export function keyText({ name, id }: WorkflowKey): string {
+export function workflowKeyToString({ name, id }: WorkflowKey): string {
   return `${name.length}:${name}${id}`;
 }
 
-export function wakeOf(stored: StoredWorkflow): WakeIndexEntry {
-  return { wakeMs: stored.wakeMs, keyString: keyText(stored.key), stored };
+export function toWakeIndexEntry(stored: StoredWorkflow): WakeIndexEntry {
+  return { wakeMs: stored.wakeMs, keyString: workflowKeyToString(stored.key), storedWorkflow: stored };
 }
 
-export function compareWakes(a: WakeIndexEntry, b: WakeIndexEntry): number {
+export function compareByWakeTime(a: WakeIndexEntry, b: WakeIndexEntry): number {
   return a.wakeMs - b.wakeMs || (a.keyString < b.keyString ? -1 : a.keyString > b.keyString ? 1 : 0);
 }
 
@@ -57,25 +62,25 @@ export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: numb
   const { name, id } = key;
   return {
     key: { name, id },
-    state: newState(key, workflow, nowMs),
+    state: createInitialState(key, workflow, nowMs),
     journal: [],
     inbox: [],
-    eventIds: new Set(),
+    seenEventIds: new Set(),
     wakeMs: Infinity,
-    epoch: 0,
+    leaseEpoch: 0,
     writeVersion: 0,
-    owner: undefined,
+    leaseOwner: undefined,
     leaseUntilMs: -Infinity,
     lastWrite: undefined,
   };
 }
 
 /** Applies an accepted write. The caller handles the lease and outgoing messages. */
-export function changeWorkflow(
+export function applyWorkflowWrite(
   stored: StoredWorkflow,
   { change, entries, consumed, nowMs, attributes, keepsInbox }: WorkflowWrite,
 ): void {
-  stored.state = changedState(stored.state, change, nowMs);
+  stored.state = applyStateChange(stored.state, change, nowMs);
   if (attributes !== undefined) stored.state = { ...stored.state, attributes };
   stored.journal.push(...entries);
   stored.inbox = stored.inbox.filter(({ seq }) => !consumed.includes(seq));
@@ -88,20 +93,20 @@ export function changeWorkflow(
 
 export function clearInbox(stored: StoredWorkflow): void {
   stored.inbox = [];
-  stored.eventIds.clear();
+  stored.seenEventIds.clear();
 }
 
-function trimConsumedEventIds({ eventIds, inbox }: StoredWorkflow): void {
+function trimConsumedEventIds({ seenEventIds, inbox }: StoredWorkflow): void {
   const unread = new Set(inbox.map(({ eventId }) => eventId));
-  const consumed = [...eventIds].filter((id) => !unread.has(id));
-  for (const id of consumed.slice(0, -MAX_CONSUMED_EVENT_IDS)) eventIds.delete(id);
+  const consumed = [...seenEventIds].filter((id) => !unread.has(id));
+  for (const id of consumed.slice(0, -MAX_CONSUMED_EVENT_IDS)) seenEventIds.delete(id);
 }
 
-export function recordOf({ state, wakeMs }: StoredWorkflow): WorkflowRecord {
+export function toWorkflowRecord({ state, wakeMs }: StoredWorkflow): WorkflowRecord {
   return wakeMs === Infinity ? state : { ...state, wakeMs };
 }
 
-export function matches(record: WorkflowRecord, filter: WorkflowFilter): boolean {
+export function matchesFilter(record: WorkflowRecord, filter: WorkflowFilter): boolean {
   const { name, status, attributes = {}, createdFromMs = -Infinity, createdBeforeMs = Infinity, after } = filter;
   if (name !== undefined && record.name !== name) return false;
   if (status !== undefined && record.status !== status) return false;

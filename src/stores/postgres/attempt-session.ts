@@ -1,11 +1,11 @@
 // The attempt store's dedicated connection. Other workers consider this process alive while it is open. If it breaks, a
 // new connection immediately takes over the running attempts.
-import { RemoteTime } from '../../core/base/remote-time.js';
+import { RemoteClockEstimate } from '../../core/base/remote-time.js';
 import type { Timer } from '../../ports/clock.js';
 import type { AttemptStatements } from './attempt-statements.js';
-import { serverTime } from './database-facts.js';
+import { readServerTimeMs } from './database-facts.js';
 import {
-  HEARTBEAT_MS,
+  HEARTBEAT_INTERVAL_MS,
   HEARTBEAT_TIMEOUT_MS,
   sessionIdleTimeoutSql,
   type PostgresConnection,
@@ -13,7 +13,7 @@ import {
 import type { PostgresDatabase } from './postgres-database.js';
 
 /** Delay between reconnection attempts. */
-const RETRY_MS = 1_000;
+const RECONNECT_DELAY_MS = 1_000;
 
 /** Records must survive a worker crash but not a server crash, so commits are asynchronous. */
 const SESSION_SETTINGS_SQL = `
@@ -27,32 +27,32 @@ interface Session {
   readonly processNumber: number;
 }
 
-export class AttemptSession {
+export class AttemptStoreSession {
   readonly #database: PostgresDatabase;
   readonly #statements: AttemptStatements;
   /** Each heartbeat reads the server's clock. */
-  readonly #serverTime: RemoteTime;
+  readonly #serverTime: RemoteClockEstimate;
   /** The latest session, which may be lost. */
   #session: Session | undefined;
-  #connecting: Promise<Session> | undefined;
+  #connectPromise: Promise<Session> | undefined;
   /** Sends the next heartbeat, or reconnects. */
-  #timer: Timer | undefined;
+  #heartbeatTimer: Timer | undefined;
   #isClosed = false;
 
   constructor(database: PostgresDatabase, statements: AttemptStatements) {
     this.#database = database;
     this.#statements = statements;
-    this.#serverTime = new RemoteTime(database.clock);
+    this.#serverTime = new RemoteClockEstimate(database.clock);
   }
 
   /** How far this worker's clock is ahead of the times in the table. */
-  get skewMs(): number {
-    return this.#database.followsServerTime ? this.#serverTime.skewMs : 0;
+  get clockSkewMs(): number {
+    return this.#database.usesServerClock ? this.#serverTime.skewMs : 0;
   }
 
   /** @throws PulseworkError STORE_* */
   async open(): Promise<void> {
-    await this.#database.ready();
+    await this.#database.ensureMigrated();
     await this.#database.requireDedicatedSessions('postgresAttemptStore');
     await this.#ensureConnected();
   }
@@ -72,25 +72,25 @@ export class AttemptSession {
 
   close(): void {
     this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#heartbeatTimer?.cancel();
     this.#session?.connection.close();
   }
 
   #ensureConnected(): Promise<Session> {
     if (this.#session?.connection.isOpen === true) return Promise.resolve(this.#session);
-    this.#connecting ??= this.#connect().finally(() => (this.#connecting = undefined));
-    return this.#connecting;
+    this.#connectPromise ??= this.#connect().finally(() => (this.#connectPromise = undefined));
+    return this.#connectPromise;
   }
 
   async #connect(): Promise<Session> {
     const connection = await this.#database.connect('connecting');
-    this.#database.connections.markReserved(connection);
+    this.#database.connections.markHeldUntilClosed(connection);
     try {
       await connection.query(SESSION_SETTINGS_SQL);
-      await this.#serverTime.sync(() => serverTime(connection));
+      await this.#serverTime.sync(() => readServerTimeMs(connection));
       const processNumber = await this.#statements.allocateProcessNumber(connection);
       if (this.#session !== undefined)
-        await this.#statements.moveRunning(connection, this.#session.processNumber, processNumber);
+        await this.#statements.reassignRunningAttempts(connection, this.#session.processNumber, processNumber);
       this.#session = { connection, processNumber };
     } catch (error) {
       connection.close();
@@ -99,7 +99,7 @@ export class AttemptSession {
     // Reconnects eagerly, so that long-running attempts are not mistaken for crashed ones.
     connection.onLost = () => void this.#sendHeartbeat();
     if (this.#isClosed) connection.close();
-    this.#scheduleHeartbeat(HEARTBEAT_MS);
+    this.#scheduleHeartbeat(HEARTBEAT_INTERVAL_MS);
     return this.#session;
   }
 
@@ -107,17 +107,18 @@ export class AttemptSession {
     if (this.#isClosed) return;
     try {
       const connection = this.#session?.connection;
-      if (connection?.isOpen === true) await this.#serverTime.sync(() => serverTime(connection));
+      if (connection?.isOpen === true) await this.#serverTime.sync(() => readServerTimeMs(connection));
       else await this.#ensureConnected();
-      this.#scheduleHeartbeat(HEARTBEAT_MS);
+      this.#scheduleHeartbeat(HEARTBEAT_INTERVAL_MS);
     } catch {
       // The next call of the store reports the failure.
-      this.#scheduleHeartbeat(RETRY_MS);
+      this.#scheduleHeartbeat(RECONNECT_DELAY_MS);
     }
   }
 
   #scheduleHeartbeat(delayMs: number): void {
-    this.#timer?.cancel();
-    if (!this.#isClosed) this.#timer = this.#database.clock.setTimer(delayMs, () => void this.#sendHeartbeat());
+    this.#heartbeatTimer?.cancel();
+    if (!this.#isClosed)
+      this.#heartbeatTimer = this.#database.clock.setTimer(delayMs, () => void this.#sendHeartbeat());
   }
 }

@@ -3,43 +3,43 @@
 import type { AttemptState } from '../../core/records/attempt-records.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
-import { quotedName } from './postgres-format.js';
+import { quoteIdentifier } from './postgres-format.js';
 
 /** An update to a record. Other fields are derived from the stored row. */
-export interface AttemptPut {
+export interface AttemptUpsert {
   /** The encoded column value. */
   readonly key: string;
   readonly state: Exclude<AttemptState, 'suspect'>;
   /** Lower bound on the attempts used. */
-  readonly attempts: number;
+  readonly minAttemptCount: number;
   readonly notBeforeMs: number | undefined;
 }
 
 const IS_RUNNING_SQL = `state IN ('open', 'alone')`;
 /** A crash counts as an attempt only if the message was running alone. */
-const RAN_ALONE_SQL = `(state = 'alone')::integer`;
+const CRASH_ATTEMPT_INCREMENT_SQL = `(state = 'alone')::integer`;
 
 export class AttemptStatements {
   readonly #table: string;
-  readonly #processSequence: string;
-  readonly #updateOrderSequence: string;
+  readonly #processNumberSequenceName: string;
+  readonly #updateOrderSequenceName: string;
   /** The schema's advisory lock namespace. Each process locks its own number; 0 guards crash recovery. */
-  readonly #lockNamespace: string;
+  readonly #advisoryLockNamespaceSql: string;
 
   constructor(schema: string) {
-    const quoted = quotedName(schema);
+    const quoted = quoteIdentifier(schema);
     this.#table = `${quoted}.attempt`;
-    this.#processSequence = `${quoted}.attempt_process`.replaceAll("'", "''");
-    this.#updateOrderSequence = `${quoted}.attempt_touched`.replaceAll("'", "''");
-    this.#lockNamespace = `hashtext('pulsework attempts of ${schema.replaceAll("'", "''")}')`;
+    this.#processNumberSequenceName = `${quoted}.attempt_process`.replaceAll("'", "''");
+    this.#updateOrderSequenceName = `${quoted}.attempt_touched`.replaceAll("'", "''");
+    this.#advisoryLockNamespaceSql = `hashtext('pulsework attempts of ${schema.replaceAll("'", "''")}')`;
   }
 
   /** Allocates a process number, which stays locked while this connection is open. */
   async allocateProcessNumber(client: PostgresQuerier): Promise<number> {
     for (;;) {
       const { rows } = await client.query(
-        `SELECT number, pg_try_advisory_lock(${this.#lockNamespace}, number) AS is_ours
-         FROM (SELECT nextval('${this.#processSequence}')::integer AS number OFFSET 0) AS next`,
+        `SELECT number, pg_try_advisory_lock(${this.#advisoryLockNamespaceSql}, number) AS is_ours
+         FROM (SELECT nextval('${this.#processNumberSequenceName}')::integer AS number OFFSET 0) AS next`,
       );
       // The sequence wraps at about two billion, so the number may be in use.
       if (rows[0]?.['is_ours'] === true) return Number(rows[0]['number']);
@@ -52,11 +52,11 @@ export class AttemptStatements {
   }
 
   /** Keys must be unique. They are sorted to prevent deadlocks between processes. */
-  async put(client: PostgresQuerier, processNumber: number, puts: readonly AttemptPut[]): Promise<void> {
+  async put(client: PostgresQuerier, processNumber: number, puts: readonly AttemptUpsert[]): Promise<void> {
     const sorted = [...puts].sort((one, other) => (one.key < other.key ? -1 : 1));
     await client.query(
       `INSERT INTO ${this.#table} AS known (key, state, attempts, deaths, not_before_ms, process, touched)
-       SELECT key, state, attempts, 0, not_before_ms, $5, nextval('${this.#updateOrderSequence}')
+       SELECT key, state, attempts, 0, not_before_ms, $5, nextval('${this.#updateOrderSequenceName}')
        FROM unnest($1::text[], $2::text[], $3::bigint[], $4::double precision[]) AS put (key, state, attempts, not_before_ms)
        ON CONFLICT (key) DO UPDATE SET state = excluded.state, attempts = greatest(known.attempts, excluded.attempts),
          deaths = CASE WHEN excluded.state = 'closed' THEN 0 ELSE known.deaths END, judged = NULL,
@@ -64,7 +64,7 @@ export class AttemptStatements {
       [
         sorted.map(({ key }) => key),
         sorted.map(({ state }) => state),
-        sorted.map(({ attempts }) => attempts),
+        sorted.map(({ minAttemptCount }) => minAttemptCount),
         sorted.map(({ notBeforeMs }) => notBeforeMs ?? null),
         processNumber,
       ],
@@ -78,13 +78,13 @@ export class AttemptStatements {
   /** Marks the running attempts of dead processes as suspect. Serialized, so that a waiting process sees the result. */
   async markCrashedAttempts(client: PostgresConnection, processNumber: number): Promise<void> {
     await client.transaction(async () => {
-      await client.query(`SELECT pg_advisory_xact_lock(${this.#lockNamespace}, 0)`);
+      await client.query(`SELECT pg_advisory_xact_lock(${this.#advisoryLockNamespaceSql}, 0)`);
       await client.query(
         `WITH gone AS MATERIALIZED (
            SELECT process FROM (SELECT DISTINCT process FROM ${this.#table} WHERE ${IS_RUNNING_SQL} AND process <> $1) AS others
-           WHERE pg_try_advisory_xact_lock(${this.#lockNamespace}, process))
+           WHERE pg_try_advisory_xact_lock(${this.#advisoryLockNamespaceSql}, process))
          UPDATE ${this.#table} AS known SET judged = state, state = 'suspect', not_before_ms = NULL,
-           attempts = attempts + ${RAN_ALONE_SQL}, deaths = deaths + ${RAN_ALONE_SQL}
+           attempts = attempts + ${CRASH_ATTEMPT_INCREMENT_SQL}, deaths = deaths + ${CRASH_ATTEMPT_INCREMENT_SQL}
          FROM gone WHERE known.process = gone.process AND ${IS_RUNNING_SQL}`,
         [processNumber],
       );
@@ -92,7 +92,7 @@ export class AttemptStatements {
   }
 
   /** Moves running attempts to a new process number after a reconnect, and reverts any crash marks made meanwhile. */
-  async moveRunning(client: PostgresQuerier, from: number, to: number): Promise<void> {
+  async reassignRunningAttempts(client: PostgresQuerier, from: number, to: number): Promise<void> {
     const convicted = `(judged = 'alone')::integer`;
     await client.query(
       `UPDATE ${this.#table} SET process = $2, state = coalesce(judged, state), judged = NULL,
@@ -103,7 +103,7 @@ export class AttemptStatements {
   }
 
   /** Closes running attempts on a clean shutdown, without counting them. */
-  async closeRunning(client: PostgresQuerier, processNumber: number): Promise<void> {
+  async closeRunningAttempts(client: PostgresQuerier, processNumber: number): Promise<void> {
     const closed = `state = 'closed', deaths = 0, not_before_ms = NULL`;
     await client.query(`UPDATE ${this.#table} SET ${closed} WHERE process = $1 AND ${IS_RUNNING_SQL}`, [processNumber]);
   }

@@ -5,17 +5,17 @@ import type { Clock } from '../../ports/clock.js';
 /** With larger groups, the worker and the server take turns instead of working in parallel. */
 const MAX_CALLS_PER_GROUP = 32;
 /** A larger call runs alone, which bounds the size of a statement. */
-const MAX_CALL_CHARACTERS = 64 * 1024;
+const MAX_GROUPED_CALL_JSON_LENGTH = 64 * 1024;
 /** While this many groups run, new calls accumulate. */
 const MAX_RUNNING_GROUPS = 2;
 /** A group stops counting as running after this time, so that a dead connection delays only its own calls. */
-const SLOW_GROUP_MS = 20;
+const SLOW_GROUP_THRESHOLD_MS = 20;
 
 export interface GroupedCall {
   /** A group has at most one call for each key, because a statement can update a row only once. */
   readonly key: string;
   /** The arguments, as a JSON object. */
-  readonly json: string;
+  readonly argumentsJson: string;
 }
 
 export interface CallBatcherOptions<Call, Result> {
@@ -34,36 +34,38 @@ interface QueuedCall<Call, Result> {
 
 export class CallBatcher<Call extends GroupedCall, Result> {
   readonly #options: CallBatcherOptions<Call, Result>;
-  readonly #queuedCalls: Map<string, QueuedCall<Call, Result>> = new Map();
-  #runningGroups = 0;
-  #isScheduled = false;
+  readonly #queuedCallByKey: Map<string, QueuedCall<Call, Result>> = new Map();
+  #runningGroupCount = 0;
+  #isFlushScheduled = false;
 
   constructor(options: CallBatcherOptions<Call, Result>) {
     this.#options = options;
   }
 
   run(call: Call): Promise<Result> {
-    if (call.json.length > MAX_CALL_CHARACTERS || this.#queuedCalls.has(call.key)) return this.#options.runSingle(call);
+    if (call.argumentsJson.length > MAX_GROUPED_CALL_JSON_LENGTH || this.#queuedCallByKey.has(call.key))
+      return this.#options.runSingle(call);
     return new Promise((resolve) => {
-      this.#queuedCalls.set(call.key, { call, resolve });
-      this.#schedule();
+      this.#queuedCallByKey.set(call.key, { call, resolve });
+      this.#scheduleFlush();
     });
   }
 
-  #schedule(): void {
-    if (this.#isScheduled || this.#queuedCalls.size === 0 || this.#runningGroups >= MAX_RUNNING_GROUPS) return;
-    this.#isScheduled = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled || this.#queuedCallByKey.size === 0 || this.#runningGroupCount >= MAX_RUNNING_GROUPS)
+      return;
+    this.#isFlushScheduled = true;
     void this.#options.nextTick().then(() => {
-      this.#isScheduled = false;
-      while (this.#queuedCalls.size > 0 && this.#runningGroups < MAX_RUNNING_GROUPS)
+      this.#isFlushScheduled = false;
+      while (this.#queuedCallByKey.size > 0 && this.#runningGroupCount < MAX_RUNNING_GROUPS)
         void this.#runGroup(this.#takeGroup());
     });
   }
 
   #takeGroup(): readonly QueuedCall<Call, Result>[] {
     const group: QueuedCall<Call, Result>[] = [];
-    for (const [key, waiting] of this.#queuedCalls) {
-      this.#queuedCalls.delete(key);
+    for (const [key, waiting] of this.#queuedCallByKey) {
+      this.#queuedCallByKey.delete(key);
       if (group.push(waiting) === MAX_CALLS_PER_GROUP) break;
     }
     return group;
@@ -71,7 +73,7 @@ export class CallBatcher<Call extends GroupedCall, Result> {
 
   async #runGroup(group: readonly QueuedCall<Call, Result>[]): Promise<void> {
     const { runBatch, runSingle } = this.#options;
-    const release = this.#markRunning();
+    const release = this.#countGroupAsRunning();
     try {
       const results = await runBatch(group.map(({ call }) => call));
       for (const [index, { call, resolve }] of group.entries()) resolve(results[index] ?? runSingle(call));
@@ -85,17 +87,17 @@ export class CallBatcher<Call extends GroupedCall, Result> {
   }
 
   /** Counts a group as running until it is slow or the returned function is called. */
-  #markRunning(): () => void {
+  #countGroupAsRunning(): () => void {
     let isCounted = true;
     const release = (): void => {
       if (!isCounted) return;
       isCounted = false;
       timer.cancel();
-      this.#runningGroups -= 1;
-      this.#schedule();
+      this.#runningGroupCount -= 1;
+      this.#scheduleFlush();
     };
-    const timer = this.#options.clock.setTimer(SLOW_GROUP_MS, release);
-    this.#runningGroups += 1;
+    const timer = this.#options.clock.setTimer(SLOW_GROUP_THRESHOLD_MS, release);
+    this.#runningGroupCount += 1;
     return release;
   }
 }

@@ -6,14 +6,14 @@ import type { Clock } from '../../ports/clock.js';
 import { closeSocket, connectOutsidePool, type PgClient, type PgPool } from './pg-driver.js';
 import type { PostgresClient } from './postgres-client.js';
 import { PostgresConnection, type ConnectionOwner } from './postgres-connection.js';
-import { NO_FREE_CONNECTION, sqlState } from './postgres-errors.js';
+import { POOL_TIMEOUT_MESSAGE, sqlState } from './postgres-errors.js';
 
 /** Leaves a workflow's lease time for a second attempt. The pool's `query_timeout` replaces it. */
 const STATEMENT_TIMEOUT_MS = seconds(15);
 /** Shorter than the runtime's call timeout, so that the caller learns the cause. `connectionTimeoutMillis` replaces it. */
 const CHECKOUT_TIMEOUT_MS = seconds(25);
 /** How often a waiting checkout looks for connection attempts that hang. */
-const HANG_CHECK_INTERVAL_MS = seconds(5);
+const HUNG_CONNECT_CHECK_INTERVAL_MS = seconds(5);
 /** A connection attempt is aborted this long after a sweep first saw it. */
 const CONNECT_TIMEOUT_MS = seconds(10);
 /** `txid_status` does not know the id, so the server is a replica that never received the transaction. */
@@ -24,18 +24,18 @@ class PoolState {
   /** Connections that a store holds permanently. */
   readonly reservedConnections: Set<PostgresConnection> = new Set();
   /** The generation in which each client connected. */
-  readonly generations: WeakMap<PostgresClient, number> = new WeakMap();
-  readonly connectingSinceMs: WeakMap<PostgresClient, number> = new WeakMap();
+  readonly failoverGenerationByClient: WeakMap<PostgresClient, number> = new WeakMap();
+  readonly connectStartMsByClient: WeakMap<PostgresClient, number> = new WeakMap();
   /** Requests whose caller timed out. The pool cannot withdraw them, so later callers take them over. */
   readonly timedOutCheckouts: Set<{ caller: Deferred<PgClient> }> = new Set();
   /** Counts the suspected failovers. */
   failoverGeneration = 0;
   /** Transaction checks run one at a time, so that they need only one extra connection. */
-  lastTransactionCheck: Promise<unknown> = Promise.resolve();
+  transactionStatusQueryTail: Promise<unknown> = Promise.resolve();
 
   constructor(pool: PgPool) {
     if (pool.Client !== undefined)
-      pool.on?.('connect', (client) => this.generations.set(client, this.failoverGeneration));
+      pool.on?.('connect', (client) => this.failoverGenerationByClient.set(client, this.failoverGeneration));
   }
 }
 
@@ -44,15 +44,15 @@ const POOL_STATES: WeakMap<PgPool, PoolState> = new WeakMap();
 export class ConnectionSource implements ConnectionOwner {
   readonly clock: Clock;
   readonly #pool: PgPool;
-  readonly #state: PoolState;
-  readonly #store: string;
+  readonly #poolState: PoolState;
+  readonly #storeName: string;
 
-  constructor(pool: PgPool, store: string, clock: Clock) {
+  constructor(pool: PgPool, storeName: string, clock: Clock) {
     this.clock = clock;
     this.#pool = pool;
-    this.#store = store;
-    this.#state = POOL_STATES.get(pool) ?? new PoolState(pool);
-    POOL_STATES.set(pool, this.#state);
+    this.#storeName = storeName;
+    this.#poolState = POOL_STATES.get(pool) ?? new PoolState(pool);
+    POOL_STATES.set(pool, this.#poolState);
   }
 
   get statementTimeoutMs(): number {
@@ -61,45 +61,45 @@ export class ConnectionSource implements ConnectionOwner {
 
   /** The caller must release or close the connection. */
   async connect(): Promise<PostgresConnection> {
-    this.#checkCapacity();
+    this.#checkPoolNotFullyReserved();
     for (;;) {
       const client = await this.#checkOut();
       // `pg` decodes binary results as UTF-8, which corrupts numbers and payloads.
       if (client.binary === true) {
         client.release();
         const rule = 'the "binary" pool option corrupts query results; give the store a pool without it';
-        throw new PulseworkError('NOT_SUPPORTED', `store "${this.#store}": ${rule}`);
+        throw new PulseworkError('NOT_SUPPORTED', `store "${this.#storeName}": ${rule}`);
       }
-      if (this.#isCurrent(client)) return new PostgresConnection(client, this);
+      if (this.#isConnectedSinceLastFailover(client)) return new PostgresConnection(client, this);
       closeSocket(client);
     }
   }
 
   /** Connects even if the pool is full, where the driver allows that. The caller must close the connection. */
-  async connectExtra(): Promise<PostgresConnection> {
+  async connectEvenIfPoolFull(): Promise<PostgresConnection> {
     const client = await connectOutsidePool(this.#pool, this.clock, CONNECT_TIMEOUT_MS);
     return client === undefined ? this.connect() : new PostgresConnection(client, this);
   }
 
   /** Marks a connection as held until it closes. If such connections fill the pool, no other caller gets one. */
-  markReserved(connection: PostgresConnection): void {
-    this.#state.reservedConnections.add(connection);
-    this.#dropClosed();
+  markHeldUntilClosed(connection: PostgresConnection): void {
+    this.#poolState.reservedConnections.add(connection);
+    this.#forgetClosedReservations();
   }
 
   /** @throws PulseworkError STORE_UNREACHABLE if a caller waits although no connection can become free */
   checkPoolNotExhausted(): void {
-    if ((this.#pool.waitingCount ?? 0) > 0) this.#checkCapacity();
+    if ((this.#pool.waitingCount ?? 0) > 0) this.#checkPoolNotFullyReserved();
   }
 
   /** The other connections of that age probably lead to the same server, and each would cost another timeout. */
-  suspectFailover(client: PostgresClient): void {
-    if (this.#isCurrent(client)) this.#state.failoverGeneration += 1;
+  reportPossibleFailover(client: PostgresClient): void {
+    if (this.#isConnectedSinceLastFailover(client)) this.#poolState.failoverGeneration += 1;
   }
 
   hasTransactionEnded(id: string): Promise<boolean> {
     const check = async (): Promise<boolean> => {
-      const connection = await this.connectExtra();
+      const connection = await this.connectEvenIfPoolFull();
       try {
         const { rows } = await connection.query('SELECT txid_status($1::bigint) AS status', [id]);
         return rows[0]?.['status'] !== 'in progress';
@@ -107,24 +107,25 @@ export class ConnectionSource implements ConnectionOwner {
         connection.close();
       }
     };
-    const answer = this.#state.lastTransactionCheck
+    const answer = this.#poolState.transactionStatusQueryTail
       .then(check)
       .catch((error: unknown) => sqlState(error) === UNKNOWN_TRANSACTION_SQLSTATE);
-    this.#state.lastTransactionCheck = answer;
+    this.#poolState.transactionStatusQueryTail = answer;
     return answer;
   }
 
-  #isCurrent(client: PostgresClient): boolean {
-    const { generations, failoverGeneration } = this.#state;
+  #isConnectedSinceLastFailover(client: PostgresClient): boolean {
+    const { failoverGenerationByClient, failoverGeneration } = this.#poolState;
     // A pool from `pg` reports each new client, so an unknown one is older than the store.
-    if (!generations.has(client)) generations.set(client, this.#pool.Client === undefined ? failoverGeneration : 0);
-    return generations.get(client) === failoverGeneration;
+    if (!failoverGenerationByClient.has(client))
+      failoverGenerationByClient.set(client, this.#pool.Client === undefined ? failoverGeneration : 0);
+    return failoverGenerationByClient.get(client) === failoverGeneration;
   }
 
   #checkOut(): Promise<PgClient> {
     const pool = this.#pool;
     if (pool.options?.connectionTimeoutMillis) return pool.connect();
-    const { timedOutCheckouts } = this.#state;
+    const { timedOutCheckouts } = this.#poolState;
     const caller = deferred<PgClient>();
     // A pool with room has no queue, so its abandoned requests are connection attempts that may hang.
     const [queued] = pool.waitingCount === 0 ? [] : timedOutCheckouts;
@@ -137,43 +138,43 @@ export class ConnectionSource implements ConnectionOwner {
       );
     let waitedMs = 0;
     const sweep = (): void => {
-      waitedMs += HANG_CHECK_INTERVAL_MS;
-      this.#abortHangingAttempts();
+      waitedMs += HUNG_CONNECT_CHECK_INTERVAL_MS;
+      this.#abortHungConnects();
       if (waitedMs < CHECKOUT_TIMEOUT_MS) {
-        timer = this.clock.setTimer(HANG_CHECK_INTERVAL_MS, sweep);
+        timer = this.clock.setTimer(HUNG_CONNECT_CHECK_INTERVAL_MS, sweep);
         return;
       }
       timedOutCheckouts.add(request);
-      caller.reject(new Error(NO_FREE_CONNECTION));
+      caller.reject(new Error(POOL_TIMEOUT_MESSAGE));
     };
-    let timer = this.clock.setTimer(HANG_CHECK_INTERVAL_MS, sweep);
+    let timer = this.clock.setTimer(HUNG_CONNECT_CHECK_INTERVAL_MS, sweep);
     return caller.promise.finally(() => timer.cancel());
   }
 
   /** By default, `pg` waits forever for a server that accepts a connection and then stays silent. */
-  #abortHangingAttempts(): void {
-    const { connectingSinceMs } = this.#state;
+  #abortHungConnects(): void {
+    const { connectStartMsByClient } = this.#poolState;
     const nowMs = this.clock.elapsedMs();
     for (const client of this.#pool._clients?.filter(({ _connecting }) => _connecting === true) ?? []) {
-      const sinceMs = connectingSinceMs.get(client) ?? nowMs;
-      connectingSinceMs.set(client, sinceMs);
+      const sinceMs = connectStartMsByClient.get(client) ?? nowMs;
+      connectStartMsByClient.set(client, sinceMs);
       if (nowMs - sinceMs >= CONNECT_TIMEOUT_MS)
         client.connection?.stream?.destroy(new Error('no response to a connection attempt'));
     }
   }
 
-  #checkCapacity(): void {
+  #checkPoolNotFullyReserved(): void {
     const max = this.#pool.options?.max ?? Infinity;
-    this.#dropClosed();
-    if (this.#state.reservedConnections.size < max) return;
+    this.#forgetClosedReservations();
+    if (this.#poolState.reservedConnections.size < max) return;
     throw new PulseworkError(
       'STORE_UNREACHABLE',
-      `store "${this.#store}": the connection pool is too small; the outbox relay and the attempt store each hold one connection permanently, which leaves none for other queries; raise the "max" pool option above ${max}`,
+      `store "${this.#storeName}": the connection pool is too small; the outbox relay and the attempt store each hold one connection permanently, which leaves none for other queries; raise the "max" pool option above ${max}`,
     );
   }
 
-  #dropClosed(): void {
-    for (const connection of this.#state.reservedConnections)
-      if (!connection.isOpen) this.#state.reservedConnections.delete(connection);
+  #forgetClosedReservations(): void {
+    for (const connection of this.#poolState.reservedConnections)
+      if (!connection.isOpen) this.#poolState.reservedConnections.delete(connection);
   }
 }

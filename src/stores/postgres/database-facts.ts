@@ -1,5 +1,5 @@
 // Reads what `pulsework doctor` checks about a PostgreSQL database. Changes nothing.
-import { RemoteTime } from '../../core/base/remote-time.js';
+import { RemoteClockEstimate } from '../../core/base/remote-time.js';
 import type { Clock } from '../../ports/clock.js';
 import type { DatabaseInspection } from '../../ports/store-database.js';
 import type { PostgresQuerier } from './postgres-client.js';
@@ -19,21 +19,21 @@ const INSPECTION_SQL = `WITH own AS (SELECT oid FROM pg_catalog.pg_namespace WHE
       WHERE CASE WHEN relkind = 'S' THEN NOT has_sequence_privilege(oid, 'USAGE') END) AS lacks_sequence_rights`;
 
 /** Reads the server's clock, in epoch milliseconds. */
-export async function serverTime(querier: PostgresQuerier): Promise<number> {
+export async function readServerTimeMs(querier: PostgresQuerier): Promise<number> {
   const { rows } = await querier.query('SELECT extract(epoch FROM clock_timestamp()) * 1000 AS now_ms');
   return Number(rows[0]?.['now_ms']);
 }
 
 /** @param name the store name, for errors. @throws PulseworkError STORE_FORMAT_UNKNOWN, or a PostgreSQL error */
-export async function readDatabaseFacts(
+export async function inspectDatabase(
   querier: PostgresQuerier,
   { schema, name, clock }: { readonly schema: string; readonly name: string; readonly clock: Clock },
 ): Promise<Omit<DatabaseInspection, 'sharesSessions' | 'poolSize' | 'lacksErrorListener'>> {
   const [row = {}] = (await querier.query(INSPECTION_SQL, [schema])).rows;
   const lacksTableRights = row['lacks_table_rights'] === true;
   const format = lacksTableRights ? undefined : await readSchemaVersion(querier, schema, name, MIGRATIONS);
-  const time = new RemoteTime(clock);
-  await time.sync(() => serverTime(querier));
+  const time = new RemoteClockEstimate(clock);
+  await time.sync(() => readServerTimeMs(querier));
   return {
     role: String(row['role']),
     version: Number(row['version']),
@@ -43,7 +43,7 @@ export async function readDatabaseFacts(
     lacksTableRights,
     lacksSequenceRights: row['lacks_sequence_rights'] === true,
     lacksTables: format !== undefined && format.version < MIGRATIONS.length,
-    lacksIndexes: format !== undefined && format.additions < ADDITIVE_MIGRATIONS.length,
-    skewMs: time.skewMs,
+    lacksIndexes: format !== undefined && format.additiveMigrationCount < ADDITIVE_MIGRATIONS.length,
+    clockSkewMs: time.skewMs,
   };
 }

@@ -2,9 +2,9 @@
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import { toStorableText } from '../../core/records/stored-text.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
-import { keyColumn } from './key-column.js';
+import { toIndexableKey } from './key-column.js';
 import type { PostgresResult } from './postgres-client.js';
-import { quotedName } from './postgres-format.js';
+import { quoteIdentifier } from './postgres-format.js';
 
 /** Runs a statement. `doing` names the operation in errors. */
 export type RunStatement = (doing: string, text: string, values: unknown[]) => Promise<PostgresResult>;
@@ -12,7 +12,7 @@ export type RunStatement = (doing: string, text: string, values: unknown[]) => P
 /** Expired rows deleted per statement: enough to keep up, but still fast. */
 const PURGE_BATCH_SIZE = 500;
 /** Keep expired claims this long, because the owner may still finish if nobody else claimed the key. */
-const ABANDONED_AFTER = `interval '1 day'`;
+const EXPIRED_CLAIM_RETENTION_SQL = `interval '1 day'`;
 
 export class IdempotencyStatements {
   readonly #sql: Readonly<Record<'claim' | 'look' | 'renew' | 'record' | 'release' | 'remove', string>>;
@@ -21,7 +21,7 @@ export class IdempotencyStatements {
    * @param now SQL expression for the current time, for tests. Defaults to the server clock, which all workers share.
    */
   constructor(schema: string, now = 'clock_timestamp()') {
-    const table = `${quotedName(schema)}.idempotency`;
+    const table = `${quoteIdentifier(schema)}.idempotency`;
     const later = (parameter: string): string => `${now} + ${parameter}::double precision * interval '1 millisecond'`;
     this.#sql = {
       claim: `INSERT INTO ${table} AS known (key, owner, until) VALUES ($1, $2, ${later('$3')})
@@ -36,41 +36,41 @@ export class IdempotencyStatements {
       // The clock is volatile, so only a subquery makes it usable as an index bound. ORDER BY and the array keep the plan
       // on the indexes whatever the statistics say.
       remove: `DELETE FROM ${table} WHERE key = ANY (ARRAY(SELECT key FROM ${table} WHERE until <= (SELECT ${now})
-        AND CASE WHEN outcome IS NULL THEN until <= ${now} - ${ABANDONED_AFTER} ELSE true END
+        AND CASE WHEN outcome IS NULL THEN until <= ${now} - ${EXPIRED_CLAIM_RETENTION_SQL} ELSE true END
         ORDER BY until LIMIT $1 FOR UPDATE SKIP LOCKED))`,
     };
   }
 
   async claim(run: RunStatement, key: string, owner: string, leaseMs: number): Promise<ClaimAnswer> {
     for (;;) {
-      const taken = await run('claiming a key', this.#sql.claim, [keyColumn(key), toStorableText(owner), leaseMs]);
+      const taken = await run('claiming a key', this.#sql.claim, [toIndexableKey(key), toStorableText(owner), leaseMs]);
       if (taken.rows.length > 0) return { kind: 'claimed' };
-      const { rows } = await run('claiming a key', this.#sql.look, [keyColumn(key)]);
+      const { rows } = await run('claiming a key', this.#sql.look, [toIndexableKey(key)]);
       const answer = rows[0] === undefined ? undefined : toClaimAnswer(rows[0]);
       // Retry if the key was released or expired between the two statements.
       if (answer !== undefined) return answer;
     }
   }
 
-  async renew(run: RunStatement, key: string, owner: string, leaseMs: number): Promise<boolean> {
+  async renewClaim(run: RunStatement, key: string, owner: string, leaseMs: number): Promise<boolean> {
     return hasChangedRows(
-      await run('renewing a claim', this.#sql.renew, [keyColumn(key), toStorableText(owner), leaseMs]),
+      await run('renewing a claim', this.#sql.renew, [toIndexableKey(key), toStorableText(owner), leaseMs]),
     );
   }
 
-  async record(
+  async recordOutcome(
     run: RunStatement,
     key: string,
     owner: string,
     outcome: RecordedOutcome,
     ttlMs: number,
   ): Promise<boolean> {
-    const values = [keyColumn(key), toStorableText(owner), JSON.stringify(outcome), ttlMs];
+    const values = [toIndexableKey(key), toStorableText(owner), JSON.stringify(outcome), ttlMs];
     return hasChangedRows(await run('recording an outcome', this.#sql.record, values));
   }
 
-  async release(run: RunStatement, key: string, owner: string): Promise<void> {
-    await run('releasing a key', this.#sql.release, [keyColumn(key), toStorableText(owner)]);
+  async releaseClaim(run: RunStatement, key: string, owner: string): Promise<void> {
+    await run('releasing a key', this.#sql.release, [toIndexableKey(key), toStorableText(owner)]);
   }
 
   /** Deletes one batch of expired rows. */

@@ -1,22 +1,22 @@
 // SQL for the outbox tables.
 import { createHash } from 'node:crypto';
-import { MAX_WAITING_COUNTED, type OutboxRecord } from '../../core/records/outbox-record.js';
+import { PENDING_ROW_COUNT_LIMIT, type OutboxRecord } from '../../core/records/outbox-record.js';
 import { toStorableText } from '../../core/records/stored-text.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { RunStatement } from './idempotency-statements.js';
-import { quotedName } from './postgres-format.js';
+import { quoteIdentifier } from './postgres-format.js';
 
 /** The payload is read as text, because the pool may have its own parser for `bytea`. */
-const COLUMNS = `o.id, o.topic, o.ordered_by, encode(o.payload, 'base64') AS payload, o.headers`;
-const IS_WAITING_SQL = 'o.number IS NULL AND o.refused IS NULL';
-/** In microseconds, like `nextOutboxNumber`. */
-const NOW_MICROS = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint';
+const OUTBOX_COLUMNS_SQL = `o.id, o.topic, o.ordered_by, encode(o.payload, 'base64') AS payload, o.headers`;
+const IS_UNCLAIMED_SQL = 'o.number IS NULL AND o.refused IS NULL';
+/** In microseconds, like `nextOutboxSequenceId`. */
+const NOW_MICROS_SQL = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint';
 
 export class OutboxStatements {
   /** The leader's LISTEN channel. Hashed, because the schema name alone may reach the 63-byte limit. */
-  readonly channel: string;
-  readonly #notifies: boolean;
+  readonly notifyChannel: string;
+  readonly #isNotifyEnabled: boolean;
   readonly #sql: Readonly<
     Record<
       | 'append'
@@ -34,13 +34,13 @@ export class OutboxStatements {
     >
   >;
 
-  constructor(schema: string, notifies: boolean) {
-    const outbox = `${quotedName(schema)}.outbox`;
-    const relay = `${quotedName(schema)}.outbox_relay`;
-    this.channel = `pulsework_${createHash('sha256').update(schema).digest('hex').slice(0, 32)}`;
-    this.#notifies = notifies;
+  constructor(schema: string, isNotifyEnabled: boolean) {
+    const outbox = `${quoteIdentifier(schema)}.outbox`;
+    const relay = `${quoteIdentifier(schema)}.outbox_relay`;
+    this.notifyChannel = `pulsework_${createHash('sha256').update(schema).digest('hex').slice(0, 32)}`;
+    this.#isNotifyEnabled = isNotifyEnabled;
     const claimable = `SELECT o.id, coalesce(octet_length(o.payload), 0) + octet_length(o.headers) AS bytes
-      FROM ${outbox} o WHERE ${IS_WAITING_SQL} AND (o.ordered_by IS NULL OR (o.topic, o.ordered_by) NOT IN (
+      FROM ${outbox} o WHERE ${IS_UNCLAIMED_SQL} AND (o.ordered_by IS NULL OR (o.topic, o.ordered_by) NOT IN (
         SELECT topic, ordered_by FROM ${outbox} WHERE refused IS NOT NULL AND ordered_by IS NOT NULL))`;
     const claim = (candidates: string): string => `WITH picked AS (
         SELECT id, place FROM (
@@ -49,10 +49,10 @@ export class OutboxStatements {
         WHERE bytes_before < $2::float8),
       counted AS (SELECT count(*) AS rows FROM picked),
       counter AS (
-        UPDATE ${relay} SET last_number = greatest(last_number + 1, ${NOW_MICROS}) + counted.rows - 1
+        UPDATE ${relay} SET last_number = greatest(last_number + 1, ${NOW_MICROS_SQL}) + counted.rows - 1
         FROM counted WHERE counted.rows > 0 RETURNING last_number - counted.rows AS before)
       UPDATE ${outbox} o SET number = (SELECT before FROM counter) + picked.place FROM picked WHERE o.id = picked.id
-      RETURNING ${COLUMNS}, o.number`;
+      RETURNING ${OUTBOX_COLUMNS_SQL}, o.number`;
     this.#sql = {
       id: `SELECT outbox_id FROM ${relay}`,
       // Query libraries encode arrays and bytes differently, so the only parameter is a string. ORDER BY assigns ids in
@@ -60,14 +60,14 @@ export class OutboxStatements {
       append: `INSERT INTO ${outbox} (topic, ordered_by, payload, headers)
         SELECT fields->>0, fields->>1, decode(fields->>2, 'base64'), fields->>3
         FROM jsonb_array_elements($1::text::jsonb) WITH ORDINALITY AS given (fields, place) ORDER BY place`,
-      claimed: `SELECT ${COLUMNS}, o.number FROM ${outbox} o WHERE o.number IS NOT NULL ORDER BY o.number`,
+      claimed: `SELECT ${OUTBOX_COLUMNS_SQL}, o.number FROM ${outbox} o WHERE o.number IS NOT NULL ORDER BY o.number`,
       claim: claim(claimable),
       // Jumps from topic to topic in the index, so that the backlog of an excluded topic is not read. With `topic = name`
       // the planner could choose the index on `id` instead.
       claimExcept: claim(`WITH RECURSIVE topics (name) AS (
-          (SELECT topic FROM ${outbox} o WHERE ${IS_WAITING_SQL} ORDER BY topic LIMIT 1)
+          (SELECT topic FROM ${outbox} o WHERE ${IS_UNCLAIMED_SQL} ORDER BY topic LIMIT 1)
           UNION ALL
-          SELECT (SELECT topic FROM ${outbox} o WHERE ${IS_WAITING_SQL} AND topic > name ORDER BY topic LIMIT 1)
+          SELECT (SELECT topic FROM ${outbox} o WHERE ${IS_UNCLAIMED_SQL} AND topic > name ORDER BY topic LIMIT 1)
           FROM topics WHERE name IS NOT NULL)
         SELECT id, bytes FROM topics,
           LATERAL (${claimable} AND o.topic BETWEEN name AND name ORDER BY o.topic, o.id LIMIT $1) AS of_topic
@@ -82,16 +82,16 @@ export class OutboxStatements {
       summary: `SELECT (SELECT extract(epoch FROM clock_timestamp() - added) * 1000 FROM ${outbox} WHERE refused IS NULL ORDER BY id LIMIT 1)
           AS age_ms, (SELECT count(*) FROM ${outbox} WHERE refused IS NOT NULL) AS refused,
           (SELECT count(*) FROM (SELECT 1 FROM ${outbox} WHERE number IS NULL AND refused IS NULL
-            LIMIT ${MAX_WAITING_COUNTED}) AS counted) AS waiting,
+            LIMIT ${PENDING_ROW_COUNT_LIMIT}) AS counted) AS waiting,
           (SELECT count(*) FROM ${outbox} WHERE number IS NOT NULL) AS claimed`,
-      refused: `SELECT ${COLUMNS}, o.reason, extract(epoch FROM o.refused) * 1000 AS refused_ms FROM ${outbox} o
+      refused: `SELECT ${OUTBOX_COLUMNS_SQL}, o.reason, extract(epoch FROM o.refused) * 1000 AS refused_ms FROM ${outbox} o
         WHERE o.refused IS NOT NULL ORDER BY o.id LIMIT $1`,
       release: `UPDATE ${outbox} SET refused = NULL, reason = NULL WHERE id = $1 AND refused IS NOT NULL`,
       skip: `DELETE FROM ${outbox} WHERE id = $1 AND refused IS NOT NULL`,
     };
   }
 
-  async outboxId(run: RunStatement): Promise<string> {
+  async readOutboxId(run: RunStatement): Promise<string> {
     const { rows } = await run('reading', this.#sql.id, []);
     return String(rows[0]?.['outbox_id']);
   }
@@ -109,7 +109,7 @@ export class OutboxStatements {
 
   async listClaimed(run: RunStatement): Promise<readonly ClaimedRow[]> {
     const { rows } = await run('reading', this.#sql.claimed, []);
-    return rows.map(claimedRow);
+    return rows.map(toClaimedRow);
   }
 
   async claim(
@@ -120,42 +120,42 @@ export class OutboxStatements {
       exceptTopics.length === 0
         ? await run('claiming messages', this.#sql.claim, [limit, maxBytes])
         : await run('claiming messages', this.#sql.claimExcept, [limit, maxBytes, [...exceptTopics]]);
-    return rows.map(claimedRow).sort((a, b) => a.number - b.number);
+    return rows.map(toClaimedRow).sort((a, b) => a.number - b.number);
   }
 
   async delete(run: RunStatement, ids: readonly number[]): Promise<void> {
     await run('deleting published messages', this.#sql.delete, [[...ids]]);
   }
 
-  async refuse(run: RunStatement, id: number, reason: string): Promise<void> {
+  async markRejected(run: RunStatement, id: number, reason: string): Promise<void> {
     await run('recording a rejected message', this.#sql.refuse, [id, toStorableText(reason)]);
   }
 
   /** @param nowMs the caller's time, which may differ from the server's */
-  async summary(run: RunStatement, nowMs: number): Promise<OutboxSummary> {
+  async readSummary(run: RunStatement, nowMs: number): Promise<OutboxSummary> {
     const { rows } = await run('reading', this.#sql.summary, []);
     const { age_ms: ageMs, refused, waiting, claimed } = rows[0] ?? {};
     return {
-      waiting: Math.min(Number(waiting) + Number(claimed), MAX_WAITING_COUNTED),
+      waiting: Math.min(Number(waiting) + Number(claimed), PENDING_ROW_COUNT_LIMIT),
       oldestMs: ageMs === null ? undefined : nowMs - Number(ageMs),
       refused: Number(refused),
     };
   }
 
-  async listRefused(run: RunStatement, limit: number): Promise<readonly RefusedRow[]> {
+  async listRejected(run: RunStatement, limit: number): Promise<readonly RefusedRow[]> {
     const { rows } = await run('reading rejected messages', this.#sql.refused, [limit]);
     return rows.map((row) => ({
-      ...outboxRow(row),
+      ...toOutboxRow(row),
       reason: String(row['reason']),
       refusedMs: Math.floor(Number(row['refused_ms'])),
     }));
   }
 
-  async release(run: RunStatement, id: number): Promise<boolean> {
+  async requeueRejected(run: RunStatement, id: number): Promise<boolean> {
     return this.#runAndCheckChanged(run, 'releasing a rejected message', this.#sql.release, id);
   }
 
-  async skip(run: RunStatement, id: number): Promise<boolean> {
+  async deleteRejected(run: RunStatement, id: number): Promise<boolean> {
     return this.#runAndCheckChanged(run, 'skipping a rejected message', this.#sql.skip, id);
   }
 
@@ -167,16 +167,16 @@ export class OutboxStatements {
   /** Adds a NOTIFY to `statement`, which wakes the leader on commit. */
   #withNotify(statement: string): string {
     // Prisma cannot read a column of type `void`.
-    const news = this.#notifies ? `, pg_notify('${this.channel}', '')::text` : '';
+    const news = this.#isNotifyEnabled ? `, pg_notify('${this.notifyChannel}', '')::text` : '';
     return `WITH changed AS (${statement} RETURNING 1) SELECT count(*) AS changed${news} FROM changed`;
   }
 }
 
-function claimedRow(row: PostgresRow): ClaimedRow {
-  return { ...outboxRow(row), number: Number(row['number']) };
+function toClaimedRow(row: PostgresRow): ClaimedRow {
+  return { ...toOutboxRow(row), number: Number(row['number']) };
 }
 
-function outboxRow(row: PostgresRow): OutboxRow {
+function toOutboxRow(row: PostgresRow): OutboxRow {
   const { id, topic, ordered_by: orderedBy, payload, headers } = row;
   return {
     id: Number(id),

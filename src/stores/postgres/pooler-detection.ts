@@ -7,37 +7,40 @@ import type { PostgresQuerier } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 
 /** An idle pooler is detected in the first round. On a busy one, a client can get the same session again by chance. */
-const DETECTION_ROUNDS = 8;
+const POOLER_DETECTION_ROUNDS = 8;
 /** A pooler in session mode keeps a second client waiting if it has no free session. */
-const SECOND_CLIENT_WAIT_MS = 5_000;
+const SECOND_CONNECTION_TIMEOUT_MS = 5_000;
 
 /** @param first a connection from `source` with no open transaction */
-export async function sharesSessions(source: ConnectionSource, first: PostgresConnection): Promise<boolean> {
-  const session = await sessionOf(first);
+export async function detectSessionSharingPooler(
+  source: ConnectionSource,
+  first: PostgresConnection,
+): Promise<boolean> {
+  const session = await readServerSessionId(first);
   // A pooler invents the process id that it sends at login.
   if (session.startsWith(`${String((first.client as PgClient).processID)} `)) return false;
-  const connecting = source.connectExtra();
-  connecting.catch(ignore);
+  const connecting = source.connectEvenIfPoolFull();
+  connecting.catch(noop);
   try {
-    for (let round = 0; round < DETECTION_ROUNDS; round++) {
+    for (let round = 0; round < POOLER_DETECTION_ROUNDS; round++) {
       // Ask twice, because two clients that alternate can stay in step with a round-robin pooler.
-      if ((await sessionOf(first)) !== session || (await sessionOf(first)) !== session) return true;
-      const other = connecting.then(sessionOf);
-      const answered = other.then(ignore, ignore);
-      if (!(await endsWithin(source.clock, answered, SECOND_CLIENT_WAIT_MS)))
-        return (await sessionOf(first)) !== session;
+      if ((await readServerSessionId(first)) !== session || (await readServerSessionId(first)) !== session) return true;
+      const other = connecting.then(readServerSessionId);
+      const answered = other.then(noop, noop);
+      if (!(await endsWithin(source.clock, answered, SECOND_CONNECTION_TIMEOUT_MS)))
+        return (await readServerSessionId(first)) !== session;
       if ((await other) === session) return true;
     }
     return false;
   } finally {
-    void connecting.then((second) => second.close()).catch(ignore);
+    void connecting.then((second) => second.close()).catch(noop);
   }
 }
 
 /** Includes the server's start time, because process ids are unique only within one server. */
-async function sessionOf(client: PostgresQuerier): Promise<string> {
+async function readServerSessionId(client: PostgresQuerier): Promise<string> {
   const { rows } = await client.query(`SELECT pg_backend_pid() || ' ' || pg_postmaster_start_time() AS session`);
   return String(rows[0]?.['session']);
 }
 
-function ignore(): void {}
+function noop(): void {}

@@ -2,12 +2,12 @@
 // process can recover the attempts of a dead one. Concurrent calls are batched.
 import type { AttemptEnd, AttemptStart } from '../../core/records/attempt-records.js';
 import { RefCountedResource } from '../../core/records/shared-opening.js';
-import { attemptOfRow } from '../../ports/attempt-row.js';
+import { rowToAttemptRecord } from '../../ports/attempt-row.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
-import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
-import { AttemptSession } from './attempt-session.js';
-import { AttemptStatements, type AttemptPut } from './attempt-statements.js';
-import { keyColumn } from './key-column.js';
+import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
+import { AttemptStoreSession } from './attempt-session.js';
+import { AttemptStatements, type AttemptUpsert } from './attempt-statements.js';
+import { toIndexableKey } from './key-column.js';
 import type { PostgresRow } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
@@ -15,13 +15,13 @@ import type { PostgresDatabase } from './postgres-database.js';
 /** Maximum keys per statement. */
 const MAX_KEYS_PER_STATEMENT = 500;
 /** Check for excess records this many times per `maxRecords` writes. */
-const EVICTION_CHECKS_PER_LIMIT = 100;
+const EVICTION_CHECKS_PER_MAX_RECORDS = 100;
 
 /** A pending call. */
 interface QueuedCall {
   readonly key: string;
   /** Undefined reads the record; null deletes it. */
-  readonly put: AttemptPut | null | undefined;
+  readonly put: AttemptUpsert | null | undefined;
   readonly resolve: (found: AttemptRecord | undefined) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -34,21 +34,21 @@ export interface PostgresAttemptStoreOptions {
 
 export class PostgresAttemptStore implements AttemptStore {
   readonly name: string;
-  readonly [STORE_DATABASE]: StoreDatabase;
+  readonly [STORE_DATABASE_KEY]: StoreDatabase;
   readonly #options: PostgresAttemptStoreOptions;
   readonly #statements: AttemptStatements;
-  #session: AttemptSession | undefined;
-  #summary: AttemptStoreSummary = { records: 0, suspects: 0 };
+  #session: AttemptStoreSession | undefined;
+  #summaryAtOpen: AttemptStoreSummary = { records: 0, suspects: 0 };
   /** Counts the runtimes that have the store open. */
   readonly #openRefCount: RefCountedResource;
   #queuedCalls: QueuedCall[] = [];
-  #queueWorker: Promise<void> | undefined;
-  #putsSinceCheck = 0;
+  #processQueuePromise: Promise<void> | undefined;
+  #putsSinceEvictionCheck = 0;
   #evictedCount = 0;
 
   constructor(options: PostgresAttemptStoreOptions) {
     this.name = options.database.name;
-    this[STORE_DATABASE] = options.database;
+    this[STORE_DATABASE_KEY] = options.database;
     this.#openRefCount = new RefCountedResource(`attempt store "${this.name}"`);
     this.#options = options;
     this.#statements = new AttemptStatements(options.schema);
@@ -61,23 +61,28 @@ export class PostgresAttemptStore implements AttemptStore {
   open(): Promise<AttemptStoreSummary> {
     return this.#openRefCount.open(
       () => this.#openSession(),
-      () => this.#summary,
+      () => this.#summaryAtOpen,
     );
   }
 
   async find(key: string): Promise<AttemptRecord | undefined> {
     const found = await this.#enqueue(key, undefined);
-    return found && { ...found, notBeforeMs: this.#convertTime(found.notBeforeMs, 'local') };
+    return found && { ...found, notBeforeMs: this.#adjustForClockSkew(found.notBeforeMs, 'local') };
   }
 
   async begin(key: string, { attempt, alone }: AttemptStart): Promise<void> {
     const state = alone ? 'alone' : 'open';
-    await this.#enqueue(key, { key: keyColumn(key), state, attempts: attempt - 1, notBeforeMs: undefined });
+    await this.#enqueue(key, { key: toIndexableKey(key), state, minAttemptCount: attempt - 1, notBeforeMs: undefined });
   }
 
   async end(key: string, { attempts, notBeforeMs }: AttemptEnd): Promise<void> {
-    const serverMs = this.#convertTime(notBeforeMs, 'server');
-    await this.#enqueue(key, { key: keyColumn(key), state: 'closed', attempts, notBeforeMs: serverMs });
+    const serverMs = this.#adjustForClockSkew(notBeforeMs, 'server');
+    await this.#enqueue(key, {
+      key: toIndexableKey(key),
+      state: 'closed',
+      minAttemptCount: attempts,
+      notBeforeMs: serverMs,
+    });
   }
 
   async delete(key: string): Promise<void> {
@@ -85,14 +90,14 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 
   close(): Promise<void> {
-    return this.#openRefCount.close(() => this.#release());
+    return this.#openRefCount.close(() => this.#closeAttemptsAndSession());
   }
 
   async #openSession(): Promise<void> {
-    const session = new AttemptSession(this.#options.database, this.#statements);
+    const session = new AttemptStoreSession(this.#options.database, this.#statements);
     try {
       await session.open();
-      this.#summary = await session.run('opening', async (client, processNumber) => {
+      this.#summaryAtOpen = await session.run('opening', async (client, processNumber) => {
         await this.#statements.markCrashedAttempts(client, processNumber);
         return this.#statements.count(client);
       });
@@ -102,15 +107,17 @@ export class PostgresAttemptStore implements AttemptStore {
     }
     this.#session = session;
     this.#evictedCount = 0;
-    this.#putsSinceCheck = Infinity;
+    this.#putsSinceEvictionCheck = Infinity;
   }
 
-  async #release(): Promise<void> {
-    await this.#queueWorker;
+  async #closeAttemptsAndSession(): Promise<void> {
+    await this.#processQueuePromise;
     const session = this.#session;
     this.#session = undefined;
     try {
-      await session?.run('closing', (client, processNumber) => this.#statements.closeRunning(client, processNumber));
+      await session?.run('closing', (client, processNumber) =>
+        this.#statements.closeRunningAttempts(client, processNumber),
+      );
     } finally {
       session?.close();
     }
@@ -119,8 +126,8 @@ export class PostgresAttemptStore implements AttemptStore {
   #enqueue(key: string, put: QueuedCall['put']): Promise<AttemptRecord | undefined> {
     return new Promise((resolve, reject) => {
       this.#checkOpen();
-      this.#queuedCalls.push({ key: keyColumn(key), put, resolve, reject });
-      this.#queueWorker ??= this.#processQueue();
+      this.#queuedCalls.push({ key: toIndexableKey(key), put, resolve, reject });
+      this.#processQueuePromise ??= this.#processQueue();
     });
   }
 
@@ -128,7 +135,7 @@ export class PostgresAttemptStore implements AttemptStore {
     // Let other calls from this tick join the first batch.
     await Promise.resolve();
     while (this.#queuedCalls.length > 0) {
-      const group = this.#nextGroup();
+      const group = this.#takeNextCallGroup();
       await this.#runGroup(
         group.filter(({ put }) => put === undefined),
         'reading',
@@ -146,11 +153,11 @@ export class PostgresAttemptStore implements AttemptStore {
       );
       await this.#evictExcess();
     }
-    this.#queueWorker = undefined;
+    this.#processQueuePromise = undefined;
   }
 
   /** Takes calls in order until a key repeats, so that the calls in a group are independent. */
-  #nextGroup(): readonly QueuedCall[] {
+  #takeNextCallGroup(): readonly QueuedCall[] {
     const keys = new Set<string>();
     for (const { key } of this.#queuedCalls) {
       if (keys.has(key) || keys.size === MAX_KEYS_PER_STATEMENT) break;
@@ -171,7 +178,7 @@ export class PostgresAttemptStore implements AttemptStore {
   ): Promise<void> {
     if (steps.length === 0) return;
     try {
-      const found = await (this.#session as AttemptSession).run(doing, (client, processNumber) =>
+      const found = await (this.#session as AttemptStoreSession).run(doing, (client, processNumber) =>
         act(client, processNumber, steps),
       );
       for (const { key, resolve } of steps) resolve(found.get(key));
@@ -187,11 +194,11 @@ export class PostgresAttemptStore implements AttemptStore {
   ): Promise<ReadonlyMap<string, AttemptRecord>> {
     const keys = steps.map(({ key }) => key);
     let rows = await this.#statements.find(client, keys);
-    if (rows.some((row) => runsElsewhere(row, processNumber))) {
+    if (rows.some((row) => isRunningInOtherProcess(row, processNumber))) {
       await this.#statements.markCrashedAttempts(client, processNumber);
       rows = await this.#statements.find(client, keys);
     }
-    return new Map(rows.map((row) => [String(row['key']), attemptOfRow(row)]));
+    return new Map(rows.map((row) => [String(row['key']), rowToAttemptRecord(row)]));
   }
 
   async #put(
@@ -199,9 +206,9 @@ export class PostgresAttemptStore implements AttemptStore {
     processNumber: number,
     steps: readonly QueuedCall[],
   ): Promise<ReadonlyMap<string, AttemptRecord>> {
-    const puts = steps.map(({ put }) => put as AttemptPut);
+    const puts = steps.map(({ put }) => put as AttemptUpsert);
     await this.#statements.put(client, processNumber, puts);
-    this.#putsSinceCheck += puts.length;
+    this.#putsSinceEvictionCheck += puts.length;
     return NO_RECORDS;
   }
 
@@ -216,20 +223,20 @@ export class PostgresAttemptStore implements AttemptStore {
   /** A failed eviction is retried after the next call. */
   async #evictExcess(): Promise<void> {
     const { maxRecords } = this.#options;
-    if (this.#putsSinceCheck < maxRecords / EVICTION_CHECKS_PER_LIMIT) return;
+    if (this.#putsSinceEvictionCheck < maxRecords / EVICTION_CHECKS_PER_MAX_RECORDS) return;
     try {
-      this.#evictedCount += await (this.#session as AttemptSession).run('evicting old records', (client) =>
+      this.#evictedCount += await (this.#session as AttemptStoreSession).run('evicting old records', (client) =>
         this.#statements.evictExcess(client, maxRecords),
       );
-      this.#putsSinceCheck = 0;
+      this.#putsSinceEvictionCheck = 0;
     } catch {
       return;
     }
   }
 
   /** The table holds the server's time, so that a retry delay is the same on every worker. */
-  #convertTime(timeMs: number | undefined, to: 'local' | 'server'): number | undefined {
-    const skewMs = this.#session?.skewMs ?? 0;
+  #adjustForClockSkew(timeMs: number | undefined, to: 'local' | 'server'): number | undefined {
+    const skewMs = this.#session?.clockSkewMs ?? 0;
     return timeMs === undefined ? undefined : timeMs + (to === 'local' ? skewMs : -skewMs);
   }
 
@@ -241,6 +248,6 @@ export class PostgresAttemptStore implements AttemptStore {
 
 const NO_RECORDS: ReadonlyMap<string, AttemptRecord> = new Map();
 
-function runsElsewhere(row: PostgresRow, processNumber: number): boolean {
+function isRunningInOtherProcess(row: PostgresRow, processNumber: number): boolean {
   return (row['state'] === 'open' || row['state'] === 'alone') && row['process'] !== processNumber;
 }

@@ -5,7 +5,7 @@ import { seconds } from '../../core/base/options.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { cancelStatement, closeSocket } from './pg-driver.js';
 import type { PostgresClient, PostgresQuerier, PostgresResult } from './postgres-client.js';
-import { isConnectionError, isQueryTimeout, isReadOnly } from './postgres-errors.js';
+import { isConnectionError, isQueryTimeout, isReadOnlyServerError } from './postgres-errors.js';
 
 /** The server ends a short transaction after this long without a statement. */
 const SHORT_TRANSACTION_IDLE_TIMEOUT_MS = seconds(10);
@@ -13,13 +13,13 @@ const SHORT_TRANSACTION_IDLE_TIMEOUT_MS = seconds(10);
 const LOCK_TIMEOUT_MS = seconds(5);
 /** The server ends a long transaction or a session that holds a lock after this long without a heartbeat. */
 export const HEARTBEAT_TIMEOUT_MS: number = seconds(30);
-export const HEARTBEAT_MS: number = seconds(5);
+export const HEARTBEAT_INTERVAL_MS: number = seconds(5);
 /** A heartbeat that stays unanswered for this many intervals causes a check from a second connection. */
-const HEARTBEATS_PER_CHECK = 2;
+const MISSED_HEARTBEATS_BEFORE_PROBE = 2;
 /** Closing the connection also rolls back. */
 const ROLLBACK_TIMEOUT_MS = seconds(4);
 /** Detects a lost machine in the middle of a statement or of its result, when no idle timeout runs. */
-const TCP_SETTINGS = [
+const TCP_KEEPALIVE_SETTINGS = [
   'tcp_keepalives_idle = 10',
   'tcp_keepalives_interval = 5',
   'tcp_keepalives_count = 3',
@@ -40,7 +40,7 @@ export function beginLongTransactionSql(mode: string = ''): string {
  * return to the pool. PostgreSQL 13 lacks the idle timeout and relies on TCP keepalive.
  */
 export function sessionIdleTimeoutSql(idleMs: number): string {
-  const rows = [...TCP_SETTINGS, `idle_session_timeout = ${idleMs}`].map(
+  const rows = [...TCP_KEEPALIVE_SETTINGS, `idle_session_timeout = ${idleMs}`].map(
     (each) => `('${each.replace(' = ', "', '")}')`,
   );
   return `(SELECT count(set_config(name, value, false))
@@ -51,11 +51,11 @@ export function sessionIdleTimeoutSql(idleMs: number): string {
  * An SQL expression for a single statement that locks rows and may return a large result. The server commits only after
  * sending the result, which blocks if the worker is lost.
  */
-export const SEND_TIMEOUT_SQL: string = `set_config('tcp_user_timeout', '${HEARTBEAT_TIMEOUT_MS}', true)`;
+export const SET_TCP_USER_TIMEOUT_SQL: string = `set_config('tcp_user_timeout', '${HEARTBEAT_TIMEOUT_MS}', true)`;
 
 /** One message, so that the transaction is never open without its limits. */
 function beginSql(mode: string, idleMs: number): string {
-  const settings = [`idle_in_transaction_session_timeout = ${idleMs}`, ...TCP_SETTINGS];
+  const settings = [`idle_in_transaction_session_timeout = ${idleMs}`, ...TCP_KEEPALIVE_SETTINGS];
   return `BEGIN ${mode}; ${settings.map((setting) => `SET LOCAL ${setting};`).join(' ')}`;
 }
 
@@ -69,7 +69,7 @@ export interface ConnectionOwner {
   readonly clock: Clock;
   readonly statementTimeoutMs: number;
   /** Called when a connection shows that the server may have failed over. */
-  suspectFailover(client: PostgresClient): void;
+  reportPossibleFailover(client: PostgresClient): void;
   /** Asks on another connection. Resolves with false if the answer is unknown. */
   hasTransactionEnded(id: string): Promise<boolean>;
 }
@@ -80,7 +80,7 @@ export class PostgresConnection implements PostgresQuerier {
   /** Called once if the connection fails. It is already closed by then. */
   onLost: (() => void) | undefined;
   readonly #owner: ConnectionOwner;
-  readonly #pendingRejecters: Set<(error: Error) => void> = new Set();
+  readonly #pendingQueryRejectCallbacks: Set<(error: Error) => void> = new Set();
   readonly #onConnectionError = (error: Error): void => {
     this.#failure ??= error;
     if (this.#isReleased) return;
@@ -88,7 +88,7 @@ export class PostgresConnection implements PostgresQuerier {
     this.onLost?.();
   };
   #failure: Error | undefined;
-  #heartbeat: Timer | undefined;
+  #heartbeatTimer: Timer | undefined;
   #isReleased = false;
 
   constructor(client: PostgresClient, owner: ConnectionOwner) {
@@ -106,22 +106,24 @@ export class PostgresConnection implements PostgresQuerier {
   query(
     statement: string | NamedStatement,
     values?: unknown[],
-    timeoutMs: number = this.#heartbeat === undefined ? this.#owner.statementTimeoutMs : Infinity,
+    timeoutMs: number = this.#heartbeatTimer === undefined ? this.#owner.statementTimeoutMs : Infinity,
   ): Promise<PostgresResult> {
     if (!this.isOpen) return Promise.reject(this.#failure ?? new Error('the connection was closed'));
     return new Promise((resolve, reject) => {
       const answer = this.client.query(statement as string, values);
       const timer =
-        timeoutMs === Infinity ? undefined : this.#owner.clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs));
+        timeoutMs === Infinity
+          ? undefined
+          : this.#owner.clock.setTimer(timeoutMs, () => this.#onStatementTimeout(timeoutMs));
       const stopWaiting = (): void => {
         timer?.cancel();
-        this.#pendingRejecters.delete(fail);
+        this.#pendingQueryRejectCallbacks.delete(fail);
       };
       const fail = (error: Error): void => {
         stopWaiting();
         reject(error);
       };
-      this.#pendingRejecters.add(fail);
+      this.#pendingQueryRejectCallbacks.add(fail);
       answer.then(
         (result) => {
           stopWaiting();
@@ -129,10 +131,10 @@ export class PostgresConnection implements PostgresQuerier {
         },
         (thrown: unknown) => {
           const error = toError(thrown);
-          if (isQueryTimeout(error)) return this.#timeOut(this.#owner.statementTimeoutMs);
+          if (isQueryTimeout(error)) return this.#onStatementTimeout(this.#owner.statementTimeoutMs);
           fail(this.#failure ?? error);
-          if (isReadOnly(error)) this.#owner.suspectFailover(this.client);
-          if (isReadOnly(error) || isConnectionError(error)) this.#onConnectionError(error);
+          if (isReadOnlyServerError(error)) this.#owner.reportPossibleFailover(this.client);
+          if (isReadOnlyServerError(error) || isConnectionError(error)) this.#onConnectionError(error);
         },
       );
     });
@@ -152,13 +154,13 @@ export class PostgresConnection implements PostgresQuerier {
   }
 
   async commit(): Promise<void> {
-    this.#heartbeat?.cancel();
+    this.#heartbeatTimer?.cancel();
     await this.query('COMMIT', undefined, this.#owner.statementTimeoutMs);
   }
 
   /** Never rejects. */
   async rollback(): Promise<void> {
-    this.#heartbeat?.cancel();
+    this.#heartbeatTimer?.cancel();
     await this.query('ROLLBACK', undefined, ROLLBACK_TIMEOUT_MS).catch((error: unknown) => {
       if (this.isOpen) this.#onConnectionError(toError(error));
     });
@@ -172,7 +174,7 @@ export class PostgresConnection implements PostgresQuerier {
   keepTransactionAlive(id: string): void {
     let unanswered: { intervals: number; isChecking: boolean; hasEnded: boolean } | undefined;
     const beat = (): void => {
-      this.#heartbeat = this.#owner.clock.setTimer(HEARTBEAT_MS, beat);
+      this.#heartbeatTimer = this.#owner.clock.setTimer(HEARTBEAT_INTERVAL_MS, beat);
       const sent = unanswered;
       if (sent === undefined) {
         unanswered = { intervals: 0, isChecking: false, hasEnded: false };
@@ -180,46 +182,46 @@ export class PostgresConnection implements PostgresQuerier {
         // An empty statement is also valid in a failed transaction.
         this.client.query('-- pulsework heartbeat').then(answered, answered);
       } else if (sent.hasEnded) {
-        this.#owner.suspectFailover(this.client);
+        this.#owner.reportPossibleFailover(this.client);
         this.#onConnectionError(
           new Error('the connection stopped responding, and the server has ended its transaction'),
         );
-      } else if (++sent.intervals % HEARTBEATS_PER_CHECK === 0 && !sent.isChecking) {
+      } else if (++sent.intervals % MISSED_HEARTBEATS_BEFORE_PROBE === 0 && !sent.isChecking) {
         sent.isChecking = true;
         void this.#owner
           .hasTransactionEnded(id)
           .then((hasEnded) => Object.assign(sent, { isChecking: false, hasEnded }));
       }
     };
-    if (this.isOpen) this.#heartbeat = this.#owner.clock.setTimer(HEARTBEAT_MS, beat);
+    if (this.isOpen) this.#heartbeatTimer = this.#owner.clock.setTimer(HEARTBEAT_INTERVAL_MS, beat);
   }
 
   /** Returns the connection to the pool, unless it has failed. Extra calls are allowed. */
   release(): void {
     // After a timeout, the connection closes once its statement is cancelled.
-    if (this.#failure === undefined) this.#release(false);
+    if (this.#failure === undefined) this.#releaseOrClose(false);
   }
 
   /** Closes the connection, which ends its transaction and discards its settings and locks. */
   close(): void {
-    this.#release(true);
+    this.#releaseOrClose(true);
   }
 
-  #release(closes: boolean): void {
+  #releaseOrClose(closes: boolean): void {
     if (this.#isReleased) return;
     this.#isReleased = true;
-    this.#heartbeat?.cancel();
+    this.#heartbeatTimer?.cancel();
     this.client.off('error', this.#onConnectionError);
     if (closes) closeSocket(this.client);
     else this.client.release();
-    for (const fail of this.#pendingRejecters) fail(this.#failure ?? new Error('the connection was closed'));
+    for (const fail of this.#pendingQueryRejectCallbacks) fail(this.#failure ?? new Error('the connection was closed'));
   }
 
   /** The server does not notice a closed connection while it runs a statement, so retries would pile up there. */
-  #timeOut(timeoutMs: number): void {
+  #onStatementTimeout(timeoutMs: number): void {
     if (!this.isOpen) return;
     const error = (this.#failure = new Error(`no response from the server within ${timeoutMs} ms`));
-    this.#owner.suspectFailover(this.client);
+    this.#owner.reportPossibleFailover(this.client);
     cancelStatement(this.client, this.#owner.clock, () => this.#onConnectionError(error));
   }
 }

@@ -5,26 +5,26 @@ import { sleep } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
 import type { DatabaseInspection, StoreDatabase } from '../../ports/store-database.js';
 import { ConnectionSource } from './connection-source.js';
-import { readDatabaseFacts } from './database-facts.js';
+import { inspectDatabase } from './database-facts.js';
 import type { PgPool } from './pg-driver.js';
-import { sharesSessions } from './pooler-detection.js';
+import { detectSessionSharingPooler } from './pooler-detection.js';
 import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
-import { isConflict, postgresError } from './postgres-errors.js';
+import { isTransactionConflict, toPostgresStoreError } from './postgres-errors.js';
 import { grantStatements, migrate, migrationScript, MIGRATIONS } from './postgres-format.js';
 import { PreparedStatements } from './prepared-statements.js';
 
 /** Maximum attempts after serialization failures or deadlocks. */
-const MAX_TRIES = 5;
+const MAX_TRIES_ON_CONFLICT = 5;
 /** Increment of the linear retry backoff. */
-const RETRY_MS = 10;
+const CONFLICT_BACKOFF_STEP_MS = 10;
 
 export interface PostgresDatabaseOptions {
   readonly pool: PostgresPool;
   readonly schema: string;
   readonly clock: Clock;
   /** Whether times follow the server's clock. False if the user chose `clock`. @default false */
-  readonly followsServerTime?: boolean | undefined;
+  readonly usesServerClock?: boolean | undefined;
   /** Overrides the migrations in tests. */
   readonly migrations?: readonly string[] | undefined;
 }
@@ -33,16 +33,16 @@ export class PostgresDatabase implements StoreDatabase {
   /** Names the store in errors. */
   readonly name: string;
   readonly connections: ConnectionSource;
-  readonly followsServerTime: boolean;
+  readonly usesServerClock: boolean;
   readonly #options: PostgresDatabaseOptions;
   readonly #preparedStatements: PreparedStatements;
-  #ready: Promise<void> | undefined;
-  #sharesSessions: Promise<boolean> | undefined;
+  #migrationPromise: Promise<void> | undefined;
+  #poolerDetectionPromise: Promise<boolean> | undefined;
 
   constructor(options: PostgresDatabaseOptions) {
     this.name = `postgres ${options.schema}`;
     this.connections = new ConnectionSource(options.pool, this.name, options.clock);
-    this.followsServerTime = options.followsServerTime === true;
+    this.usesServerClock = options.usesServerClock === true;
     this.#options = options;
     this.#preparedStatements = new PreparedStatements(options.clock);
   }
@@ -79,9 +79,9 @@ export class PostgresDatabase implements StoreDatabase {
     try {
       return {
         ...(await this.#withConnection((connection) =>
-          readDatabaseFacts(connection, { schema, name: this.name, clock }),
+          inspectDatabase(connection, { schema, name: this.name, clock }),
         )),
-        sharesSessions: await this.sharesSessions(),
+        sharesSessions: await this.isBehindSessionSharingPooler(),
         poolSize: pool.options?.max,
         lacksErrorListener: pool.listenerCount?.('error') === 0,
       };
@@ -91,12 +91,12 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   /** Resolves once the schema is migrated. After a failure, the next call retries. @throws PulseworkError STORE_* */
-  ready(): Promise<void> {
-    this.#ready ??= this.#migrate().catch((error: unknown) => {
-      this.#ready = undefined;
+  ensureMigrated(): Promise<void> {
+    this.#migrationPromise ??= this.#migrate().catch((error: unknown) => {
+      this.#migrationPromise = undefined;
       throw error;
     });
-    return this.#ready;
+    return this.#migrationPromise;
   }
 
   /**
@@ -109,7 +109,7 @@ export class PostgresDatabase implements StoreDatabase {
 
   /** Lets `preparedQuery` prepare statements, unless the driver or a pooler rules that out. */
   enablePreparedStatements(): Promise<void> {
-    return this.#preparedStatements.enableIfSupported(this.#options.pool, () => this.sharesSessions());
+    return this.#preparedStatements.enableIfSupported(this.#options.pool, () => this.isBehindSessionSharingPooler());
   }
 
   /**
@@ -135,7 +135,7 @@ export class PostgresDatabase implements StoreDatabase {
   /** Checks out a connection. The caller must release or close it. @throws PulseworkError STORE_* */
   async connect(doing: string): Promise<PostgresConnection> {
     try {
-      await this.ready();
+      await this.ensureMigrated();
       return await this.connections.connect();
     } catch (error) {
       throw this.toStoreError(doing, error);
@@ -143,14 +143,14 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   /** Whether a pooler shares server sessions between clients. The answer is cached. @throws PulseworkError STORE_* */
-  sharesSessions(): Promise<boolean> {
-    this.#sharesSessions ??= this.#withConnection((connection) => sharesSessions(this.connections, connection)).catch(
-      (error: unknown) => {
-        this.#sharesSessions = undefined;
-        throw this.toStoreError('connecting', error);
-      },
-    );
-    return this.#sharesSessions;
+  isBehindSessionSharingPooler(): Promise<boolean> {
+    this.#poolerDetectionPromise ??= this.#withConnection((connection) =>
+      detectSessionSharingPooler(this.connections, connection),
+    ).catch((error: unknown) => {
+      this.#poolerDetectionPromise = undefined;
+      throw this.toStoreError('connecting', error);
+    });
+    return this.#poolerDetectionPromise;
   }
 
   /**
@@ -159,7 +159,7 @@ export class PostgresDatabase implements StoreDatabase {
    * @throws PulseworkError NOT_SUPPORTED behind a pooler in transaction mode, or STORE_*
    */
   async requireDedicatedSessions(factory: string): Promise<void> {
-    if (!(await this.sharesSessions())) return;
+    if (!(await this.isBehindSessionSharingPooler())) return;
     throw new PulseworkError(
       'NOT_SUPPORTED',
       `store "${this.name}": the pool connects through a pooler in transaction mode, such as PgBouncer, which cannot hold a session lock; give ${factory}() a pool that connects directly or in session mode`,
@@ -168,7 +168,7 @@ export class PostgresDatabase implements StoreDatabase {
 
   /** Converts a server or driver error. */
   toStoreError(doing: string, thrown: unknown): PulseworkError {
-    return postgresError(this.name, doing, thrown);
+    return toPostgresStoreError(this.name, doing, thrown);
   }
 
   async #migrate(): Promise<void> {
@@ -181,14 +181,14 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   async #withRetries<T>(doing: string, act: (connection: PostgresConnection) => Promise<T>): Promise<T> {
-    await this.ready();
+    await this.ensureMigrated();
     for (let tries = 1; ; tries++) {
       try {
         return await this.#withConnection(act);
       } catch (error) {
-        const mayRetry = isConflict(error) || this.#preparedStatements.disableAfter(error);
-        if (!mayRetry || tries === MAX_TRIES) throw postgresError(this.name, doing, error, tries);
-        await sleep(this.clock, tries * RETRY_MS);
+        const mayRetry = isTransactionConflict(error) || this.#preparedStatements.disableIfSessionChanged(error);
+        if (!mayRetry || tries === MAX_TRIES_ON_CONFLICT) throw toPostgresStoreError(this.name, doing, error, tries);
+        await sleep(this.clock, tries * CONFLICT_BACKOFF_STEP_MS);
       }
     }
   }

@@ -5,75 +5,80 @@ import { seconds } from '../../core/base/options.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
-import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
+import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
 import { IdempotencyStatements, type RunStatement } from './idempotency-statements.js';
 import type { PostgresQuerier } from './postgres-client.js';
 import { beginLongTransactionSql, type PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import type { PostgresSettings } from './postgres-options.js';
-import { isConflict, isCommitUnknown, postgresError } from './postgres-errors.js';
+import { isTransactionConflict, isCommitOutcomeUnknown, toPostgresStoreError } from './postgres-errors.js';
 
 /** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
-const OWNER = 'effects';
+const EFFECT_CLAIM_OWNER = 'effects';
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
-const COMMITS_PER_PURGE = 100;
+const COMMITS_BETWEEN_PURGES = 100;
 /** A claim may wait for a lock. The server has this much longer to respond. */
-const CLAIM_MARGIN_MS = seconds(10);
+const CLAIM_QUERY_TIMEOUT_MARGIN_MS = seconds(10);
 /**
  * Transaction-local settings. The commit must be durable, because the message is acknowledged afterwards. Any
  * `synchronous_commit` value other than `off` is kept.
  */
-const SET_LOCAL_SETTINGS = `SELECT current_setting('lock_timeout') AS lock_timeout, set_config('lock_timeout', $1, true),
+const CONFIGURE_TRANSACTION_SQL = `SELECT current_setting('lock_timeout') AS lock_timeout, set_config('lock_timeout', $1, true),
   txid_current()::text AS id, CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END`;
-const RESTORE_LOCK_TIMEOUT = `SELECT set_config('lock_timeout', $1, true)`;
+const RESTORE_LOCK_TIMEOUT_SQL = `SELECT set_config('lock_timeout', $1, true)`;
 
 export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   readonly name: string;
-  readonly [STORE_DATABASE]: StoreDatabase;
+  readonly [STORE_DATABASE_KEY]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
   #commitCount = 0;
 
   constructor({ database, schema }: PostgresSettings) {
     this.name = database.name;
-    this[STORE_DATABASE] = database;
+    this[STORE_DATABASE_KEY] = database;
     this.#database = database;
     this.#statements = new IdempotencyStatements(schema);
   }
 
   open(): Promise<void> {
-    return this.#database.ready();
+    return this.#database.ensureMigrated();
   }
 
   async begin(key: string, { ttlMs, waitMs }: EffectTimes): Promise<EffectAnswer<PostgresQuerier>> {
     const connection = await this.#database.connect('beginning a transaction');
     const transaction = new PostgresTransaction(connection, {
-      store: this.name,
-      record: (run, outcome) => this.#statements.record(run, key, OWNER, outcome, ttlMs),
+      storeName: this.name,
+      recordOutcome: (run, outcome) => this.#statements.recordOutcome(run, key, EFFECT_CLAIM_OWNER, outcome, ttlMs),
       onCommitted: () => this.#purgePeriodically(),
     });
     try {
-      const answer = await this.#claimIn(connection, key, { ttlMs, waitMs });
+      const answer = await this.#beginAndClaimKey(connection, key, { ttlMs, waitMs });
       if (answer.kind === 'claimed') return { kind: 'begun', transaction };
       await transaction.rollback();
       return answer;
     } catch (thrown) {
       await transaction.rollback();
       const error = this.#database.toStoreError('beginning a transaction', thrown);
-      const remainingMs = remainingMsOf(error, waitMs);
+      const remainingMs = retryDelayMsIfKeyLocked(error, waitMs);
       if (remainingMs === undefined) throw error;
       return { kind: 'busy', remainingMs };
     }
   }
 
-  async #claimIn(connection: PostgresConnection, key: string, { ttlMs, waitMs }: EffectTimes): Promise<ClaimAnswer> {
+  async #beginAndClaimKey(
+    connection: PostgresConnection,
+    key: string,
+    { ttlMs, waitMs }: EffectTimes,
+  ): Promise<ClaimAnswer> {
     await connection.query(beginLongTransactionSql());
     // A value of 0 would disable the timeout.
-    const { rows } = await connection.query(SET_LOCAL_SETTINGS, [String(Math.max(1, Math.ceil(waitMs)))]);
-    const run: RunStatement = (_doing, text, values) => connection.query(text, values, waitMs + CLAIM_MARGIN_MS);
-    const answer = await this.#statements.claim(run, key, OWNER, ttlMs);
+    const { rows } = await connection.query(CONFIGURE_TRANSACTION_SQL, [String(Math.max(1, Math.ceil(waitMs)))]);
+    const run: RunStatement = (_doing, text, values) =>
+      connection.query(text, values, waitMs + CLAIM_QUERY_TIMEOUT_MARGIN_MS);
+    const answer = await this.#statements.claim(run, key, EFFECT_CLAIM_OWNER, ttlMs);
     if (answer.kind !== 'claimed') return answer;
-    await connection.query(RESTORE_LOCK_TIMEOUT, [rows[0]?.['lock_timeout']]);
+    await connection.query(RESTORE_LOCK_TIMEOUT_SQL, [rows[0]?.['lock_timeout']]);
     connection.keepTransactionAlive(String(rows[0]?.['id']));
     return answer;
   }
@@ -81,22 +86,22 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   /** Runs in the background. The next pass makes up for a failure. */
   #purgePeriodically(): void {
     this.#commitCount += 1;
-    if (this.#commitCount % COMMITS_PER_PURGE !== 0) return;
+    if (this.#commitCount % COMMITS_BETWEEN_PURGES !== 0) return;
     const run: RunStatement = (doing, text, values) => this.#database.query(doing, text, values);
     void this.#statements.purgeExpired(run).catch(() => undefined);
   }
 }
 
 /** Returns how long the key may stay locked, or undefined if the claim failed for another reason. */
-function remainingMsOf(error: PulseworkError, waitMs: number): number | undefined {
+function retryDelayMsIfKeyLocked(error: PulseworkError, waitMs: number): number | undefined {
   // Under `repeatable read` or `serializable`, only a new transaction can see what was committed during the wait.
-  if (isConflict(error.cause)) return 0;
+  if (isTransactionConflict(error.cause)) return 0;
   return error.code === 'STORE_LOCKED' ? waitMs : undefined;
 }
 
 interface TransactionDependencies {
-  readonly store: string;
-  readonly record: (run: RunStatement, outcome: RecordedOutcome) => Promise<boolean>;
+  readonly storeName: string;
+  readonly recordOutcome: (run: RunStatement, outcome: RecordedOutcome) => Promise<boolean>;
   readonly onCommitted: () => void;
 }
 
@@ -117,16 +122,16 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   async commit(outcome: RecordedOutcome): Promise<void> {
     const run: RunStatement = (doing, text, values) =>
       this.#connection.query(text, values).catch((error: unknown) => {
-        throw postgresError(this.#deps.store, doing, error);
+        throw toPostgresStoreError(this.#deps.storeName, doing, error);
       });
     // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
-    if (!(await this.#deps.record(run, outcome))) throw this.#rolledBackByHandlerError();
+    if (!(await this.#deps.recordOutcome(run, outcome))) throw this.#rolledBackByHandlerError();
     this.#isCommitting = true;
     try {
       await this.#connection.commit();
     } catch (error) {
       this.#connection.close();
-      throw this.#commitError(error);
+      throw this.#toCommitError(error);
     }
     this.#connection.release();
     this.#deps.onCommitted();
@@ -140,9 +145,9 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   }
 
   /** Converts the error from a failed COMMIT. */
-  #commitError(thrown: unknown): PulseworkError {
-    const known = postgresError(this.#deps.store, 'committing', thrown);
-    if (!isCommitUnknown(thrown)) return known;
+  #toCommitError(thrown: unknown): PulseworkError {
+    const known = toPostgresStoreError(this.#deps.storeName, 'committing', thrown);
+    if (!isCommitOutcomeUnknown(thrown)) return known;
     return new PulseworkError(
       'STORE_COMMIT_UNKNOWN',
       `${known.message}; the next attempt checks whether the commit succeeded`,
@@ -155,6 +160,6 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   #rolledBackByHandlerError(): PulseworkError {
     const rule =
       'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead';
-    return new PulseworkError('STORE_FAILED', `store "${this.#deps.store}": ${rule}`);
+    return new PulseworkError('STORE_FAILED', `store "${this.#deps.storeName}": ${rule}`);
   }
 }

@@ -20,9 +20,9 @@ const ERROR_CODE_BY_SQLSTATE: Readonly<Record<string, ErrorCode>> = {
 };
 
 /** Serialization failure and deadlock. The transaction was rolled back and can be retried. */
-const CONFLICT_STATES: readonly string[] = ['40001', '40P01'];
+const CONFLICT_SQLSTATES: readonly string[] = ['40001', '40P01'];
 
-const REMEDIES: Readonly<Partial<Record<ErrorCode, string>>> = {
+const REMEDY_BY_ERROR_CODE: Readonly<Partial<Record<ErrorCode, string>>> = {
   STORE_FULL: 'free up disk space on the database server',
   STORE_LOCKED: 'another session is holding the lock; check pg_stat_activity',
   STORE_NOT_WRITABLE:
@@ -30,7 +30,7 @@ const REMEDIES: Readonly<Partial<Record<ErrorCode, string>>> = {
 };
 
 /** The pool's error message when `connectionTimeoutMillis` expires. */
-export const NO_FREE_CONNECTION = 'timeout exceeded when trying to connect';
+export const POOL_TIMEOUT_MESSAGE = 'timeout exceeded when trying to connect';
 
 /** Matches connection strings and passwords in driver messages. */
 const SECRET_PATTERN = /\b(postgres(?:ql)?:\/\/|password=)\S+/gi;
@@ -40,31 +40,31 @@ const SECRET_PATTERN = /\b(postgres(?:ql)?:\/\/|password=)\S+/gi;
  * @param name the store name, for example `postgres pulsework`
  * @param tries the number of attempts made
  */
-export function postgresError(name: string, doing: string, thrown: unknown, tries = 1): PulseworkError {
+export function toPostgresStoreError(name: string, doing: string, thrown: unknown, tries = 1): PulseworkError {
   if (thrown instanceof PulseworkError) return thrown;
   const cause = withoutSecrets(toError(thrown));
-  const code = codeOf(thrown);
+  const code = storeErrorCodeOf(thrown);
   const message = `store "${name}": ${doing} failed${tries > 1 ? ` ${tries} times` : ''} with ${messageOf(cause)}`;
   const remedy = remedyOf(code, cause);
   return new PulseworkError(code, remedy === undefined ? message : `${message}; ${remedy}`, { cause });
 }
 
 /** Whether the transaction was rolled back because of a conflict and can be retried. */
-export function isConflict(error: unknown): boolean {
-  return CONFLICT_STATES.includes(sqlState(error) ?? '');
+export function isTransactionConflict(error: unknown): boolean {
+  return CONFLICT_SQLSTATES.includes(sqlState(error) ?? '');
 }
 
 /** Whether a failed COMMIT may have succeeded: the response was lost, or the server reports an unknown result. */
-export function isCommitUnknown(error: unknown): boolean {
+export function isCommitOutcomeUnknown(error: unknown): boolean {
   return sqlState(error) === '40003' || isConnectionError(error);
 }
 
 /** Whether the connection is unusable. A server that is shutting down reports an error before it disconnects. */
 export function isConnectionError(error: unknown): boolean {
-  return codeOf(error) === 'STORE_UNREACHABLE';
+  return storeErrorCodeOf(error) === 'STORE_UNREACHABLE';
 }
 
-export function isReadOnly(error: unknown): boolean {
+export function isReadOnlyServerError(error: unknown): boolean {
   return sqlState(error) === '25006';
 }
 
@@ -73,7 +73,7 @@ export function isQueryTimeout(error: Error): boolean {
   return error.message === 'Query read timeout';
 }
 
-function codeOf(thrown: unknown): ErrorCode {
+function storeErrorCodeOf(thrown: unknown): ErrorCode {
   const state = sqlState(thrown);
   return state === undefined
     ? 'STORE_UNREACHABLE'
@@ -93,11 +93,11 @@ function messageOf(error: Error): string {
 }
 
 function remedyOf(code: ErrorCode, cause: Error): string | undefined {
-  if (code === 'STORE_UNREACHABLE' && cause.message.includes(NO_FREE_CONNECTION))
+  if (code === 'STORE_UNREACHABLE' && cause.message.includes(POOL_TIMEOUT_MESSAGE))
     return 'the connection pool is exhausted or the server is not responding; check the server or raise the "max" pool option';
-  if (isReadOnly(cause))
+  if (isReadOnlyServerError(cause))
     return 'the server is a standby or is read-only; the next attempt uses a new connection, which must lead to the primary';
-  return REMEDIES[code];
+  return REMEDY_BY_ERROR_CODE[code];
 }
 
 function withoutSecrets(error: Error): Error {

@@ -2,7 +2,7 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import type { PostgresQuerier } from './postgres-client.js';
 import { beginLongTransactionSql, type PostgresConnection } from './postgres-connection.js';
-import { postgresError } from './postgres-errors.js';
+import { toPostgresStoreError } from './postgres-errors.js';
 
 /**
  * Migration n upgrades version n to n + 1; version 0 is an empty schema. Unqualified names resolve to that schema.
@@ -131,13 +131,13 @@ export const ADDITIVE_MIGRATIONS: readonly string[] = [
 /** How many migrations and additions a schema has. */
 export interface SchemaVersion {
   readonly version: number;
-  readonly additions: number;
+  readonly additiveMigrationCount: number;
 }
 
 /** How long to wait for another process's migration. */
-const LOCK_TIMEOUT = '30s';
-const CREATE_FORMAT_TABLE_SQL = 'CREATE TABLE format (version integer NOT NULL); INSERT INTO format VALUES (0)';
-const ADD_ADDITIONS_COLUMN_SQL = 'ALTER TABLE format ADD COLUMN IF NOT EXISTS additions integer';
+const MIGRATION_LOCK_TIMEOUT = '30s';
+const CREATE_VERSION_TABLE_SQL = 'CREATE TABLE format (version integer NOT NULL); INSERT INTO format VALUES (0)';
+const ADD_ADDITIVE_COUNT_COLUMN_SQL = 'ALTER TABLE format ADD COLUMN IF NOT EXISTS additions integer';
 
 /**
  * Migrates the schema atomically, one process at a time. A current schema needs no DDL privileges.
@@ -154,18 +154,19 @@ export async function migrate(
   additions: readonly string[] = ADDITIVE_MIGRATIONS,
 ): Promise<boolean | PulseworkError> {
   const seen = await readSchemaVersion(client, schema, name, migrations);
-  if (seen.version === migrations.length && seen.additions >= additions.length) return false;
+  if (seen.version === migrations.length && seen.additiveMigrationCount >= additions.length) return false;
   try {
     // Statements must see what other processes committed while this one waited for the lock.
     await client.query(
-      `${beginLongTransactionSql('ISOLATION LEVEL READ COMMITTED READ WRITE')} SET LOCAL lock_timeout = '${LOCK_TIMEOUT}'`,
+      `${beginLongTransactionSql('ISOLATION LEVEL READ COMMITTED READ WRITE')} SET LOCAL lock_timeout = '${MIGRATION_LOCK_TIMEOUT}'`,
     );
     const { rows } = await client.query('SELECT txid_current()::text AS id');
     client.keepTransactionAlive?.(String(rows[0]?.['id']));
-    await client.query('SELECT pg_advisory_xact_lock(hashtext($1))', [migrationLock(schema)]);
+    await client.query('SELECT pg_advisory_xact_lock(hashtext($1))', [migrationLockName(schema)]);
     const found = await readSchemaVersion(client, schema, name, migrations);
     if (found.version < migrations.length) await applyMigrations(client, schema, found.version, migrations);
-    if (found.additions < additions.length) await applyAdditiveMigrations(client, schema, found.additions, additions);
+    if (found.additiveMigrationCount < additions.length)
+      await applyAdditiveMigrations(client, schema, found.additiveMigrationCount, additions);
     await client.query('COMMIT');
     return true;
   } catch (error) {
@@ -173,8 +174,8 @@ export async function migrate(
     // A missing index only costs speed, so a user without DDL privileges can still upgrade.
     const lacksOnlyIndexes =
       seen.version === migrations.length &&
-      additions.slice(seen.additions).every((sql) => sql.startsWith('CREATE INDEX'));
-    const failure = postgresError(name, 'migrating', error);
+      additions.slice(seen.additiveMigrationCount).every((sql) => sql.startsWith('CREATE INDEX'));
+    const failure = toPostgresStoreError(name, 'migrating', error);
     if (!lacksOnlyIndexes || failure.code !== 'STORE_NOT_WRITABLE') throw error;
     return failure;
   }
@@ -189,23 +190,23 @@ export function migrationScript(schema: string, role: string | undefined): strin
   UPDATE format SET ${column} = ${applied + 1};
 END IF;`,
     );
-  const [name, text] = [quotedName(schema), quotedText(schema)];
+  const [name, text] = [quoteIdentifier(schema), quoteLiteral(schema)];
   return `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
-SET LOCAL lock_timeout = '${LOCK_TIMEOUT}';
+SET LOCAL lock_timeout = '${MIGRATION_LOCK_TIMEOUT}';
 SET LOCAL search_path = ${name};
 DO $pulsework$ BEGIN
-PERFORM pg_advisory_xact_lock(hashtext(${quotedText(migrationLock(schema))}));
+PERFORM pg_advisory_xact_lock(hashtext(${quoteLiteral(migrationLockName(schema))}));
 IF NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = ${text}) THEN
   CREATE SCHEMA ${name};
 END IF;
 IF to_regclass('format') IS NULL THEN
-  IF EXISTS (${relationsOf(text)}) THEN
+  IF EXISTS (${listRelationsSql(text)}) THEN
     RAISE 'the schema contains tables that Pulsework did not create';
   END IF;
-  ${CREATE_FORMAT_TABLE_SQL};
+  ${CREATE_VERSION_TABLE_SQL};
 END IF;
 ${steps('version', MIGRATIONS).join('\n')}
-${ADD_ADDITIONS_COLUMN_SQL};
+${ADD_ADDITIVE_COUNT_COLUMN_SQL};
 ${steps('additions', ADDITIVE_MIGRATIONS).join('\n')}
 END $pulsework$;
 ${role === undefined ? '' : `${grantStatements(schema, role)}\n`}COMMIT;`;
@@ -213,28 +214,28 @@ ${role === undefined ? '' : `${grantStatements(schema, role)}\n`}COMMIT;`;
 
 /** The rights that a worker needs on a migrated schema. */
 export function grantStatements(schema: string, role: string): string {
-  const to = `SCHEMA ${quotedName(schema)} TO ${quotedName(role)};`;
+  const to = `SCHEMA ${quoteIdentifier(schema)} TO ${quoteIdentifier(role)};`;
   return `GRANT USAGE ON ${to}
 GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN ${to}
 GRANT USAGE ON ALL SEQUENCES IN ${to}`;
 }
 
-function migrationLock(schema: string): string {
+function migrationLockName(schema: string): string {
   return `pulsework migrations of ${schema}`;
 }
 
 /** @param schema an SQL expression */
-function relationsOf(schema: string): string {
+function listRelationsSql(schema: string): string {
   return `SELECT relname AS name FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace ON relnamespace = pg_namespace.oid
     WHERE nspname = ${schema} AND relkind IN ('r', 'p', 'v', 'm', 'S', 'f')`;
 }
 
-function quotedText(text: string): string {
+function quoteLiteral(text: string): string {
   return `'${text.replaceAll("'", "''")}'`;
 }
 
 /** Quotes a PostgreSQL identifier. */
-export function quotedName(name: string): string {
+export function quoteIdentifier(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
 
@@ -244,12 +245,12 @@ async function applyMigrations(
   version: number,
   migrations: readonly string[],
 ): Promise<void> {
-  const quoted = quotedName(schema);
+  const quoted = quoteIdentifier(schema);
   // Check first, because `IF NOT EXISTS` needs the CREATE privilege even if the schema exists.
   const { rows } = await client.query('SELECT 1 FROM pg_catalog.pg_namespace WHERE nspname = $1', [schema]);
   if (rows.length === 0) await client.query(`CREATE SCHEMA ${quoted}`);
   await client.query(`SET LOCAL search_path = ${quoted}`);
-  if (version === 0) await client.query(CREATE_FORMAT_TABLE_SQL);
+  if (version === 0) await client.query(CREATE_VERSION_TABLE_SQL);
   for (const migration of migrations.slice(version)) await client.query(migration);
   await client.query('UPDATE format SET version = $1', [migrations.length]);
 }
@@ -260,9 +261,9 @@ async function applyAdditiveMigrations(
   applied: number,
   additions: readonly string[],
 ): Promise<void> {
-  await client.query(`SET LOCAL search_path = ${quotedName(schema)}`);
+  await client.query(`SET LOCAL search_path = ${quoteIdentifier(schema)}`);
   for (const addition of additions.slice(applied)) await client.query(addition);
-  await client.query(ADD_ADDITIONS_COLUMN_SQL);
+  await client.query(ADD_ADDITIVE_COUNT_COLUMN_SQL);
   await client.query('UPDATE format SET additions = $1', [additions.length]);
 }
 
@@ -273,22 +274,22 @@ export async function readSchemaVersion(
   name: string,
   migrations: readonly string[],
 ): Promise<SchemaVersion> {
-  const { rows } = await client.query(relationsOf('$1'), [schema]);
-  if (rows.length === 0) return { version: 0, additions: 0 };
+  const { rows } = await client.query(listRelationsSql('$1'), [schema]);
+  if (rows.length === 0) return { version: 0, additiveMigrationCount: 0 };
   if (!rows.some((row) => row['name'] === 'format'))
-    throw unknownFormat(name, 'the schema contains tables that Pulsework did not create; set another "schema"');
-  const found = await client.query(`SELECT * FROM ${quotedName(schema)}.format`);
+    throw unknownFormatError(name, 'the schema contains tables that Pulsework did not create; set another "schema"');
+  const found = await client.query(`SELECT * FROM ${quoteIdentifier(schema)}.format`);
   const version = Number(found.rows[0]?.['version']);
   if (!Number.isInteger(version))
-    throw unknownFormat(name, 'the "format" table was not created by Pulsework; set another "schema"');
+    throw unknownFormatError(name, 'the "format" table was not created by Pulsework; set another "schema"');
   if (version > migrations.length)
-    throw unknownFormat(
+    throw unknownFormatError(
       name,
       `it has format version ${version}, but this Pulsework release supports up to version ${migrations.length}; upgrade Pulsework on this worker`,
     );
-  return { version, additions: Number(found.rows[0]?.['additions'] ?? 0) };
+  return { version, additiveMigrationCount: Number(found.rows[0]?.['additions'] ?? 0) };
 }
 
-function unknownFormat(name: string, rule: string): PulseworkError {
+function unknownFormatError(name: string, rule: string): PulseworkError {
   return new PulseworkError('STORE_FORMAT_UNKNOWN', `store "${name}": ${rule}`);
 }

@@ -35,9 +35,9 @@ export interface PostgresOutboxOptions extends PostgresStoreOptions {
 }
 
 const DEFAULT_SCHEMA = 'pulsework';
-const DEFAULT_MAX_RECORDS = 100_000;
+const DEFAULT_MAX_ATTEMPT_RECORDS = 100_000;
 /** PostgreSQL truncates longer identifiers. */
-const MAX_NAME_BYTES = 63;
+const MAX_IDENTIFIER_BYTES = 63;
 
 export interface PostgresSettings {
   readonly database: PostgresDatabase;
@@ -62,7 +62,7 @@ export function resolvePostgresAttemptOptions(
 ): PostgresSettings & { readonly maxRecords: number } {
   const check = new OptionChecker('postgresAttemptStore');
   checkOptions(check, options, ['maxRecords']);
-  return { ...settingsOf(options, systemClock), maxRecords: options.maxRecords ?? DEFAULT_MAX_RECORDS };
+  return { ...settingsOf(options, systemClock), maxRecords: options.maxRecords ?? DEFAULT_MAX_ATTEMPT_RECORDS };
 }
 
 /** @throws ConfigurationError listing every problem */
@@ -78,7 +78,7 @@ export function resolvePostgresOutboxOptions(
 
 function settingsOf(options: PostgresStoreOptions, systemClock: Clock): PostgresSettings {
   const { pool, schema = DEFAULT_SCHEMA, clock = systemClock } = options;
-  const database = new PostgresDatabase({ pool, schema, clock, followsServerTime: clock === systemClock });
+  const database = new PostgresDatabase({ pool, schema, clock, usesServerClock: clock === systemClock });
   return { database, schema, clock };
 }
 
@@ -87,16 +87,16 @@ function checkOptions(check: OptionChecker, options: PostgresAttemptOptions, mor
     check.required(options, { pool: 'a pg.Pool' });
     check.unknownOptions(options, ['pool', 'schema', 'clock', ...more]);
     check.methods('pool', options.pool, ['connect', 'query'], 'a pg.Pool');
-    checkSchema(check, options.schema);
+    checkSchemaName(check, options.schema);
     check.positiveInteger('maxRecords', options.maxRecords);
     check.methods('clock', options.clock, CLOCK_METHODS, 'e.g. a FakeClock');
   }
   check.throwIfAny();
 }
 
-function checkSchema(check: OptionChecker, schema: string | undefined): void {
+function checkSchemaName(check: OptionChecker, schema: string | undefined): void {
   check.nonEmptyString('schema', schema);
   if (typeof schema !== 'string') return;
-  if (Buffer.byteLength(schema) > MAX_NAME_BYTES || schema.includes('\0'))
-    check.problem(`"schema" must be a name of at most ${MAX_NAME_BYTES} bytes without NUL`);
+  if (Buffer.byteLength(schema) > MAX_IDENTIFIER_BYTES || schema.includes('\0'))
+    check.problem(`"schema" must be a name of at most ${MAX_IDENTIFIER_BYTES} bytes without NUL`);
 }

@@ -3,7 +3,7 @@
 import { ConfigurationError, PulseworkError } from '../../core/base/errors.js';
 import type { OutboxRecord } from '../../core/records/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
-import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
+import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
 import type { RunStatement } from './idempotency-statements.js';
 import { OutboxStatements } from './outbox-statements.js';
 import type { PostgresQuerier } from './postgres-client.js';
@@ -11,19 +11,19 @@ import { sessionIdleTimeoutSql, type PostgresConnection } from './postgres-conne
 import type { PostgresDatabase } from './postgres-database.js';
 
 /** The server ends the session of a dead or stalled leader after this long. A healthy relay queries every second. */
-const IDLE_TIMEOUT_MS = 15_000;
+const LEADER_SESSION_IDLE_TIMEOUT_MS = 15_000;
 /**
  * Makes a claim, and with it the transaction that added the message, durable before publishing. Otherwise a server
  * crash could undo a transaction whose message was already published. Stricter settings are kept.
  */
-const DURABLE_COMMITS = `SELECT set_config(name, 'on', false) FROM pg_catalog.pg_settings
+const ENABLE_SYNCHRONOUS_COMMIT_SQL = `SELECT set_config(name, 'on', false) FROM pg_catalog.pg_settings
   WHERE name = 'synchronous_commit' AND setting = 'off'`;
 /** An outbox is usually empty when it is analysed. With those statistics, the planner would scan or sort a whole backlog. */
-const USE_INDEXES = `SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off;
+const FORCE_INDEX_SCANS_SQL = `SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off;
   SET enable_hashjoin = off; SET enable_mergejoin = off; SET jit = off`;
 /** One statement, so that the lock is never held without its limit. A standby's session does not change. */
 const LEADER_LOCK_SQL = `SELECT CASE WHEN pg_try_advisory_lock(hashtextextended($1, 0))
-  THEN ${sessionIdleTimeoutSql(IDLE_TIMEOUT_MS)} >= 0 END AS taken`;
+  THEN ${sessionIdleTimeoutSql(LEADER_SESSION_IDLE_TIMEOUT_MS)} >= 0 END AS taken`;
 
 export interface PostgresOutboxSettings {
   readonly database: PostgresDatabase;
@@ -33,7 +33,7 @@ export interface PostgresOutboxSettings {
 
 export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
   readonly name: string;
-  readonly [STORE_DATABASE]: StoreDatabase;
+  readonly [STORE_DATABASE_KEY]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: OutboxStatements;
   readonly #leaderLockName: string;
@@ -41,7 +41,7 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
 
   constructor({ database, schema, notifies }: PostgresOutboxSettings) {
     this.name = database.name;
-    this[STORE_DATABASE] = database;
+    this[STORE_DATABASE_KEY] = database;
     this.#database = database;
     this.#statements = new OutboxStatements(schema, notifies);
     this.#leaderLockName = `pulsework outbox of ${schema}`;
@@ -49,7 +49,7 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
   }
 
   open(): Promise<void> {
-    return this.#database.ready();
+    return this.#database.ensureMigrated();
   }
 
   checkRelay(): Promise<void> {
@@ -78,8 +78,10 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
         connection.release();
         return undefined;
       }
-      await connection.query(`${DURABLE_COMMITS}; ${USE_INDEXES}; LISTEN ${this.#statements.channel}`);
-      const outboxId = await this.#statements.outboxId((_doing, text, values) => connection.query(text, values));
+      await connection.query(
+        `${ENABLE_SYNCHRONOUS_COMMIT_SQL}; ${FORCE_INDEX_SCANS_SQL}; LISTEN ${this.#statements.notifyChannel}`,
+      );
+      const outboxId = await this.#statements.readOutboxId((_doing, text, values) => connection.query(text, values));
       return new PostgresOutboxLeader(connection, outboxId, this.#statements, this.#database);
     } catch (error) {
       connection.close();
@@ -88,15 +90,15 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
   }
 
   refused(limit: number): Promise<readonly RefusedRow[]> {
-    return this.#statements.listRefused(this.#run, limit);
+    return this.#statements.listRejected(this.#run, limit);
   }
 
   release(id: number): Promise<boolean> {
-    return this.#statements.release(this.#run, id);
+    return this.#statements.requeueRejected(this.#run, id);
   }
 
   skip(id: number): Promise<boolean> {
-    return this.#statements.skip(this.#run, id);
+    return this.#statements.deleteRejected(this.#run, id);
   }
 }
 
@@ -123,7 +125,7 @@ class PostgresOutboxLeader implements OutboxLead {
     this.#run = (doing, text, values) => this.#query(doing, text, values);
     connection.onLost = () => this.#onNewRows();
     connection.client.on('notification', () => this.#onNewRows());
-    database.connections.markReserved(connection);
+    database.connections.markHeldUntilClosed(connection);
   }
 
   claimed(): Promise<readonly ClaimedRow[]> {
@@ -139,13 +141,13 @@ class PostgresOutboxLeader implements OutboxLead {
   }
 
   refuse(id: number, { reason }: { readonly reason: string }): Promise<void> {
-    return this.#statements.refuse(this.#run, id, reason);
+    return this.#statements.markRejected(this.#run, id, reason);
   }
 
   async summary(): Promise<OutboxSummary> {
     // The error ends the leadership, which frees the connection for the waiting caller.
     this.#database.connections.checkPoolNotExhausted();
-    return this.#statements.summary(this.#run, this.#database.clock.now());
+    return this.#statements.readSummary(this.#run, this.#database.clock.now());
   }
 
   onNews(report: () => void): void {

@@ -30,35 +30,41 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
-import { isCacheCurrent, newState } from '../../ports/workflow-state.js';
-import { STORE_DATABASE, type StoreDatabase } from '../../ports/store-database.js';
-import { serverTime } from './database-facts.js';
+import { isCacheCurrent, createInitialState } from '../../ports/workflow-state.js';
+import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
+import { readServerTimeMs } from './database-facts.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import { deleteStatement, restoreStatement } from './workflow-admin-statements.js';
 import {
-  acquireCall,
-  appendCall,
-  eventText,
-  keyCall,
-  startCall,
-  writeCall,
+  buildAcquireLeaseCall,
+  buildAppendEventCall,
+  serializeEvent,
+  buildWorkflowCall,
+  buildStartCall,
+  buildWriteCall,
   type WorkflowCall,
 } from './workflow-calls.js';
-import type { GroupOperation } from './workflow-group-statements.js';
-import { WorkflowGroups, beginWithLocksSql } from './workflow-groups.js';
-import { eventsOf, recordOf, snapshotOf, takenOutgoing, workflowKey } from './workflow-rows.js';
+import type { BatchableOperation } from './workflow-group-statements.js';
+import { WorkflowCallBatcher, beginWithLocksSql } from './workflow-groups.js';
+import {
+  parseInboxEvents,
+  toWorkflowRecord,
+  toWorkflowSnapshot,
+  parseOutgoingMessageRow,
+  toWorkflowIndexKey,
+} from './workflow-rows.js';
 import { WorkflowStatements, type Statement } from './workflow-statements.js';
-import { leaseLost } from '../../core/records/lease-lost.js';
+import { workflowLeaseLostError } from '../../core/records/lease-lost.js';
 
 /** A concurrent insert of the same key won. */
 const UNIQUE_VIOLATION = '23505';
 /** Begins the names of schedules and limiters. */
-const CONTROLLER_PREFIX = 'pulsework/';
+const INTERNAL_WORKFLOW_NAME_PREFIX = 'pulsework/';
 
 export class PostgresWorkflowStore implements WorkflowStore {
   readonly name: string;
-  readonly [STORE_DATABASE]: StoreDatabase;
+  readonly [STORE_DATABASE_KEY]: StoreDatabase;
   readonly changes: WorkflowChanges;
   readonly now?: () => Promise<number>;
   readonly capabilities: WorkflowStoreCapabilities = {
@@ -70,30 +76,30 @@ export class PostgresWorkflowStore implements WorkflowStore {
   readonly #database: PostgresDatabase;
   readonly #schema: string;
   readonly #statements: WorkflowStatements;
-  readonly #groups: WorkflowGroups;
+  readonly #callBatcher: WorkflowCallBatcher;
   /** Counts the runtimes that have the store open. */
   readonly #openRefCount: RefCountedResource;
 
   /** @param turn resolves in the next turn of the real event loop */
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
-    this.changes = new PolledWorkflowChanges(database.clock, (keys) => this.#readUpdates(keys));
+    this.changes = new PolledWorkflowChanges(database.clock, (keys) => this.#readEndedAndInboxSeq(keys));
     this.name = database.name;
-    this[STORE_DATABASE] = database;
+    this[STORE_DATABASE_KEY] = database;
     this.#database = database;
-    if (database.followsServerTime)
+    if (database.usesServerClock)
       this.now = async () => {
         this.#requireOpen();
-        return serverTime({ query: (text) => database.query('reading the time', text) });
+        return readServerTimeMs({ query: (text) => database.query('reading the time', text) });
       };
     this.#schema = schema;
     this.#statements = new WorkflowStatements(schema);
-    this.#groups = new WorkflowGroups(database, schema, turn);
+    this.#callBatcher = new WorkflowCallBatcher(database, schema, turn);
     this.#openRefCount = new RefCountedResource(`workflow store "${this.name}"`);
   }
 
   open(): Promise<void> {
     return this.#openRefCount.open(
-      () => this.#database.ready().then(() => this.#database.enablePreparedStatements()),
+      () => this.#database.ensureMigrated().then(() => this.#database.enablePreparedStatements()),
       () => undefined,
     );
   }
@@ -105,8 +111,10 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   async start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean> {
     // Every workflow with limits starts its limiter again. Taking that one lock each time would serialize all workers.
-    if (key.name.startsWith(CONTROLLER_PREFIX) && (await this.#isUnfinished(key))) return false;
-    return (await this.#runGrouped('start', startCall(newState(key, workflow, nowMs), nowMs))).length > 0;
+    if (key.name.startsWith(INTERNAL_WORKFLOW_NAME_PREFIX) && (await this.#isUnfinished(key))) return false;
+    return (
+      (await this.#runBatched('start', buildStartCall(createInitialState(key, workflow, nowMs), nowMs))).length > 0
+    );
   }
 
   async append(
@@ -114,18 +122,18 @@ export class PostgresWorkflowStore implements WorkflowStore {
     event: WorkflowEvent,
     { nowMs, keepMs }: { readonly nowMs: number; readonly keepMs: number },
   ): Promise<'added' | 'known' | 'ended' | 'unknown'> {
-    const call = appendCall(key, event, nowMs);
+    const call = buildAppendEventCall(key, event, nowMs);
     for (;;) {
-      if (await this.#isAppended(call)) return 'added';
+      if (await this.#tryAppendEvent(call)) return 'added';
       const [found] = await this.#query(
         'storing a workflow event',
-        this.#statements.diagnoseAppend(key, event.eventId),
+        this.#statements.selectAppendFailureCause(key, event.eventId),
       );
       if (found?.['known'] === true) return 'known';
       if (found?.['ended'] === true) return 'ended';
       if (found === undefined) {
         if (event.kind !== 'signal') return 'unknown';
-        const kept = await this.#bufferSignal(key, event.eventId, eventText(event, nowMs), { nowMs, keepMs });
+        const kept = await this.#bufferSignal(key, event.eventId, serializeEvent(event, nowMs), { nowMs, keepMs });
         if (kept !== undefined) return kept;
       }
       // The workflow started between the two statements, so retry.
@@ -134,15 +142,15 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   async acquire(key: WorkflowKey, lease: AcquireRequest): Promise<AcquiredWorkflow | undefined> {
     const doing = 'acquiring a workflow';
-    const [row] = await this.#runGrouped('acquire', acquireCall(key, lease));
+    const [row] = await this.#runBatched('acquire', buildAcquireLeaseCall(key, lease));
     if (row === undefined) return undefined;
     const [epoch, writeVersion] = [Number(row['epoch']), Number(row['write_version'])];
-    const record = recordOf(row);
-    if (row['is_current'] === true) return { ...snapshotOf(record, row), epoch, writeVersion };
+    const record = toWorkflowRecord(row);
+    if (row['is_current'] === true) return { ...toWorkflowSnapshot(record, row), epoch, writeVersion };
     // A separate read is safe, because only the lease holder changes the journal.
     const isKnown = isCacheCurrent(lease.known, { ...record, writeVersion });
     const [found = {}] = await this.#query(doing, this.#statements.readInboxAndJournal(row['number'], !isKnown));
-    return { ...snapshotOf(record, found), epoch, writeVersion };
+    return { ...toWorkflowSnapshot(record, found), epoch, writeVersion };
   }
 
   async renew(
@@ -150,33 +158,37 @@ export class PostgresWorkflowStore implements WorkflowStore {
     epoch: number,
     { nowMs, leaseMs }: Omit<LeaseRequest, 'owner'>,
   ): Promise<{ readonly inboxSeq: number } | undefined> {
-    const [row] = await this.#query('renewing a lease', this.#statements.renew(key, epoch, nowMs + leaseMs));
+    const [row] = await this.#query('renewing a lease', this.#statements.renewLease(key, epoch, nowMs + leaseMs));
     return row && { inboxSeq: Number(row['inbox_seq']) };
   }
 
   async inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]> {
-    const [row] = await this.#runGrouped('inbox', keyCall(key, { seen: afterSeq }));
-    return eventsOf(row?.['inbox']);
+    const [row] = await this.#runBatched('inbox', buildWorkflowCall(key, { seen: afterSeq }));
+    return parseInboxEvents(row?.['inbox']);
   }
 
   async write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
     const doing = 'writing a workflow';
     // A separate read is safe, because any change in between makes the write stale.
-    const [current] = write.attributes === undefined ? [] : await this.#runGrouped('get', keyCall(key));
-    const [written] = await this.#runGrouped('write', writeCall(key, write, current && String(current['beginning'])));
-    if (written !== undefined) return answerOf(write, written);
-    const [last] = await this.#query(doing, this.#statements.lastWrite(key));
-    if (last === undefined || Number(last['epoch']) !== write.epoch) throw leaseLost(key);
+    const [current] = write.attributes === undefined ? [] : await this.#runBatched('get', buildWorkflowCall(key));
+    const [written] = await this.#runBatched(
+      'write',
+      buildWriteCall(key, write, current && String(current['beginning'])),
+    );
+    if (written !== undefined) return toWriteAnswer(write, written);
+    const [last] = await this.#query(doing, this.#statements.selectLastWrite(key));
+    if (last === undefined || Number(last['epoch']) !== write.epoch) throw workflowLeaseLostError(key);
     const writeVersion = Number(last['write_version']);
     if (write.unlessNewEvent === true && writeVersion === write.expectedVersion)
       return { writeVersion, released: false };
     // Writes within an epoch are sequential, so a match can only be a retry of the last write.
-    if (Number(last['last_epoch']) !== write.epoch || writeVersion !== write.expectedVersion + 1) throw leaseLost(key);
-    return answerOf(write, last);
+    if (Number(last['last_epoch']) !== write.epoch || writeVersion !== write.expectedVersion + 1)
+      throw workflowLeaseLostError(key);
+    return toWriteAnswer(write, last);
   }
 
   async due(question: DueQuestion): Promise<readonly DueWorkflow[]> {
-    const rows = await this.#query('scanning for due workflows', this.#statements.listDue(question));
+    const rows = await this.#query('scanning for due workflows', this.#statements.listDueWorkflows(question));
     return rows.map((row) => {
       const { name, id } = JSON.parse(String(row['beginning'])) as WorkflowKey;
       return { name, id, wakeMs: Number(row['wake_ms']) };
@@ -186,9 +198,12 @@ export class PostgresWorkflowStore implements WorkflowStore {
   async takeOutgoing(request: OutgoingRequest): Promise<readonly TakenOutgoing[]> {
     const doing = 'claiming outgoing workflow messages';
     // The table is usually empty, so check before taking the lock.
-    if ((await this.#query(doing, this.#statements.hasOutgoing(request.owner, request.nowMs))).length === 0) return [];
-    return this.#underLock(doing, 'messages', async (client) =>
-      (await run(client, this.#statements.takeOutgoing(request))).map(takenOutgoing),
+    if (
+      (await this.#query(doing, this.#statements.selectAnyLeasableMessage(request.owner, request.nowMs))).length === 0
+    )
+      return [];
+    return this.#withAdvisoryLock(doing, 'messages', async (client) =>
+      (await queryRows(client, this.#statements.leaseOutgoingMessages(request))).map(parseOutgoingMessageRow),
     );
   }
 
@@ -197,22 +212,22 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async get(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
-    const [row] = await this.#runGrouped('get', keyCall(key));
-    return row && recordOf(row);
+    const [row] = await this.#runBatched('get', buildWorkflowCall(key));
+    return row && toWorkflowRecord(row);
   }
 
   async read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined> {
-    const [row] = await this.#query('reading a workflow', this.#statements.read(key));
-    return row && snapshotOf(recordOf(row), row);
+    const [row] = await this.#query('reading a workflow', this.#statements.selectSnapshot(key));
+    return row && toWorkflowSnapshot(toWorkflowRecord(row), row);
   }
 
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
-    return (await this.#query('listing workflows', this.#statements.list(filter))).map(recordOf);
+    return (await this.#query('listing workflows', this.#statements.list(filter))).map(toWorkflowRecord);
   }
 
   async count(names: readonly string[]): Promise<readonly WorkflowCount[]> {
     const byText = new Map(names.map((name) => [toStorableText(name), name]));
-    return (await this.#query('counting workflows', this.#statements.count(names))).map((row) => ({
+    return (await this.#query('counting workflows', this.#statements.countUnfinished(names))).map((row) => ({
       name: byText.get(String(row['name'])) ?? '',
       status: String(row['status']) as WorkflowStatus,
       count: Number(row['count']),
@@ -225,8 +240,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
     readonly limit: number;
   }): Promise<number> {
     const doing = 'purging finished workflows';
-    await this.#query(doing, this.#statements.purgeSignals(times.nowMs));
-    const [row] = await this.#query(doing, this.#statements.purge(times.endedBeforeMs, times.limit));
+    await this.#query(doing, this.#statements.purgeExpiredSignals(times.nowMs));
+    const [row] = await this.#query(doing, this.#statements.purgeEndedWorkflows(times.endedBeforeMs, times.limit));
     return Number(row?.['purged']);
   }
 
@@ -238,9 +253,9 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return (await this.#query('deleting a workflow', deleteStatement(this.#schema, key))).length > 0;
   }
 
-  async #readUpdates(keys: readonly WorkflowKey[]): Promise<readonly (WorkflowNews | undefined)[]> {
-    const texts = keys.map(workflowKey);
-    const rows = await this.#query('watching workflows', this.#statements.readUpdates(texts));
+  async #readEndedAndInboxSeq(keys: readonly WorkflowKey[]): Promise<readonly (WorkflowNews | undefined)[]> {
+    const texts = keys.map(toWorkflowIndexKey);
+    const rows = await this.#query('watching workflows', this.#statements.selectEndedAndInboxSeq(texts));
     const byKey = new Map(
       rows.map((row) => [row['key'], { ended: row['ended_ms'] !== null, inboxSeq: Number(row['last_event']) }]),
     );
@@ -248,12 +263,12 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async #isUnfinished(key: WorkflowKey): Promise<boolean> {
-    return (await this.#runGrouped('inbox', keyCall(key, { seen: Number.MAX_SAFE_INTEGER }))).length > 0;
+    return (await this.#runBatched('inbox', buildWorkflowCall(key, { seen: Number.MAX_SAFE_INTEGER }))).length > 0;
   }
 
-  async #isAppended(call: WorkflowCall): Promise<boolean> {
+  async #tryAppendEvent(call: WorkflowCall): Promise<boolean> {
     try {
-      return (await this.#runGrouped('append', call)).length > 0;
+      return (await this.#runBatched('append', call)).length > 0;
     } catch (error) {
       const { code } = toError(toError(error).cause) as Error & { readonly code?: unknown };
       if (code === UNIQUE_VIOLATION) return false;
@@ -268,15 +283,15 @@ export class PostgresWorkflowStore implements WorkflowStore {
     event: string,
     { nowMs, keepMs }: { readonly nowMs: number; readonly keepMs: number },
   ): Promise<'added' | 'known' | undefined> {
-    return this.#underLock('buffering an early signal', workflowKey(key), async (client) => {
-      if ((await run(client, this.#statements.get(key))).length > 0) return undefined;
+    return this.#withAdvisoryLock('buffering an early signal', toWorkflowIndexKey(key), async (client) => {
+      if ((await queryRows(client, this.#statements.selectRecord(key))).length > 0) return undefined;
       const statement = this.#statements.bufferSignal(key, eventId, event, nowMs, nowMs + keepMs);
-      return (await run(client, statement)).length > 0 ? 'added' : 'known';
+      return (await queryRows(client, statement)).length > 0 ? 'added' : 'known';
     });
   }
 
   /** Runs `act` under an advisory lock. It sees the changes of all earlier lock holders. */
-  async #underLock<T>(doing: string, what: string, act: (client: PostgresQuerier) => Promise<T>): Promise<T> {
+  async #withAdvisoryLock<T>(doing: string, what: string, act: (client: PostgresQuerier) => Promise<T>): Promise<T> {
     this.#requireOpen();
     return this.#database.transaction(doing, act, beginWithLocksSql(this.#schema, [what]));
   }
@@ -286,9 +301,9 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return (await this.#database.query(doing, text, values)).rows;
   }
 
-  #runGrouped(operation: GroupOperation, call: WorkflowCall): Promise<readonly PostgresRow[]> {
+  #runBatched(operation: BatchableOperation, call: WorkflowCall): Promise<readonly PostgresRow[]> {
     this.#requireOpen();
-    return this.#groups.run(operation, call);
+    return this.#callBatcher.run(operation, call);
   }
 
   #requireOpen(): void {
@@ -297,11 +312,11 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 }
 
-async function run(client: PostgresQuerier, { text, values }: Statement): Promise<readonly PostgresRow[]> {
+async function queryRows(client: PostgresQuerier, { text, values }: Statement): Promise<readonly PostgresRow[]> {
   return (await client.query(text, values)).rows;
 }
 
-function answerOf(write: WorkflowWrite, row: PostgresRow): WriteAnswer {
+function toWriteAnswer(write: WorkflowWrite, row: PostgresRow): WriteAnswer {
   const [writeVersion, released] = [write.expectedVersion + 1, row['was_released'] === true];
   return {
     writeVersion,

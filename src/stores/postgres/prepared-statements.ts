@@ -6,14 +6,14 @@ import type { PostgresClient, PostgresPool, PostgresResult } from './postgres-cl
 import type { PostgresConnection } from './postgres-connection.js';
 
 /** A plan made for a small table scans it. PostgreSQL would keep that plan until the next ANALYZE, despite any growth. */
-const MAX_PLAN_AGE_MS = 1_000;
+const MAX_QUERY_PLAN_AGE_MS = 1_000;
 /** The statement does not exist, or exists already: the session was reset or replaced. */
 const SESSION_CHANGED_SQLSTATES: readonly unknown[] = ['26000', '42P05'];
 
 export class PreparedStatements {
   readonly #clock: Clock;
-  readonly #names: Map<string, string> = new Map();
-  readonly #lastPlannedMs: WeakMap<PostgresClient, number> = new WeakMap();
+  readonly #statementNameBySql: Map<string, string> = new Map();
+  readonly #plansResetMsByClient: WeakMap<PostgresClient, number> = new WeakMap();
   #isEnabled = false;
 
   constructor(clock: Clock) {
@@ -26,7 +26,7 @@ export class PreparedStatements {
   }
 
   /** Stops preparing if `error` shows that sessions do not keep statements. @returns whether to retry the call */
-  disableAfter(error: unknown): boolean {
+  disableIfSessionChanged(error: unknown): boolean {
     const hasChanged = SESSION_CHANGED_SQLSTATES.includes(Reflect.get(toError(error), 'code'));
     if (hasChanged) this.#isEnabled = false;
     return hasChanged;
@@ -36,18 +36,19 @@ export class PreparedStatements {
   async query(connection: PostgresConnection, text: string, values: unknown[]): Promise<PostgresResult> {
     if (!this.#isEnabled) return connection.query(text, values);
     const nowMs = this.#clock.elapsedMs();
-    const plannedMs = this.#lastPlannedMs.get(connection.client);
-    if (plannedMs === undefined || nowMs - plannedMs > MAX_PLAN_AGE_MS) {
-      this.#lastPlannedMs.set(connection.client, nowMs);
+    const plannedMs = this.#plansResetMsByClient.get(connection.client);
+    if (plannedMs === undefined || nowMs - plannedMs > MAX_QUERY_PLAN_AGE_MS) {
+      this.#plansResetMsByClient.set(connection.client, nowMs);
       if (plannedMs !== undefined) await connection.query('DISCARD PLANS');
     }
-    return connection.query({ name: this.#nameOf(text), text }, values);
+    return connection.query({ name: this.#statementNameFor(text), text }, values);
   }
 
   /** A name always stands for the same SQL, even if another process prepared it. */
-  #nameOf(text: string): string {
-    const name = this.#names.get(text) ?? `pulsework_${createHash('sha256').update(text).digest('base64url')}`;
-    this.#names.set(text, name);
+  #statementNameFor(text: string): string {
+    const name =
+      this.#statementNameBySql.get(text) ?? `pulsework_${createHash('sha256').update(text).digest('base64url')}`;
+    this.#statementNameBySql.set(text, name);
     return name;
   }
 }

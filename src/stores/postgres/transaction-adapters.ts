@@ -3,7 +3,7 @@ import { ConfigurationError } from '../../core/base/errors.js';
 import type { PostgresQuerier, PostgresResult, PostgresRow } from './postgres-client.js';
 
 /** Matches a parameter such as `$1`, or quoted text, which may contain something that looks like one. */
-const PARAMETER_OR_QUOTED = /"[^"]*"|'[^']*'|\$(\d+)/g;
+const PARAMETER_OR_QUOTED_PATTERN = /"[^"]*"|'[^']*'|\$(\d+)/g;
 
 /**
  * Adapts a Prisma interactive transaction for `outbox.add`.
@@ -13,7 +13,7 @@ export function fromPrisma(tx: {
   $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown>;
 }): PostgresQuerier {
   requireTransaction(!hasMethod(tx, '$connect'), 'fromPrisma', 'prisma.$transaction');
-  return querier((text, values) => tx.$queryRawUnsafe(text, ...values));
+  return createQuerier((text, values) => tx.$queryRawUnsafe(text, ...values));
 }
 
 /**
@@ -26,7 +26,7 @@ export function fromDrizzle<Query>(
   sql: (strings: TemplateStringsArray, ...values: unknown[]) => Query,
 ): PostgresQuerier {
   requireTransaction(hasMethod(tx, 'rollback'), 'fromDrizzle', 'db.transaction');
-  return querier((text, values) => {
+  return createQuerier((text, values) => {
     const { strings, parameters } = splitAtParameters(text, values);
     return tx.execute(sql(Object.assign(strings, { raw: strings }), ...parameters));
   });
@@ -41,7 +41,7 @@ export function fromKysely(tx: {
   executeQuery(query: object): PromiseLike<unknown>;
 }): PostgresQuerier {
   requireTransaction(tx.isTransaction, 'fromKysely', 'db.transaction().execute');
-  return querier((sql, parameters) => {
+  return createQuerier((sql, parameters) => {
     const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] };
     return tx.executeQuery({ sql, parameters, query, queryId: { queryId: 'pulsework' } });
   });
@@ -56,7 +56,7 @@ export function fromKnex(tx: {
   raw(text: string, values: readonly unknown[]): PromiseLike<unknown>;
 }): PostgresQuerier {
   requireTransaction(tx.isTransaction === true, 'fromKnex', 'knex.transaction');
-  return querier((text, values) => {
+  return createQuerier((text, values) => {
     const { strings, parameters } = splitAtParameters(text, values);
     return tx.raw(strings.map((part) => part.replaceAll('?', '\\?')).join('?'), parameters);
   });
@@ -68,11 +68,11 @@ export function fromKnex(tx: {
  */
 export function fromPostgresJs(tx: { unsafe(text: string, values: never[]): PromiseLike<unknown> }): PostgresQuerier {
   requireTransaction(hasMethod(tx, 'savepoint'), 'fromPostgresJs', 'sql.begin');
-  return querier((text, values) => tx.unsafe(text, values as never[]));
+  return createQuerier((text, values) => tx.unsafe(text, values as never[]));
 }
 
 /** @param run resolves with the rows, or with an object that has `rows`. */
-function querier(run: (text: string, values: unknown[]) => PromiseLike<unknown>): PostgresQuerier {
+function createQuerier(run: (text: string, values: unknown[]) => PromiseLike<unknown>): PostgresQuerier {
   return {
     query: async (text, values = []): Promise<PostgresResult> => {
       const result = (await run(text, values)) as PostgresRow[] | Pick<PostgresResult, 'rows'>;
@@ -85,7 +85,7 @@ function splitAtParameters(text: string, values: readonly unknown[]): { strings:
   const strings: string[] = [];
   const parameters: unknown[] = [];
   let start = 0;
-  for (const match of text.matchAll(PARAMETER_OR_QUOTED)) {
+  for (const match of text.matchAll(PARAMETER_OR_QUOTED_PATTERN)) {
     if (match[1] === undefined) continue;
     strings.push(text.slice(start, match.index));
     parameters.push(values[Number(match[1]) - 1]);

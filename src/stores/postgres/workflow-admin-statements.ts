@@ -1,31 +1,31 @@
 // SQL that retries, forks or deletes one workflow. Each statement returns a row if it took effect.
 import { MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
 import type { RestoredWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
-import { keyColumn } from './key-column.js';
-import { quotedName } from './postgres-format.js';
-import { eventText } from './workflow-calls.js';
-import { attributeText, json, newRow, workflowKey } from './workflow-rows.js';
+import { toIndexableKey } from './key-column.js';
+import { quoteIdentifier } from './postgres-format.js';
+import { serializeEvent } from './workflow-calls.js';
+import { toAttributeIndexKey, toJsonOrNull, newWorkflowColumns, toWorkflowIndexKey } from './workflow-rows.js';
 import type { Statement } from './workflow-statements.js';
 
 export function restoreStatement(schema: string, workflow: RestoredWorkflow): Statement {
   const { record, journal, inbox = [], replacesSeed, keepsEventIds = false } = workflow;
   const values: unknown[] = [];
   const put = (value: unknown, type: string): string => `$${values.push(value)}::${type}`;
-  const table = `${quotedName(schema)}.workflow`;
-  const key = put(workflowKey(record), 'text');
-  const row = newRow(record, record.runStartedMs);
+  const table = `${quoteIdentifier(schema)}.workflow`;
+  const key = put(toWorkflowIndexKey(record), 'text');
+  const row = newWorkflowColumns(record, record.runStartedMs);
   const columns = Object.keys(row).join(', ');
   const given = Object.values(row)
     .map(({ value, type }) => put(value, type))
     .join(', ');
-  const texts = Object.entries(record.attributes).map(([name, value]) => attributeText(name, value));
+  const texts = Object.entries(record.attributes).map(([name, value]) => toAttributeIndexKey(name, value));
   const attributes = put(texts, 'text[]');
   const entries = journal.map((entry) => JSON.stringify(entry));
   const eventIds = put(
-    inbox.map(({ eventId }) => keyColumn(eventId)),
+    inbox.map(({ eventId }) => toIndexableKey(eventId)),
     'text[]',
   );
-  const events = inbox.map((event) => eventText(event, record.runStartedMs));
+  const events = inbox.map((event) => serializeEvent(event, record.runStartedMs));
   const count = put(inbox.length, 'bigint');
   const keptIds = put(keepsEventIds ? MAX_CONSUMED_EVENT_IDS : 0, 'bigint');
   const isForgotten = `(event_id = ANY (${eventIds}) OR seq <= coalesce((SELECT seq FROM ${table}_event
@@ -36,14 +36,14 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow): St
       ? `INSERT INTO ${table} (key, ${columns}, last_event) VALUES (${key}, ${given}, ${count}) ON CONFLICT (key) DO NOTHING`
       : `UPDATE ${table} SET (${columns}) = (${given}), result = NULL, error = NULL, ended_ms = NULL,
           write_version = write_version + 1, last_epoch = 0, last_event = CASE ${count} + ${keptIds} WHEN 0 THEN 0 ELSE last_event + ${count} END
-        WHERE key = ${key} AND ended_ms IS NOT NULL AND seed = ${put(json(replacesSeed), 'text')}`;
+        WHERE key = ${key} AND ended_ms IS NOT NULL AND seed = ${put(toJsonOrNull(replacesSeed), 'text')}`;
   // Counting the old events deletes them first, which frees their ids for the new inbox.
   const text = `WITH target AS (${stored} RETURNING number, last_event),
-    old_entries AS (${deleteRows(`${table}_entry`)}),
-    old_events AS (${deleteRows(`${table}_event`)} AND ${isForgotten} RETURNING 1),
+    old_entries AS (${deleteWorkflowRowsSql(`${table}_entry`)}),
+    old_events AS (${deleteWorkflowRowsSql(`${table}_event`)} AND ${isForgotten} RETURNING 1),
     remembered AS (UPDATE ${table}_event SET event = NULL
       WHERE workflow = (SELECT number FROM target) AND event IS NOT NULL AND NOT ${isForgotten}),
-    old_attributes AS (${deleteRows(`${table}_attribute`)} AND attribute <> ALL (${attributes})),
+    old_attributes AS (${deleteWorkflowRowsSql(`${table}_attribute`)} AND attribute <> ALL (${attributes})),
     attributes AS (INSERT INTO ${table}_attribute (attribute, workflow)
       SELECT a, number FROM target, unnest(${attributes}) a ON CONFLICT DO NOTHING),
     events AS (INSERT INTO ${table}_event (workflow, seq, event_id, event)
@@ -57,15 +57,15 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow): St
 }
 
 export function deleteStatement(schema: string, key: WorkflowKey): Statement {
-  const table = `${quotedName(schema)}.workflow`;
+  const table = `${quoteIdentifier(schema)}.workflow`;
   const text = `WITH target AS (DELETE FROM ${table} WHERE key = $1 AND ended_ms IS NOT NULL RETURNING number),
-    entries AS (${deleteRows(`${table}_entry`)}),
-    events AS (${deleteRows(`${table}_event`)}),
-    attributes AS (${deleteRows(`${table}_attribute`)})
+    entries AS (${deleteWorkflowRowsSql(`${table}_entry`)}),
+    events AS (${deleteWorkflowRowsSql(`${table}_event`)}),
+    attributes AS (${deleteWorkflowRowsSql(`${table}_attribute`)})
     SELECT number FROM target`;
-  return { text, values: [workflowKey(key)] };
+  return { text, values: [toWorkflowIndexKey(key)] };
 }
 
-function deleteRows(table: string): string {
+function deleteWorkflowRowsSql(table: string): string {
   return `DELETE FROM ${table} WHERE workflow = (SELECT number FROM target)`;
 }

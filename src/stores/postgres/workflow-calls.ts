@@ -11,52 +11,65 @@ import type {
   WorkflowWrite,
 } from '../../ports/workflow-store.js';
 import type { GroupedCall } from './call-groups.js';
-import { keyColumn } from './key-column.js';
-import { attributeText, json, newRow, outgoingKey, workflowKey } from './workflow-rows.js';
+import { toIndexableKey } from './key-column.js';
+import {
+  toAttributeIndexKey,
+  toJsonOrNull,
+  newWorkflowColumns,
+  serializeWorkflowKey,
+  toWorkflowIndexKey,
+} from './workflow-rows.js';
 
 /** The optional parts of the write statement. */
-export type WriteClause = 'events' | 'continued' | 'outgoing' | 'attributes';
+export type OptionalWriteClause = 'events' | 'continued' | 'outgoing' | 'attributes';
 
 export interface WorkflowCall extends GroupedCall {
-  readonly parts?: Readonly<Record<WriteClause, boolean>>;
+  readonly neededWriteClauses?: Readonly<Record<OptionalWriteClause, boolean>>;
 }
 
-export function keyCall(workflow: WorkflowKey, fields?: object): WorkflowCall {
-  const key = workflowKey(workflow);
-  return { key, json: JSON.stringify({ key, ...fields }) };
+export function buildWorkflowCall(workflow: WorkflowKey, fields?: object): WorkflowCall {
+  const key = toWorkflowIndexKey(workflow);
+  return { key, argumentsJson: JSON.stringify({ key, ...fields }) };
 }
 
-export function startCall(state: WorkflowState, nowMs: number): WorkflowCall {
-  const columns = Object.entries(newRow(state, nowMs)).map(([name, { value }]) => [name, value] as const);
-  return keyCall(state, { ...Object.fromEntries(columns), attributes: attributeTexts(state.attributes) });
+export function buildStartCall(state: WorkflowState, nowMs: number): WorkflowCall {
+  const columns = Object.entries(newWorkflowColumns(state, nowMs)).map(([name, { value }]) => [name, value] as const);
+  return buildWorkflowCall(state, {
+    ...Object.fromEntries(columns),
+    attributes: toAttributeIndexKeys(state.attributes),
+  });
 }
 
-export function appendCall(key: WorkflowKey, event: WorkflowEvent, nowMs: number): WorkflowCall {
-  return keyCall(key, { event_id: keyColumn(event.eventId), event: eventText(event, nowMs), now_ms: String(nowMs) });
+export function buildAppendEventCall(key: WorkflowKey, event: WorkflowEvent, nowMs: number): WorkflowCall {
+  return buildWorkflowCall(key, {
+    event_id: toIndexableKey(event.eventId),
+    event: serializeEvent(event, nowMs),
+    now_ms: String(nowMs),
+  });
 }
 
-export function eventText(event: WorkflowEvent, atMs: number): string {
+export function serializeEvent(event: WorkflowEvent, atMs: number): string {
   return JSON.stringify({ ...event, atMs });
 }
 
-export function acquireCall(key: WorkflowKey, request: AcquireRequest): WorkflowCall {
+export function buildAcquireLeaseCall(key: WorkflowKey, request: AcquireRequest): WorkflowCall {
   const { owner, nowMs, leaseMs, known, versions } = request;
-  return keyCall(key, {
+  return buildWorkflowCall(key, {
     owner: toStorableText(owner),
     now_ms: String(nowMs),
     until_ms: String(nowMs + leaseMs),
     known_version: known?.writeVersion,
-    known_seed: json(known?.seed),
+    known_seed: toJsonOrNull(known?.seed),
     versions: versions?.filter(({ name }) => name === key.name).map(({ version }) => version),
   });
 }
 
 /** @param beginning the current value of that column, if the write replaces the attributes in it */
-export function writeCall(key: WorkflowKey, write: WorkflowWrite, beginning: string = '{}'): WorkflowCall {
+export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning: string = '{}'): WorkflowCall {
   const { change, consumed, entries, outgoing, release, attributes, keepsInbox, unlessNewEvent } = write;
   const continued = change.status === 'continued';
   const ends = !continued && hasEnded(change.status);
-  const call = keyCall(key, {
+  const call = buildWorkflowCall(key, {
     epoch: write.epoch,
     write_version: write.expectedVersion,
     // Readers join the rows of a journal with commas, so one row can hold all entries of a write.
@@ -69,11 +82,11 @@ export function writeCall(key: WorkflowKey, write: WorkflowWrite, beginning: str
     ...changedColumns(change, write.nowMs),
     ...(attributes !== undefined && {
       beginning: JSON.stringify({ ...(JSON.parse(beginning) as object), attributes }),
-      attributes: attributeTexts(attributes),
+      attributes: toAttributeIndexKeys(attributes),
     }),
     ...(outgoing.length > 0 && {
-      sender: outgoingKey(key),
-      message_ids: outgoing.map(({ messageId }) => keyColumn(messageId)),
+      sender: serializeWorkflowKey(key),
+      message_ids: outgoing.map(({ messageId }) => toIndexableKey(messageId)),
       messages: outgoing.map(({ messageId, message }) => JSON.stringify({ messageId, message })),
     }),
   });
@@ -83,21 +96,21 @@ export function writeCall(key: WorkflowKey, write: WorkflowWrite, beginning: str
     outgoing: outgoing.length > 0,
     attributes: attributes !== undefined,
   };
-  return { key: call.key, json: call.json, parts };
+  return { key: call.key, argumentsJson: call.argumentsJson, neededWriteClauses: parts };
 }
 
-function attributeTexts(attributes: WorkflowState['attributes']): readonly string[] {
-  return Object.entries(attributes).map(([name, value]) => attributeText(name, value));
+function toAttributeIndexKeys(attributes: WorkflowState['attributes']): readonly string[] {
+  return Object.entries(attributes).map(([name, value]) => toAttributeIndexKey(name, value));
 }
 
-/** The equivalent of `changedState`. */
+/** The equivalent of `applyStateChange`. */
 function changedColumns(change: WorkflowChange, nowMs: number): object {
   if (change.status === 'continued') {
     const { input, seed, version } = change;
-    const run = { run_started_ms: String(nowMs), input: json(input), seed: json(seed), version };
+    const run = { run_started_ms: String(nowMs), input: toJsonOrNull(input), seed: toJsonOrNull(seed), version };
     return { status: 'running', waits: '[]', ...run };
   }
-  const [status, error] = [change.status, json(change.error)];
+  const [status, error] = [change.status, toJsonOrNull(change.error)];
   if ('waits' in change) return { status, error, waits: JSON.stringify(change.waits) };
-  return { status, error, waits: '[]', result: json(change.result), ended_ms: String(nowMs) };
+  return { status, error, waits: '[]', result: toJsonOrNull(change.result), ended_ms: String(nowMs) };
 }

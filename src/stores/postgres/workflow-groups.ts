@@ -5,12 +5,14 @@ import type { PostgresRow } from './postgres-client.js';
 import { BEGIN_SHORT_TRANSACTION_SQL } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import type { WorkflowCall } from './workflow-calls.js';
-import { WorkflowGroupStatements, type GroupOperation, type LockedRowPolicy } from './workflow-group-statements.js';
+import { WorkflowBatchStatements, type BatchableOperation, type LockedRowPolicy } from './workflow-group-statements.js';
 
 /** A group of starts waits this long for a locked key. Then each start runs alone. */
-const GROUP_LOCK_TIMEOUT = "SET LOCAL lock_timeout = '200ms';";
+const SET_BATCH_LOCK_TIMEOUT_SQL = "SET LOCAL lock_timeout = '200ms';";
 
-const OPERATIONS: Readonly<Record<GroupOperation, { readonly doing: string; readonly skipsLocked: boolean }>> = {
+const SETTINGS_BY_OPERATION: Readonly<
+  Record<BatchableOperation, { readonly doing: string; readonly skipsLocked: boolean }>
+> = {
   start: { doing: 'starting a workflow', skipsLocked: false },
   append: { doing: 'storing a workflow event', skipsLocked: true },
   acquire: { doing: 'acquiring a workflow', skipsLocked: true },
@@ -21,24 +23,24 @@ const OPERATIONS: Readonly<Record<GroupOperation, { readonly doing: string; read
 
 type Rows = readonly PostgresRow[];
 
-export class WorkflowGroups {
+export class WorkflowCallBatcher {
   readonly #database: PostgresDatabase;
   readonly #schema: string;
   readonly #nextTick: () => Promise<void>;
-  readonly #statements: WorkflowGroupStatements;
-  readonly #groups: Partial<Record<GroupOperation, CallBatcher<WorkflowCall, Rows>>> = {};
+  readonly #statements: WorkflowBatchStatements;
+  readonly #batcherByOperation: Partial<Record<BatchableOperation, CallBatcher<WorkflowCall, Rows>>> = {};
 
   /** @param turn resolves in the next turn of the real event loop */
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
     this.#database = database;
     this.#schema = schema;
     this.#nextTick = turn;
-    this.#statements = new WorkflowGroupStatements(schema);
+    this.#statements = new WorkflowBatchStatements(schema);
   }
 
   /** Resolves after the commit, with the call's row if the statement returned one. */
-  run(operation: GroupOperation, call: WorkflowCall): Promise<Rows> {
-    const groups = (this.#groups[operation] ??= new CallBatcher<WorkflowCall, Rows>({
+  run(operation: BatchableOperation, call: WorkflowCall): Promise<Rows> {
+    const groups = (this.#batcherByOperation[operation] ??= new CallBatcher<WorkflowCall, Rows>({
       clock: this.#database.clock,
       nextTick: this.#nextTick,
       runBatch: (calls) => this.#runBatch(operation, calls),
@@ -47,22 +49,25 @@ export class WorkflowGroups {
     return groups.run(call);
   }
 
-  async #runBatch(operation: GroupOperation, calls: readonly WorkflowCall[]): Promise<readonly (Rows | undefined)[]> {
+  async #runBatch(
+    operation: BatchableOperation,
+    calls: readonly WorkflowCall[],
+  ): Promise<readonly (Rows | undefined)[]> {
     const byKey = new Map((await this.#query(operation, calls, 'skip')).map((row) => [row['key'], [row]]));
-    const missing = OPERATIONS[operation].skipsLocked ? undefined : [];
+    const missing = SETTINGS_BY_OPERATION[operation].skipsLocked ? undefined : [];
     return calls.map(({ key }) => byKey.get(key) ?? missing);
   }
 
-  async #query(operation: GroupOperation, calls: readonly WorkflowCall[], locked: LockedRowPolicy): Promise<Rows> {
-    const text = this.#statements.text(operation, calls, locked);
-    const values = [`[${calls.map(({ json }) => json).join()}]`];
-    const begin = operation === 'start' ? this.#beginSqlForStarts(calls, locked) : undefined;
-    return (await this.#database.preparedQuery(OPERATIONS[operation].doing, text, values, begin)).rows;
+  async #query(operation: BatchableOperation, calls: readonly WorkflowCall[], locked: LockedRowPolicy): Promise<Rows> {
+    const text = this.#statements.sqlFor(operation, calls, locked);
+    const values = [`[${calls.map(({ argumentsJson }) => argumentsJson).join()}]`];
+    const begin = operation === 'start' ? this.#beginWithStartLocksSql(calls, locked) : undefined;
+    return (await this.#database.preparedQuery(SETTINGS_BY_OPERATION[operation].doing, text, values, begin)).rows;
   }
 
-  #beginSqlForStarts(calls: readonly WorkflowCall[], locked: LockedRowPolicy): string {
+  #beginWithStartLocksSql(calls: readonly WorkflowCall[], locked: LockedRowPolicy): string {
     const keys = calls.map(({ key }) => key);
-    return beginWithLocksSql(this.#schema, keys, locked === 'skip' ? GROUP_LOCK_TIMEOUT : '');
+    return beginWithLocksSql(this.#schema, keys, locked === 'skip' ? SET_BATCH_LOCK_TIMEOUT_SQL : '');
   }
 }
 

@@ -11,7 +11,7 @@ import type {
   WorkflowSnapshot,
 } from '../../ports/workflow-store.js';
 import type { WorkflowState } from '../../ports/workflow-state.js';
-import { keyColumn } from './key-column.js';
+import { toIndexableKey } from './key-column.js';
 import type { PostgresRow } from './postgres-client.js';
 
 export const RECORD_COLUMNS =
@@ -24,21 +24,21 @@ type StaticWorkflowFields = Omit<
 >;
 
 /** Returns an indexable key for a name and id of any length. */
-export function workflowKey({ name, id }: WorkflowKey): string {
-  return keyColumn(JSON.stringify([name, id]));
+export function toWorkflowIndexKey({ name, id }: WorkflowKey): string {
+  return toIndexableKey(JSON.stringify([name, id]));
 }
 
-export function attributeText(key: string, value: string): string {
-  return keyColumn(JSON.stringify([key, value]));
+export function toAttributeIndexKey(key: string, value: string): string {
+  return toIndexableKey(JSON.stringify([key, value]));
 }
 
 /** Stores `undefined` as NULL. */
-export function json(value: unknown): string | null {
+export function toJsonOrNull(value: unknown): string | null {
   return value === undefined ? null : JSON.stringify(value);
 }
 
 /** Returns the column values for a new workflow, except its key. */
-export function newRow(
+export function newWorkflowColumns(
   state: WorkflowState,
   wakeMs: number,
 ): Readonly<Record<string, { value: unknown; type: string }>> {
@@ -55,14 +55,14 @@ export function newRow(
     run: number(run),
     run_started_ms: number(runStartedMs),
     seed: text(JSON.stringify(seed)),
-    input: text(json(input)),
+    input: text(toJsonOrNull(input)),
     status: text(status),
     waits: text(JSON.stringify(waits)),
     wake_ms: number(wakeMs),
   };
 }
 
-export function recordOf(row: PostgresRow): WorkflowRecord {
+export function toWorkflowRecord(row: PostgresRow): WorkflowRecord {
   // A literal that starts with a spread is several times slower.
   return Object.assign(JSON.parse(String(row['beginning'])) as StaticWorkflowFields, {
     version: Number(row['version']),
@@ -71,48 +71,52 @@ export function recordOf(row: PostgresRow): WorkflowRecord {
     seed: JSON.parse(String(row['seed'])) as string,
     status: String(row['status']) as WorkflowStatus,
     waits: JSON.parse(String(row['waits'])) as readonly WorkflowWait[],
-    ...optionalField('input', row['input'], JSON.parse),
-    ...optionalField('result', row['result'], JSON.parse),
-    ...optionalField('error', row['error'], (text) => JSON.parse(text) as JournalError),
-    ...optionalField('endedMs', row['ended_ms'], Number),
-    ...optionalField('wakeMs', row['wake_ms'], Number),
+    ...parseOptionalColumn('input', row['input'], JSON.parse),
+    ...parseOptionalColumn('result', row['result'], JSON.parse),
+    ...parseOptionalColumn('error', row['error'], (text) => JSON.parse(text) as JournalError),
+    ...parseOptionalColumn('endedMs', row['ended_ms'], Number),
+    ...parseOptionalColumn('wakeMs', row['wake_ms'], Number),
   });
 }
 
-/** @param row has the columns from `inboxText` and, optionally, `journalText` */
-export function snapshotOf(record: WorkflowRecord, row: PostgresRow): WorkflowSnapshot {
-  return { record, journal: listOf(row['journal']) as JournalEntry[], inbox: eventsOf(row['inbox']) };
+/** @param row has the columns from `selectInboxSql` and, optionally, `selectJournalSql` */
+export function toWorkflowSnapshot(record: WorkflowRecord, row: PostgresRow): WorkflowSnapshot {
+  return {
+    record,
+    journal: parseCommaSeparatedJson(row['journal']) as JournalEntry[],
+    inbox: parseInboxEvents(row['inbox']),
+  };
 }
 
 /** SQL that aggregates a workflow's journal rows into one string. */
-export function journalText(entries: string, number: string): string {
+export function selectJournalSql(entries: string, number: string): string {
   return `(SELECT string_agg(j.entry, ',' ORDER BY j.seq) FROM ${entries} j WHERE j.workflow = ${number})`;
 }
 
-export function inboxText(events: string, number: string): string {
+export function selectInboxSql(events: string, number: string): string {
   return `(SELECT string_agg('[' || i.seq || ',' || i.event || ']', ',' ORDER BY i.seq) FROM ${events} i
     WHERE i.workflow = ${number} AND i.event IS NOT NULL) AS inbox`;
 }
 
-export function eventsOf(text: unknown): readonly InboxEvent[] {
-  return (listOf(text) as [number, InboxEvent][]).map(([seq, event]) => ({ ...event, seq }));
+export function parseInboxEvents(text: unknown): readonly InboxEvent[] {
+  return (parseCommaSeparatedJson(text) as [number, InboxEvent][]).map(([seq, event]) => ({ ...event, seq }));
 }
 
-function listOf(text: unknown): unknown[] {
+function parseCommaSeparatedJson(text: unknown): unknown[] {
   return typeof text === 'string' ? (JSON.parse(`[${text}]`) as unknown[]) : [];
 }
 
-export function outgoingKey({ name, id }: WorkflowKey): string {
+export function serializeWorkflowKey({ name, id }: WorkflowKey): string {
   return JSON.stringify([name, id]);
 }
 
-export function takenOutgoing(row: PostgresRow): TakenOutgoing {
+export function parseOutgoingMessageRow(row: PostgresRow): TakenOutgoing {
   const [name, id] = JSON.parse(String(row['key'])) as [string, string];
   return { key: { name, id }, ...(JSON.parse(String(row['message'])) as OutgoingRow) };
 }
 
 /** Numeric columns arrive as numbers or strings, depending on the driver's configuration. */
-function optionalField<Name extends string, T>(
+function parseOptionalColumn<Name extends string, T>(
   name: Name,
   value: unknown,
   read: (text: string) => T,

@@ -26,13 +26,13 @@ export type StartService = (
 ) => Promise<Runtime>;
 
 /** Longer than a call timeout, a graceful shutdown and a resubscribe. */
-const DRAIN_MS = 120_000;
+const DRAIN_CLOCK_ADVANCE_MS = 120_000;
 
 export class CrashWorld {
   readonly clock = new FakeClock();
   readonly broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
   readonly #failurePoint: Cut;
-  readonly #start: StartService;
+  readonly #startService: StartService;
   readonly #onCrashed: () => void;
   #faultyTransport: FaultyTransport | undefined;
   #runtime: Runtime | undefined;
@@ -43,7 +43,7 @@ export class CrashWorld {
   /** @param onGone Called when the process crashes, so that stores can release its ownership. */
   constructor(cut: Cut, start: StartService, onGone: () => void = () => undefined) {
     this.#failurePoint = cut;
-    this.#start = start;
+    this.#startService = start;
     this.#onCrashed = onGone;
   }
 
@@ -68,13 +68,13 @@ export class CrashWorld {
     const clock = new CrashableClock(this.clock);
     const onGone = (): void => {
       this.#crashed = true;
-      clock.end();
+      clock.crash();
       this.#onCrashed();
       void inner.close();
     };
     const faulty = new FaultyTransport(inner, { ...this.#failurePoint, clock, onGone });
     this.#faultyTransport = faulty;
-    this.#runtime = await this.#start(faulty, (store, methods) => faulty.store(store, methods));
+    this.#runtime = await this.#startService(faulty, (store, methods) => faulty.store(store, methods));
   }
 
   /** Advances time by `ms`. If the process crashed meanwhile, starts a new one and advances by `ms` again. */
@@ -88,7 +88,7 @@ export class CrashWorld {
   /** Starts a new process on the surviving state, without faults. */
   async restart(): Promise<void> {
     this.#restarted = true;
-    this.#runtime = await this.#start(embedded({ broker: this.broker }), (store) => store);
+    this.#runtime = await this.#startService(embedded({ broker: this.broker }), (store) => store);
   }
 
   /** Shuts the process down gracefully. Returns undefined if it is not running or crashes during shutdown. */
@@ -96,7 +96,7 @@ export class CrashWorld {
     const runtime = this.#runtime;
     if (runtime?.state !== 'running') return undefined;
     const draining = runtime.drain({ deadlineMs });
-    await this.clock.advanceBy(DRAIN_MS);
+    await this.clock.advanceBy(DRAIN_CLOCK_ADVANCE_MS);
     // A process that crashes during shutdown never returns a report.
     return this.#crashed && !this.#restarted ? undefined : draining;
   }

@@ -3,18 +3,18 @@ import type { Clock, Timer } from '../../ports/clock.js';
 
 export class CrashableClock implements Clock {
   readonly #clock: Clock;
-  #ended = false;
+  #hasCrashed = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  get ended(): boolean {
-    return this.#ended;
+  get hasCrashed(): boolean {
+    return this.#hasCrashed;
   }
 
-  end(): void {
-    this.#ended = true;
+  crash(): void {
+    this.#hasCrashed = true;
   }
 
   now(): number {
@@ -26,14 +26,14 @@ export class CrashableClock implements Clock {
   }
 
   setTimer(delayMs: number, run: () => void): Timer {
-    return this.#clock.setTimer(delayMs, () => this.#run(run));
+    return this.#clock.setTimer(delayMs, () => this.#runUnlessCrashed(run));
   }
 
   nextTurn(run: () => void): void {
-    this.#clock.nextTurn(() => this.#run(run));
+    this.#clock.nextTurn(() => this.#runUnlessCrashed(run));
   }
 
-  #run(run: () => void): void {
-    if (!this.#ended) run();
+  #runUnlessCrashed(run: () => void): void {
+    if (!this.#hasCrashed) run();
   }
 }

@@ -1,12 +1,12 @@
 // A clock that advances only when a test tells it to. Timers run in due order, and promises settle between timers.
-import { firstIndex } from '../../broker/base/bisect.js';
+import { bisectFirstIndex } from '../../broker/base/bisect.js';
 import { OptionChecker, minutes } from '../../core/base/options.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import { realMillisecond, realTurn } from '../../system/real-turns.js';
+import { sleepOneRealMs, waitForRealEventLoopTurn } from '../../system/real-turns.js';
 
 interface FakeTimer {
   readonly dueMs: number;
-  readonly run: () => void;
+  readonly callback: () => void;
 }
 
 export interface AdvanceUntilOptions {
@@ -44,8 +44,8 @@ export class FakeClock implements Clock {
   }
 
   setTimer(delayMs: number, run: () => void): Timer {
-    const timer = { dueMs: this.#nowMs + Math.max(0, delayMs), run };
-    const index = firstIndex(this.#timers.length, (i) => (this.#timers[i]?.dueMs ?? Infinity) > timer.dueMs);
+    const timer: FakeTimer = { dueMs: this.#nowMs + Math.max(0, delayMs), callback: run };
+    const index = bisectFirstIndex(this.#timers.length, (i) => (this.#timers[i]?.dueMs ?? Infinity) > timer.dueMs);
     this.#timers.splice(index, 0, timer);
     return {
       cancel: () => {
@@ -80,7 +80,7 @@ export class FakeClock implements Clock {
     for (let timer = this.#timers[0]; timer !== undefined && timer.dueMs <= targetMs; timer = this.#timers[0]) {
       this.#timers.shift();
       this.#nowMs = Math.max(this.#nowMs, timer.dueMs);
-      timer.run();
+      timer.callback();
       await settlePromises();
     }
     // An overlapping call may have advanced further.
@@ -116,7 +116,7 @@ export class FakeClock implements Clock {
     await this.advanceBy(0);
     while (!(await condition())) {
       if (this.#nowMs >= endMs) throw new Error(`the condition did not hold within ${maxMs} ms of virtual time`);
-      await realMillisecond();
+      await sleepOneRealMs();
       await this.advanceBy(Math.min(stepMs, endMs - this.#nowMs));
     }
   }
@@ -124,5 +124,5 @@ export class FakeClock implements Clock {
 
 /** Waits for all promises that can settle without timers or I/O. */
 export function settlePromises(): Promise<void> {
-  return realTurn();
+  return waitForRealEventLoopTurn();
 }

@@ -1,10 +1,10 @@
 // A transport wrapper that fails the nth broker call. Repeating a scenario for each n tests every failure point.
-import { unsupportedOptions } from '../../runtime/base/client-options.js';
+import { describeUnsupportedOptions } from '../../runtime/base/client-options.js';
 import { TransportError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { InTransaction, Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { Publisher, PublisherRequest, Subscription, Transport, TransportObserver } from '../../ports/transport.js';
-import { subscriptionWith } from './subscription-with.js';
+import { overrideSubscription } from './subscription-with.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 
 /**
@@ -61,7 +61,7 @@ export interface FaultPlan {
   readonly onGone?: (() => void) | undefined;
 }
 
-const DELAYED_FAILURE_MS = 5_000;
+const LATE_REJECTION_DELAY_MS = 5_000;
 
 export class FaultyTransport implements Transport {
   readonly schemaOf?: NonNullable<Transport['schemaOf']>;
@@ -104,17 +104,18 @@ export class FaultyTransport implements Transport {
     return this.#faultedCall;
   }
 
-  unsupportedOptions(options: Parameters<typeof unsupportedOptions>[1]): readonly string[] {
-    return unsupportedOptions(this.#inner, options);
+  unsupportedOptions(options: Parameters<typeof describeUnsupportedOptions>[1]): readonly string[] {
+    return describeUnsupportedOptions(this.#inner, options);
   }
 
   async subscribe(spec: Parameters<Transport['subscribe']>[0]): Promise<Subscription> {
     const inner = await this.#inner.subscribe(spec);
-    return subscriptionWith(inner, {
-      acknowledge: (ids, where) => this.#call('acknowledge', () => inner.acknowledge(ids, unwrapTransaction(where))),
+    return overrideSubscription(inner, {
+      acknowledge: (ids, where) =>
+        this.#runOrInjectFault('acknowledge', () => inner.acknowledge(ids, unwrapTransaction(where))),
       acknowledgeCumulative: (id, where) =>
-        this.#call('acknowledge', () => inner.acknowledgeCumulative(id, unwrapTransaction(where))),
-      redeliver: (ids) => this.#call('redeliver', () => inner.redeliver(ids)),
+        this.#runOrInjectFault('acknowledge', () => inner.acknowledgeCumulative(id, unwrapTransaction(where))),
+      redeliver: (ids) => this.#runOrInjectFault('redeliver', () => inner.redeliver(ids)),
       // This call has no response that could fail. It is dropped after a crash.
       ...(inner.negativeAcknowledgeOrdered !== undefined && {
         negativeAcknowledgeOrdered: (nacked, returned) => {
@@ -127,12 +128,12 @@ export class FaultyTransport implements Transport {
   async publisher(topic: string, options?: PublisherRequest): Promise<Publisher> {
     const open = (): Promise<Publisher> => this.#inner.publisher(topic, options);
     // If the confirmation is lost, the connection closes and frees the name.
-    const inner = await this.#call('publisher', open, (lostOne) => void lostOne.close());
+    const inner = await this.#runOrInjectFault('publisher', open, (lostOne) => void lostOne.close());
     return {
       topic: inner.topic,
       nextSequenceId: () => inner.nextSequenceId(),
       publish: (message, sequenceId, where) =>
-        this.#call('publish', () => inner.publish(message, sequenceId, unwrapTransaction(where))),
+        this.#runOrInjectFault('publish', () => inner.publish(message, sequenceId, unwrapTransaction(where))),
       close: () => inner.close(),
     };
   }
@@ -140,8 +141,8 @@ export class FaultyTransport implements Transport {
   async newTransaction(options?: TransactionOptions): Promise<Transaction> {
     const begin = this.#inner.newTransaction?.bind(this.#inner);
     if (begin === undefined) throw new Error(`${this.#inner.name} does not support transactions`);
-    const inner = await this.#call('begin', () => begin(options));
-    return new FaultyTransaction(inner, (call, run) => this.#call(call, run));
+    const inner = await this.#runOrInjectFault('begin', () => begin(options));
+    return new FaultyTransaction(inner, (call, run) => this.#runOrInjectFault(call, run));
   }
 
   observe(observer: TransportObserver): void {
@@ -164,20 +165,20 @@ export class FaultyTransport implements Transport {
         if (typeof value !== 'function') return value;
         const method = (...args: unknown[]): unknown => (value as (...given: unknown[]) => unknown).apply(target, args);
         if (!(methods as readonly PropertyKey[]).includes(name)) return method;
-        return (...args: unknown[]) => this.#call('store', async () => method(...args));
+        return (...args: unknown[]) => this.#runOrInjectFault('store', async () => method(...args));
       },
     });
   }
 
   /** @param forget Cleans up a result that the caller never receives. */
-  #call<T>(call: CountedCall, run: () => Promise<T>, forget?: (done: T) => void): Promise<T> {
+  #runOrInjectFault<T>(call: CountedCall, run: () => Promise<T>, forget?: (done: T) => void): Promise<T> {
     // Calls from a crashed process have no effect.
     if (this.#crashed) return new Promise(() => undefined);
     this.#callCount += 1;
     this.#plan.onCall?.(call);
     if (this.#callCount !== this.#plan.at) return run();
     this.#faultedCall = call;
-    return this.#fail(run, forget);
+    return this.#injectFault(run, forget);
   }
 
   #crash(): void {
@@ -185,19 +186,19 @@ export class FaultyTransport implements Transport {
     this.#plan.onGone?.();
   }
 
-  #fail<T>(run: () => Promise<T>, forget: (done: T) => void = () => undefined): Promise<T> {
+  #injectFault<T>(run: () => Promise<T>, forget: (done: T) => void = () => undefined): Promise<T> {
     const never = new Promise<T>(() => undefined);
     switch (this.#plan.fault) {
       case 'throws':
-        throw connectionLost({ sent: false });
+        throw connectionLostError({ sent: false });
       case 'rejects-late':
         return new Promise((_, reject) =>
-          this.#plan.clock.setTimer(DELAYED_FAILURE_MS, () => reject(connectionLost())),
+          this.#plan.clock.setTimer(LATE_REJECTION_DELAY_MS, () => reject(connectionLostError())),
         );
       case 'answer-lost':
         return run().then((done) => {
           forget(done);
-          throw connectionLost();
+          throw connectionLostError();
         });
       case 'hangs':
         return never;
@@ -221,11 +222,11 @@ export class FaultyTransport implements Transport {
 /** Keeps the inner transaction, because a transport accepts only transactions that it created. */
 class FaultyTransaction implements Transaction {
   readonly inner: Transaction;
-  readonly #call: (call: 'commit' | 'abort', run: () => Promise<void>) => Promise<void>;
+  readonly #runOrInjectFault: (call: 'commit' | 'abort', run: () => Promise<void>) => Promise<void>;
 
   constructor(inner: Transaction, call: (call: 'commit' | 'abort', run: () => Promise<void>) => Promise<void>) {
     this.inner = inner;
-    this.#call = call;
+    this.#runOrInjectFault = call;
   }
 
   get id(): Transaction['id'] {
@@ -236,11 +237,11 @@ class FaultyTransaction implements Transaction {
   }
 
   commit(): Promise<void> {
-    return this.#call('commit', () => this.inner.commit());
+    return this.#runOrInjectFault('commit', () => this.inner.commit());
   }
 
   abort(): Promise<void> {
-    return this.#call('abort', () => this.inner.abort());
+    return this.#runOrInjectFault('abort', () => this.inner.abort());
   }
 }
 
@@ -248,6 +249,6 @@ function unwrapTransaction(where: InTransaction | undefined): InTransaction | un
   return where?.transaction instanceof FaultyTransaction ? { transaction: where.transaction.inner } : where;
 }
 
-function connectionLost({ sent }: { readonly sent: boolean } = { sent: true }): TransportError {
+function connectionLostError({ sent }: { readonly sent: boolean } = { sent: true }): TransportError {
   return new TransportError('CONNECTION_LOST', 'simulated connection loss', { retriable: true, sent });
 }

@@ -1,7 +1,7 @@
 // Wraps a subscription and overrides some methods. Members used only by health checks are omitted.
 import type { Subscription } from '../../ports/transport.js';
 
-export function subscriptionWith(inner: Subscription, change: Partial<Subscription>): Subscription {
+export function overrideSubscription(inner: Subscription, change: Partial<Subscription>): Subscription {
   return {
     receive: (signal) => inner.receive(signal),
     acknowledge: (ids, where) => inner.acknowledge(ids, where),

@@ -11,7 +11,7 @@ const USE_MEMORY_STORE_HINT = 'use a memory store in tests, or pass "realStores:
  * application's code writes to them directly. Stores that the test passes itself are left alone.
  * @param given The argument of `testRuntime`.
  */
-export function withoutRealStores(
+export function replaceOrRejectRealStores(
   given: PulseworkConfig,
   plans: readonly HandlerPlan[],
   check: OptionChecker,

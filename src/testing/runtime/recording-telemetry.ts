@@ -52,13 +52,13 @@ export class RecordingTelemetry implements Telemetry {
   readonly batches: number[] = [];
   /** Duplicate, late or unexpected telemetry calls. Empty if the runtime follows the contract. */
   readonly problems: string[] = [];
-  readonly #marksMessages: boolean;
+  readonly #addsRunIdToMessages: boolean;
   #runtime: RuntimeView | undefined;
   /** The number of runtimes currently observed. */
   #activeRuntimeCount = 0;
 
   constructor({ marksMessages = false }: RecordingTelemetryOptions = {}) {
-    this.#marksMessages = marksMessages;
+    this.#addsRunIdToMessages = marksMessages;
   }
 
   /** The runtime that was observed last. */
@@ -77,9 +77,9 @@ export class RecordingTelemetry implements Telemetry {
   }
 
   startRun(start: RunStart): RunObserver {
-    this.#check(`a call of handler ${start.handler}`);
-    const run = new Run(start, this.problems);
-    this.runs.push(run.record);
+    this.#checkRuntimeActive(`a call of handler ${start.handler}`);
+    const run = new RecordingRunObserver(start, this.problems);
+    this.runs.push(run.recordedRun);
     return run;
   }
 
@@ -97,9 +97,9 @@ export class RecordingTelemetry implements Telemetry {
   }
 
   startPublish({ kind, topic, message, run }: PublishStart): PublishObserver {
-    this.#check(`a publish to ${topic}`);
+    this.#checkRuntimeActive(`a publish to ${topic}`);
     const published: { -readonly [K in keyof RecordedPublish]: RecordedPublish[K] } = { kind, topic, end: 'sending' };
-    const of = run instanceof Run ? run.record : undefined;
+    const of = run instanceof RecordingRunObserver ? run.recordedRun : undefined;
     (of?.published ?? this.published).push(published);
     const end = (how: RecordedPublish['end']): void => {
       if (published.end !== 'sending')
@@ -108,7 +108,7 @@ export class RecordingTelemetry implements Telemetry {
     };
     const runId = of === undefined ? 'outside' : `${formatMessageId(of.start.id)}#${of.start.attempt}`;
     return {
-      properties: this.#marksMessages ? { ...message.properties, 'recorded-run': runId } : message.properties,
+      properties: this.#addsRunIdToMessages ? { ...message.properties, 'recorded-run': runId } : message.properties,
       done: () => end('stored'),
       failed: () => end('failed'),
     };
@@ -122,23 +122,30 @@ export class RecordingTelemetry implements Telemetry {
     this.#activeRuntimeCount--;
   }
 
-  #check(what: string): void {
+  #checkRuntimeActive(what: string): void {
     if (this.#activeRuntimeCount === 0)
       this.problems.push(`${what} was reported to telemetry while no runtime was running`);
   }
 }
 
-class Run implements RunObserver {
-  readonly record: { -readonly [K in keyof RecordedRun]: RecordedRun[K] } & {
+class RecordingRunObserver implements RunObserver {
+  readonly recordedRun: { -readonly [K in keyof RecordedRun]: RecordedRun[K] } & {
     readonly failedCalls: string[];
     readonly transactionCalls: string[];
     readonly published: RecordedPublish[];
   };
-  readonly #problems: string[];
+  readonly #contractViolations: string[];
 
-  constructor(start: RunStart, problems: string[]) {
-    this.record = { start, end: 'running', report: undefined, failedCalls: [], transactionCalls: [], published: [] };
-    this.#problems = problems;
+  constructor(start: RunStart, contractViolations: string[]) {
+    this.recordedRun = {
+      start,
+      end: 'running',
+      report: undefined,
+      failedCalls: [],
+      transactionCalls: [],
+      published: [],
+    };
+    this.#contractViolations = contractViolations;
   }
 
   within<T>(run: () => T): T {
@@ -148,7 +155,7 @@ class Run implements RunObserver {
   startAcknowledge(): CallObserver {
     let ended = false;
     const end = (): void => {
-      if (ended) this.#problems.push('the runtime reported the result of one acknowledgement twice');
+      if (ended) this.#contractViolations.push('the runtime reported the result of one acknowledgement twice');
       ended = true;
     };
     return { done: end, failed: end };
@@ -158,35 +165,35 @@ class Run implements RunObserver {
     const ends: string[] = [];
     const end = (how: string): void => {
       if (ends.push(how) > 1)
-        this.#problems.push(`the runtime reported the result of one transaction's "${call}" call twice`);
-      this.record.transactionCalls.push(how);
+        this.#contractViolations.push(`the runtime reported the result of one transaction's "${call}" call twice`);
+      this.recordedRun.transactionCalls.push(how);
     };
     return { done: () => end(call), failed: () => end(`${call} failed`) };
   }
 
   settled(report: SettlementReport): void {
-    this.#end('settled');
-    this.record.report = report;
+    this.#recordEnd('settled');
+    this.recordedRun.report = report;
   }
 
   settlementFailed(call: string): void {
-    if (this.record.end !== 'running')
-      this.#problems.push(
-        `the runtime reported a failed "${call}" call for a delivery that was already ${this.record.end}`,
+    if (this.recordedRun.end !== 'running')
+      this.#contractViolations.push(
+        `the runtime reported a failed "${call}" call for a delivery that was already ${this.recordedRun.end}`,
       );
-    this.record.failedCalls.push(call);
+    this.recordedRun.failedCalls.push(call);
   }
 
   dropped(): void {
-    this.#end('dropped');
+    this.#recordEnd('dropped');
   }
 
-  #end(how: 'settled' | 'dropped'): void {
-    const { start, end } = this.record;
+  #recordEnd(how: 'settled' | 'dropped'): void {
+    const { start, end } = this.recordedRun;
     if (end !== 'running')
-      this.#problems.push(
+      this.#contractViolations.push(
         `the runtime reported the end of attempt ${start.attempt} of message ${formatMessageId(start.id)} twice: first as ${end}, then as ${how}`,
       );
-    this.record.end = how;
+    this.recordedRun.end = how;
   }
 }

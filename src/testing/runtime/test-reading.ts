@@ -36,35 +36,35 @@ export interface TestDeadLetter extends TestMessage {
 }
 
 export class TestTopicReader {
-  readonly #plans: readonly HandlerPlan[];
-  readonly #record: RecordingBrokerStore;
+  readonly #handlerPlans: readonly HandlerPlan[];
+  readonly #recordingStore: RecordingBrokerStore;
 
-  constructor(plans: readonly HandlerPlan[], record: RecordingBrokerStore) {
-    this.#plans = plans;
-    this.#record = record;
+  constructor(handlerPlans: readonly HandlerPlan[], recordingStore: RecordingBrokerStore) {
+    this.#handlerPlans = handlerPlans;
+    this.#recordingStore = recordingStore;
   }
 
-  outcome(report: SettlementReport): TestOutcome {
-    const message = this.#record.find(report.id);
-    return { ...report, payload: message && read(message, this.codecOf(report.topic)) };
+  toTestOutcome(report: SettlementReport): TestOutcome {
+    const message = this.#recordingStore.findMessage(report.id);
+    return { ...report, payload: message && decodePayloadOrText(message, this.codecOf(report.topic)) };
   }
 
   /** @param topic The full topic name, as in the methods below. @throws ConfigurationError */
-  deadLetters(topic: string): readonly TestDeadLetter[] {
+  readDeadLetters(topic: string): readonly TestDeadLetter[] {
     const plans = this.#handlersOf(topic);
     if (plans.length === 0) throw this.#unknownTopicError('deadLetters', topic, 'no handler listens to it');
     const letterTopics = new Set(plans.map(({ deadLetterTopic }) => deadLetterTopic(topic)));
-    const letters = [...letterTopics].flatMap((name) => this.#record.messages(name) ?? []);
+    const letters = [...letterTopics].flatMap((name) => this.#recordingStore.messagesOf(name) ?? []);
     return letters
       .filter(({ properties }) => plans.some((plan) => isDeadLetterFrom(properties, plan, topic)))
-      .toSorted((a, b) => a.order - b.order)
-      .map((letter) => this.#deadLetter(topic, letter));
+      .toSorted((a, b) => a.storageOrder - b.storageOrder)
+      .map((letter) => this.#toTestDeadLetter(topic, letter));
   }
 
   /** @param codec The topic's codec, if the test supplied one. @throws ConfigurationError */
-  published(topic: string, codec: Codec | undefined): readonly TestMessage[] {
-    const messages = this.#record.messages(topic);
-    const declared = this.#plans.some(({ publishes }) => publishes?.has(topic));
+  readPublishedMessages(topic: string, codec: Codec | undefined): readonly TestMessage[] {
+    const messages = this.#recordingStore.messagesOf(topic);
+    const declared = this.#handlerPlans.some(({ publishes }) => publishes?.has(topic));
     if (messages === undefined && !declared && this.#handlersOf(topic).length === 0)
       throw this.#unknownTopicError(
         'published',
@@ -72,7 +72,7 @@ export class TestTopicReader {
         'nothing was published to it and no handler subscribes or publishes to it',
       );
     return (messages ?? []).map(({ payload, key, schema, properties }) => ({
-      payload: read({ payload, key, schema }, codec ?? this.codecOf(topic)),
+      payload: decodePayloadOrText({ payload, key, schema }, codec ?? this.codecOf(topic)),
       key,
       properties,
     }));
@@ -84,12 +84,12 @@ export class TestTopicReader {
     return (plan?.readers.get(topic) ?? plan?.patternReader)?.codec ?? jsonCodec;
   }
 
-  #deadLetter(topic: string, letter: RecordedMessage): TestDeadLetter {
+  #toTestDeadLetter(topic: string, letter: RecordedMessage): TestDeadLetter {
     const { properties } = letter;
     return {
-      payload: read(letter, this.codecOf(topic)),
+      payload: decodePayloadOrText(letter, this.codecOf(topic)),
       key: letter.key,
-      properties: (this.#originalOf(properties) ?? letter).properties,
+      properties: (this.#findOriginalMessage(properties) ?? letter).properties,
       reason: properties['pulsework-reason'] ?? '',
       cause: properties['pulsework-cause'] as DeadLetterCause,
       attempts: Number(properties['pulsework-attempt']),
@@ -99,19 +99,22 @@ export class TestTopicReader {
   }
 
   /** The original of a retry or dead-letter message. Undefined if its origin properties do not identify one. */
-  #originalOf(properties: MessageProperties): EncodedMessage | undefined {
+  #findOriginalMessage(properties: MessageProperties): EncodedMessage | undefined {
     const { ORIGIN_MESSAGE_ID: origin, REAL_TOPIC: topic } = properties;
     if (origin === undefined || topic === undefined || !/^\d+:\d+:-?\d+/.test(origin)) return undefined;
     const id = parseMessageId(origin);
-    return this.#record.find({ ...id, topic: id.partition < 0 ? topic : partitionName(topic, id.partition) });
+    return this.#recordingStore.findMessage({
+      ...id,
+      topic: id.partition < 0 ? topic : partitionName(topic, id.partition),
+    });
   }
 
   #handlersOf(topic: string): readonly HandlerPlan[] {
-    return this.#plans.filter(({ spec }) => subscribesTo(spec, topic));
+    return this.#handlerPlans.filter(({ spec }) => subscribesTo(spec, topic));
   }
 
   #unknownTopicError(method: string, topic: string, why: string): ConfigurationError {
-    const known = this.#plans.flatMap(({ spec }) =>
+    const known = this.#handlerPlans.flatMap(({ spec }) =>
       spec.pattern === undefined ? spec.topics : [String(spec.pattern)],
     );
     const listened = [...new Set(known)].join(', ');
@@ -125,7 +128,7 @@ function isDeadLetterFrom(properties: MessageProperties, { name, spec }: Handler
   return properties['pulsework-handler'] === name && (from === topic || !subscribesTo(spec, from));
 }
 
-function read({ payload, key, schema }: EncodedPayload, codec: Codec): unknown {
+function decodePayloadOrText({ payload, key, schema }: EncodedPayload, codec: Codec): unknown {
   try {
     // Decode a copy, so that a test cannot modify the broker's data.
     return decodeMessage(codec, { payload: payload?.slice() ?? null, key, schema });

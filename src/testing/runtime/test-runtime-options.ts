@@ -9,9 +9,9 @@ import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
-import { SeededValues } from '../../workflow/replay/seeded-values.js';
-import { RANDOM_OVERRIDE } from '../../workflow/workflows-options.js';
-import { withoutRealStores } from './real-stores.js';
+import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
+import { RANDOM_TEST_HOOK } from '../../workflow/workflows-options.js';
+import { replaceOrRejectRealStores } from './real-stores.js';
 
 /** A config, as for `pulsework run`. By default nothing is logged and `random` returns 0.5. */
 export interface TestRuntimeOptions
@@ -36,34 +36,38 @@ export type TestConfig = Omit<TestRuntimeOptions, 'handlers'> & Pick<PulseworkCo
 /** Options of `Runtime.start` that the test kit sets and a test must not pass. */
 const RESERVED_OPTIONS: readonly string[] = ['transport', 'clock'];
 
-export interface TestStart extends StartPlan {
+export interface TestStartPlan extends StartPlan {
   readonly config: PulseworkConfig;
   /** Partition counts by full topic name. */
-  readonly partitions: ReadonlyMap<string, number>;
+  readonly partitionCountByTopic: ReadonlyMap<string, number>;
 }
 
 /**
  * @param kit The test kit's transport and defaults. Its `plugin` is installed last.
  * @throws ConfigurationError listing every problem.
  */
-export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 'plugins'>, plugin: object): TestStart {
+export function planTestRuntime(
+  given: unknown,
+  kit: Omit<RuntimeOptions, 'handlers' | 'plugins'>,
+  plugin: object,
+): TestStartPlan {
   const check = new OptionChecker('testRuntime');
-  const options = givenOptions(given, check);
+  const options = toOptionsObject(given, check);
   const known = CONFIG_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));
   const accepted = [...known, 'partitions', 'workflowStore', 'realStores'];
   check.unknownOptions(options, [...accepted, ...RESERVED_OPTIONS], '', accepted);
   for (const name of RESERVED_OPTIONS)
     if (options[name] !== undefined) check.problem(`"${name}" is set by testRuntime; remove it`);
   const own = Object.fromEntries(known.map((name) => [name, options[name]]));
-  const plugins = withPlugin(own['plugins'], plugin);
+  const plugins = appendPlugin(own['plugins'], plugin);
   const { transport, ...defaults } = kit;
   const config = { ...defaults, ...withoutUndefined(own), plugins } as PulseworkConfig;
   if (config.workflows === undefined && config.outbox === undefined)
     check.required(config, { handlers: 'an array of handlers' });
-  const plan = tryPlan(config, transport, check);
+  const plan = tryPlanStart(config, transport, check);
   check.boolean('realStores', options['realStores']);
   const isGuarded = plan !== undefined && options['realStores'] !== true;
-  const replaced = isGuarded ? withoutRealStores(options, plan.plans, check) : {};
+  const replaced = isGuarded ? replaceOrRejectRealStores(options, plan.plans, check) : {};
   const store = (options['workflowStore'] as WorkflowStore | undefined) ?? memoryWorkflowStore();
   const workflows = config.workflows && {
     ...testWorkflowDefaults(),
@@ -71,20 +75,20 @@ export function planTest(given: unknown, kit: Omit<RuntimeOptions, 'handlers' | 
     definitions: config.workflows.definitions,
     store,
   };
-  const partitions = resolvedPartitions(options['partitions'], plan, check);
+  const partitions = resolvePartitionCounts(options['partitions'], plan, check);
   if (plan === undefined || check.problems.length > 0) throw new ConfigurationError(check.problems);
   // No operator watches a test, and a report every 5 s would slow long jumps in virtual time.
-  return { ...plan, config: { ...config, ...replaced, workflows, status: false }, partitions };
+  return { ...plan, config: { ...config, ...replaced, workflows, status: false }, partitionCountByTopic: partitions };
 }
 
 /** Work that is due between scans has its own timer. Rare scans keep long sleeps fast. */
 function testWorkflowDefaults(): object {
-  const values = new SeededValues('test runtime');
-  return { scanIntervalMs: hours(12), [RANDOM_OVERRIDE]: () => values.next(0) / 2 ** 32 };
+  const values = new SeededRandomValues('test runtime');
+  return { scanIntervalMs: hours(12), [RANDOM_TEST_HOOK]: () => values.next(0) / 2 ** 32 };
 }
 
 /** @throws ConfigurationError unless the argument is a handler array or an options object. */
-function givenOptions(given: unknown, check: OptionChecker): Readonly<Record<string, unknown>> {
+function toOptionsObject(given: unknown, check: OptionChecker): Readonly<Record<string, unknown>> {
   if (Array.isArray(given)) return { handlers: given };
   if (typeof given !== 'object' || given === null)
     check.problem(`expected an array of handlers or an options object with "handlers", got ${describeValue(given)}`);
@@ -94,13 +98,13 @@ function givenOptions(given: unknown, check: OptionChecker): Readonly<Record<str
 }
 
 /** Leave non-arrays for startup validation to reject. */
-function withPlugin(plugins: unknown, plugin: object): unknown {
+function appendPlugin(plugins: unknown, plugin: object): unknown {
   const given = plugins ?? [];
   return Array.isArray(given) ? [...(given as readonly unknown[]), plugin] : given;
 }
 
 /** Returns undefined and collects the problems if startup validation fails. */
-function tryPlan(
+function tryPlanStart(
   config: PulseworkConfig,
   transport: RuntimeOptions['transport'],
   check: OptionChecker,
@@ -118,7 +122,7 @@ function tryPlan(
   }
 }
 
-function resolvedPartitions(
+function resolvePartitionCounts(
   given: unknown,
   plan: StartPlan | undefined,
   check: OptionChecker,
@@ -128,17 +132,17 @@ function resolvedPartitions(
   for (const [name, count] of Object.entries(given)) {
     check.positiveInteger(`partitions.${name}`, count ?? null);
     if (plan === undefined) continue;
-    const full = fullNameOf(name, plan, check);
+    const full = tryFullTopicName(name, plan, check);
     if (full === undefined) continue;
     if (partitions.has(full)) check.problem(`"partitions.${name}": topic ${full} is listed twice`);
     else if (!plan.plans.some((handler) => usesTopic(handler, full)))
-      check.problem(unusedTopicProblem(name, full, plan.plans));
+      check.problem(describeUnusedTopic(name, full, plan.plans));
     partitions.set(full, count as number);
   }
   return partitions;
 }
 
-function fullNameOf(name: string, { fullName }: StartPlan, check: OptionChecker): string | undefined {
+function tryFullTopicName(name: string, { fullName }: StartPlan, check: OptionChecker): string | undefined {
   try {
     return fullName(name);
   } catch (error) {
@@ -152,7 +156,7 @@ function usesTopic({ spec, retry, publishes }: HandlerPlan, topic: string): bool
   return retry !== undefined && subscribesTo(retry.spec, topic);
 }
 
-function unusedTopicProblem(name: string, topic: string, plans: readonly HandlerPlan[]): string {
+function describeUnusedTopic(name: string, topic: string, plans: readonly HandlerPlan[]): string {
   const sources = plans.flatMap(({ spec }) => (spec.pattern === undefined ? spec.topics : [String(spec.pattern)]));
   const listened = [...new Set(sources)].join(', ');
   return `"partitions.${name}": no handler subscribes to ${topic} or lists it in "publishes"; handlers listen to ${listened}`;

@@ -10,7 +10,7 @@ import { withoutPartition } from '../../core/message/topic-name.js';
 import { startApplication } from '../../operations/start-application.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
-import { timeOutReferencesOn } from '../../runtime/base/late-reference.js';
+import { registerTestClock } from '../../runtime/base/late-reference.js';
 import { encodeMessage } from '../../runtime/base/message-encoder.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -20,16 +20,16 @@ import { embedded } from '../../transports/embedded/embedded-transport.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { TestTopicReader, type TestDeadLetter, type TestMessage, type TestOutcome } from './test-reading.js';
-import { planTest, type TestConfig } from './test-runtime-options.js';
+import { planTestRuntime, type TestConfig } from './test-runtime-options.js';
 import { RecordingBrokerStore } from './topic-record.js';
 
 /** Idle event loop turns after which the runtime counts as settled. A handler may wait for one or two. */
-const IDLE_TICKS_TO_SETTLE = 3;
+const IDLE_TURNS_UNTIL_SETTLED = 3;
 
 /** Closing advances time slowly enough that calls under 30 real milliseconds never time out. */
-const CLOCK_STEPS_PER_CALL = 30;
+const CLOCK_STEPS_PER_CALL_TIMEOUT = 30;
 /** An upper bound on the number of sequential calls that closing waits for. */
-const MAX_CLOSE_CALLS = 30;
+const MAX_CALL_TIMEOUTS_DURING_CLOSE = 30;
 
 /**
  * Starts handlers, or a whole config with its workflows, on an embedded broker and a `FakeClock`.
@@ -49,27 +49,35 @@ export async function testRuntime(given: RuntimeOptions['handlers'] | TestConfig
   const reports: SettlementReport[] = [];
   const watcher: Plugin = { name: 'pulsework-test-runtime', onSettled: (report) => void reports.push(report) };
   const kit = { logger: consoleLogger({ level: 'silent' }), random: () => 0.5, transport: embedded({ broker }) };
-  const { plans, fullName, partitions, config, options } = planTest(given, kit, watcher);
-  for (const [topic, count] of partitions) broker.createPartitionedTopic(topic, count);
+  const { plans, fullName, partitionCountByTopic, config, options } = planTestRuntime(given, kit, watcher);
+  for (const [topic, count] of partitionCountByTopic) broker.createPartitionedTopic(topic, count);
   const { runtime, workflows } = await startApplication(config, kit.transport);
   const reading = new TestTopicReader(plans, record);
-  const activity = (): number => record.activityCount + reports.length;
+  const activity = (): number => record.publishAndAckCount + reports.length;
   const { callTimeoutMs } = options;
   return new TestRuntime(
     { clock, broker, runtime },
-    { reading, reports, fullName, activity, callTimeoutMs, workflows, endReferenceWaits: timeOutReferencesOn(clock) },
+    {
+      topicReader: reading,
+      reports,
+      fullTopicName: fullName,
+      getActivityCount: activity,
+      callTimeoutMs,
+      workflows,
+      rejectPendingLateReferences: registerTestClock(clock),
+    },
   );
 }
 
 interface TestRuntimeDependencies {
-  readonly reading: TestTopicReader;
+  readonly topicReader: TestTopicReader;
   readonly reports: readonly SettlementReport[];
-  readonly fullName: (name: string) => string;
+  readonly fullTopicName: (name: string) => string;
   /** Returns a counter that increases with any activity. */
-  readonly activity: () => number;
+  readonly getActivityCount: () => number;
   readonly callTimeoutMs: number;
   readonly workflows: Workflows | undefined;
-  readonly endReferenceWaits: () => void;
+  readonly rejectPendingLateReferences: () => void;
 }
 
 export class TestRuntime implements AsyncDisposable {
@@ -85,7 +93,7 @@ export class TestRuntime implements AsyncDisposable {
     this.broker = world.broker;
     this.runtime = world.runtime;
     this.#deps = parts;
-    if (parts.workflows !== undefined) this.#settleDuringRequests(parts.workflows);
+    if (parts.workflows !== undefined) this.#runClockDuringQueriesAndUpdates(parts.workflows);
   }
 
   /** The workflow API. Await `settled` or `advanceBy` before a result. @throws PulseworkError ILLEGAL_STATE */
@@ -103,18 +111,18 @@ export class TestRuntime implements AsyncDisposable {
   publish(topic: string, payload: unknown, options?: MessageOptions): Promise<MessageId>;
   publish<In>(topic: Topic<In>, payload: In, options?: MessageOptions): Promise<MessageId>; // Keep last: compiler errors describe the last overload.
   async publish(topic: string | Topic<never>, payload: unknown, options: MessageOptions = {}): Promise<MessageId> {
-    const name = this.#fullName(topic);
-    const target = isTopic(topic) ? topic : topicNamed(topic, { codec: this.#deps.reading.codecOf(name) });
+    const name = this.#fullTopicName(topic);
+    const target = isTopic(topic) ? topic : topicNamed(topic, { codec: this.#deps.topicReader.codecOf(name) });
     return this.broker.publish(name, await encodeMessage({ topic: target, payload, options }, this.clock));
   }
 
   /** Resolves when no more work can happen without advancing the clock. */
   async settled(): Promise<void> {
-    const { activity } = this.#deps;
-    for (let quiet = 0; quiet < IDLE_TICKS_TO_SETTLE; quiet++) {
-      const before = activity();
+    const { getActivityCount } = this.#deps;
+    for (let quiet = 0; quiet < IDLE_TURNS_UNTIL_SETTLED; quiet++) {
+      const before = getActivityCount();
       await this.clock.advanceBy(0);
-      if (activity() !== before) quiet = -1;
+      if (getActivityCount() !== before) quiet = -1;
     }
   }
 
@@ -131,7 +139,7 @@ export class TestRuntime implements AsyncDisposable {
 
   /** The outcome of each delivery so far, in settlement order. Includes failures that are waiting for a retry. */
   outcomes(): readonly TestOutcome[] {
-    return this.#deps.reports.map((report) => this.#deps.reading.outcome(report));
+    return this.#deps.reports.map((report) => this.#deps.topicReader.toTestOutcome(report));
   }
 
   /**
@@ -139,7 +147,7 @@ export class TestRuntime implements AsyncDisposable {
    * @throws ConfigurationError when no handler listens to the topic.
    */
   deadLetters(topic: string | Topic<never>): readonly TestDeadLetter[] {
-    return this.#deps.reading.deadLetters(this.#fullName(topic));
+    return this.#deps.topicReader.readDeadLetters(this.#fullTopicName(topic));
   }
 
   /**
@@ -147,7 +155,10 @@ export class TestRuntime implements AsyncDisposable {
    * @throws ConfigurationError if the topic has no messages and no handler subscribes to it or lists it in `publishes`.
    */
   published(topic: string | Topic<never>): readonly TestMessage[] {
-    return this.#deps.reading.published(this.#fullName(topic), isTopic(topic) ? topic.codec : undefined);
+    return this.#deps.topicReader.readPublishedMessages(
+      this.#fullTopicName(topic),
+      isTopic(topic) ? topic.codec : undefined,
+    );
   }
 
   /**
@@ -157,10 +168,10 @@ export class TestRuntime implements AsyncDisposable {
   async close(): Promise<void> {
     let closed = false;
     const closing = this.runtime.close().finally(() => (closed = true));
-    const { callTimeoutMs, endReferenceWaits } = this.#deps;
-    const stepMs = Math.max(seconds(1), callTimeoutMs / CLOCK_STEPS_PER_CALL);
-    const maxMs = Math.min(MAX_DURATION_MS, hours(1) + callTimeoutMs * MAX_CLOSE_CALLS);
-    await this.clock.advanceUntil(() => closed, { stepMs, maxMs }).finally(endReferenceWaits);
+    const { callTimeoutMs, rejectPendingLateReferences } = this.#deps;
+    const stepMs = Math.max(seconds(1), callTimeoutMs / CLOCK_STEPS_PER_CALL_TIMEOUT);
+    const maxMs = Math.min(MAX_DURATION_MS, hours(1) + callTimeoutMs * MAX_CALL_TIMEOUTS_DURING_CLOSE);
+    await this.clock.advanceUntil(() => closed, { stepMs, maxMs }).finally(rejectPendingLateReferences);
     await closing;
   }
 
@@ -169,7 +180,7 @@ export class TestRuntime implements AsyncDisposable {
   }
 
   /** A query or update runs workflow code, which needs turns of the clock while the test awaits the answer. */
-  #settleDuringRequests(workflows: Workflows): void {
+  #runClockDuringQueriesAndUpdates(workflows: Workflows): void {
     for (const method of ['query', 'update'] as const) {
       const request = workflows[method].bind(workflows) as (...args: unknown[]) => Promise<unknown>;
       const settling = (...args: unknown[]): Promise<unknown> => {
@@ -180,7 +191,7 @@ export class TestRuntime implements AsyncDisposable {
     }
   }
 
-  #fullName(topic: string | Topic<never>): string {
-    return withoutPartition(this.#deps.fullName(isTopic(topic) ? topic.name : topic));
+  #fullTopicName(topic: string | Topic<never>): string {
+    return withoutPartition(this.#deps.fullTopicName(isTopic(topic) ? topic.name : topic));
   }
 }

@@ -8,28 +8,28 @@ import { withoutPartition } from '../../core/message/topic-name.js';
 
 export interface RecordedMessage extends Pick<EncodedMessage, 'payload' | 'key' | 'schema' | 'properties'> {
   /** The order in which the broker stored the message, across all topics. */
-  readonly order: number;
+  readonly storageOrder: number;
 }
 
 export class RecordingBrokerStore implements BrokerStore {
   /** Messages in storage order, by full topic name. Partitions are merged. */
-  readonly #topics = new Map<string, RecordedMessage[]>();
+  readonly #messagesByTopic = new Map<string, RecordedMessage[]>();
   /** By partition, ledger and entry. */
-  readonly #entries = new Map<string, Entry>();
+  readonly #entriesByAddress = new Map<string, Entry>();
   /** Reassembled chunked messages, by the id of their last chunk. */
-  readonly #reassembled = new Map<string, EncodedMessage>();
+  readonly #reassembledByLastChunk = new Map<string, EncodedMessage>();
   /** The chunks stored so far, by producer and message. */
-  readonly #chunks = new Map<string, Entry[]>();
+  readonly #pendingChunksByMessage = new Map<string, Entry[]>();
   #storedCount = 0;
   #ackCount = 0;
 
   /** A counter that increases with each publish and acknowledgement. */
-  get activityCount(): number {
+  get publishAndAckCount(): number {
     return this.#storedCount + this.#ackCount;
   }
 
   append(address: EntryAddress, entry: Entry): undefined {
-    this.#entries.set(keyOf(address), entry);
+    this.#entriesByAddress.set(entryAddressKey(address), entry);
     if (entry.chunk === undefined) this.#recordEntry(address.topic, entry);
     else this.#recordChunk(address, entry, entry.chunk);
   }
@@ -44,13 +44,16 @@ export class RecordingBrokerStore implements BrokerStore {
   }
 
   /** Returns undefined if nothing was ever published to the topic. @param topic The full name, without a partition. */
-  messages(topic: string): readonly RecordedMessage[] | undefined {
-    return this.#topics.get(topic);
+  messagesOf(topic: string): readonly RecordedMessage[] | undefined {
+    return this.#messagesByTopic.get(topic);
   }
 
   /** Returns the message as published, or undefined for an unknown id. @param id Must contain the full topic name. */
-  find(id: MessageId): EncodedMessage | undefined {
-    return this.#reassembled.get(keyOf(id)) ?? this.#entries.get(keyOf(id))?.messageAt(Math.max(0, id.batchIndex));
+  findMessage(id: MessageId): EncodedMessage | undefined {
+    return (
+      this.#reassembledByLastChunk.get(entryAddressKey(id)) ??
+      this.#entriesByAddress.get(entryAddressKey(id))?.messageAt(Math.max(0, id.batchIndex))
+    );
   }
 
   /** @param partition The full topic name, including any partition suffix. */
@@ -63,34 +66,34 @@ export class RecordingBrokerStore implements BrokerStore {
     this.#storedCount++;
     const whole = this.#reassemble(entry, chunk);
     if (whole === undefined) return;
-    this.#reassembled.set(keyOf(address), whole);
+    this.#reassembledByLastChunk.set(entryAddressKey(address), whole);
     this.#recordMessage(address.topic, whole);
   }
 
   #recordMessage(partition: string, { payload, key, schema, properties }: EncodedMessage): void {
     const topic = withoutPartition(partition);
-    const messages = this.#topics.get(topic) ?? [];
-    this.#topics.set(topic, messages);
-    messages.push({ payload, key, schema, properties, order: this.#storedCount++ });
+    const messages = this.#messagesByTopic.get(topic) ?? [];
+    this.#messagesByTopic.set(topic, messages);
+    messages.push({ payload, key, schema, properties, storageOrder: this.#storedCount++ });
   }
 
   /** @returns The reassembled message, if this is the last chunk and all earlier chunks were stored in order. */
   #reassemble(entry: Entry, { uuid, index, count, totalBytes }: ChunkOrigin): EncodedMessage | undefined {
     const key = JSON.stringify([entry.producerName, uuid]);
-    const before = index === 0 ? [] : (this.#chunks.get(key) ?? []);
+    const before = index === 0 ? [] : (this.#pendingChunksByMessage.get(key) ?? []);
     const chunks = before.length === index ? [...before, entry] : before;
-    this.#chunks.set(key, chunks);
+    this.#pendingChunksByMessage.set(key, chunks);
     if (chunks.length < count) return undefined;
-    this.#chunks.delete(key);
+    this.#pendingChunksByMessage.delete(key);
     const pieces = chunks.map((chunk) => chunk.messageAt(0).payload ?? new Uint8Array(0));
-    return { ...fieldsOf(entry.messageAt(0)), payload: new Uint8Array(Buffer.concat(pieces, totalBytes)) };
+    return { ...messageMetadataOf(entry.messageAt(0)), payload: new Uint8Array(Buffer.concat(pieces, totalBytes)) };
   }
 }
 
-function fieldsOf({ schema, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage) {
+function messageMetadataOf({ schema, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage) {
   return { schema, key, orderingKey, properties, eventTimeMs, deliverAtMs };
 }
 
-function keyOf({ topic, ledgerId, entryId }: EntryAddress): string {
+function entryAddressKey({ topic, ledgerId, entryId }: EntryAddress): string {
   return `${topic} ${ledgerId}:${entryId}`;
 }

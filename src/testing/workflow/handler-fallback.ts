@@ -2,7 +2,7 @@
 import type { HandlerResolver, ResolvableClass } from '../../runtime/plan/handler-classes.js';
 
 /** Constructs a handler class without parameters directly if `resolve` does not return an instance of it. */
-export function withHandlerFallback(
+export function withConstructorFallback(
   resolve: HandlerResolver | undefined,
   handlers: readonly unknown[],
 ): HandlerResolver | undefined {

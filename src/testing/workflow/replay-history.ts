@@ -2,10 +2,10 @@
 import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
-import { resolverOf, type HandlerResolver } from '../../runtime/plan/handler-classes.js';
+import { normalizeResolver, type HandlerResolver } from '../../runtime/plan/handler-classes.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { systemClock } from '../../system/system-clock.js';
-import { createDeterminismWatch } from '../../workflow/define/determinism.js';
+import { createDeterminismGuardFactory } from '../../workflow/define/determinism.js';
 import { Execution } from '../../workflow/replay/execution.js';
 import { validateResult } from '../../workflow/worker/workflow-end.js';
 import { WorkflowError } from '../../workflow/define/workflow-errors.js';
@@ -30,55 +30,55 @@ export async function replayHistory(
   history: unknown,
   options: ReplayHistoryOptions = {},
 ): Promise<void> {
-  const { record, journal } = historyOf(history);
+  const { record, journal } = validateHistory(history);
   const check = new OptionChecker('replayHistory');
   const unbound = readDefinitions([definition], options.resolve !== undefined, check);
   for (const { name, options: own } of unbound) {
     if (name !== record.name) check.problem(`the history belongs to workflow ${JSON.stringify(record.name)}`);
-    else if (own.version !== record.version) check.problem(versionMismatchText(record.version, own.version));
+    else if (own.version !== record.version) check.problem(describeVersionMismatch(record.version, own.version));
   }
   check.throwIfAny();
-  const bound = await instantiateWorkflows(unbound, resolverOf(options.resolve));
+  const bound = await instantiateWorkflows(unbound, normalizeResolver(options.resolve));
   try {
     const [workflow] = bound.workflows;
     if (workflow === undefined) return;
-    const watch = createDeterminismWatch('block', systemGlobalGuard, { warn: () => undefined })?.(record.name);
+    const watch = createDeterminismGuardFactory('block', systemGlobalGuard, { warn: () => undefined })?.(record.name);
     const execution = new Execution({ ...workflow, watch }, record, {
       turn: nextTick,
-      promiseScope: systemGlobalGuard.promiseScope,
+      promiseScope: systemGlobalGuard.createPromiseScope,
     });
     const release = systemGlobalGuard.install();
     await execution.replay(journal).finally(release);
     if (execution.problem !== undefined) throw execution.problem;
-    await checkRunEndMatches(execution, journal);
+    await checkResultMatchesJournal(execution, journal);
   } finally {
     await bound.close();
   }
 }
 
-async function checkRunEndMatches(execution: Execution, journal: readonly JournalEntry[]): Promise<void> {
+async function checkResultMatchesJournal(execution: Execution, journal: readonly JournalEntry[]): Promise<void> {
   const { ending } = execution;
   const ended = journal.find((entry) => entry.kind === 'ended');
   // A terminated workflow can stop anywhere, and a running one has no result to compare.
   if (ended === undefined || ended.status === 'terminated') return;
-  const was = endText(ended.status, ended.value);
+  const was = describeWorkflowEnd(ended.status, ended.value);
   const end = ending?.kind === 'completed' ? await validateResult(execution, ending.value) : { plain: undefined };
   if ('problem' in end) throw end.problem;
-  const now = ending === undefined ? 'none' : endText(ending.kind, end.plain);
+  const now = ending === undefined ? 'none' : describeWorkflowEnd(ending.kind, end.plain);
   if (was !== now)
     throw new WorkflowError('WORKFLOW_DIVERGED', `the history ended with ${was}, but the replay ended with ${now}`);
 }
 
-function endText(kind: string, value: unknown): string {
+function describeWorkflowEnd(kind: string, value: unknown): string {
   return value === undefined ? kind : `${kind} ${JSON.stringify(value)}`;
 }
 
 /** A workflow keeps the version that it started with. */
-function versionMismatchText(recorded: number, given: number): string {
+function describeVersionMismatch(recorded: number, given: number): string {
   return `the history has version ${recorded}, but the definition has version ${given}; replay it with the matching definition`;
 }
 
-function historyOf(history: unknown): WorkflowHistory {
+function validateHistory(history: unknown): WorkflowHistory {
   const { format, v } = (history ?? {}) as { readonly format?: unknown; readonly v?: unknown };
   if (format === 'pulsework-workflow-history' && v === 1) return history as WorkflowHistory;
   if (typeof history === 'string')

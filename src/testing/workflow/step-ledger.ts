@@ -12,38 +12,45 @@ export interface StepRunRecord {
   readonly idempotencyKey: string;
 }
 
-export class StepLedger {
+export class StepRunTracker {
   readonly runs: StepRunRecord[] = [];
   /** One message per violated invariant. */
-  readonly violations: string[] = [];
+  readonly invariantViolations: string[] = [];
   /** The number of journal entries stored. */
-  entryCount = 0;
+  journalEntryCount = 0;
   /** Idempotency keys of steps with a recorded result. */
   readonly #completedStepKeys = new Set<string>();
 
   recordRun(run: StepRunRecord): void {
     this.runs.push(run);
     if (this.#completedStepKeys.has(run.idempotencyKey))
-      this.violations.push(`${run.step} of ${run.workflow} ${run.id} ran again after its result had been recorded`);
+      this.invariantViolations.push(
+        `${run.step} of ${run.workflow} ${run.id} ran again after its result had been recorded`,
+      );
   }
 
   /** Wraps `store` to track successful writes, even if the caller loses the response. */
   wrapStore(store: WorkflowStore): WorkflowStore {
     return new Proxy(store, {
       get: (target, name) => {
-        if (name === 'write') return (key: WorkflowKey, write: WorkflowWrite) => this.#write(target, key, write);
+        if (name === 'write')
+          return (key: WorkflowKey, write: WorkflowWrite) => this.#writeAndTrackCompletedSteps(target, key, write);
         const value: unknown = Reflect.get(target, name);
         return typeof value === 'function' ? (value as () => unknown).bind(target) : value;
       },
     });
   }
 
-  async #write(store: WorkflowStore, key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
+  async #writeAndTrackCompletedSteps(
+    store: WorkflowStore,
+    key: WorkflowKey,
+    write: WorkflowWrite,
+  ): Promise<WriteAnswer> {
     const ends = write.entries.filter((entry) => entry.kind === 'completed' || entry.kind === 'failed');
     const record = ends.length > 0 ? await store.get(key) : undefined;
     const answer = await store.write(key, write);
     if (answer.writeVersion === write.expectedVersion) return answer;
-    this.entryCount += write.entries.length;
+    this.journalEntryCount += write.entries.length;
     if (record !== undefined)
       for (const { at } of ends) this.#completedStepKeys.add(idempotencyKeyOf({ record, idSeed: record.seed }, at));
     return answer;

@@ -1,16 +1,16 @@
 // Options of `Workflows.start` whose steps are watched, and some of them replaced.
 import type { Command } from '../../workflow/replay/command.js';
 import type { RunningStep } from '../../workflow/define/definition.js';
-import { STEP_STUBS, type StepStubs, type WorkflowsOptions } from '../../workflow/workflows-options.js';
-import type { StepLedger } from './step-ledger.js';
+import { STEP_STUBS_TEST_HOOK, type StepStubs, type WorkflowsOptions } from '../../workflow/workflows-options.js';
+import type { StepRunTracker } from './step-ledger.js';
 
-export function stubbedOptions<Options extends Omit<WorkflowsOptions, 'runtime'>>(
+export function withStepStubs<Options extends Omit<WorkflowsOptions, 'runtime'>>(
   options: Options,
   stubs: Readonly<Record<string, (context: RunningStep) => unknown>> = {},
-  ledger: StepLedger,
+  ledger: StepRunTracker,
 ): Options {
   const stubFor: StepStubs = ({ name, id }, command) => {
-    const step = stepText(command);
+    const step = stepStubNameOf(command);
     const own = Object.hasOwn(stubs, step) ? stubs[step] : undefined;
     // Steps that a handler executes are still sent to that handler.
     const work = own ?? command.step?.run;
@@ -21,9 +21,9 @@ export function stubbedOptions<Options extends Omit<WorkflowsOptions, 'runtime'>
       return work(context);
     };
   };
-  return { ...options, [STEP_STUBS]: stubFor };
+  return { ...options, [STEP_STUBS_TEST_HOOK]: stubFor };
 }
 
-function stepText({ kind, name }: Command): string {
+function stepStubNameOf({ kind, name }: Command): string {
   return kind === 'compensate' ? `undo ${name}` : name;
 }

@@ -1,6 +1,6 @@
 // The workflow test kit, with an embedded broker, an in-memory store and virtual time. Tests can skip long sleeps, stub
 // steps, and crash and restart the worker with different code.
-import { withHandlerFallback } from './handler-fallback.js';
+import { withConstructorFallback } from './handler-fallback.js';
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { OptionChecker, days, hours, minutes, seconds } from '../../core/base/options.js';
@@ -20,7 +20,7 @@ import { embedded } from '../../transports/embedded/embedded-transport.js';
 import type {
   OrUnknown,
   QueryName,
-  QueryOf,
+  NamedQueryTypes,
   SignalInput,
   SignalName,
   UpdateInput,
@@ -28,7 +28,7 @@ import type {
   UpdateResult,
 } from '../../workflow/define/contract-types.js';
 import {
-  referencedName,
+  workflowNameOf,
   type RunningStep,
   type WorkflowInput,
   type WorkflowReference,
@@ -36,22 +36,22 @@ import {
 } from '../../workflow/define/definition.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import type { DeterminismGuard } from '../../workflow/define/determinism.js';
-import { SeededValues } from '../../workflow/replay/seeded-values.js';
+import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
 import type { SignalSendOptions, HandleOf, WorkflowHistory } from '../../workflow/workflow-handle.js';
 import type { DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/rerun.js';
 import type { UpdateOptions } from '../../workflow/update.js';
 import type { SignalWithStartOptions, StartOptions } from '../../workflow/workflow-client.js';
 import type { Workflows } from '../../workflow/workflows.js';
-import { GLOBAL_GUARD } from '../../workflow/workflows-options.js';
+import { DETERMINISM_GUARD_TEST_HOOK } from '../../workflow/workflows-options.js';
 import { MAX_REPORTED_WAITS } from '../../workflow/worker/new-commands.js';
-import { nextDue } from './next-due.js';
+import { findNextDueWorkflow } from './next-due.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
-import { LastWarning, describeUnfinished } from './unfinished-workflow.js';
+import { LastWarningRecorder, describeUnfinishedWorkflow } from './unfinished-workflow.js';
 import { readTopic } from '../runtime/read-topic.js';
-import { StepLedger, type StepRunRecord } from './step-ledger.js';
-import { stubbedOptions } from './stubbed-workflows.js';
+import { StepRunTracker, type StepRunRecord } from './step-ledger.js';
+import { withStepStubs } from './stubbed-workflows.js';
 
 /** Step stubs by step name. Name a compensation `undo NAME`. `undefined` is a valid result. */
 export type WorkflowStepStubs = Readonly<Record<string, (context: RunningStep) => unknown>>;
@@ -76,15 +76,15 @@ export interface TestWorkflowOptions {
 }
 
 /** Longer than any lease, call timeout or scan interval, so recovery has happened by then. */
-const RECOVERY_TIME_MS = minutes(2);
+const CRASH_RECOVERY_WAIT_MS = minutes(2);
 /** Work due between scans has its own timer. Rare scans keep long sleeps fast. */
-const SCAN_INTERVAL_MS = hours(12);
+const STORE_SCAN_INTERVAL_MS = hours(12);
 /** A virtual day of lease renewals. A step that has not finished by then is considered hung. */
-const MAX_IDLE_SCANS = 3_000;
+const MAX_POLLS_WITHOUT_PROGRESS = 3_000;
 /** The maximum number of running workflows to check for a pending timer. */
-const MAX_CHECKED_WORKFLOWS = 1_000;
+const MAX_WORKFLOWS_CHECKED_FOR_TIMER = 1_000;
 /** A workflow that waits longer than this is assumed to be waiting for a signal. */
-const MAX_SKIPPED_MS = days(3_660);
+const MAX_FAST_FORWARD_MS = days(3_660);
 
 const OPTION_NAMES = [
   'resolve',
@@ -118,35 +118,35 @@ export async function testWorkflow(
   for (const [name, work] of Object.entries(options.steps ?? {})) check.function(`steps.${name}`, work);
   check.throwIfAny();
   const test = new WorkflowTest();
-  await test.begin(list, options);
+  await test.startWorker(list, options);
   return test;
 }
 
 export class WorkflowTest implements AsyncDisposable {
   readonly clock = new FakeClock();
   readonly broker = new EmbeddedBroker({ clock: this.clock });
-  readonly #ledger = new StepLedger();
-  readonly #store: WorkflowStore = this.#ledger.wrapStore(memoryWorkflowStore());
-  #process: { readonly runtime: Runtime; readonly workflows: Workflows; readonly end: () => void } | undefined;
+  readonly #stepRunTracker = new StepRunTracker();
+  readonly #store: WorkflowStore = this.#stepRunTracker.wrapStore(memoryWorkflowStore());
+  #simulatedWorker: { readonly runtime: Runtime; readonly workflows: Workflows; readonly end: () => void } | undefined;
   readonly #random = seededRandom();
   #isStoreDown = false;
-  readonly #warning = new LastWarning();
+  readonly #lastWarningRecorder = new LastWarningRecorder();
   #definitions: readonly DefinitionOrClass[] = [];
   #options: TestWorkflowOptions = {};
-  #readerCount = 0;
+  #topicReaderCount = 0;
 
   /** Direct access for operations that the kit does not wrap. */
   get workflows(): Workflows {
-    return this.#requireProcess.workflows;
+    return this.#runningWorker.workflows;
   }
 
   get runtime(): Runtime {
-    return this.#requireProcess.runtime;
+    return this.#runningWorker.runtime;
   }
 
   /** All step executions, including compensations, in order. */
   get runs(): readonly StepRunRecord[] {
-    return this.#ledger.runs;
+    return this.#stepRunTracker.runs;
   }
 
   /** Names of the steps that ran, in order; compensations as `undo NAME`. */
@@ -156,7 +156,7 @@ export class WorkflowTest implements AsyncDisposable {
 
   /** Violated invariants, such as a step that ran again after its result was recorded. */
   get violations(): readonly string[] {
-    return this.#ledger.violations;
+    return this.#stepRunTracker.invariantViolations;
   }
 
   async start<W extends WorkflowReference>(workflow: W, options: StartOptions<WorkflowInput<W>>): Promise<HandleOf<W>> {
@@ -214,10 +214,10 @@ export class WorkflowTest implements AsyncDisposable {
   async result<W extends WorkflowReference>(workflow: W, id: string): Promise<WorkflowResult<W>> {
     const record = (await this.ended(workflow, id)) ?? (await this.describe(workflow, id));
     if (record === undefined || !hasEnded(record.status)) {
-      const name = referencedName(workflow) ?? '';
+      const name = workflowNameOf(workflow) ?? '';
       const ranHere = (step: string): boolean =>
         this.runs.some((run) => run.workflow === name && run.id === id && run.step === step);
-      throw new Error(describeUnfinished({ name, id }, record, this.#warning.text, ranHere));
+      throw new Error(describeUnfinishedWorkflow({ name, id }, record, this.#lastWarningRecorder.text, ranHere));
     }
     return this.#advanceUntilSettled(this.workflows.handle(workflow, id).result());
   }
@@ -226,26 +226,26 @@ export class WorkflowTest implements AsyncDisposable {
    * Skips time until the workflow finishes. Returns undefined if it is blocked, stuck or waiting for external input.
    */
   async ended(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
-    const untilMs = this.clock.now() + MAX_SKIPPED_MS;
-    let known = this.#ledger.entryCount;
-    for (let looks = 0; looks < MAX_IDLE_SCANS; looks++) {
+    const untilMs = this.clock.now() + MAX_FAST_FORWARD_MS;
+    let known = this.#stepRunTracker.journalEntryCount;
+    for (let looks = 0; looks < MAX_POLLS_WITHOUT_PROGRESS; looks++) {
       await this.settled();
-      if (this.#ledger.entryCount > known || (await this.#hasPendingTimer())) looks = 0;
-      known = this.#ledger.entryCount;
+      if (this.#stepRunTracker.journalEntryCount > known || (await this.#hasPendingTimer())) looks = 0;
+      known = this.#stepRunTracker.journalEntryCount;
       const record = await this.describe(workflow, id);
       if (record !== undefined && hasEnded(record.status)) return record;
       if (record?.status === 'blocked' || record?.status === 'stuck') return undefined;
       // Consider all workflows, because this workflow may be waiting for another.
-      const next = await nextDue(this.#store, this.#names, untilMs);
-      if (next === undefined || (await this.#onlyRepeatsRequest(next))) return undefined;
+      const next = await findNextDueWorkflow(this.#store, this.#workflowNames, untilMs);
+      if (next === undefined || (await this.#isDueOnlyToResendRemoteCall(next))) return undefined;
       await this.clock.advanceBy(Math.max(seconds(1), next.wakeMs - this.clock.now()));
     }
     return undefined;
   }
 
   /** Whether nothing is due but the repeat of a remote request. The test broker loses nothing, so it would not help. */
-  async #onlyRepeatsRequest(next: DueWorkflow): Promise<boolean> {
-    if (next.wakeMs - this.clock.now() <= RECOVERY_TIME_MS || (await this.#hasPendingTimer())) return false;
+  async #isDueOnlyToResendRemoteCall(next: DueWorkflow): Promise<boolean> {
+    if (next.wakeMs - this.clock.now() <= CRASH_RECOVERY_WAIT_MS || (await this.#hasPendingTimer())) return false;
     const waits = (await this.#store.get(next))?.waits ?? [];
     // A full list may omit a timer.
     return (
@@ -256,7 +256,7 @@ export class WorkflowTest implements AsyncDisposable {
 
   /** Whether any running workflow has a pending timer or step timeout. */
   async #hasPendingTimer(): Promise<boolean> {
-    const records = await this.#store.list({ status: 'running', limit: MAX_CHECKED_WORKFLOWS });
+    const records = await this.#store.list({ status: 'running', limit: MAX_WORKFLOWS_CHECKED_FOR_TIMER });
     return records.some(({ waits }) => waits.some(({ untilMs = 0 }) => untilMs > this.clock.now()));
   }
 
@@ -268,8 +268,8 @@ export class WorkflowTest implements AsyncDisposable {
     workflow: W,
     id: string,
     name: QueryName<W, N>,
-    ...args: QueryOf<W, N>['args']
-  ): Promise<QueryOf<W, N>['result']> {
+    ...args: NamedQueryTypes<W, N>['args']
+  ): Promise<NamedQueryTypes<W, N>['result']> {
     return this.#advanceUntilSettled(this.workflows.query<W, N>(workflow, id, name, ...args));
   }
 
@@ -281,15 +281,15 @@ export class WorkflowTest implements AsyncDisposable {
   async published(source: string | Topic<never>): Promise<readonly unknown[]> {
     const topic = isTopic(source) ? source.name : source;
     if (!this.broker.topics().includes(this.broker.fullName(topic))) return [];
-    const messages = await readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#readerCount}`);
+    const messages = await readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#topicReaderCount}`);
     return messages.map(({ payload }) => JSON.parse(new TextDecoder().decode(payload ?? undefined)) as unknown);
   }
 
   /** The reasons why workflow events were dead-lettered, in order. */
   async deadLetters(workflow: WorkflowReference): Promise<readonly string[]> {
-    const topic = `${eventTopicName(referencedName(workflow) ?? '')}-${EVENT_SUBSCRIPTION}-DLQ`;
+    const topic = `${eventTopicName(workflowNameOf(workflow) ?? '')}-${EVENT_SUBSCRIPTION}-DLQ`;
     if (!this.broker.topics().includes(this.broker.fullName(topic))) return [];
-    const messages = await readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#readerCount}`);
+    const messages = await readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#topicReaderCount}`);
     return messages.map(({ properties }) => properties['pulsework-reason'] ?? '');
   }
 
@@ -306,8 +306,8 @@ export class WorkflowTest implements AsyncDisposable {
 
   /** Simulates a crash. Nothing is finished, released or closed. */
   kill(): void {
-    this.#process?.end();
-    this.#process = undefined;
+    this.#simulatedWorker?.end();
+    this.#simulatedWorker = undefined;
   }
 
   /**
@@ -318,12 +318,12 @@ export class WorkflowTest implements AsyncDisposable {
     definitions: DefinitionOrClass | readonly DefinitionOrClass[] = this.#definitions,
     options: TestWorkflowOptions = this.#options,
   ): Promise<void> {
-    if (this.#process !== undefined) await this.#endProcess();
+    if (this.#simulatedWorker !== undefined) await this.#shutDownWorker();
     const list = Array.isArray(definitions)
       ? (definitions as readonly DefinitionOrClass[])
       : [definitions as DefinitionOrClass];
-    await this.begin(list, options);
-    await this.advanceBy(RECOVERY_TIME_MS);
+    await this.startWorker(list, options);
+    await this.advanceBy(CRASH_RECOVERY_WAIT_MS);
   }
 
   /**
@@ -338,7 +338,7 @@ export class WorkflowTest implements AsyncDisposable {
   /** Shuts down gracefully. */
   async close(): Promise<void> {
     this.#warnOfUnusedStubs();
-    await this.#endProcess();
+    await this.#shutDownWorker();
   }
 
   /** Warns about unused stubs. With a misspelled stub name, the real step runs. */
@@ -356,9 +356,9 @@ export class WorkflowTest implements AsyncDisposable {
       );
   }
 
-  async #endProcess(): Promise<void> {
-    const running = this.#process;
-    this.#process = undefined;
+  async #shutDownWorker(): Promise<void> {
+    const running = this.#simulatedWorker;
+    this.#simulatedWorker = undefined;
     if (running !== undefined) await this.#advanceUntilSettled(running.runtime.close());
   }
 
@@ -367,7 +367,7 @@ export class WorkflowTest implements AsyncDisposable {
   }
 
   /** @internal */
-  async begin(definitions: readonly DefinitionOrClass[], options: TestWorkflowOptions): Promise<void> {
+  async startWorker(definitions: readonly DefinitionOrClass[], options: TestWorkflowOptions): Promise<void> {
     this.#definitions = definitions;
     this.#options = options;
     const clock = new CrashableClock(this.clock);
@@ -380,21 +380,21 @@ export class WorkflowTest implements AsyncDisposable {
       },
     });
     const { resolve, steps, handlers = [], plugins, workflowCodec, telemetry } = options;
-    const logger = this.#warning.wrapLogger(options.logger ?? consoleLogger({ level: 'silent' }));
+    const logger = this.#lastWarningRecorder.wrapLogger(options.logger ?? consoleLogger({ level: 'silent' }));
     // A simulated crash skips cleanup, but the test process continues and needs its globals restored.
     let releaseGlobals = (): void => undefined;
     const guard = { ...systemGlobalGuard, install: () => (releaseGlobals = systemGlobalGuard.install()) };
     const { determinismGuard = 'block' } = options;
     const shared = {
-      store: this.#storeWithOutages(),
+      store: this.#wrapStoreWithSimulatedOutage(),
       definitions,
       determinismGuard,
-      [GLOBAL_GUARD]: guard,
+      [DETERMINISM_GUARD_TEST_HOOK]: guard,
     };
-    const given = { ...shared, scanIntervalMs: SCAN_INTERVAL_MS };
+    const given = { ...shared, scanIntervalMs: STORE_SCAN_INTERVAL_MS };
     const config = {
       handlers,
-      resolve: withHandlerFallback(resolve, handlers),
+      resolve: withConstructorFallback(resolve, handlers),
       logger,
       plugins,
       workflowCodec,
@@ -402,18 +402,18 @@ export class WorkflowTest implements AsyncDisposable {
       random: this.#random,
     };
     const { runtime, workflows } = await this.#advanceUntilSettled(
-      startApplication({ ...config, workflows: stubbedOptions(given, steps, this.#ledger) }, transport),
+      startApplication({ ...config, workflows: withStepStubs(given, steps, this.#stepRunTracker) }, transport),
     );
     const end = (): void => {
-      clock.end();
+      clock.crash();
       releaseGlobals();
       void inner.close();
     };
-    this.#process = { runtime, workflows: workflows as Workflows, end };
+    this.#simulatedWorker = { runtime, workflows: workflows as Workflows, end };
   }
 
   /** Wraps the store so that an outage can be simulated. */
-  #storeWithOutages(): WorkflowStore {
+  #wrapStoreWithSimulatedOutage(): WorkflowStore {
     return new Proxy(this.#store, {
       get: (target, name) => {
         const value: unknown = Reflect.get(target, name);
@@ -426,14 +426,14 @@ export class WorkflowTest implements AsyncDisposable {
     });
   }
 
-  get #names(): readonly string[] {
-    return this.#definitions.map((definition) => referencedName(definition) ?? '');
+  get #workflowNames(): readonly string[] {
+    return this.#definitions.map((definition) => workflowNameOf(definition) ?? '');
   }
 
-  get #requireProcess(): { readonly runtime: Runtime; readonly workflows: Workflows } {
-    if (this.#process === undefined)
+  get #runningWorker(): { readonly runtime: Runtime; readonly workflows: Workflows } {
+    if (this.#simulatedWorker === undefined)
       throw new PulseworkError('ILLEGAL_STATE', 'the simulated worker has stopped; call restart() first');
-    return this.#process;
+    return this.#simulatedWorker;
   }
 
   /** Advances time in small steps while waiting for work that depends on a timer. */
@@ -444,7 +444,7 @@ export class WorkflowTest implements AsyncDisposable {
     await this.settled();
     await this.clock.advanceUntil(() => state.isDone, {
       stepMs: Math.max(100, timeoutMs / 1_000),
-      maxMs: RECOVERY_TIME_MS + 2 * timeoutMs,
+      maxMs: CRASH_RECOVERY_WAIT_MS + 2 * timeoutMs,
     });
     return watched;
   }
@@ -452,6 +452,6 @@ export class WorkflowTest implements AsyncDisposable {
 
 /** Deterministic, while still producing distinct ids. */
 function seededRandom(): () => number {
-  const values = new SeededValues('workflow test');
+  const values = new SeededRandomValues('workflow test');
   return () => values.next(0) / 2 ** 32;
 }

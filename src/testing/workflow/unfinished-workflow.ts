@@ -7,7 +7,7 @@ import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { isError } from '../../core/base/errors.js';
 
 /** Keeps the last warning. Logs are silent in tests, but often hold the only explanation of a stall. */
-export class LastWarning {
+export class LastWarningRecorder {
   text: string | undefined;
 
   /** Wraps `logger` to capture its warnings. */
@@ -33,7 +33,7 @@ function formatWarning(message: string, fields: LogFields = {}): string {
 }
 
 /** @param ranLocally Whether the workflow itself executed the named step. */
-export function describeUnfinished(
+export function describeUnfinishedWorkflow(
   key: WorkflowKey,
   record: WorkflowRecord | undefined,
   warning: string | undefined,
@@ -45,11 +45,11 @@ export function describeUnfinished(
   const { status, error, waits } = record;
   const state = `the workflow is ${status} and cannot finish`;
   if (error !== undefined) return `${state}: ${error.message}`;
-  const what = waits.map((wait) => waitText(wait, ranLocally)).join(', ');
+  const what = waits.map((wait) => describePendingWait(wait, ranLocally)).join(', ');
   return `${state}${what === '' ? '' : `: it waits for ${what}`}${warned}`;
 }
 
-function waitText(wait: WorkflowWait, ranLocally: (step: string) => boolean): string {
+function describePendingWait(wait: WorkflowWait, ranLocally: (step: string) => boolean): string {
   const { command, name } = wait;
   const what = describeWait(wait);
   if (command !== 'step' && command !== 'compensate') return what;

@@ -1,5 +1,5 @@
 // Tests workflow recovery by injecting each fault, including a crash, at each broker and store call in turn.
-import { withHandlerFallback } from './handler-fallback.js';
+import { withConstructorFallback } from './handler-fallback.js';
 import { jsonCodec } from '../../core/message/codec.js';
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker, minutes, seconds } from '../../core/base/options.js';
@@ -11,16 +11,16 @@ import { Runtime } from '../../runtime/runtime.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { consoleLogger } from '../../system/console-logger.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../workflow/events/event-message.js';
-import { referencedName, type WorkflowReference } from '../../workflow/define/definition.js';
-import { SeededValues } from '../../workflow/replay/seeded-values.js';
+import { workflowNameOf, type WorkflowReference } from '../../workflow/define/definition.js';
+import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
 import type { DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
-import { connectReferences } from '../../operations/references.js';
+import { bindRuntimeAndWorkflowsRefs } from '../../operations/references.js';
 import { WorkflowsRef } from '../../workflow/workflows-ref.js';
 import { Workflows } from '../../workflow/workflows.js';
 import { CrashWorld, type Cut } from '../faults/crash-world.js';
 import { FAULTS, type CountedCall, type Fault } from '../faults/faulty-transport.js';
-import { StepLedger, type StepRunRecord } from './step-ledger.js';
-import { stubbedOptions } from './stubbed-workflows.js';
+import { StepRunTracker, type StepRunRecord } from './step-ledger.js';
+import { withStepStubs } from './stubbed-workflows.js';
 import type { WorkflowStepStubs } from './test-workflow.js';
 
 /** An external action on a workflow, timed relative to the previous event. */
@@ -64,9 +64,9 @@ export interface CrashOptions {
   readonly calls?: ((count: number) => readonly number[]) | undefined;
 }
 
-const SCENARIO_DURATION_MS = minutes(10);
+const DEFAULT_SCENARIO_DURATION_MS = minutes(10);
 /** Scan rarely: each scan adds a failure point, and prompt recovery must not depend on scans. */
-const SCAN_INTERVAL_MS = minutes(60);
+const STORE_SCAN_INTERVAL_MS = minutes(60);
 
 /**
  * Runs the scenario once without faults, then once for each combination of call and fault. Iterate over the runs with
@@ -85,13 +85,13 @@ export async function* workflowCrashes<S extends CrashScenario>(
   check.throwIfAny();
   const first = newScenario();
   checkScenario(first);
-  const { run, calls } = await runWith(first, undefined);
+  const { run, calls } = await runScenarioWithFault(first, undefined);
   yield { scenario: first, run };
   const all = Array.from({ length: calls }, (_, i) => i + 1);
   for (const at of options.calls?.(calls) ?? all)
     for (const fault of options.faults ?? FAULTS) {
       const scenario = newScenario();
-      yield { scenario, run: (await runWith(scenario, { at, fault })).run };
+      yield { scenario, run: (await runScenarioWithFault(scenario, { at, fault })).run };
     }
 }
 
@@ -104,30 +104,30 @@ function checkScenario(scenario: CrashScenario): void {
   check.throwIfAny();
 }
 
-async function runWith(
+async function runScenarioWithFault(
   scenario: CrashScenario,
   cut: Cut | undefined,
 ): Promise<{ readonly run: CrashedRun; readonly calls: number }> {
-  const ledger = new StepLedger();
+  const ledger = new StepRunTracker();
   const kept = ledger.wrapStore(memoryWorkflowStore());
   await kept.open();
-  const values = new SeededValues('workflow crashes');
+  const values = new SeededRandomValues('workflow crashes');
   const random = (): number => values.next(0) / 2 ** 32;
-  const names = scenario.definitions.map((definition) => referencedName(definition) ?? '');
+  const names = scenario.definitions.map((definition) => workflowNameOf(definition) ?? '');
   const world: CrashWorld = new CrashWorld(cut ?? { at: 0, fault: 'throws' }, async (transport, wrap) => {
     const logger = consoleLogger({ level: 'silent' });
     const { definitions, handlers = [] } = scenario;
     const store = wrap<WorkflowStore>(kept, WORKFLOW_STORE_METHODS);
-    const given = { store, definitions, resolve: scenario.resolve?.(), scanIntervalMs: SCAN_INTERVAL_MS };
+    const given = { store, definitions, resolve: scenario.resolve?.(), scanIntervalMs: STORE_SCAN_INTERVAL_MS };
     const running = deferred<Runtime>();
     const workflows = new WorkflowsRef();
     const targets = { runtime: () => running.promise, workflows: () => workflows.get() };
-    await connectReferences({ workflows: given }, { ...targets, isClosed: () => false, isFallback: false });
-    const resolve = withHandlerFallback(given.resolve, handlers);
+    await bindRuntimeAndWorkflowsRefs({ workflows: given }, { ...targets, isClosed: () => false, isFallback: false });
+    const resolve = withConstructorFallback(given.resolve, handlers);
     const runtime = await Runtime.start({ transport, handlers, resolve, logger, random });
     running.resolve(runtime);
     // Startup never resolves if the process crashes during it.
-    void Workflows.start(stubbedOptions({ ...given, runtime }, scenario.steps, ledger)).then(
+    void Workflows.start(withStepStubs({ ...given, runtime }, scenario.steps, ledger)).then(
       (started) => workflows.set(started),
       () => undefined,
     );
@@ -137,9 +137,9 @@ async function runWith(
   await world.start();
   for (const event of scenario.events) {
     await world.pass(event.afterMs);
-    await publish(world, event);
+    await publishScenarioEvent(world, event);
   }
-  await world.pass(scenario.lastsMs ?? SCENARIO_DURATION_MS);
+  await world.pass(scenario.lastsMs ?? DEFAULT_SCENARIO_DURATION_MS);
   await world.pass(seconds(1));
   const workflows = await kept.list({ limit: 1_000 });
   const run: CrashedRun = {
@@ -147,7 +147,7 @@ async function runWith(
     hit: world.hit,
     workflows,
     runs: ledger.runs,
-    violations: ledger.violations,
+    violations: ledger.invariantViolations,
     messageIds: async (topic) => {
       if (!world.broker.topics().includes(world.broker.fullName(topic))) return [];
       const messages = await world.read(topic);
@@ -158,14 +158,14 @@ async function runWith(
 }
 
 /** Publishes the event directly to the broker, as an external service would. */
-async function publish(world: CrashWorld, event: CrashEvent): Promise<void> {
-  const name = referencedName(event.workflow) ?? '';
-  const message = eventOf(event, world.clock.now());
+async function publishScenarioEvent(world: CrashWorld, event: CrashEvent): Promise<void> {
+  const name = workflowNameOf(event.workflow) ?? '';
+  const message = toEventMessage(event, world.clock.now());
   const properties = {};
   await world.broker.publish(eventTopicName(name), { payload: jsonCodec.encode(message), key: event.id, properties });
 }
 
-function eventOf(event: CrashEvent, nowMs: number): EventMessage {
+function toEventMessage(event: CrashEvent, nowMs: number): EventMessage {
   const about = { v: 1, id: event.id } as const;
   if ('start' in event) return { ...about, kind: 'start', input: event.start };
   const eventId = `${event.id}/${nowMs}`;

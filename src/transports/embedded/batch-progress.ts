@@ -5,15 +5,15 @@ import { AckSet } from '../../core/client/ack-set.js';
 import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 
 /** Batches that another consumer finishes are never completed here. Forgetting a batch can only cause duplicates. */
-const MAX_BATCHES = 200_000;
+const MAX_TRACKED_BATCHES = 200_000;
 
-export class BatchProgress {
+export class BatchAckTracker {
   /** Oldest first. */
-  readonly #unacknowledged = new Map<string, AckSet>();
+  readonly #unackedIndexesByEntry = new Map<string, AckSet>();
 
   /** Undefined when no message of the entry is acknowledged. */
-  unacknowledged(entry: Pick<EntryPosition, 'ledgerId' | 'entryId'>): AckSet | undefined {
-    return this.#unacknowledged.get(keyOf(entry));
+  unackedIndexesOf(entry: Pick<EntryPosition, 'ledgerId' | 'entryId'>): AckSet | undefined {
+    return this.#unackedIndexesByEntry.get(entryKey(entry));
   }
 
   /** Records the acknowledgements, and returns the entry ids of the batches that they complete. */
@@ -21,11 +21,11 @@ export class BatchProgress {
     const completed: MessageId[] = [];
     for (const id of ids) {
       if (id.batchIndex < 0 || id.batchIndex >= id.batchSize) continue;
-      const key = keyOf(id);
-      const left = this.#unacknowledged.get(key) ?? this.#track(key, id.batchSize);
+      const key = entryKey(id);
+      const left = this.#unackedIndexesByEntry.get(key) ?? this.#startTrackingBatch(key, id.batchSize);
       left.clear(id.batchIndex);
       if (left.count > 0) continue;
-      this.#unacknowledged.delete(key);
+      this.#unackedIndexesByEntry.delete(key);
       completed.push({ ...id, batchIndex: -1, batchSize: 0 });
     }
     return completed;
@@ -36,14 +36,14 @@ export class BatchProgress {
     return this.acknowledge(Array.from({ length: id.batchIndex + 1 }, (_, batchIndex) => ({ ...id, batchIndex })));
   }
 
-  #track(key: string, batchSize: number): AckSet {
-    evictOldest(this.#unacknowledged, MAX_BATCHES - 1);
+  #startTrackingBatch(key: string, batchSize: number): AckSet {
+    evictOldest(this.#unackedIndexesByEntry, MAX_TRACKED_BATCHES - 1);
     const left = new AckSet(batchSize);
-    this.#unacknowledged.set(key, left);
+    this.#unackedIndexesByEntry.set(key, left);
     return left;
   }
 }
 
-function keyOf({ ledgerId, entryId }: Pick<EntryPosition, 'ledgerId' | 'entryId'>): string {
+function entryKey({ ledgerId, entryId }: Pick<EntryPosition, 'ledgerId' | 'entryId'>): string {
   return `${ledgerId}:${entryId}`;
 }

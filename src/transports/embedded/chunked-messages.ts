@@ -1,9 +1,9 @@
 // Reassembles a topic's chunked messages and settles all of their entries together.
 import { DEFAULT_CHUNK_LIMITS, validateChunk } from '../../chunks/chunk.js';
-import { ChunkJoiner, type ChunkVerdict } from '../../chunks/chunk-joiner.js';
-import { ChunkedAcks, ChunkedMessage } from '../../chunks/chunked-acks.js';
+import { ChunkJoiner, type AddChunkResult } from '../../chunks/chunk-joiner.js';
+import { ChunkedMessageAckTracker, ChunkedMessage } from '../../chunks/chunked-acks.js';
 import { UnreadableEntries } from '../../chunks/unreadable-entries.js';
-import { ENTRY_PROPERTY, markUnreadable } from '../../chunks/unreadable-message.js';
+import { ENTRY_METADATA_PROPERTY, markUnreadable } from '../../chunks/unreadable-message.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 import { partitionOf } from '../../core/message/topic-name.js';
@@ -23,78 +23,78 @@ export interface ChunkedMessagesDependencies {
   readonly discard: (ids: readonly MessageId[]) => void;
   readonly redeliver: (ids: readonly MessageId[]) => void;
   /** Delivers an unreadable message; undefined if such messages stay at the broker. */
-  readonly deliver: ((message: ReceivedMessage) => void) | undefined;
+  readonly deliverUnreadable: ((message: ReceivedMessage) => void) | undefined;
   /** Requeues entries without raising redelivery counts. Defined only if keys can move between consumers. */
-  readonly returnToBroker: ((ids: readonly MessageId[]) => void) | undefined;
+  readonly requeueAtBroker: ((ids: readonly MessageId[]) => void) | undefined;
 }
 
 const NO_BYTES = new Uint8Array(0);
 const NO_MESSAGES: readonly ChunkedMessage[] = [];
 
 export class ChunkedMessages {
-  readonly acks = new ChunkedAcks();
-  readonly unreadable: UnreadableEntries;
+  readonly acks = new ChunkedMessageAckTracker();
+  readonly unreadableEntries: UnreadableEntries;
   readonly #deps: ChunkedMessagesDependencies;
   readonly #partition: number;
-  readonly #joiner: ChunkJoiner;
+  readonly #chunkJoiner: ChunkJoiner;
 
   constructor(deps: ChunkedMessagesDependencies) {
     this.#deps = deps;
-    const { topic, clock, logger, canReceive, discard, returnToBroker } = deps;
+    const { topic, clock, logger, canReceive, discard, requeueAtBroker } = deps;
     this.#partition = partitionOf(topic);
-    this.unreadable = new UnreadableEntries(topic, logger);
-    this.#joiner = new ChunkJoiner({
+    this.unreadableEntries = new UnreadableEntries(topic, logger);
+    this.#chunkJoiner = new ChunkJoiner({
       ...{ limits: DEFAULT_CHUNK_LIMITS, acks: this.acks, clock, canReceive },
-      unreadable: this.unreadable,
-      deliver: deps.deliver,
-      returnToBroker: returnToBroker && ((entries) => returnToBroker(this.idsOf(entries))),
-      discard: (entries) => discard(this.idsOf(entries)),
+      unreadableEntries: this.unreadableEntries,
+      deliver: deps.deliverUnreadable,
+      returnToBroker: requeueAtBroker && ((entries) => requeueAtBroker(this.toMessageIds(entries))),
+      discard: (entries) => discard(this.toMessageIds(entries)),
     });
   }
 
   /** Adds a chunk. @returns The reassembled message once all of its chunks have arrived. */
   addChunk(part: ReceivedMessage, of: ChunkOrigin): ReceivedMessage | undefined {
     const { id, producerName = '', publishTimeMs, payload } = part;
-    this.unreadable.onEntryReceived(id);
+    this.unreadableEntries.onEntryReceived(id);
     const bytes = payload?.length ?? 0;
     const entry = { producerName, publishTimeMs, bytes, uncompressedBytes: 0 };
     const chunk = validateChunk(of, entry, DEFAULT_CHUNK_LIMITS.maxMessageBytes);
     if (typeof chunk === 'string') {
-      if (this.#deps.deliver !== undefined) return unreadableChunk(part, of, chunk);
-      this.unreadable.leaveUnacknowledged(id, chunk);
+      if (this.#deps.deliverUnreadable !== undefined) return markChunkUnreadable(part, of, chunk);
+      this.unreadableEntries.leaveUnacknowledged(id, chunk);
       return undefined;
     }
     const { ledgerId, entryId, partition } = id;
     const position = { ledgerId, entryId, partition };
-    const verdict = this.#joiner.add(
+    const verdict = this.#chunkJoiner.add(
       position,
       chunk,
       payload ?? NO_BYTES,
-      unreadableChunk(part, of, 'internal error: the entry has no chunk metadata'),
+      markChunkUnreadable(part, of, 'internal error: the entry has no chunk metadata'),
     );
     if (verdict.kind === 'joined') return this.#toAssembledMessage(part, chunk, verdict);
     if (verdict.kind === 'discard') this.#deps.discard([id]);
-    if (verdict.kind === 'redeliver') this.#deps.redeliver(this.idsOf(verdict.entries));
+    if (verdict.kind === 'redeliver') this.#deps.redeliver(this.toMessageIds(verdict.entries));
     return undefined;
   }
 
-  /** Returns the chunked messages among `ids`. Their acks count as in flight once `entriesOf` is called. */
+  /** Returns the chunked messages among `ids`. Their acks count as in flight once `expandToChunkIds` is called. */
   findChunkedMessages(ids: readonly MessageId[]): readonly ChunkedMessage[] {
     if (!ids.some((id) => this.acks.get(id) !== undefined)) return NO_MESSAGES;
     return ids.map((id) => this.acks.get(id)).filter((message) => message !== undefined);
   }
 
   /** Returns the entry ids to acknowledge, expanding chunked messages. */
-  entriesOf(ids: readonly MessageId[]): readonly MessageId[] {
+  expandToChunkIds(ids: readonly MessageId[]): readonly MessageId[] {
     return ids.flatMap((id) => {
       const message = this.acks.get(id);
-      return message === undefined ? [id] : message.entriesToAcknowledge().map((entry) => this.#idOf(entry));
+      return message === undefined ? [id] : message.entriesToAcknowledge().map((entry) => this.#toMessageId(entry));
     });
   }
 
   /** Converts entry positions to message ids on this topic. */
-  idsOf(entries: readonly EntryPosition[]): readonly MessageId[] {
-    return entries.map((entry) => this.#idOf(entry));
+  toMessageIds(entries: readonly EntryPosition[]): readonly MessageId[] {
+    return entries.map((entry) => this.#toMessageId(entry));
   }
 
   /** Call when the broker confirms the acks of these messages. */
@@ -105,38 +105,38 @@ export class ChunkedMessages {
   /** Marks the messages as returned to the broker. @returns Their entry ids. */
   releaseForRedelivery(ids: readonly MessageId[]): readonly MessageId[] {
     if (this.findChunkedMessages(ids).length === 0) return ids;
-    return this.acks.releaseForRedelivery(ids).map((entry) => this.#idOf(entry));
+    return this.acks.releaseForRedelivery(ids).map((entry) => this.#toMessageId(entry));
   }
 
   /** A seek to a chunked message targets its first chunk. */
-  seekTarget(to: SeekTarget): SeekTarget {
+  resolveSeekTarget(to: SeekTarget): SeekTarget {
     if (typeof to !== 'object' || to instanceof Date) return to;
     const first = to.firstChunk ?? this.acks.get(to)?.first;
-    return first === undefined ? to : this.#idOf(first);
+    return first === undefined ? to : this.#toMessageId(first);
   }
 
   /** Discards incomplete messages. All of their chunks will be redelivered, possibly to another consumer. */
   discardIncompleteChunks(): void {
-    this.#joiner.reset();
-    this.unreadable.onRewind();
+    this.#chunkJoiner.reset();
+    this.unreadableEntries.onRewind();
   }
 
   #toAssembledMessage(
     part: ReceivedMessage,
     { key, publishTimeMs }: { readonly key: string; readonly publishTimeMs: number },
-    { message: joined, requestedRedeliveries }: Extract<ChunkVerdict, { kind: 'joined' }>,
+    { message: joined, requestedRedeliveryCount }: Extract<AddChunkResult, { kind: 'joined' }>,
   ): ReceivedMessage {
     const { first, last, entries, payload } = joined;
     this.acks.onMessageAssembled(new ChunkedMessage({ key, publishTimeMs, first, last }, entries));
     return {
       ...part,
-      id: { ...this.#idOf(last), firstChunk: first },
+      id: { ...this.#toMessageId(last), firstChunk: first },
       payload: part.payload === null ? null : new Uint8Array(payload.buffer, payload.byteOffset, payload.length),
-      redeliveryCount: Math.max(0, part.redeliveryCount - requestedRedeliveries),
+      redeliveryCount: Math.max(0, part.redeliveryCount - requestedRedeliveryCount),
     };
   }
 
-  #idOf({ ledgerId, entryId }: EntryPosition): MessageId {
+  #toMessageId({ ledgerId, entryId }: EntryPosition): MessageId {
     return {
       ...{ ledgerId, entryId, partition: this.#partition },
       ...{ batchIndex: -1, batchSize: 0, topic: this.#deps.topic },
@@ -145,8 +145,8 @@ export class ChunkedMessages {
 }
 
 /** Describes the chunk with the field names of Pulsar's metadata, as the wire transport does. */
-function unreadableChunk(part: ReceivedMessage, chunk: ChunkOrigin, reason: string): ReceivedMessage {
+function markChunkUnreadable(part: ReceivedMessage, chunk: ChunkOrigin, reason: string): ReceivedMessage {
   const { uuid, index: chunkId, count: numChunksFromMsg, totalBytes: totalChunkMsgSize } = chunk;
   const json = JSON.stringify({ producerName: part.producerName, uuid, chunkId, numChunksFromMsg, totalChunkMsgSize });
-  return markUnreadable(part, reason, { [ENTRY_PROPERTY]: json });
+  return markUnreadable(part, reason, { [ENTRY_METADATA_PROPERTY]: json });
 }

@@ -1,10 +1,10 @@
 // Publishes an oversized message as one entry per chunk, each with the same metadata.
-import { MAX_CHUNKS, chunkUuid, chunkedMessagePosition } from '../../chunks/chunk.js';
+import { MAX_CHUNKS_PER_MESSAGE, chunkUuid, chunkedMessagePosition } from '../../chunks/chunk.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { ProducerHandle } from '../../broker/clients/producer-handle.js';
 
-export interface ChunkSizes {
+export interface ChunkSizeLimits {
   /** The broker's entry size limit, covering payload, properties and keys. */
   readonly maxEntryBytes: number;
   /** Payload bytes per chunk, or `Infinity` for as many as fit. */
@@ -16,7 +16,7 @@ export async function publishInChunks(
   producer: ProducerHandle,
   message: EncodedMessage,
   sequenceId: number,
-  sizes: ChunkSizes,
+  sizes: ChunkSizeLimits,
   transaction?: string,
 ): Promise<MessageId> {
   const copy = producer.copyOf(message, sequenceId);
@@ -37,7 +37,11 @@ export async function publishInChunks(
 }
 
 /** Returns the payload bytes per entry, or the full size if not splitting. Every chunk repeats the properties. */
-function payloadBytesPerEntry(bytes: number, headBytes: number, { maxEntryBytes, maxChunkBytes }: ChunkSizes): number {
+function payloadBytesPerEntry(
+  bytes: number,
+  headBytes: number,
+  { maxEntryBytes, maxChunkBytes }: ChunkSizeLimits,
+): number {
   const room = Math.min(maxChunkBytes, maxEntryBytes - headBytes);
-  return room < Math.min(headBytes, maxChunkBytes) || bytes / room > MAX_CHUNKS ? Infinity : room;
+  return room < Math.min(headBytes, maxChunkBytes) || bytes / room > MAX_CHUNKS_PER_MESSAGE ? Infinity : room;
 }

@@ -2,7 +2,7 @@
 import type { ProducerHandle } from '../../broker/clients/producer-handle.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import { orderKeyOf } from '../../core/message/message-key.js';
+import { effectiveOrderingKey } from '../../core/message/message-key.js';
 import type { ResolvedBatching } from '../../core/message/producer-options.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 
@@ -18,9 +18,9 @@ export class EmbeddedBatcher {
   readonly #clock: Clock;
   readonly #onBatchSent: () => void;
   #messages: BatchedMessage[] = [];
-  #bytes = 0;
+  #batchBytes = 0;
   #highestSequenceId = -1;
-  #timer: Timer | undefined;
+  #flushTimer: Timer | undefined;
 
   /** @param sent called after each entry is passed to the broker. */
   constructor(options: ResolvedBatching, clock: Clock, sent: () => void) {
@@ -37,13 +37,13 @@ export class EmbeddedBatcher {
       // Delays and deduplication apply to whole entries.
       const isRepeat = sequenceId <= Math.max(this.#highestSequenceId, producer.lastSequenceId);
       const isAlone = isRepeat || message.deliverAtMs !== undefined;
-      if (isAlone || this.#bytes + message.bytes > maxBytes || !this.#continuesBatch(member)) this.flush();
+      if (isAlone || this.#batchBytes + message.bytes > maxBytes || !this.#canJoinCurrentBatch(member)) this.flush();
       this.#highestSequenceId = Math.max(this.#highestSequenceId, sequenceId);
-      this.#bytes += message.bytes;
+      this.#batchBytes += message.bytes;
       const size = this.#messages.push(member);
       if (isAlone || size >= maxMessages) this.flush();
       else if (size === 1 && maxDelayMs === 0) this.#clock.nextTurn(() => this.flush());
-      else if (size === 1) this.#timer = this.#clock.setTimer(maxDelayMs, () => this.flush());
+      else if (size === 1) this.#flushTimer = this.#clock.setTimer(maxDelayMs, () => this.flush());
     });
   }
 
@@ -52,8 +52,8 @@ export class EmbeddedBatcher {
     const [first] = members;
     if (first === undefined) return;
     this.#messages = [];
-    this.#bytes = 0;
-    this.#timer?.cancel();
+    this.#batchBytes = 0;
+    this.#flushTimer?.cancel();
     const { producer, sequenceId } = first;
     if (members.length === 1) first.resolve(producer.publish(first.message, sequenceId));
     else {
@@ -64,9 +64,9 @@ export class EmbeddedBatcher {
     this.#onBatchSent();
   }
 
-  #continuesBatch({ producer, message, sequenceId }: BatchedMessage): boolean {
+  #canJoinCurrentBatch({ producer, message, sequenceId }: BatchedMessage): boolean {
     const last = this.#messages.at(-1);
     if (last?.producer !== producer || last.sequenceId + 1 !== sequenceId) return false;
-    return !this.#options.byKey || orderKeyOf(last.message) === orderKeyOf(message);
+    return !this.#options.byKey || effectiveOrderingKey(last.message) === effectiveOrderingKey(message);
   }
 }

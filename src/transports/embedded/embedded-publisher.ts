@@ -2,7 +2,7 @@
 // the broker's store has the message.
 import { alreadyClosed } from '../../broker/base/broker-errors.js';
 import type { ResolvedBatching } from '../../core/message/producer-options.js';
-import type { KeyHash } from '../../core/message/key-hash.js';
+import type { KeyHashFunctionName } from '../../core/message/key-hash.js';
 import type { AccessMode } from '../../core/message/access-mode.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
@@ -10,19 +10,19 @@ import { transactionKey } from '../../core/message/transaction-id.js';
 import type { Timer } from '../../ports/clock.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Publisher } from '../../ports/transport.js';
-import { transactionOf, type OpenTransaction } from '../../transactions/open-transaction.js';
+import { transactionFromOptions, type OpenTransaction } from '../../transactions/open-transaction.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import type { ProducerHandle } from '../../broker/clients/producer-handle.js';
 import { partitionFor } from '../../broker/topics/routing.js';
 import { publishInChunks } from './chunked-publish.js';
 import type { StallReporter } from '../../ports/stall-slot.js';
 import { EmbeddedBatcher } from './embedded-batcher.js';
-import { StorageStall } from './storage-stall.js';
-import { NamedTopics } from './topic-source.js';
+import { StorageStallReporter } from './storage-stall.js';
+import { NamedTopicSource } from './topic-source.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 
 /** The retry interval for a new partition that has an exclusive producer. */
-const PARTITION_RETRY_MS = 1_000;
+const PARTITION_CONNECT_RETRY_MS = 1_000;
 
 export interface EmbeddedPublisherDependencies {
   readonly broker: EmbeddedBroker;
@@ -33,7 +33,7 @@ export interface EmbeddedPublisherDependencies {
   /** `Infinity` uses the largest chunks that fit. Undefined disables chunking. */
   readonly maxChunkBytes: number | undefined;
   readonly batching: ResolvedBatching | undefined;
-  readonly keyHash: KeyHash | undefined;
+  readonly keyHash: KeyHashFunctionName | undefined;
   readonly schema: SchemaInfo | undefined;
   readonly reports: StallReporter;
   /** Called once at close. */
@@ -43,9 +43,9 @@ export interface EmbeddedPublisherDependencies {
 export class EmbeddedPublisher implements Publisher {
   readonly topic: string;
   readonly #deps: EmbeddedPublisherDependencies;
-  readonly #storageStall: StorageStall;
+  readonly #storageStallReporter: StorageStallReporter;
   readonly #batcher: EmbeddedBatcher | undefined;
-  readonly #source: NamedTopics;
+  readonly #topicSource: NamedTopicSource;
   /** Indexed by partition. Grows when partitions are added. */
   readonly #producers: ProducerHandle[] = [];
   #lastSequenceId = -1;
@@ -55,7 +55,7 @@ export class EmbeddedPublisher implements Publisher {
   #connectingProducer: ProducerHandle | undefined;
   #partitionRetryTimer: Timer | undefined;
   /** Serializes partition updates, so that no partition is requested twice. */
-  #partitionUpdates: Promise<void> = Promise.resolve();
+  #partitionUpdateChain: Promise<void> = Promise.resolve();
   /** Resolves when earlier publishes have been sent. Undefined if none is waiting. */
   #pendingPublishChain: Promise<void> | undefined;
   #closed = false;
@@ -63,12 +63,13 @@ export class EmbeddedPublisher implements Publisher {
   constructor(parts: EmbeddedPublisherDependencies) {
     this.topic = parts.topic;
     this.#deps = parts;
-    this.#storageStall = new StorageStall(parts.reports, parts.broker.clock, parts.topic);
-    this.#source = new NamedTopics(parts.broker, [parts.topic]);
+    this.#storageStallReporter = new StorageStallReporter(parts.reports, parts.broker.clock, parts.topic);
+    this.#topicSource = new NamedTopicSource(parts.broker, [parts.topic]);
     const { batching, broker } = parts;
     const limits = batching && { ...batching, maxBytes: Math.min(batching.maxBytes, broker.options.maxMessageBytes) };
     this.#batcher =
-      limits && new EmbeddedBatcher(limits, broker.clock, () => this.#storageStall.watch(broker.written()));
+      limits &&
+      new EmbeddedBatcher(limits, broker.clock, () => this.#storageStallReporter.watchCommit(broker.written()));
   }
 
   /**
@@ -77,13 +78,13 @@ export class EmbeddedPublisher implements Publisher {
    */
   async open(): Promise<void> {
     try {
-      for (const topic of this.#source.topics()) await this.#addProducer(topic);
+      for (const topic of this.#topicSource.topics()) await this.#addProducer(topic);
       if (this.#closed) throw alreadyClosed(`publisher of "${this.topic}"`);
     } catch (error) {
       await this.close();
       throw error;
     }
-    this.#source.follow(() => this.#queuePartitionUpdate());
+    this.#topicSource.follow(() => this.#queuePartitionUpdate());
   }
 
   /** The producer name. For a partitioned topic, the name on the first partition. */
@@ -115,15 +116,15 @@ export class EmbeddedPublisher implements Publisher {
       this.#pendingPublishChain === undefined
     )
       return this.#send(only, message, sequenceId);
-    return this.#publishRouted(message, sequenceId);
+    return this.#routeAndPublish(message, sequenceId);
   }
 
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
     this.#batcher?.flush();
-    this.#source.close();
-    this.#storageStall.close();
+    this.#topicSource.close();
+    this.#storageStallReporter.close();
     this.#partitionRetryTimer?.cancel();
     this.#connectingProducer?.close();
     for (const producer of this.#producers) producer.close();
@@ -131,16 +132,20 @@ export class EmbeddedPublisher implements Publisher {
   }
 
   async #publishInTransaction(options: InTransaction, message: EncodedMessage, sequenceId: number): Promise<MessageId> {
-    const transaction = transactionOf(options, this.#deps.broker.transactions?.place);
+    const transaction = transactionFromOptions(options, this.#deps.broker.transactions?.place);
     if (transaction === undefined) return this.publish(message, sequenceId);
-    return transaction.run(async () => {
+    return transaction.runOperation(async () => {
       transaction.checkAcceptsOperations();
-      transaction.checkTopic(this.topic);
-      return this.#publishRouted(message, sequenceId, transaction);
+      transaction.checkTopicAllowed(this.topic);
+      return this.#routeAndPublish(message, sequenceId, transaction);
     });
   }
 
-  async #publishRouted(message: EncodedMessage, sequenceId: number, transaction?: OpenTransaction): Promise<MessageId> {
+  async #routeAndPublish(
+    message: EncodedMessage,
+    sequenceId: number,
+    transaction?: OpenTransaction,
+  ): Promise<MessageId> {
     // Copy before any await, so that later changes by the caller are not stored.
     const copy = (this.#producers[0] as ProducerHandle).copyOf(message, sequenceId);
     const index =
@@ -151,7 +156,7 @@ export class EmbeddedPublisher implements Publisher {
     const producer = this.#producers[index] as ProducerHandle;
     const send = async (): Promise<MessageId> => {
       // Send in this turn if possible. If a later message overtook this one, deduplication would drop it.
-      const current = producer.isDisconnected ? this.#connectedProducer(index) : producer;
+      const current = producer.isDisconnected ? this.#getOrReconnectProducer(index) : producer;
       const attached = current === producer || current.isAttached ? current : await this.#awaitProducerReady(index);
       return this.#send(attached, copy, sequenceId, transaction && transactionKey(transaction.id));
     };
@@ -197,19 +202,19 @@ export class EmbeddedPublisher implements Publisher {
       maxChunkBytes === undefined
         ? producer.publish(message, sequenceId, undefined, transaction)
         : publishInChunks(producer, message, sequenceId, { maxChunkBytes, maxEntryBytes }, transaction);
-    this.#storageStall.watch(broker.written());
+    this.#storageStallReporter.watchCommit(broker.written());
     return receipt;
   }
 
   /** @throws TransportError, including ALREADY_CLOSED: a producer connected after close would leak. */
-  #connect(topic: string, producerName: string | undefined): ProducerHandle {
+  #connectProducer(topic: string, producerName: string | undefined): ProducerHandle {
     if (this.#closed) throw alreadyClosed(`publisher of "${this.topic}"`);
     const { broker, accessMode } = this.#deps;
-    return broker.producer({ topic, producerName, accessMode }, () => this.#reconnectNow(topic));
+    return broker.producer({ topic, producerName, accessMode }, () => this.#reconnectProducer(topic));
   }
 
   /** Reconnects immediately, like Pulsar's clients, to keep exclusive access or the place in the queue for it. */
-  #reconnectNow(topic: string): void {
+  #reconnectProducer(topic: string): void {
     const index = this.#producers.findIndex((producer) => producer.topic === topic);
     if (this.#closed || this.#producers[index]?.isDisconnected !== true) return;
     this.#awaitProducerReady(index).catch(() => {
@@ -227,32 +232,32 @@ export class EmbeddedPublisher implements Publisher {
       } catch (error) {
         if (!producer.isDisconnected) throw error;
       }
-      this.#connectedProducer(index);
+      this.#getOrReconnectProducer(index);
     }
   }
 
   /** The partition's producer, replaced first if the broker has disconnected it. @throws TransportError */
-  #connectedProducer(index: number): ProducerHandle {
+  #getOrReconnectProducer(index: number): ProducerHandle {
     const { topic, producerName, isDisconnected } = this.#producers[index] as ProducerHandle;
-    if (isDisconnected) this.#producers[index] = this.#connect(topic, producerName);
+    if (isDisconnected) this.#producers[index] = this.#connectProducer(topic, producerName);
     return this.#producers[index] as ProducerHandle;
   }
 
   async #addProducer(topic: string): Promise<void> {
-    const index = this.#producers.push(this.#connect(topic, this.#deps.producerName)) - 1;
+    const index = this.#producers.push(this.#connectProducer(topic, this.#deps.producerName)) - 1;
     const { lastSequenceId } = await this.#awaitProducerReady(index);
     this.#lastSequenceId = Math.max(this.#lastSequenceId, lastSequenceId);
   }
 
   #queuePartitionUpdate(): void {
-    this.#partitionUpdates = this.#partitionUpdates.then(() => this.#connectNewPartitions());
+    this.#partitionUpdateChain = this.#partitionUpdateChain.then(() => this.#connectNewPartitions());
   }
 
   /** Keys are routed to the existing partitions until the new partitions are available. */
   async #connectNewPartitions(): Promise<void> {
     try {
-      for (const topic of this.#source.topics().slice(this.#producers.length)) {
-        const producer = this.#connect(topic, this.#deps.producerName);
+      for (const topic of this.#topicSource.topics().slice(this.#producers.length)) {
+        const producer = this.#connectProducer(topic, this.#deps.producerName);
         this.#connectingProducer = producer;
         await producer.admitted();
         this.#producers.push(producer);
@@ -262,7 +267,7 @@ export class EmbeddedPublisher implements Publisher {
       if (this.#closed) return;
       const { clock } = this.#deps.broker;
       this.#partitionRetryTimer?.cancel();
-      this.#partitionRetryTimer = clock.setTimer(PARTITION_RETRY_MS, () => this.#queuePartitionUpdate());
+      this.#partitionRetryTimer = clock.setTimer(PARTITION_CONNECT_RETRY_MS, () => this.#queuePartitionUpdate());
     }
   }
 }

@@ -9,13 +9,13 @@ const PREFETCH = 1_000;
 export class EmbeddedReader implements TopicReader {
   readonly #broker: EmbeddedBroker;
   readonly #topic: string;
-  readonly #name: string;
+  readonly #subscriptionName: string;
   readonly #subscription: Subscription;
 
-  private constructor(broker: EmbeddedBroker, topic: string, name: string, subscription: Subscription) {
+  private constructor(broker: EmbeddedBroker, topic: string, subscriptionName: string, subscription: Subscription) {
     this.#broker = broker;
     this.#topic = topic;
-    this.#name = name;
+    this.#subscriptionName = subscriptionName;
     this.#subscription = subscription;
   }
 
@@ -44,7 +44,7 @@ export class EmbeddedReader implements TopicReader {
   }
 
   async hasMessageAvailable(): Promise<boolean> {
-    return (this.#broker.stats(this.#topic).subscriptions.get(this.#name)?.backlog ?? 0) > 0;
+    return (this.#broker.stats(this.#topic).subscriptions.get(this.#subscriptionName)?.backlog ?? 0) > 0;
   }
 
   async close(): Promise<void> {

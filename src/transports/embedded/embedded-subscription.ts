@@ -4,7 +4,7 @@ import type { PrefetchControl } from '../../ports/prefetch-control.js';
 import { alreadyClosed } from '../../broker/base/broker-errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../core/message/message-id.js';
-import { ReceiveQueue, signalProblem } from '../../core/client/receive-queue.js';
+import { ReceiveQueue, invalidAbortSignalError } from '../../core/client/receive-queue.js';
 import { StateListener } from '../../core/client/state-listener.js';
 import {
   supportsIndividualRedelivery,
@@ -23,7 +23,7 @@ import type { BacklogExtent } from '../../ports/backlog-browsing.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState, TransportObserver } from '../../ports/transport.js';
 import { acknowledgeInTransaction } from '../../transactions/acknowledging-in.js';
-import { transactionOf, type OpenTransaction } from '../../transactions/open-transaction.js';
+import { transactionFromOptions, type OpenTransaction } from '../../transactions/open-transaction.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { TopicAttachment } from './topic-attachment.js';
 import type { TopicSource } from './topic-source.js';
@@ -46,7 +46,7 @@ export class EmbeddedSubscription implements Subscription {
   readonly #prefetch: number;
   readonly #queue = new ReceiveQueue();
   /** By full topic name, with one entry per partition. */
-  readonly #attachments = new Map<string, TopicAttachment>();
+  readonly #attachmentsByTopic = new Map<string, TopicAttachment>();
   readonly #stateListener = new StateListener<SubscriptionState>();
   readonly #permitRationing: PermitRationing<TopicAttachment>;
   #paused = false;
@@ -54,13 +54,13 @@ export class EmbeddedSubscription implements Subscription {
 
   /** @internal */
   readonly prefetchControl: PrefetchControl = {
-    canReturnWithoutSideEffects: true,
+    returnKeepsCountsAndOrder: true,
     attach: (worker) => (this.#permitRationing.worker = worker),
     queuedMessages: () => this.#queue.filter(() => true),
-    returnEntries: (ids) => this.negativeAcknowledgeOrdered([], ids),
+    returnEntriesToBroker: (ids) => this.negativeAcknowledgeOrdered([], ids),
     closeConsumer: (topic) => {
-      this.#attachments.get(topic)?.close();
-      this.#dropQueued(({ id }) => id.topic === topic);
+      this.#attachmentsByTopic.get(topic)?.close();
+      this.#dropQueuedMessages(({ id }) => id.topic === topic);
     },
   };
 
@@ -72,22 +72,23 @@ export class EmbeddedSubscription implements Subscription {
     this.#prefetch = spec.adaptivePrefetch === true ? Math.min(spec.prefetch, MAX_ADAPTIVE_PREFETCH) : spec.prefetch;
     this.#permitRationing = new PermitRationing({
       clock: parts.broker.clock,
-      isStarved: () => this.#queue.hasWaiter && !this.#paused,
-      topicCount: () => this.#attachments.size,
-      grant: (attachment, limit) => attachment.link?.grantPermitsUpTo(Math.min(limit, this.#prefetchPerTopic || 1)),
+      isReceiveWaiting: () => this.#queue.hasWaiter && !this.#paused,
+      topicCount: () => this.#attachmentsByTopic.size,
+      grantPermits: (attachment, limit) =>
+        attachment.link?.grantPermitsUpTo(Math.min(limit, this.#prefetchPerTopic || 1)),
     });
     try {
-      for (const topic of source.topics()) this.#attach(topic, spec.initialPosition).connect();
+      for (const topic of source.topics()) this.#attachTopic(topic, spec.initialPosition).connect();
     } catch (error) {
-      for (const attachment of this.#attachments.values()) attachment.close();
+      for (const attachment of this.#attachmentsByTopic.values()) attachment.close();
       throw error;
     }
     source.follow(() => this.#syncTopics());
-    for (const attachment of this.#attachments.values()) attachment.reportConnected();
+    for (const attachment of this.#attachmentsByTopic.values()) attachment.reportConnected();
   }
 
   async receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
-    const problem = signalProblem(signal);
+    const problem = invalidAbortSignalError(signal);
     if (problem !== undefined) throw problem;
     if (this.#closed || signal.aborted) return undefined;
     const message = this.#queue.take();
@@ -98,22 +99,22 @@ export class EmbeddedSubscription implements Subscription {
     const next = this.#queue.wait(signal);
     // Otherwise the last receive already granted a permit, and scanning many topics is expensive.
     if (this.#prefetch === 0) this.#grantAllPermits();
-    else this.#permitRationing.grantIfStarved();
+    else this.#permitRationing.grantIfReceiveWaiting();
     return next;
   }
 
   async acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
     checkMessageIdList(ids);
-    const transaction = transactionOf(options, this.#deps.broker.transactions?.place);
-    if (transaction !== undefined) return this.#acknowledgeIn(transaction, ids);
+    const transaction = transactionFromOptions(options, this.#deps.broker.transactions?.place);
+    if (transaction !== undefined) return this.#acknowledgeInTransaction(transaction, ids);
     const [only] = ids;
     if (only !== undefined && ids.length === 1) {
-      const stored = this.#attachmentOf(only).connectedLink().acknowledge(ids);
+      const stored = this.#attachmentOf(only).requireConnectedLink().acknowledge(ids);
       if (stored !== undefined) await stored;
       return;
     }
     // Group by topic first, so that an id from another topic fails the call before any ack is sent (G-04).
-    const links = [...this.#groupByAttachment(ids)].map(([one, own]) => [one.connectedLink(), own] as const);
+    const links = [...this.#groupByAttachment(ids)].map(([one, own]) => [one.requireConnectedLink(), own] as const);
     for (const [link, own] of links) {
       const stored = link.acknowledge(own);
       if (stored !== undefined) await stored;
@@ -121,54 +122,57 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   /** Atomic per topic. A failure on one topic prevents the whole commit. */
-  #acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[]): Promise<void> {
+  #acknowledgeInTransaction(transaction: OpenTransaction, ids: readonly MessageId[]): Promise<void> {
     return acknowledgeInTransaction(transaction, () => {
-      for (const { topic } of this.#groupByAttachment(ids).keys()) transaction.checkTopic(topic);
-      const links = [...this.#groupByAttachment(ids)].map(([one, own]) => [one.connectedLink(), own] as const);
+      for (const { topic } of this.#groupByAttachment(ids).keys()) transaction.checkTopicAllowed(topic);
+      const links = [...this.#groupByAttachment(ids)].map(([one, own]) => [one.requireConnectedLink(), own] as const);
       return links.map(
         ([link, own]) =>
           (sending) =>
-            link.acknowledgeIn(transaction, own, sending),
+            link.acknowledgeInTransaction(transaction, own, sending),
       );
     });
   }
 
   async acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void> {
-    const transaction = transactionOf(options, this.#deps.broker.transactions?.place);
+    const transaction = transactionFromOptions(options, this.#deps.broker.transactions?.place);
     const checkedLink = () => {
       const attachment = this.#attachmentOf(id);
-      if (!supportsIndividualRedelivery(this.#spec.type)) attachment.chunks.unreadable.checkCumulativeAck(id);
-      const link = attachment.connectedLink();
-      link.handle.checkCumulative();
+      if (!supportsIndividualRedelivery(this.#spec.type))
+        attachment.chunkedMessages.unreadableEntries.checkCumulativeAck(id);
+      const link = attachment.requireConnectedLink();
+      link.consumerHandle.checkCumulative();
       return link;
     };
     if (transaction === undefined) return checkedLink().acknowledgeCumulative(id);
     return acknowledgeInTransaction(transaction, () => {
-      transaction.checkTopic(this.#attachmentOf(id).topic);
+      transaction.checkTopicAllowed(this.#attachmentOf(id).topic);
       const link = checkedLink();
-      return [(sending) => link.acknowledgeCumulativeIn(transaction, id, sending)];
+      return [(sending) => link.acknowledgeCumulativeInTransaction(transaction, id, sending)];
     });
   }
 
   async redeliver(ids: readonly MessageId[]): Promise<void> {
     const byAttachment = this.#groupByAttachment(ids);
     if (ids.length === 0) return;
-    const affected = supportsIndividualRedelivery(this.#spec.type) ? byAttachment.keys() : this.#attachments.values();
+    const affected = supportsIndividualRedelivery(this.#spec.type)
+      ? byAttachment.keys()
+      : this.#attachmentsByTopic.values();
     // All or nothing: retrying after a partial failure would count some redeliveries twice.
-    for (const attachment of affected) attachment.connectedLink();
+    for (const attachment of affected) attachment.requireConnectedLink();
     if (supportsIndividualRedelivery(this.#spec.type)) {
       for (const [attachment, own] of byAttachment) this.#redeliverIndividually(attachment, own);
     } else {
-      this.#dropQueued(() => true);
-      for (const attachment of this.#attachments.values()) attachment.connectedLink().redeliverAll();
+      this.#dropQueuedMessages(() => true);
+      for (const attachment of this.#attachmentsByTopic.values()) attachment.requireConnectedLink().redeliverAll();
     }
     this.#grantAllPermits();
   }
 
   /** Skip lost connections. Their messages are redelivered anyway. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
-    const failed = this.#groupBySubscribedAttachment(nacked);
-    const back = this.#groupBySubscribedAttachment(returned);
+    const failed = this.#groupSkippingRemovedTopics(nacked);
+    const back = this.#groupSkippingRemovedTopics(returned);
     for (const attachment of new Set([...failed.keys(), ...back.keys()])) {
       const { orderedNegativeAck = false } = attachment.state;
       const own = back.get(attachment) ?? [];
@@ -182,7 +186,7 @@ export class EmbeddedSubscription implements Subscription {
 
   backlog(): number {
     const { broker } = this.#deps;
-    const topics = [...this.#attachments.keys()].filter((topic) => broker.hasTopic(topic));
+    const topics = [...this.#attachmentsByTopic.keys()].filter((topic) => broker.hasTopic(topic));
     const own = topics.map((topic) => broker.stats(topic).subscriptions.get(this.#spec.subscription));
     return own.reduce((sum, subscription) => sum + (subscription?.backlog ?? 0), 0);
   }
@@ -191,9 +195,9 @@ export class EmbeddedSubscription implements Subscription {
   async backlogExtents(): Promise<ReadonlyMap<string, BacklogExtent>> {
     this.#checkOpen();
     const extents = new Map<string, BacklogExtent>();
-    for (const [topic, attachment] of this.#attachments) {
+    for (const [topic, attachment] of this.#attachmentsByTopic) {
       const entries = this.#deps.broker.stats(topic).subscriptions.get(this.#spec.subscription)?.backlog;
-      extents.set(topic, { last: attachment.connectedLink().handle.lastMessage(), entries });
+      extents.set(topic, { last: attachment.requireConnectedLink().consumerHandle.lastMessage(), entries });
     }
     return extents;
   }
@@ -209,8 +213,8 @@ export class EmbeddedSubscription implements Subscription {
 
   async seek(to: SeekTarget): Promise<void> {
     this.#checkOpen();
-    const attachments = isMessageIdTarget(to) ? [this.#attachmentOf(to)] : [...this.#attachments.values()];
-    const links = attachments.map((attachment) => attachment.connectedLink());
+    const attachments = isMessageIdTarget(to) ? [this.#attachmentOf(to)] : [...this.#attachmentsByTopic.values()];
+    const links = attachments.map((attachment) => attachment.requireConnectedLink());
     for (const link of links) link.seek(to);
     for (const attachment of attachments) attachment.reconnect();
     const written = this.#deps.broker.written();
@@ -219,16 +223,19 @@ export class EmbeddedSubscription implements Subscription {
 
   /** Returns the full names of the subscribed topics, listing each partition separately. */
   topics(): readonly string[] {
-    return [...this.#attachments.keys()];
+    return [...this.#attachmentsByTopic.keys()];
   }
 
   /** Whether all topics are terminated and fully acknowledged, so that no more messages will arrive. */
   hasReachedEnd(): boolean {
-    return this.#attachments.size > 0 && [...this.#attachments.values()].every(({ hasReachedEnd }) => hasReachedEnd);
+    return (
+      this.#attachmentsByTopic.size > 0 &&
+      [...this.#attachmentsByTopic.values()].every(({ hasReachedEndOfTopic }) => hasReachedEndOfTopic)
+    );
   }
 
   onState(report: (state: SubscriptionState) => void): void {
-    const states = [...this.#attachments.values()].map(({ state }) => state);
+    const states = [...this.#attachmentsByTopic.values()].map(({ state }) => state);
     const reported = states.filter(({ connection }) => connection > 0);
     this.#stateListener.listen(report, reported);
   }
@@ -238,23 +245,23 @@ export class EmbeddedSubscription implements Subscription {
     this.#closed = true;
     this.#deps.source.close();
     this.#permitRationing.close();
-    for (const attachment of this.#attachments.values()) attachment.close();
+    for (const attachment of this.#attachmentsByTopic.values()) attachment.close();
     this.#queue.remove(() => true);
     this.#queue.resolveWaiter(undefined);
     this.#deps.forget();
   }
 
-  #attach(topic: string, initialPosition: InitialPosition): TopicAttachment {
+  #attachTopic(topic: string, initialPosition: InitialPosition): TopicAttachment {
     const { broker, spec, reports } = this.#deps;
     const { subscription, type, consumerName, orderedNegativeAck: mode = 'disabled' } = spec;
     const { priorityLevel: priority, stickyRanges } = spec;
     const request = { topic, subscription, type, initialPosition, consumerName, priority, stickyRanges };
     const keepsKeyOrder = type === 'key-shared' && broker.options.keySharedNegativeAckOrdering;
     const settings = {
-      request,
+      subscribeRequest: request,
       orderedNegativeAck: keepsKeyOrder && mode !== 'disabled',
       deliverUnreadable: spec.deliverUnreadable === true,
-      reports,
+      observer: reports,
     };
     const attachment = new TopicAttachment(broker, settings, {
       onMessages: (to, messages) => this.#onMessages(to, messages),
@@ -264,26 +271,26 @@ export class EmbeddedSubscription implements Subscription {
       onStateChanged: (state) => this.#stateListener.notify(state),
       isSubscribedTo: (wanted) => this.#deps.source.wants(wanted),
     });
-    this.#attachments.set(topic, attachment);
+    this.#attachmentsByTopic.set(topic, attachment);
     return attachment;
   }
 
   /** Updates the attachments after topics are added or removed. */
   #syncTopics(): void {
     const topics = new Set(this.#deps.source.topics());
-    const read = new Set([...this.#attachments.keys()].map(withoutPartition));
-    for (const [topic, attachment] of this.#attachments) if (!topics.has(topic)) this.#detach(attachment);
+    const read = new Set([...this.#attachmentsByTopic.keys()].map(withoutPartition));
+    for (const [topic, attachment] of this.#attachmentsByTopic) if (!topics.has(topic)) this.#detachTopic(attachment);
     for (const topic of topics) {
-      if (this.#attachments.has(topic)) continue;
+      if (this.#attachmentsByTopic.has(topic)) continue;
       // Read a new partition from its start regardless of the initial position, because all its messages are new.
       const isNewPartition = read.has(withoutPartition(topic)) && withoutPartition(topic) !== topic;
-      this.#attach(topic, isNewPartition ? 'earliest' : this.#spec.initialPosition).reconnect();
+      this.#attachTopic(topic, isNewPartition ? 'earliest' : this.#spec.initialPosition).reconnect();
     }
     this.#grantAllPermits();
   }
 
-  #detach(attachment: TopicAttachment): void {
-    this.#attachments.delete(attachment.topic);
+  #detachTopic(attachment: TopicAttachment): void {
+    this.#attachmentsByTopic.delete(attachment.topic);
     attachment.close();
     this.#queue.remove(({ id }) => id.topic === attachment.topic);
     this.#stateListener.notify({ ...attachment.state, state: 'lost' });
@@ -292,7 +299,7 @@ export class EmbeddedSubscription implements Subscription {
   #onMessages(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void {
     if (messages.length === 0) this.#grantPermits(attachment);
     for (const message of messages) this.#queue.push(message);
-    this.#permitRationing.worker?.messagesQueued();
+    this.#permitRationing.worker?.onMessagesQueued();
     if (!this.#queue.hasWaiter) return;
     const first = this.#queue.take();
     if (first === undefined) return;
@@ -301,7 +308,7 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   #onDequeued(message: ReceivedMessage): void {
-    const attachment = this.#attachments.get(message.id.topic);
+    const attachment = this.#attachmentsByTopic.get(message.id.topic);
     if (attachment === undefined) return;
     attachment.link?.onDequeued(1);
     this.#grantPermits(attachment);
@@ -310,45 +317,45 @@ export class EmbeddedSubscription implements Subscription {
   /** The prefetch limit per topic. At least 1 unless `prefetch` is 0. */
   get #prefetchPerTopic(): number {
     const prefetch = this.#prefetch;
-    return prefetch === 0 ? 0 : Math.max(1, Math.floor(prefetch / this.#attachments.size));
+    return prefetch === 0 ? 0 : Math.max(1, Math.floor(prefetch / this.#attachmentsByTopic.size));
   }
 
   /** With `prefetch` 0, grants one permit per topic, and only while a `receive` is waiting. */
   #grantPermits(attachment: TopicAttachment): void {
     if (this.#paused) return;
-    if (this.#permitRationing.shouldWithholdPermits(attachment)) return this.#permitRationing.grantIfStarved();
+    if (this.#permitRationing.shouldWithholdPermits(attachment)) return this.#permitRationing.grantIfReceiveWaiting();
     const share = this.#prefetchPerTopic;
     const target = share === 0 && this.#queue.hasWaiter ? 1 : share;
     if (target > 0) attachment.link?.grantPermitsUpTo(target);
   }
 
   #grantAllPermits(): void {
-    for (const attachment of this.#attachments.values()) this.#grantPermits(attachment);
+    for (const attachment of this.#attachmentsByTopic.values()) this.#grantPermits(attachment);
   }
 
   #requestRedelivery(attachment: TopicAttachment, ids: readonly MessageId[]): void {
     if (supportsIndividualRedelivery(this.#spec.type)) this.#redeliverIndividually(attachment, ids);
     else {
-      this.#dropQueued(({ id }) => id.topic === attachment.topic);
-      attachment.connectedLink().redeliverAll();
+      this.#dropQueuedMessages(({ id }) => id.topic === attachment.topic);
+      attachment.requireConnectedLink().redeliverAll();
     }
     this.#grantPermits(attachment);
   }
 
   #redeliverIndividually(attachment: TopicAttachment, ids: readonly MessageId[]): void {
     this.#dropQueuedDuplicates(attachment, ids);
-    attachment.connectedLink().redeliver(ids);
+    attachment.requireConnectedLink().redeliver(ids);
   }
 
   /** Queued messages would duplicate the redelivered ones (N-33). */
   #dropQueuedDuplicates(attachment: TopicAttachment, ids: readonly MessageId[]): void {
     const entries = new Set(ids.map(entryKey));
-    this.#dropQueued((message) => message.id.topic === attachment.topic && entries.has(entryKey(message.id)));
+    this.#dropQueuedMessages((message) => message.id.topic === attachment.topic && entries.has(entryKey(message.id)));
   }
 
-  #dropQueued(drop: (message: ReceivedMessage) => boolean): void {
+  #dropQueuedMessages(drop: (message: ReceivedMessage) => boolean): void {
     if (this.#queue.length === 0) return;
-    for (const { id } of this.#queue.remove(drop)) this.#attachments.get(id.topic)?.link?.onDequeued(1);
+    for (const { id } of this.#queue.remove(drop)) this.#attachmentsByTopic.get(id.topic)?.link?.onDequeued(1);
   }
 
   #groupByAttachment(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
@@ -357,16 +364,16 @@ export class EmbeddedSubscription implements Subscription {
   }
 
   /** Excludes messages from topics that have since been removed. */
-  #groupBySubscribedAttachment(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
+  #groupSkippingRemovedTopics(ids: readonly MessageId[]): Map<TopicAttachment, MessageId[]> {
     this.#checkOpen();
     checkMessageIdList(ids);
-    const read = ids.filter((id) => findByMessageTopic(this.#attachments, id) !== undefined);
+    const read = ids.filter((id) => findByMessageTopic(this.#attachmentsByTopic, id) !== undefined);
     return this.#groupByAttachment(read);
   }
 
   #attachmentOf(id: MessageId): TopicAttachment {
     this.#checkOpen();
-    const attachment = findByMessageTopic(this.#attachments, id);
+    const attachment = findByMessageTopic(this.#attachmentsByTopic, id);
     if (attachment === undefined) throw foreignMessageIdError(this.#spec.subscription, id);
     return attachment;
   }

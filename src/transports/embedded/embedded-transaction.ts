@@ -1,10 +1,10 @@
 // A client transaction's calls to the embedded coordinator. Participants need no registration, and commits are
 // idempotent (T-35, T-36).
 import type { BrokerTransactions } from '../../broker/transactions/broker-transactions.js';
-import { ConflictingEndError, isEnded } from '../../broker/transactions/transaction-errors.js';
-import type { CoordinatorCalls } from '../../transactions/open-transaction.js';
+import { ConflictingEndError, hasTransactionEndedCode } from '../../broker/transactions/transaction-errors.js';
+import type { CoordinatorClient } from '../../transactions/open-transaction.js';
 
-export function coordinatorCalls(transactions: BrokerTransactions): CoordinatorCalls {
+export function createCoordinatorClient(transactions: BrokerTransactions): CoordinatorClient {
   return {
     addPartition: () => Promise.resolve(),
     addSubscription: () => Promise.resolve(),
@@ -14,7 +14,8 @@ export function coordinatorCalls(transactions: BrokerTransactions): CoordinatorC
       try {
         await transactions.end(id, 'abort');
       } catch (error) {
-        if (!isEnded(error) || (error instanceof ConflictingEndError && error.state === 'COMMITTED')) throw error;
+        if (!hasTransactionEndedCode(error) || (error instanceof ConflictingEndError && error.state === 'COMMITTED'))
+          throw error;
       }
     },
   };

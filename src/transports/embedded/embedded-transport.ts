@@ -24,22 +24,22 @@ import type { Transaction, TransactionOptions } from '../../ports/transaction.js
 import { keepAlive } from '../../system/keep-alive.js';
 import { safeLogger } from '../../system/safe-logger.js';
 import { systemClock } from '../../system/system-clock.js';
-import { TransportReports } from '../../system/transport-reports.js';
+import { TransportReporter } from '../../system/transport-reports.js';
 import { alreadyClosed, notSupported } from '../../broker/base/broker-errors.js';
 import type { BrokerOptions } from '../../broker/base/broker-options.js';
 import type { BrokerStore, DurableBrokerStore } from '../../ports/broker-store.js';
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { resolveCoordinatorOptions, type CoordinatorOptions } from '../../broker/transactions/coordinator-options.js';
 import { isNonPersistentName } from '../../broker/topics/non-persistent-topic.js';
-import { checkChunking, resolvedChunkBytes } from '../../chunks/chunk-options.js';
-import { transactionsUnavailable } from '../../transactions/transaction-errors.js';
+import { checkChunking, resolveMaxChunkBytes } from '../../chunks/chunk-options.js';
+import { transactionsUnavailableError } from '../../transactions/transaction-errors.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
 import { OpenTransaction } from '../../transactions/open-transaction.js';
-import { coordinatorCalls } from './embedded-transaction.js';
+import { createCoordinatorClient } from './embedded-transaction.js';
 import { EmbeddedPublisher } from './embedded-publisher.js';
 import { EmbeddedReader } from './embedded-reader.js';
 import { EmbeddedSubscription } from './embedded-subscription.js';
-import { NamedTopics, PatternTopics, type TopicSource } from './topic-source.js';
+import { NamedTopicSource, PatternTopicSource, type TopicSource } from './topic-source.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 import { isScalableTopic } from '../../core/message/topic-name.js';
 
@@ -76,7 +76,7 @@ export interface EmbeddedOptions {
   readonly logger?: Logger | undefined;
 }
 
-const EMBEDDED_OPTIONS = ['broker', 'store', 'options', 'transactions', 'clock', 'logger'];
+const OPTION_NAMES = ['broker', 'store', 'options', 'transactions', 'clock', 'logger'];
 
 const CAPABILITIES: readonly Capability[] = [
   'ack-receipts',
@@ -94,7 +94,7 @@ const CAPABILITIES: readonly Capability[] = [
  */
 export function embedded(options: EmbeddedOptions = {}, metadata?: () => MetadataStore): EmbeddedTransport {
   const check = new OptionChecker('embedded');
-  if (check.object('options', options)) check.unknownOptions(options, EMBEDDED_OPTIONS);
+  if (check.object('options', options)) check.unknownOptions(options, OPTION_NAMES);
   check.methods('logger', options.logger, ['debug', 'info', 'warn', 'error'], 'e.g. consoleLogger()');
   check.throwIfAny();
   const { broker, store, transactions, clock } = options;
@@ -135,7 +135,7 @@ export class EmbeddedTransport implements Transport {
    */
   readonly capabilities: ReadonlySet<Capability>;
   readonly broker: EmbeddedBroker;
-  readonly #reports: TransportReports;
+  readonly #reporter: TransportReporter;
   readonly #closeBroker: () => Promise<void>;
   readonly #openResources = new Set<{ close(): Promise<void> }>();
   /** The open transactions. */
@@ -146,7 +146,7 @@ export class EmbeddedTransport implements Transport {
 
   /** @param closeBroker Closes the broker if this transport owns it. */
   constructor(broker: EmbeddedBroker, logger?: Logger, closeBroker: () => Promise<void> = () => Promise.resolve()) {
-    this.#reports = new TransportReports(broker.clock, logger);
+    this.#reporter = new TransportReporter(broker.clock, logger);
     this.#closeBroker = closeBroker;
     const { keySharedNegativeAckOrdering } = broker.options;
     this.broker = broker;
@@ -180,14 +180,24 @@ export class EmbeddedTransport implements Transport {
     if (!this.broker.isOpen) await this.#openBroker('newTransaction');
     const { transactions } = this.broker;
     if (transactions === undefined)
-      throw transactionsUnavailable('transactions are disabled on this embedded broker; set its "transactions" option');
+      throw transactionsUnavailableError(
+        'transactions are disabled on this embedded broker; set its "transactions" option',
+      );
     const forget = (ended: OpenTransaction): void => void this.#transactions.delete(ended);
     const { clock } = this;
     // Set the deadline first, so that the transaction times out on the client before it does on the broker.
     const deadlineMs = clock.now() + timeoutMs;
     const id = await transactions.begin({ timeoutMs });
-    const parts = { id, clock, timeoutMs, scalable, deadlineMs, forget, place: transactions.place };
-    const transaction = new OpenTransaction({ ...parts, coordinator: coordinatorCalls(transactions) });
+    const parts = {
+      id,
+      clock,
+      timeoutMs,
+      scalable,
+      deadlineMs,
+      onEnded: forget,
+      owningBrokerOrClient: transactions.place,
+    };
+    const transaction = new OpenTransaction({ ...parts, coordinator: createCoordinatorClient(transactions) });
     this.#transactions.add(transaction);
     if (this.#closed) await transaction.close();
     this.#checkOpen('newTransaction');
@@ -206,12 +216,12 @@ export class EmbeddedTransport implements Transport {
       broker: this.broker,
       spec: { ...spec },
       source,
-      reports: this.#reports,
+      reports: this.#reporter,
       forget,
     });
     this.#openResources.add(subscription);
     if (this.broker.clock === systemClock) this.#releaseKeepAlive ??= keepAlive();
-    await this.#whenWritten(subscription);
+    await this.#awaitStoreWriteOrClose(subscription);
     return subscription;
   }
 
@@ -223,8 +233,8 @@ export class EmbeddedTransport implements Transport {
     if (options.schema !== undefined) this.broker.schemas.register(full, options.schema);
     const forget = (): void => void this.#openResources.delete(publisher);
     const publisher = new EmbeddedPublisher({
-      ...{ broker: this.broker, topic: full, producerName, accessMode, reports: this.#reports, forget },
-      maxChunkBytes: resolvedChunkBytes(options),
+      ...{ broker: this.broker, topic: full, producerName, accessMode, reports: this.#reporter, forget },
+      maxChunkBytes: resolveMaxChunkBytes(options),
       batching: resolveBatching(options.batching),
       keyHash: options.keyHash,
       schema: options.schema,
@@ -234,7 +244,7 @@ export class EmbeddedTransport implements Transport {
       this.broker.createSubscription(full, initialSubscription);
     this.#openResources.add(publisher);
     await publisher.open();
-    await this.#whenWritten(publisher);
+    await this.#awaitStoreWriteOrClose(publisher);
     return publisher;
   }
 
@@ -278,12 +288,12 @@ export class EmbeddedTransport implements Transport {
   }
 
   observe(observer: TransportObserver): void {
-    this.#reports.observe(observer);
+    this.#reporter.observe(observer);
   }
 
   async close(): Promise<void> {
     this.#closed = true;
-    this.#reports.close();
+    this.#reporter.close();
     // Do this first, so that abandoned transactions do not block other consumers.
     if (this.#transactions.size > 0)
       await Promise.all([...this.#transactions].map((transaction) => transaction.close()));
@@ -304,7 +314,7 @@ export class EmbeddedTransport implements Transport {
   }
 
   /** Makes a new subscription durable, so that it retains messages across a crash. */
-  async #whenWritten(opened: { close(): Promise<void> }): Promise<void> {
+  async #awaitStoreWriteOrClose(opened: { close(): Promise<void> }): Promise<void> {
     const written = this.broker.written();
     if (written === undefined) return;
     try {
@@ -334,9 +344,9 @@ function createTopicSource(broker: EmbeddedBroker, spec: SubscriptionSpec): Topi
       `${describeTopics(spec)}: "orderedNegativeAck" is "required", but the broker does not support it`,
     );
   const { pattern, topics, subscription } = spec;
-  if (pattern === undefined) return new NamedTopics(broker, topics);
+  if (pattern === undefined) return new NamedTopicSource(broker, topics);
   const parsed = topicPattern(pattern, subscription, undefined);
-  if (typeof parsed !== 'string') return new PatternTopics(broker, parsed);
+  if (typeof parsed !== 'string') return new PatternTopicSource(broker, parsed);
   throw new ConfigurationError([`subscribe: "pattern" ${parsed}, got ${describeValue(String(pattern))}`]);
 }
 

@@ -3,47 +3,47 @@ import { isClosedError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import { StallSlot, type StallReporter } from '../../ports/stall-slot.js';
+import { OperationStallTracker, type StallReporter } from '../../ports/stall-slot.js';
 
 /** A service that is not ready may get no requests, so no write would ever show that the disk has recovered. */
 const STALL_EXPIRY_MS = seconds(60);
 
-export class StorageStall {
-  readonly #slot: StallSlot;
+export class StorageStallReporter {
+  readonly #stallSlot: OperationStallTracker;
   readonly #clock: Clock;
-  #watchedCommit: Stored;
+  #watchedCommitPromise: Stored;
   #expiryTimer: Timer | undefined;
   #closed = false;
 
   constructor(reporter: StallReporter, clock: Clock, topic: string) {
-    this.#slot = new StallSlot(reporter, { kind: 'storage', topic });
+    this.#stallSlot = new OperationStallTracker(reporter, { kind: 'storage', topic });
     this.#clock = clock;
   }
 
   /** @param commit shared by many messages; undefined for a broker in memory. */
-  watch(commit: Stored): void {
-    if (commit === undefined || commit === this.#watchedCommit) return;
-    this.#watchedCommit = commit;
+  watchCommit(commit: Stored): void {
+    if (commit === undefined || commit === this.#watchedCommitPromise) return;
+    this.#watchedCommitPromise = commit;
     commit.then(
-      () => this.#clear(),
+      () => this.#clearStall(),
       (error: unknown) => this.#onWriteFailed(toError(error)),
     );
   }
 
   close(): void {
     this.#closed = true;
-    this.#clear();
+    this.#clearStall();
   }
 
   #onWriteFailed(error: Error): void {
     if (this.#closed || isClosedError(error)) return;
-    this.#slot.set(error);
+    this.#stallSlot.set(error);
     this.#expiryTimer?.cancel();
-    this.#expiryTimer = this.#clock.setTimer(STALL_EXPIRY_MS, () => this.#clear());
+    this.#expiryTimer = this.#clock.setTimer(STALL_EXPIRY_MS, () => this.#clearStall());
   }
 
-  #clear(): void {
+  #clearStall(): void {
     this.#expiryTimer?.cancel();
-    this.#slot.clear();
+    this.#stallSlot.clear();
   }
 }

@@ -4,18 +4,18 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { SeekTarget } from '../../core/client/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
-import { StallSlot } from '../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../ports/stall-slot.js';
 import type { SubscriptionState, TransportObserver } from '../../ports/transport.js';
 import type { ConsumerRequest } from '../../broker/topics/broker-requests.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { ChunkedMessages } from './chunked-messages.js';
-import { TopicLink, type LinkOwner } from './topic-link.js';
-import { inMicrotask } from '../../core/base/microtask.js';
+import { TopicLink, type TopicLinkOwner } from './topic-link.js';
+import { runInMicrotask } from '../../core/base/microtask.js';
 
 /** The delay between reconnect attempts when another consumer took over the subscription after a disconnect. */
 const RECONNECT_DELAY_MS = 1_000;
 
-export interface AttachmentOwner {
+export interface AttachmentCallbacks {
   onMessages(attachment: TopicAttachment, messages: readonly ReceivedMessage[]): void;
   /** Requests redelivery without raising redelivery counts. Exclusive and Failover redeliver everything. */
   redeliver(attachment: TopicAttachment, ids: readonly MessageId[]): void;
@@ -28,22 +28,22 @@ export interface AttachmentOwner {
 }
 
 export interface AttachmentSettings {
-  readonly request: ConsumerRequest;
+  readonly subscribeRequest: ConsumerRequest;
   /** Whether ordered nacks are both requested and supported by the broker. */
   readonly orderedNegativeAck: boolean;
   readonly deliverUnreadable: boolean;
-  readonly reports: TransportObserver;
+  readonly observer: TransportObserver;
 }
 
-export class TopicAttachment implements LinkOwner {
+export class TopicAttachment implements TopicLinkOwner {
   /** Full name, with its partition. */
   readonly topic: string;
-  readonly chunks: ChunkedMessages;
-  readonly unackedStall: StallSlot;
+  readonly chunkedMessages: ChunkedMessages;
+  readonly unackedLimitStall: OperationStallTracker;
   readonly #broker: EmbeddedBroker;
-  readonly #request: ConsumerRequest;
+  readonly #subscribeRequest: ConsumerRequest;
   readonly #orderedNegativeAck: boolean;
-  readonly #owner: AttachmentOwner;
+  readonly #callbacks: AttachmentCallbacks;
   /** Undefined while it is not connected. */
   #link: TopicLink | undefined;
   #connectionGeneration = 0;
@@ -54,25 +54,29 @@ export class TopicAttachment implements LinkOwner {
 
   constructor(
     broker: EmbeddedBroker,
-    { request, orderedNegativeAck, deliverUnreadable, reports }: AttachmentSettings,
-    owner: AttachmentOwner,
+    { subscribeRequest, orderedNegativeAck, deliverUnreadable, observer }: AttachmentSettings,
+    callbacks: AttachmentCallbacks,
   ) {
-    this.topic = request.topic;
+    this.topic = subscribeRequest.topic;
     this.#broker = broker;
-    this.#request = request;
+    this.#subscribeRequest = subscribeRequest;
     this.#orderedNegativeAck = orderedNegativeAck;
-    this.#owner = owner;
+    this.#callbacks = callbacks;
     const { topic } = this;
-    this.unackedStall = new StallSlot(reports, { kind: 'unacked-limit', topic, subscription: request.subscription });
-    this.chunks = new ChunkedMessages({
-      ...{ topic, clock: broker.clock, logger: reports.logger },
-      deliver: deliverUnreadable ? (message) => this.#link?.enqueueMessage(message) : undefined,
+    this.unackedLimitStall = new OperationStallTracker(observer, {
+      kind: 'unacked-limit',
+      topic,
+      subscription: subscribeRequest.subscription,
+    });
+    this.chunkedMessages = new ChunkedMessages({
+      ...{ topic, clock: broker.clock, logger: observer.logger },
+      deliverUnreadable: deliverUnreadable ? (message) => this.#link?.enqueueMessage(message) : undefined,
       canReceive: () => this.#link?.hasPermits === true,
-      discard: (ids) => this.#defer((link) => void link.acknowledge(ids)?.catch(() => undefined)),
-      redeliver: (ids) => this.#defer(() => owner.redeliver(this, ids)),
-      returnToBroker:
-        request.type === 'key-shared'
-          ? (ids) => this.#defer((link) => link.negativeAcknowledgeOrdered([], ids))
+      discard: (ids) => this.#callLinkInMicrotask((link) => void link.acknowledge(ids)?.catch(() => undefined)),
+      redeliver: (ids) => this.#callLinkInMicrotask(() => callbacks.redeliver(this, ids)),
+      requeueAtBroker:
+        subscribeRequest.type === 'key-shared'
+          ? (ids) => this.#callLinkInMicrotask((link) => link.negativeAcknowledgeOrdered([], ids))
           : undefined,
     });
   }
@@ -88,41 +92,41 @@ export class TopicAttachment implements LinkOwner {
     return this.#link;
   }
 
-  get hasReachedEnd(): boolean {
-    return this.#link?.hasReachedEnd === true;
+  get hasReachedEndOfTopic(): boolean {
+    return this.#link?.hasReachedEndOfTopic === true;
   }
 
   /** @throws TransportError CONNECTION_LOST. */
-  connectedLink(): TopicLink {
+  requireConnectedLink(): TopicLink {
     if (this.#link !== undefined) return this.#link;
-    const text = `subscription "${this.#request.subscription}" lost its connection to ${this.topic} and is waiting to reconnect`;
+    const text = `subscription "${this.#subscribeRequest.subscription}" lost its connection to ${this.topic} and is waiting to reconnect`;
     throw new TransportError('CONNECTION_LOST', text, { retriable: true });
   }
 
   /** @throws TransportError CONSUMER_BUSY, TOPIC_NOT_FOUND. */
   connect(): void {
     const link = new TopicLink(this.topic, this.#connectionGeneration + 1, this);
-    link.onConnected(this.#broker.subscribe(this.#request, link), this.#seekTarget);
+    link.onConnected(this.#broker.subscribe(this.#subscribeRequest, link), this.#seekTarget);
     this.#seekTarget = undefined;
     this.#link = link;
-    this.chunks.acks.onSubscribed();
+    this.chunkedMessages.acks.onSubscribed();
     this.#connectionGeneration += 1;
   }
 
   /** Reports the connection that `connect` established. */
   reportConnected(): void {
     this.#setState('connected');
-    this.#owner.onConnected(this);
+    this.#callbacks.onConnected(this);
   }
 
   /** Reconnects because the broker closed the consumer or is about to. */
   reconnect(): void {
     if (this.#closed) return;
     this.#closeLink();
-    this.#owner.onConnectionLost(this);
+    this.#callbacks.onConnectionLost(this);
     this.#setState('lost');
     try {
-      if (this.#owner.isSubscribedTo(this.topic)) this.connect();
+      if (this.#callbacks.isSubscribedTo(this.topic)) this.connect();
     } catch {
       // Another consumer connected first. The state stays `onConnectionLost`.
     }
@@ -137,18 +141,18 @@ export class TopicAttachment implements LinkOwner {
 
   onMessages(link: TopicLink, messages: readonly ReceivedMessage[]): void {
     if (link !== this.#link) return;
-    if (messages[0] !== undefined) this.chunks.unreadable.onEntryReceived(messages[0].id);
-    this.#owner.onMessages(this, messages);
+    if (messages[0] !== undefined) this.chunkedMessages.unreadableEntries.onEntryReceived(messages[0].id);
+    this.#callbacks.onMessages(this, messages);
   }
 
   afterSeek(to: SeekTarget): void {
     this.#seekTarget = typeof to === 'object' && !(to instanceof Date) ? to : undefined;
   }
 
-  activeChanged(link: TopicLink): void {
+  onActiveConsumerChanged(link: TopicLink): void {
     if (link !== this.#link) return;
     // The remaining chunks go to the new active consumer.
-    if (link.isActiveConsumer !== true) this.chunks.discardIncompleteChunks();
+    if (link.isActiveConsumer !== true) this.chunkedMessages.discardIncompleteChunks();
     this.#setState(link.isActiveConsumer === true ? 'active' : 'standby');
   }
 
@@ -158,16 +162,16 @@ export class TopicAttachment implements LinkOwner {
 
   #closeLink(): void {
     this.#reconnectTimer?.cancel();
-    this.chunks.discardIncompleteChunks();
-    this.#link?.handle.close();
+    this.chunkedMessages.discardIncompleteChunks();
+    this.#link?.consumerHandle.close();
     this.#link = undefined;
-    this.unackedStall.clear();
+    this.unackedLimitStall.clear();
   }
 
   /** Handling the delivery calls the broker, which is still dispatching. */
-  #defer(call: (link: TopicLink) => void): void {
+  #callLinkInMicrotask(call: (link: TopicLink) => void): void {
     const link = this.#link;
-    inMicrotask(() => {
+    runInMicrotask(() => {
       if (link === undefined || link !== this.#link) return;
       try {
         call(link);
@@ -180,6 +184,6 @@ export class TopicAttachment implements LinkOwner {
   #setState(state: SubscriptionState['state']): void {
     if (this.#state === state && state !== 'connected') return;
     this.#state = state;
-    this.#owner.onStateChanged(this.state);
+    this.#callbacks.onStateChanged(this.state);
   }
 }

@@ -6,7 +6,7 @@ import type { Timer } from '../../ports/clock.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 
 /** Matches autoUpdatePartitionsInterval in Pulsar's clients (S-43). */
-const PARTITIONS_UPDATE_MS = minutes(1);
+const PARTITION_POLL_INTERVAL_MS = minutes(1);
 
 export interface TopicSource {
   /** Returns the current full topic names, listing each partition separately. */
@@ -19,45 +19,47 @@ export interface TopicSource {
 }
 
 /** The partition count never shrinks. A consumer recreates a deleted topic, but waits for a deleted partition. */
-export class NamedTopics implements TopicSource {
+export class NamedTopicSource implements TopicSource {
   readonly #broker: EmbeddedBroker;
-  readonly #sinceMs: number;
+  readonly #createdAtMs: number;
   /** Known partition counts, by the full form of each requested name. 0 for a non-partitioned topic. */
-  readonly #partitionCounts = new Map<string, number>();
+  readonly #partitionCountByTopic = new Map<string, number>();
   #onTopicsChanged: () => void = () => undefined;
-  #unwatch: (() => void) | undefined;
-  #timer: Timer | undefined;
+  #stopWatchingTopics: (() => void) | undefined;
+  #pollTimer: Timer | undefined;
 
   /** Topics that do not exist are created. @throws TransportError */
   constructor(broker: EmbeddedBroker, names: readonly string[]) {
     this.#broker = broker;
-    this.#sinceMs = broker.clock.now();
+    this.#createdAtMs = broker.clock.now();
     for (const name of names) {
       broker.partitionsOf(name);
-      this.#partitionCounts.set(broker.fullName(name), broker.partitionCount(name));
+      this.#partitionCountByTopic.set(broker.fullName(name), broker.partitionCount(name));
     }
   }
 
   topics(): readonly string[] {
-    return [...this.#partitionCounts].flatMap(([name, count]) =>
+    return [...this.#partitionCountByTopic].flatMap(([name, count]) =>
       count === 0 ? [name] : Array.from({ length: count }, (_, index) => partitionName(name, index)),
     );
   }
 
   wants(topic: string): boolean {
     const parent = withoutPartition(topic);
-    return (this.#partitionCounts.get(parent) ?? 0) === 0 || partitionOf(topic) < this.#broker.partitionCount(parent);
+    return (
+      (this.#partitionCountByTopic.get(parent) ?? 0) === 0 || partitionOf(topic) < this.#broker.partitionCount(parent)
+    );
   }
 
   follow(changed: () => void): void {
     this.#onTopicsChanged = changed;
-    const isPartitioned = [...this.#partitionCounts.values()].some((count) => count > 0);
-    if (isPartitioned) this.#unwatch = this.#broker.watchTopics(() => this.#schedulePoll());
+    const isPartitioned = [...this.#partitionCountByTopic.values()].some((count) => count > 0);
+    if (isPartitioned) this.#stopWatchingTopics = this.#broker.watchTopics(() => this.#schedulePoll());
   }
 
   close(): void {
-    this.#unwatch?.();
-    this.#timer?.cancel();
+    this.#stopWatchingTopics?.();
+    this.#pollTimer?.cancel();
   }
 
   /**
@@ -65,31 +67,35 @@ export class NamedTopics implements TopicSource {
    * idle program can therefore exit, and virtual time has no recurring timer.
    */
   #schedulePoll(): void {
-    if (this.#timer !== undefined || ![...this.#partitionCounts.keys()].some((name) => this.#hasGrown(name))) return;
+    if (
+      this.#pollTimer !== undefined ||
+      ![...this.#partitionCountByTopic.keys()].some((name) => this.#hasNewPartitions(name))
+    )
+      return;
     const { clock } = this.#broker;
-    const passedMs = (clock.now() - this.#sinceMs) % PARTITIONS_UPDATE_MS;
-    this.#timer = clock.setTimer(PARTITIONS_UPDATE_MS - passedMs, () => this.#poll());
+    const passedMs = (clock.now() - this.#createdAtMs) % PARTITION_POLL_INTERVAL_MS;
+    this.#pollTimer = clock.setTimer(PARTITION_POLL_INTERVAL_MS - passedMs, () => this.#pollPartitionCounts());
   }
 
-  #poll(): void {
-    this.#timer = undefined;
-    for (const name of this.#partitionCounts.keys()) {
-      if (this.#hasGrown(name)) this.#partitionCounts.set(name, this.#broker.partitionCount(name));
+  #pollPartitionCounts(): void {
+    this.#pollTimer = undefined;
+    for (const name of this.#partitionCountByTopic.keys()) {
+      if (this.#hasNewPartitions(name)) this.#partitionCountByTopic.set(name, this.#broker.partitionCount(name));
     }
     this.#onTopicsChanged();
   }
 
-  #hasGrown(name: string): boolean {
-    const known = this.#partitionCounts.get(name) ?? 0;
+  #hasNewPartitions(name: string): boolean {
+    const known = this.#partitionCountByTopic.get(name) ?? 0;
     return known > 0 && this.#broker.partitionCount(name) > known;
   }
 }
 
 /** Like Pulsar's topic watcher, learns of created and deleted topics from the broker, in its next turn (S-42). */
-export class PatternTopics implements TopicSource {
+export class PatternTopicSource implements TopicSource {
   readonly #broker: EmbeddedBroker;
   readonly #pattern: TopicPattern;
-  #unwatch: (() => void) | undefined;
+  #stopWatchingTopics: (() => void) | undefined;
 
   constructor(broker: EmbeddedBroker, pattern: TopicPattern) {
     this.#broker = broker;
@@ -105,12 +111,12 @@ export class PatternTopics implements TopicSource {
   }
 
   follow(changed: () => void): void {
-    this.#unwatch = this.#broker.watchTopics((names) => {
+    this.#stopWatchingTopics = this.#broker.watchTopics((names) => {
       if (names.some((name) => this.#pattern.matches(name))) changed();
     });
   }
 
   close(): void {
-    this.#unwatch?.();
+    this.#stopWatchingTopics?.();
   }
 }

@@ -8,16 +8,16 @@ import type { OfficialModule } from './official-client.js';
 export const LOG_LEVELS: readonly LogLineLevel[] = ['debug', 'info', 'warn', 'error'];
 
 /** The client's longest pause between connection attempts. An older line belongs to an earlier outage. */
-const LAST_PROBLEM_TTL_MS = 60_000;
+const MAX_LAST_WARNING_AGE_MS = 60_000;
 
 /**
  * The addon has one log handler for the whole process, so all transports receive all lines. The key is its `MessageId`
  * class, because one addon can appear as several module objects, such as a namespace and its default export.
  */
-const logsByAddon = new WeakMap<OfficialModule['MessageId'], Set<ClientLog>>();
+const clientLogsByAddon = new WeakMap<OfficialModule['MessageId'], Set<ClientLog>>();
 
-interface Watcher {
-  readonly prefix: string;
+interface LogLineListener {
+  readonly linePrefix: string;
   readonly onLine: (line: string) => void;
 }
 
@@ -25,9 +25,9 @@ export class ClientLog {
   readonly #logger: Logger;
   readonly #minLevel: number;
   readonly #clock: Clock;
-  readonly #watchers = new Set<Watcher>();
+  readonly #lineListeners = new Set<LogLineListener>();
   #module: OfficialModule | undefined;
-  #lastProblem: { readonly line: string; readonly atMs: number } | undefined;
+  #lastWarningOrError: { readonly line: string; readonly atMs: number } | undefined;
 
   /** @param logger must not throw: an exception in the log handler ends the process. */
   constructor(logger: Logger, minLevel: LogLineLevel, clock: Clock) {
@@ -37,20 +37,20 @@ export class ClientLog {
   }
 
   /** False for a client that the user supplied, whose log handler is left in place. */
-  get isReading(): boolean {
+  get isLogHandlerInstalled(): boolean {
     return this.#module !== undefined;
   }
 
   /** The latest warning or error, if it is recent. */
-  get lastProblem(): string | undefined {
-    const last = this.#lastProblem;
-    return last !== undefined && this.#clock.elapsedMs() - last.atMs <= LAST_PROBLEM_TTL_MS ? last.line : undefined;
+  get recentWarningOrError(): string | undefined {
+    const last = this.#lastWarningOrError;
+    return last !== undefined && this.#clock.elapsedMs() - last.atMs <= MAX_LAST_WARNING_AGE_MS ? last.line : undefined;
   }
 
   start(module: OfficialModule): void {
-    const logs = logsByAddon.get(module.MessageId) ?? new Set();
-    if (!logsByAddon.has(module.MessageId)) {
-      logsByAddon.set(module.MessageId, logs);
+    const logs = clientLogsByAddon.get(module.MessageId) ?? new Set();
+    if (!clientLogsByAddon.has(module.MessageId)) {
+      clientLogsByAddon.set(module.MessageId, logs);
       module.Client.setLogHandler((level, file, line, message) => {
         for (const log of logs) log.#onLogLine(level, message, `${file}:${line}`);
       });
@@ -60,14 +60,14 @@ export class ClientLog {
   }
 
   stop(): void {
-    if (this.#module !== undefined) logsByAddon.get(this.#module.MessageId)?.delete(this);
+    if (this.#module !== undefined) clientLogsByAddon.get(this.#module.MessageId)?.delete(this);
   }
 
   /** Calls `onLine` with each warning or error that starts with `prefix`, until the returned function is called. */
-  watch(prefix: string, onLine: (line: string) => void): () => void {
-    const watcher = { prefix, onLine };
-    this.#watchers.add(watcher);
-    return () => void this.#watchers.delete(watcher);
+  addLineListener(prefix: string, onLine: (line: string) => void): () => void {
+    const watcher: LogLineListener = { linePrefix: prefix, onLine };
+    this.#lineListeners.add(watcher);
+    return () => void this.#lineListeners.delete(watcher);
   }
 
   #onLogLine(level: number, line: string, at: string): void {
@@ -75,8 +75,8 @@ export class ClientLog {
     if (level >= this.#minLevel && this.#logger.isEnabled?.(name) !== false)
       this.#logger[name](`pulsar-client: ${line}`, { at });
     if (name !== 'warn' && name !== 'error') return;
-    this.#lastProblem = { line, atMs: this.#clock.elapsedMs() };
-    for (const { prefix, onLine } of this.#watchers) if (line.startsWith(prefix)) onLine(line);
+    this.#lastWarningOrError = { line, atMs: this.#clock.elapsedMs() };
+    for (const { linePrefix, onLine } of this.#lineListeners) if (line.startsWith(linePrefix)) onLine(line);
   }
 }
 

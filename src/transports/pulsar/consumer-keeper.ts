@@ -5,23 +5,23 @@ import type { Timer } from '../../ports/clock.js';
 import { parseDiscardedEntry, parseRejectedReconnect } from './client-log.js';
 import type { OfficialConsumer, OfficialConsumerConfig, OfficialMessage } from './official-client.js';
 import type { OfficialConnection } from './official-connection.js';
-import { transportError } from './official-errors.js';
+import { toTransportError } from './official-errors.js';
 
-const FIRST_RETRY_MS = 100;
-const MAX_RETRY_MS = 5_000;
+const INITIAL_RESUBSCRIBE_DELAY_MS = 100;
+const MAX_RESUBSCRIBE_DELAY_MS = 5_000;
 
 export interface ConsumerEvents {
   onMessage(message: OfficialMessage): void;
   onReceiveFailed(error: Error): void;
   /** The consumer was closed to be replaced, or its replacement is ready. */
-  onConsumerChanged(): void;
+  onReplacementStartedOrDone(): void;
 }
 
 export class ReconnectingConsumer {
   readonly #addonConnection: OfficialConnection;
   readonly #config: OfficialConsumerConfig;
   readonly #events: ConsumerEvents;
-  readonly #stopWatching: () => void;
+  readonly #stopWatchingLog: () => void;
   #consumer: OfficialConsumer;
   #pendingReceive: Promise<void> | undefined;
   /** The reason, while the consumer is being replaced. */
@@ -39,8 +39,9 @@ export class ReconnectingConsumer {
     this.#config = config;
     this.#consumer = consumer;
     this.#events = events;
-    this.#stopWatching = addonConnection.log.watch(`[${config.topic}, ${config.subscription}, `, (line) =>
-      this.#onLogLine(line),
+    this.#stopWatchingLog = addonConnection.clientLog.addLineListener(
+      `[${config.topic}, ${config.subscription}, `,
+      (line) => this.#onLogLine(line),
     );
   }
 
@@ -54,7 +55,7 @@ export class ReconnectingConsumer {
 
   /** The best known reason why the consumer is disconnected. */
   get disconnectReason(): Error {
-    const cause = this.#addonConnection.log.lastProblem ?? 'check the broker and the network';
+    const cause = this.#addonConnection.clientLog.recentWarningOrError ?? 'check the broker and the network';
     const text = `the consumer of "${this.#config.topic}" is disconnected: ${cause}`;
     return this.#replacementReason ?? new TransportError('CONNECTION_LOST', text, { retriable: true });
   }
@@ -66,20 +67,20 @@ export class ReconnectingConsumer {
     this.#pendingReceive = this.#replacementReason === undefined ? this.#receive(this.#consumer) : Promise.resolve();
   }
 
-  replace(reason: Error): void {
+  replaceConsumer(reason: Error): void {
     if (this.#replacementReason !== undefined || this.#closed) return;
     this.#replacementReason = reason;
-    this.#events.onConsumerChanged();
+    this.#events.onReplacementStartedOrDone();
     void this.#closeConsumer()
       .catch(() => undefined)
-      .then(() => this.#reopen(FIRST_RETRY_MS));
+      .then(() => this.#resubscribeWithBackoff(INITIAL_RESUBSCRIBE_DELAY_MS));
   }
 
   /** Sends the pending acknowledgements and returns all other messages to the broker. */
   close(): Promise<void> {
     this.#closed = true;
     this.#retryTimer?.cancel();
-    this.#stopWatching();
+    this.#stopWatchingLog();
     return this.#closeConsumer();
   }
 
@@ -95,12 +96,12 @@ export class ReconnectingConsumer {
         if (ended()) this.#events.onMessage(message);
       },
       (error: unknown) => {
-        if (ended()) this.#events.onReceiveFailed(transportError(`receiving from "${this.#config.topic}"`, error));
+        if (ended()) this.#events.onReceiveFailed(toTransportError(`receiving from "${this.#config.topic}"`, error));
       },
     );
   }
 
-  async #reopen(retryMs: number): Promise<void> {
+  async #resubscribeWithBackoff(retryMs: number): Promise<void> {
     const isClosed = (): boolean => this.#closed;
     try {
       if (!isClosed()) await this.#addonConnection.partitionsOf(this.#config.topic);
@@ -108,29 +109,33 @@ export class ReconnectingConsumer {
       this.#consumer = await this.#addonConnection.resubscribe(this.#config);
     } catch (error) {
       this.#replacementReason = toError(error);
-      const again = (): void => void this.#reopen(Math.min(retryMs * 2, MAX_RETRY_MS));
+      const again = (): void => void this.#resubscribeWithBackoff(Math.min(retryMs * 2, MAX_RESUBSCRIBE_DELAY_MS));
       if (!isClosed()) this.#retryTimer = this.#addonConnection.options.clock.setTimer(retryMs, again);
       return;
     }
     if (isClosed()) return this.#closeConsumer().catch(() => undefined);
     this.#replacementReason = undefined;
     if (this.#pendingReceive !== undefined) this.#pendingReceive = this.#receive(this.#consumer);
-    this.#events.onConsumerChanged();
+    this.#events.onReplacementStartedOrDone();
   }
 
   #closeConsumer(): Promise<void> {
-    if (this.#pendingReceive !== undefined) this.#addonConnection.finishBeforeClosing(this.#pendingReceive);
-    return this.#addonConnection.closeHandle(this.#consumer, `closing the consumer of "${this.#config.topic}"`);
+    if (this.#pendingReceive !== undefined) this.#addonConnection.delayCloseUntil(this.#pendingReceive);
+    return this.#addonConnection.closeConsumerOrProducer(
+      this.#consumer,
+      `closing the consumer of "${this.#config.topic}"`,
+    );
   }
 
   #onLogLine(line: string): void {
     const { topic, subscription } = this.#config;
     const answer = parseRejectedReconnect(line);
-    if (answer !== undefined) this.replace(transportError(`subscribing to "${topic}" as "${subscription}"`, answer));
+    if (answer !== undefined)
+      this.replaceConsumer(toTransportError(`subscribing to "${topic}" as "${subscription}"`, answer));
     const entry = parseDiscardedEntry(line);
     if (entry === undefined) return;
     const text =
       'pulsar-client discarded a corrupt entry without a dead letter; use pulsework/wire to keep such entries';
-    this.#addonConnection.reports.logger.error(text, { topic, subscription, entry });
+    this.#addonConnection.reporter.logger.error(text, { topic, subscription, entry });
   }
 }

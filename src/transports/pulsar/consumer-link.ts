@@ -1,11 +1,11 @@
 // Wraps an official client consumer for one topic or partition, and tracks its connection and unsettled messages.
-import { consumerSettings } from './client-options.js';
+import { toConsumerConfig } from './client-options.js';
 import { TransportError, toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { supportsIndividualRedelivery, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { isMessageIdTarget, type SeekTarget } from '../../core/client/topic-parts.js';
-import { StallSlot } from '../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../ports/stall-slot.js';
 import type { Stall, SubscriptionState } from '../../ports/transport.js';
 import { ReconnectingConsumer } from './consumer-keeper.js';
 import { NEGATIVE_ACK_DELAY_MS, NegativeAckQueue } from './negative-ack-queue.js';
@@ -16,11 +16,11 @@ import type {
   OfficialMessageId,
 } from './official-client.js';
 import type { OfficialConnection } from './official-connection.js';
-import { connectionLost, notSupported, transportError } from './official-errors.js';
-import { officialIdOf, toMessageId, seekIdOf } from './official-ids.js';
-import { receivedMessageOf } from './received-message.js';
+import { connectionLostError, notSupportedError, toTransportError } from './official-errors.js';
+import { toOfficialEntryId, toMessageId, toInclusiveSeekId } from './official-ids.js';
+import { toReceivedMessage } from './received-message.js';
 import { UnsettledIds, isBefore } from './unsettled-ids.js';
-import { schemaConfig } from './official-schema.js';
+import { toSchemaConfig } from './official-schema.js';
 
 const SUBSCRIPTION_TYPE_NAMES = {
   exclusive: 'Exclusive',
@@ -34,50 +34,50 @@ const INITIAL_POSITION_NAMES = { earliest: 'Earliest', latest: 'Latest' } as con
 const DEFAULT_UNACKED_LIMIT = 50_000;
 
 /** Callbacks from a link to its subscription. */
-export interface LinkOwner {
-  arrived(message: ReceivedMessage): void;
+export interface ConsumerLinkOwner {
+  onMessage(message: ReceivedMessage): void;
   /** Drops the topic's queued messages, which will be redelivered or are no longer wanted. */
-  dropQueued(topic: string): void;
-  stateChanged(state: SubscriptionState): void;
+  dropQueuedMessages(topic: string): void;
+  onStateChanged(state: SubscriptionState): void;
   /** A `receive()` failed. No further messages may arrive. */
-  failed(error: Error): void;
+  onReceiveFailed(error: Error): void;
 }
 
-interface ConnectionGap {
+interface DisconnectState {
   readonly consumer: OfficialConsumer;
   /** The oldest message that was dropped because it arrived while disconnected. */
-  oldestDropped: MessageId | undefined;
+  oldestDroppedMessageId: MessageId | undefined;
 }
 
 export class ConsumerLink {
   readonly topic: string;
   readonly #addonConnection: OfficialConnection;
   readonly #consumer: ReconnectingConsumer;
-  readonly #owner: LinkOwner;
+  readonly #owner: ConsumerLinkOwner;
   readonly #redeliversIndividually: boolean;
   readonly #unsettledIds = new UnsettledIds();
-  readonly #nacks: NegativeAckQueue;
+  readonly #nackQueue: NegativeAckQueue;
   readonly #preservesOrder: boolean;
-  readonly #unreadableStall: StallSlot;
-  readonly #disconnectedStall: StallSlot;
-  readonly #unackedLimitStall: StallSlot;
-  #arrivedSinceReport = false;
+  readonly #unreadableEntryStall: OperationStallTracker;
+  readonly #disconnectedStall: OperationStallTracker;
+  readonly #unackedLimitStall: OperationStallTracker;
+  #hasReceivedSinceStallCheck = false;
   #connectionGeneration = 1;
   #connected = true;
   /** Set behind an unreadable entry that later messages must not overtake. */
-  #isHaltedByUnreadable = false;
+  #isBlockedByUnreadableEntry = false;
   /** The target of the last seek, if it is inside a batch. The broker sends the whole batch. */
-  #seekStart: MessageId | undefined;
+  #seekTargetInBatch: MessageId | undefined;
   #seekChain: Promise<unknown> = Promise.resolve();
   /** Messages that arrived during a seek. */
   #receivedDuringSeek: OfficialMessage[] | undefined;
   /** Set from a disconnect until the first message after it. */
-  #connectionGap: ConnectionGap | undefined;
+  #disconnectState: DisconnectState | undefined;
   #closing: Promise<void> | undefined;
 
   private constructor(
     addonConnection: OfficialConnection,
-    owner: LinkOwner,
+    owner: ConsumerLinkOwner,
     spec: SubscriptionSpec,
     { config, consumer }: { config: OfficialConsumerConfig; consumer: OfficialConsumer },
   ) {
@@ -86,18 +86,18 @@ export class ConsumerLink {
     this.#addonConnection = addonConnection;
     this.#consumer = new ReconnectingConsumer(addonConnection, config, consumer, {
       onMessage: (message) => this.#onMessage(message),
-      onReceiveFailed: (error) => owner.failed(error),
-      onConsumerChanged: () => this.#setConnected(this.#consumer.isConnected),
+      onReceiveFailed: (error) => owner.onReceiveFailed(error),
+      onReplacementStartedOrDone: () => this.#setConnected(this.#consumer.isConnected),
     });
     this.#preservesOrder = spec.type !== 'shared';
-    const slot = (kind: Stall['kind']): StallSlot =>
-      new StallSlot(addonConnection.reports, { kind, topic, subscription });
-    this.#unreadableStall = slot('unreadable-entry');
+    const slot = (kind: Stall['kind']): OperationStallTracker =>
+      new OperationStallTracker(addonConnection.reporter, { kind, topic, subscription });
+    this.#unreadableEntryStall = slot('unreadable-entry');
     this.#disconnectedStall = slot('connection');
     this.#unackedLimitStall = slot('unacked-limit');
     this.#owner = owner;
     this.#redeliversIndividually = supportsIndividualRedelivery(spec.type);
-    this.#nacks = new NegativeAckQueue(addonConnection.options.clock, (entry, id) => this.#nack(entry, id));
+    this.#nackQueue = new NegativeAckQueue(addonConnection.options.clock, (entry, id) => this.#nack(entry, id));
   }
 
   /**
@@ -108,7 +108,7 @@ export class ConsumerLink {
     topic: string,
     spec: SubscriptionSpec,
     queueSize: number,
-    { official, owner }: { official: OfficialConnection; owner: LinkOwner },
+    { official, owner }: { official: OfficialConnection; owner: ConsumerLinkOwner },
   ): Promise<ConsumerLink> {
     const config: OfficialConsumerConfig = {
       topic,
@@ -117,7 +117,7 @@ export class ConsumerLink {
       subscriptionInitialPosition: INITIAL_POSITION_NAMES[spec.initialPosition],
       receiverQueueSize: queueSize,
       consumerName: spec.consumerName,
-      ...schemaConfig(spec.schema),
+      ...toSchemaConfig(spec.schema),
       nAckRedeliverTimeoutMs: NEGATIVE_ACK_DELAY_MS,
       // The client's ack timeout would redeliver a message that is still being handled.
       ackTimeoutMs: 0,
@@ -127,7 +127,7 @@ export class ConsumerLink {
       cryptoFailureAction: 'CONSUME',
       // The client silently drops incomplete chunked messages beyond this number, by default 10.
       maxPendingChunkedMessage: 1_000,
-      ...consumerSettings(spec),
+      ...toConsumerConfig(spec),
     };
     return new ConsumerLink(official, owner, spec, { config, consumer: await official.subscribe(config) });
   }
@@ -138,7 +138,7 @@ export class ConsumerLink {
 
   /** Requests one message, unless a request is pending. It cannot be cancelled, so a late message is queued. */
   requestMessage(): void {
-    if (!this.#isHaltedByUnreadable) this.#consumer.requestMessage();
+    if (!this.#isBlockedByUnreadableEntry) this.#consumer.requestMessage();
   }
 
   /** Polls the connection state, because the client has no event for it. */
@@ -147,7 +147,8 @@ export class ConsumerLink {
     const connected = this.#consumer.isConnected;
     const hasReconnected = connected && !this.#connected && this.#receivedDuringSeek === undefined;
     // Without the client's log, a rejected reconnect looks like a successful one.
-    if (hasReconnected && !this.#addonConnection.log.isReading) this.#consumer.replace(this.#consumer.disconnectReason);
+    if (hasReconnected && !this.#addonConnection.clientLog.isLogHandlerInstalled)
+      this.#consumer.replaceConsumer(this.#consumer.disconnectReason);
     else this.#setConnected(connected);
   }
 
@@ -156,8 +157,8 @@ export class ConsumerLink {
     if (this.#connected) this.#disconnectedStall.clear();
     else this.#disconnectedStall.set(this.#consumer.disconnectReason);
     const count =
-      this.#redeliversIndividually && !this.#arrivedSinceReport ? this.#unsettledIds.countUnacknowledged() : 0;
-    this.#arrivedSinceReport = false;
+      this.#redeliversIndividually && !this.#hasReceivedSinceStallCheck ? this.#unsettledIds.countUnacknowledged() : 0;
+    this.#hasReceivedSinceStallCheck = false;
     if (count < DEFAULT_UNACKED_LIMIT) return this.#unackedLimitStall.clear();
     const text = `the consumer of "${this.topic}" holds ${count} unacknowledged messages, and by default the broker stops delivering at ${DEFAULT_UNACKED_LIMIT}; use a retry topic for long delays`;
     this.#unackedLimitStall.set(new TransportError('BROKER_ERROR', text, { retriable: true }));
@@ -169,13 +170,13 @@ export class ConsumerLink {
    */
   checkConnected(): void {
     this.pollConnection();
-    if (!this.#connected) throw connectionLost(`the consumer of "${this.topic}"`);
+    if (!this.#connected) throw connectionLostError(`the consumer of "${this.topic}"`);
   }
 
   /** @throws TransportError NOT_SUPPORTED for a message of a batch that this consumer has not received. */
-  checkId(id: MessageId): void {
-    if (id.batchIndex < 0 || this.#unsettledIds.find(id) !== undefined) return;
-    throw notSupported(
+  checkIdCanBeAcked(id: MessageId): void {
+    if (id.batchIndex < 0 || this.#unsettledIds.findOfficialId(id) !== undefined) return;
+    throw notSupportedError(
       `message ${id.batchIndex} of the batch ${id.ledgerId}:${id.entryId} was not received by this consumer, so "pulsar-client" cannot acknowledge it individually`,
     );
   }
@@ -185,34 +186,37 @@ export class ConsumerLink {
    * @throws TransportError
    */
   async acknowledge(id: MessageId): Promise<void> {
-    const known = this.#unsettledIds.find(id);
-    const official = known ?? officialIdOf(this.#addonConnection.module, id);
-    await this.#settle('acknowledging', this.#consumer.consumer.acknowledgeId(official));
+    const known = this.#unsettledIds.findOfficialId(id);
+    const official = known ?? toOfficialEntryId(this.#addonConnection.module, id);
+    await this.#translateAckErrors('acknowledging', this.#consumer.consumer.acknowledgeId(official));
     // The message stays unsettled if the call failed, or if a new copy arrived meanwhile.
-    if (this.#unsettledIds.find(id) !== known) return;
-    if (this.#unsettledIds.acknowledged(id)) this.#nacks.forget(UnsettledIds.keyOf(id));
+    if (this.#unsettledIds.findOfficialId(id) !== known) return;
+    if (this.#unsettledIds.markAcknowledged(id)) this.#nackQueue.cancelNack(UnsettledIds.entryKey(id));
   }
 
   async acknowledgeCumulative(id: MessageId): Promise<void> {
-    const official = this.#unsettledIds.find(id) ?? officialIdOf(this.#addonConnection.module, id);
-    await this.#settle('acknowledging cumulatively', this.#consumer.consumer.acknowledgeCumulativeId(official));
-    this.#unsettledIds.acknowledgedUpTo(id);
+    const official = this.#unsettledIds.findOfficialId(id) ?? toOfficialEntryId(this.#addonConnection.module, id);
+    await this.#translateAckErrors(
+      'acknowledging cumulatively',
+      this.#consumer.consumer.acknowledgeCumulativeId(official),
+    );
+    this.#unsettledIds.markAcknowledgedUpTo(id);
   }
 
   /** Resolves once the client has the request. Ignores settled and unknown messages. */
   async redeliver(ids: readonly MessageId[]): Promise<void> {
     const requests = new Set<Promise<void>>();
     for (const id of ids) {
-      const official = this.#unsettledIds.unsettledOf(id);
-      if (official !== undefined) requests.add(this.#nacks.add(UnsettledIds.keyOf(id), official));
+      const official = this.#unsettledIds.findUnsettledIdInEntry(id);
+      if (official !== undefined) requests.add(this.#nackQueue.add(UnsettledIds.entryKey(id), official));
     }
     await Promise.all(requests);
   }
 
   /** On Exclusive and Failover one request sends everything again. */
   async redeliverAll(): Promise<void> {
-    const any = this.#unsettledIds.anyUnsettled();
-    if (any !== undefined) await this.#nacks.add(...any);
+    const any = this.#unsettledIds.findAnyUnsettledId();
+    if (any !== undefined) await this.#nackQueue.add(...any);
   }
 
   /** Serializes seeks, because the client rejects concurrent ones. A failed seek changes nothing. */
@@ -233,8 +237,8 @@ export class ConsumerLink {
   }
 
   async #close(): Promise<void> {
-    this.#nacks.close();
-    for (const stall of [this.#unreadableStall, this.#disconnectedStall, this.#unackedLimitStall]) stall.clear();
+    this.#nackQueue.close();
+    for (const stall of [this.#unreadableEntryStall, this.#disconnectedStall, this.#unackedLimitStall]) stall.clear();
     await this.#consumer.close();
   }
 
@@ -243,26 +247,26 @@ export class ConsumerLink {
     this.#connected = connected;
     if (connected) this.#connectionGeneration += 1;
     else this.#onConnectionLost();
-    this.#owner.stateChanged(this.state);
+    this.#owner.onStateChanged(this.state);
   }
 
   async #seek(to: SeekTarget): Promise<void> {
-    const seeking = this.#seekTo(to);
+    const seeking = this.#callClientSeek(to);
     this.#receivedDuringSeek = [];
     try {
       await this.#addonConnection.rejectOnDestroy(seeking);
       if (this.#closed) return;
       this.#unsettledIds.clear();
-      this.#connectionGap = undefined;
-      this.#restart();
-      this.#seekStart = isMessageIdTarget(to) && to.batchIndex > 0 ? to : undefined;
+      this.#disconnectState = undefined;
+      this.#resetForFullRedelivery();
+      this.#seekTargetInBatch = isMessageIdTarget(to) && to.batchIndex > 0 ? to : undefined;
       // A seek always reconnects, even if polling missed it.
-      this.#owner.stateChanged({ ...this.state, state: 'lost' });
+      this.#owner.onStateChanged({ ...this.state, state: 'lost' });
       this.#connected = true;
       this.#connectionGeneration += 1;
-      this.#owner.stateChanged(this.state);
+      this.#owner.onStateChanged(this.state);
     } catch (error) {
-      throw transportError(`seeking on "${this.topic}"`, error);
+      throw toTransportError(`seeking on "${this.topic}"`, error);
     } finally {
       // Deliver the held messages. They may be from the new connection, and would not be sent again.
       const held = this.#receivedDuringSeek;
@@ -278,24 +282,24 @@ export class ConsumerLink {
     try {
       const official = message.getMessageId();
       const id = toMessageId(official, () => this.topic);
-      if (this.#dropsAtReconnect(id)) return this.requestMessage();
+      if (this.#dropIfFromLostConnection(id)) return this.requestMessage();
       if (message.getEncryptionContext?.()?.isDecryptionFailed === true) return this.#onEncryptedEntry(id);
-      if (this.#isBeforeSeekStart(id)) {
+      if (this.#isBeforeSeekTargetInBatch(id)) {
         // Otherwise the batch would never be acknowledged completely. If this fails, the message is redelivered.
         this.#consumer.consumer.acknowledgeId(official).catch(() => undefined);
         return this.requestMessage();
       }
-      this.#unsettledIds.received(id, official);
+      this.#unsettledIds.markReceived(id, official);
       // A message of a batch may have been waiting in the client's queue, so it does not show that the entry was redelivered.
-      if (id.batchIndex < 0) this.#nacks.forget(UnsettledIds.keyOf(id));
-      received = receivedMessageOf(message, id, this.#connectionGeneration);
+      if (id.batchIndex < 0) this.#nackQueue.cancelNack(UnsettledIds.entryKey(id));
+      received = toReceivedMessage(message, id, this.#connectionGeneration);
     } catch (error) {
       // A message without an id cannot be delivered or settled.
-      this.#owner.failed(toError(error));
+      this.#owner.onReceiveFailed(toError(error));
       return;
     }
-    this.#arrivedSinceReport = true;
-    this.#owner.arrived(received);
+    this.#hasReceivedSinceStallCheck = true;
+    this.#owner.onMessage(received);
   }
 
   /**
@@ -303,23 +307,23 @@ export class ConsumerLink {
    * reconnect, and would then overtake the redelivery of older messages. The client does not say which connection a
    * message came from, so only a new consumer is certain to restore the order.
    */
-  #dropsAtReconnect(id: MessageId): boolean {
-    const gap = this.#connectionGap;
+  #dropIfFromLostConnection(id: MessageId): boolean {
+    const gap = this.#disconnectState;
     if (gap === undefined) return !this.#connected;
-    const followsDropped = gap.oldestDropped !== undefined && isBefore(gap.oldestDropped, id);
+    const followsDropped = gap.oldestDroppedMessageId !== undefined && isBefore(gap.oldestDroppedMessageId, id);
     if (!this.#connected) {
-      if (!followsDropped) gap.oldestDropped = id;
+      if (!followsDropped) gap.oldestDroppedMessageId = id;
       return true;
     }
-    this.#connectionGap = undefined;
+    this.#disconnectState = undefined;
     const mayOvertake =
       gap.consumer === this.#consumer.consumer && (followsDropped || this.#unsettledIds.hasUnsettledBefore(id));
-    if (mayOvertake) this.#consumer.replace(connectionLost(`the consumer of "${this.topic}"`));
+    if (mayOvertake) this.#consumer.replaceConsumer(connectionLostError(`the consumer of "${this.topic}"`));
     return mayOvertake;
   }
 
-  #isBeforeSeekStart({ ledgerId, entryId, batchIndex }: MessageId): boolean {
-    const start = this.#seekStart;
+  #isBeforeSeekTargetInBatch({ ledgerId, entryId, batchIndex }: MessageId): boolean {
+    const start = this.#seekTargetInBatch;
     return (
       start?.ledgerId === ledgerId && start.entryId === entryId && batchIndex >= 0 && batchIndex < start.batchIndex
     );
@@ -328,53 +332,55 @@ export class ConsumerLink {
   /** The entry stays unacknowledged. A dead letter would lack the metadata that is needed to decrypt it. */
   #onEncryptedEntry(id: MessageId): void {
     const remedy = 'consume it with a client that has the key, or skip it, then unload the topic';
-    this.#unreadableStall.set(
-      notSupported(`entry ${UnsettledIds.keyOf(id)} of "${this.topic}" is encrypted and cannot be read; ${remedy}`),
+    this.#unreadableEntryStall.set(
+      notSupportedError(
+        `entry ${UnsettledIds.entryKey(id)} of "${this.topic}" is encrypted and cannot be read; ${remedy}`,
+      ),
     );
-    this.#isHaltedByUnreadable = this.#preservesOrder;
+    this.#isBlockedByUnreadableEntry = this.#preservesOrder;
     this.requestMessage();
   }
 
   /** The broker sends everything again, including an unreadable entry that is still there. */
-  #restart(): void {
-    this.#nacks.clear();
-    this.#isHaltedByUnreadable = false;
-    this.#unreadableStall.clear();
-    this.#owner.dropQueued(this.topic);
+  #resetForFullRedelivery(): void {
+    this.#nackQueue.clear();
+    this.#isBlockedByUnreadableEntry = false;
+    this.#unreadableEntryStall.clear();
+    this.#owner.dropQueuedMessages(this.topic);
   }
 
   #nack(entry: string, id: OfficialMessageId): void {
     if (this.#closed) return;
     // The client would request only the last chunk and then wait for the others forever. A new consumer gets all of them.
     if (this.#redeliversIndividually && toMessageId(id, () => this.topic).firstChunk !== undefined)
-      return this.#consumer.replace(connectionLost(`the consumer of "${this.topic}"`));
+      return this.#consumer.replaceConsumer(connectionLostError(`the consumer of "${this.topic}"`));
     this.#consumer.consumer.negativeAcknowledgeId(id);
-    if (this.#redeliversIndividually) this.#unsettledIds.nacked(entry);
+    if (this.#redeliversIndividually) this.#unsettledIds.markNacked(entry);
     else this.#unsettledIds.clear();
   }
 
   #onConnectionLost(): void {
-    this.#unsettledIds.connectionLost();
+    this.#unsettledIds.onConnectionLost();
     const { consumer } = this.#consumer;
-    if (this.#preservesOrder && this.#connectionGap?.consumer !== consumer)
-      this.#connectionGap = { consumer, oldestDropped: undefined };
+    if (this.#preservesOrder && this.#disconnectState?.consumer !== consumer)
+      this.#disconnectState = { consumer, oldestDroppedMessageId: undefined };
     if (this.#receivedDuringSeek !== undefined) this.#receivedDuringSeek = [];
-    this.#restart();
+    this.#resetForFullRedelivery();
   }
 
-  #seekTo(to: SeekTarget): Promise<unknown> {
+  #callClientSeek(to: SeekTarget): Promise<unknown> {
     const { module } = this.#addonConnection;
     if (to instanceof Date) return this.#consumer.consumer.seekTimestamp(Math.max(0, to.getTime()));
     if (to === 'earliest') return this.#consumer.consumer.seek(module.MessageId.earliest());
     if (to === 'latest') return this.#consumer.consumer.seek(module.MessageId.latest());
-    return this.#consumer.consumer.seek(seekIdOf(module, to));
+    return this.#consumer.consumer.seek(toInclusiveSeekId(module, to));
   }
 
-  async #settle(what: string, settling: Promise<unknown>): Promise<void> {
+  async #translateAckErrors(what: string, settling: Promise<unknown>): Promise<void> {
     try {
       await settling;
     } catch (error) {
-      throw transportError(`${what} on "${this.topic}"`, error);
+      throw toTransportError(`${what} on "${this.topic}"`, error);
     }
   }
 }

@@ -1,8 +1,8 @@
 // Creates an official client from the transport's options.
 import { LOG_LEVELS } from './client-log.js';
-import { retainFirstClient } from './retained-objects.js';
+import { keepFirstClientAlive } from './retained-objects.js';
 import type { OfficialClient, OfficialModule } from './official-client.js';
-import { transportError } from './official-errors.js';
+import { toTransportError } from './official-errors.js';
 import type { PulsarAuthentication, ResolvedPulsarOptions } from './pulsar-options.js';
 import type { TokenSupplier } from './token-supplier.js';
 
@@ -22,20 +22,20 @@ export function createClient(
   try {
     // The first client is never freed, and a client with a token supplier must be. An unused one takes that place.
     if (hasTokenSupplier(options))
-      retainFirstClient(
+      keepFirstClientAlive(
         module,
-        () => new module.Client(configOf(module, { ...options, authentication: undefined }, guard)),
+        () => new module.Client(toClientConfig(module, { ...options, authentication: undefined }, guard)),
       );
-    return new module.Client(configOf(module, options, guard));
+    return new module.Client(toClientConfig(module, options, guard));
   } catch (error) {
-    throw transportError('creating the client', error);
+    throw toTransportError('creating the client', error);
   }
 }
 
 /**
  * Returns a fresh object, because the client mutates it. Omits unset options: the client treats `undefined` as a value.
  */
-function configOf(
+function toClientConfig(
   module: OfficialModule,
   { authentication, tls, ...options }: ResolvedPulsarOptions,
   guard: TokenSupplierWrapper,
@@ -53,12 +53,16 @@ function configOf(
     tlsPrivateKeyFilePath: tls.privateKeyFilePath,
     tlsValidateHostname: tls.validateHostname ?? true,
     tlsAllowInsecureConnection: tls.allowInsecureConnection ?? false,
-    authentication: authentication && authenticationOf(module, authentication, guard),
+    authentication: authentication && createAuthentication(module, authentication, guard),
   };
   return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== undefined));
 }
 
-function authenticationOf(module: OfficialModule, given: PulsarAuthentication, guard: TokenSupplierWrapper): object {
+function createAuthentication(
+  module: OfficialModule,
+  given: PulsarAuthentication,
+  guard: TokenSupplierWrapper,
+): object {
   switch (given.method) {
     case 'token': {
       const { token } = given;

@@ -6,7 +6,7 @@ export interface Closable {
 }
 
 /** Returns all of them, or closes those that opened and throws the first error. */
-export async function openAll<T extends Closable>(opening: readonly Promise<T>[]): Promise<T[]> {
+export async function openAllOrNone<T extends Closable>(opening: readonly Promise<T>[]): Promise<T[]> {
   const results = await Promise.allSettled(opening);
   const opened = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
   const failed = results.find((result) => result.status === 'rejected');

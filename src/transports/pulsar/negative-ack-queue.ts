@@ -8,16 +8,16 @@ import type { OfficialMessageId } from './official-client.js';
 export const NEGATIVE_ACK_DELAY_MS = 102;
 
 /** Longer than the client's 34 ms tick, with a margin for late timers. */
-export const BURST_INTERVAL_MS = 50;
+export const MIN_FLUSH_INTERVAL_MS = 50;
 
 export class NegativeAckQueue {
   readonly #clock: Clock;
   readonly #sendNack: (entry: string, id: OfficialMessageId) => void;
   /** Keyed by entry, because the client redelivers whole entries. */
-  #pendingNacks = new Map<string, OfficialMessageId>();
-  #nextBurst: Deferred | undefined;
-  #timer: Timer | undefined;
-  #lastBurstMs = -Infinity;
+  #pendingNacksByEntry = new Map<string, OfficialMessageId>();
+  #nextFlushDeferred: Deferred | undefined;
+  #flushTimer: Timer | undefined;
+  #lastFlushAtMs = -Infinity;
   #closed = false;
 
   constructor(clock: Clock, sendNack: (entry: string, id: OfficialMessageId) => void) {
@@ -28,38 +28,38 @@ export class NegativeAckQueue {
   /** Resolves when the client has the request, or it is no longer needed. */
   add(entry: string, id: OfficialMessageId): Promise<void> {
     if (this.#closed) return Promise.resolve();
-    this.#pendingNacks.set(entry, id);
-    this.#nextBurst ??= deferred();
-    const waitMs = this.#lastBurstMs + BURST_INTERVAL_MS - this.#clock.now();
+    this.#pendingNacksByEntry.set(entry, id);
+    this.#nextFlushDeferred ??= deferred();
+    const waitMs = this.#lastFlushAtMs + MIN_FLUSH_INTERVAL_MS - this.#clock.now();
     // Always defer, so that requests from one event loop turn form one burst.
-    this.#timer ??= this.#clock.setTimer(Math.max(0, waitMs), () => this.#flush());
-    return this.#nextBurst.promise;
+    this.#flushTimer ??= this.#clock.setTimer(Math.max(0, waitMs), () => this.#flush());
+    return this.#nextFlushDeferred.promise;
   }
 
   /** Cancels a request after an acknowledgement or a redelivery. It would otherwise nack the copy being handled. */
-  forget(entry: string): void {
-    this.#pendingNacks.delete(entry);
+  cancelNack(entry: string): void {
+    this.#pendingNacksByEntry.delete(entry);
   }
 
   /** Call when the broker will redeliver all unacknowledged messages anyway. */
   clear(): void {
-    this.#pendingNacks.clear();
+    this.#pendingNacksByEntry.clear();
   }
 
   close(): void {
     this.#closed = true;
-    this.#pendingNacks.clear();
-    this.#timer?.cancel();
-    this.#nextBurst?.resolve();
+    this.#pendingNacksByEntry.clear();
+    this.#flushTimer?.cancel();
+    this.#nextFlushDeferred?.resolve();
   }
 
   #flush(): void {
-    const waiting = this.#pendingNacks;
-    const burst = this.#nextBurst;
-    this.#pendingNacks = new Map();
-    this.#nextBurst = undefined;
-    this.#timer = undefined;
-    if (waiting.size > 0) this.#lastBurstMs = this.#clock.now();
+    const waiting = this.#pendingNacksByEntry;
+    const burst = this.#nextFlushDeferred;
+    this.#pendingNacksByEntry = new Map();
+    this.#nextFlushDeferred = undefined;
+    this.#flushTimer = undefined;
+    if (waiting.size > 0) this.#lastFlushAtMs = this.#clock.now();
     for (const [entry, id] of waiting) this.#sendNack(entry, id);
     burst?.resolve();
   }

@@ -113,7 +113,7 @@ export interface OfficialModule {
 }
 
 /** The required static and instance methods, by class. */
-const REQUIRED_METHODS: Readonly<
+const REQUIRED_METHODS_BY_CLASS: Readonly<
   Record<string, { readonly statics: readonly string[]; readonly methods: readonly string[] }>
 > = {
   Client: { statics: ['setLogHandler'], methods: ['subscribe', 'createProducer', 'getPartitionsForTopic', 'close'] },
@@ -125,9 +125,9 @@ const REQUIRED_METHODS: Readonly<
 };
 
 /** Lists missing members, such as `MessageId.earliest`, so that an unsuitable module fails at startup. */
-export function missingInModule(value: unknown): readonly string[] {
+export function findMissingModuleMembers(value: unknown): readonly string[] {
   const module = (typeof value === 'object' && value !== null ? value : {}) as Record<string, unknown>;
-  return Object.entries(REQUIRED_METHODS).flatMap(([name, { statics, methods }]) => {
+  return Object.entries(REQUIRED_METHODS_BY_CLASS).flatMap(([name, { statics, methods }]) => {
     const given = module[name];
     if (typeof given !== 'function') return [name];
     const { prototype } = given as { readonly prototype?: unknown };
@@ -139,7 +139,7 @@ export function missingInModule(value: unknown): readonly string[] {
   });
 }
 
-const PACKAGE = 'pulsar-client';
+const PACKAGE_NAME = 'pulsar-client';
 
 /**
  * Loads `pulsar-client`.
@@ -153,28 +153,28 @@ export async function loadOfficialModule(
   try {
     loaded = await load();
   } catch (error) {
-    throw loadError(toError(error));
+    throw toModuleLoadError(toError(error));
   }
   // A CommonJS module's exports may be available only under `default`.
   const found = [loaded, (loaded as { readonly default?: unknown } | undefined)?.default];
-  const module = found.find((candidate) => missingInModule(candidate).length === 0);
+  const module = found.find((candidate) => findMissingModuleMembers(candidate).length === 0);
   if (module !== undefined) return module as OfficialModule;
-  const missing = found.map(missingInModule).sort((a, b) => a.length - b.length)[0] ?? [];
-  const text = `"${PACKAGE}" was loaded, but has no ${missing.join(', ')}: install version 1.18 or a later 1.x`;
+  const missing = found.map(findMissingModuleMembers).sort((a, b) => a.length - b.length)[0] ?? [];
+  const text = `"${PACKAGE_NAME}" was loaded, but has no ${missing.join(', ')}: install version 1.18 or a later 1.x`;
   throw new PulseworkError('PEER_NOT_LOADABLE', text);
 }
 
-function loadError(cause: Error): PulseworkError {
+function toModuleLoadError(cause: Error): PulseworkError {
   const { code } = cause as { readonly code?: unknown };
   const isMissing = code === 'ERR_MODULE_NOT_FOUND' || code === 'MODULE_NOT_FOUND';
   // A missing file inside the package is reported by path, so the bare name means the package is missing.
   if (isMissing && /Cannot find (package|module) 'pulsar-client'/.test(cause.message)) {
-    const text = `"pulsework/pulsar" needs the package "${PACKAGE}": npm install ${PACKAGE}`;
+    const text = `"pulsework/pulsar" needs the package "${PACKAGE_NAME}": npm install ${PACKAGE_NAME}`;
     return new PulseworkError('PEER_NOT_INSTALLED', text, { cause });
   }
   const remedy =
     'its native addon is missing or was built for another platform; reinstall it with its install script allowed (npm rebuild pulsar-client), or use "pulsework/wire", which needs no addon';
-  return new PulseworkError('PEER_NOT_LOADABLE', `"${PACKAGE}" is installed but could not be loaded: ${remedy}`, {
+  return new PulseworkError('PEER_NOT_LOADABLE', `"${PACKAGE_NAME}" is installed but could not be loaded: ${remedy}`, {
     cause,
   });
 }

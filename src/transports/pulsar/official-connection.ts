@@ -3,10 +3,10 @@
 import { toError } from '../../core/base/errors.js';
 import { partitionOf } from '../../core/message/topic-name.js';
 import { safeLogger } from '../../system/safe-logger.js';
-import { TransportReports } from '../../system/transport-reports.js';
+import { TransportReporter } from '../../system/transport-reports.js';
 import { ClientLog } from './client-log.js';
 import { createClient, hasTokenSupplier } from './create-client.js';
-import { retain, retainFirstClient, release } from './retained-objects.js';
+import { preventGarbageCollection, keepFirstClientAlive, allowGarbageCollection } from './retained-objects.js';
 import {
   loadOfficialModule,
   type OfficialClient,
@@ -16,36 +16,36 @@ import {
   type OfficialProducer,
   type OfficialProducerConfig,
 } from './official-client.js';
-import { alreadyClosed, closeQuietly, transportError } from './official-errors.js';
+import { alreadyClosedError, ignoreAlreadyClosed, toTransportError } from './official-errors.js';
 import type { ResolvedPulsarOptions } from './pulsar-options.js';
 import { releaseTokenSuppliers, safeTokenSupplier } from './token-supplier.js';
 
 /** How often a topic is checked for new partitions. The same as in Pulsar's own clients. */
 export const PARTITION_CHECK_INTERVAL_MS = 60_000;
 
-type Handle = OfficialConsumer | OfficialProducer;
+type ConsumerOrProducer = OfficialConsumer | OfficialProducer;
 
 export class OfficialConnection {
   readonly options: ResolvedPulsarOptions;
-  readonly reports: TransportReports;
-  readonly log: ClientLog;
+  readonly reporter: TransportReporter;
+  readonly clientLog: ClientLog;
   /** Consumers and producers that have not finished closing. */
-  readonly #handles = new Set<Handle>();
+  readonly #openConsumersAndProducers = new Set<ConsumerOrProducer>();
   /** Calls that would never end if the client were closed first. */
   readonly #callsBlockingClose = new Set<Promise<unknown>>();
-  readonly #onDestroy = new Set<() => void>();
+  readonly #destroyCallbacks = new Set<() => void>();
   #module: OfficialModule | undefined;
   /** No other object of the transport refers to the client, so that it can be collected after closing. */
   #client: OfficialClient | undefined;
   #opening: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
-  #pendingCreations = 0;
+  #pendingCreateCallCount = 0;
   #destroyed = false;
 
   constructor(options: ResolvedPulsarOptions) {
     this.options = options;
-    this.reports = new TransportReports(options.clock, options.logger && safeLogger(options.logger));
-    this.log = new ClientLog(this.reports.logger, options.logLevel, options.clock);
+    this.reporter = new TransportReporter(options.clock, options.logger && safeLogger(options.logger));
+    this.clientLog = new ClientLog(this.reporter.logger, options.logLevel, options.clock);
   }
 
   /** Available once `open` has resolved. */
@@ -68,16 +68,16 @@ export class OfficialConnection {
   /** The partitions of a topic, or the topic itself. Always asks a broker. @throws TransportError */
   async partitionsOf(topic: string): Promise<readonly string[]> {
     try {
-      const names = await this.rejectOnDestroy(this.#openClient().getPartitionsForTopic(topic));
+      const names = await this.rejectOnDestroy(this.#requireClient().getPartitionsForTopic(topic));
       return names.length === 0 || partitionOf(topic) >= 0 ? [topic] : names;
     } catch (error) {
-      throw transportError(`looking up the partitions of "${topic}"`, error);
+      throw toTransportError(`looking up the partitions of "${topic}"`, error);
     }
   }
 
   /** Shutdown cannot cancel this call, so call `partitionsOf` first to find out whether a broker answers at all. */
   subscribe(config: OfficialConsumerConfig): Promise<OfficialConsumer> {
-    return this.#create(`subscribing to "${config.topic}" as "${config.subscription}"`, (client) =>
+    return this.#createConsumerOrProducer(`subscribing to "${config.topic}" as "${config.subscription}"`, (client) =>
       client.subscribe(config),
     );
   }
@@ -90,21 +90,23 @@ export class OfficialConnection {
 
   /** See `subscribe`. Before version 4.2 the client retries a terminated topic until its timeout. */
   createProducer(config: OfficialProducerConfig): Promise<OfficialProducer> {
-    const creating = this.#create(`opening a producer on "${config.topic}"`, (client) => client.createProducer(config));
+    const creating = this.#createConsumerOrProducer(`opening a producer on "${config.topic}"`, (client) =>
+      client.createProducer(config),
+    );
     return this.#rejectOnLoggedError(creating, `[${config.topic}, `, /creating producer: TopicTerminated$/);
   }
 
   /** @param subject for the error message. @throws TransportError */
-  async closeHandle(handle: Handle, subject: string): Promise<void> {
-    if (!this.#handles.has(handle)) return;
+  async closeConsumerOrProducer(handle: ConsumerOrProducer, subject: string): Promise<void> {
+    if (!this.#openConsumersAndProducers.has(handle)) return;
     const closing = handle.close().finally(() => {
-      if (this.#handles.delete(handle)) release(handle);
+      if (this.#openConsumersAndProducers.delete(handle)) allowGarbageCollection(handle);
     });
-    await closeQuietly(this.rejectOnDestroy(closing), subject);
+    await ignoreAlreadyClosed(this.rejectOnDestroy(closing), subject);
   }
 
   /** Keeps the client open until the call has ended. */
-  finishBeforeClosing(call: Promise<unknown>): void {
+  delayCloseUntil(call: Promise<unknown>): void {
     const forget = (): void => void this.#callsBlockingClose.delete(call);
     this.#callsBlockingClose.add(call);
     call.then(forget, forget);
@@ -115,17 +117,17 @@ export class OfficialConnection {
     return new Promise((resolve, reject) => {
       const abandon = (): void => reject(closedError());
       if (this.#destroyed) abandon();
-      else this.#onDestroy.add(abandon);
-      void call.then(resolve, reject).then(() => this.#onDestroy.delete(abandon));
+      else this.#destroyCallbacks.add(abandon);
+      void call.then(resolve, reject).then(() => this.#destroyCallbacks.delete(abandon));
     });
   }
 
   /** Closes the client, unless the user supplied it. If a consumer or producer is being created, that happens later. */
   close(): Promise<void> {
     if (this.#closing === undefined) {
-      const closing = closeQuietly(this.rejectOnDestroy(this.#close()), 'closing the client');
+      const closing = ignoreAlreadyClosed(this.rejectOnDestroy(this.#close()), 'closing the client');
       closing.catch(() => undefined);
-      this.#closing = this.#pendingCreations === 0 ? closing : Promise.resolve();
+      this.#closing = this.#pendingCreateCallCount === 0 ? closing : Promise.resolve();
     }
     return this.#closing;
   }
@@ -133,9 +135,9 @@ export class OfficialConnection {
   destroy(): void {
     if (this.#destroyed) return;
     this.#destroyed = true;
-    this.log.stop();
-    for (const handle of this.#handles) forceClose(handle);
-    for (const abandon of this.#onDestroy) abandon();
+    this.clientLog.stop();
+    for (const handle of this.#openConsumersAndProducers) forceClose(handle);
+    for (const abandon of this.#destroyCallbacks) abandon();
     this.close().catch(() => undefined);
   }
 
@@ -144,51 +146,58 @@ export class OfficialConnection {
     const module = options.module ?? (await loadOfficialModule());
     if (this.#closing !== undefined) throw closedError();
     this.#module = module;
-    if (options.client === undefined) this.log.start(module);
+    if (options.client === undefined) this.clientLog.start(module);
     const client = options.client ?? this.#createClient(module);
-    retainFirstClient(module, () => client);
-    retain(client);
+    keepFirstClientAlive(module, () => client);
+    preventGarbageCollection(client);
     this.#client = client;
   }
 
   /** Separate from `#open`, so that the supplier's closure does not refer to the client. */
   #createClient(module: OfficialModule): OfficialClient {
     return createClient(module, this.options, (supplier) =>
-      safeTokenSupplier(() => this.rejectOnDestroy(Promise.resolve(supplier())), this.reports.logger),
+      safeTokenSupplier(() => this.rejectOnDestroy(Promise.resolve(supplier())), this.reporter.logger),
     );
   }
 
-  #openClient(): OfficialClient {
+  #requireClient(): OfficialClient {
     if (this.#client === undefined) throw closedError();
     return this.#client;
   }
 
-  async #create<T extends Handle>(subject: string, create: (client: OfficialClient) => Promise<T>): Promise<T> {
-    this.#pendingCreations += 1;
+  async #createConsumerOrProducer<T extends ConsumerOrProducer>(
+    subject: string,
+    create: (client: OfficialClient) => Promise<T>,
+  ): Promise<T> {
+    this.#pendingCreateCallCount += 1;
     try {
-      const creating = create(this.#openClient()).then((handle) => {
+      const creating = create(this.#requireClient()).then((handle) => {
         if (this.#destroyed) forceClose(handle);
-        else retain(handle);
-        this.#handles.add(handle);
+        else preventGarbageCollection(handle);
+        this.#openConsumersAndProducers.add(handle);
         return handle;
       });
-      this.finishBeforeClosing(creating);
+      this.delayCloseUntil(creating);
       return await this.rejectOnDestroy(creating);
     } catch (error) {
-      throw transportError(subject, error);
+      throw toTransportError(subject, error);
     } finally {
-      this.#pendingCreations -= 1;
+      this.#pendingCreateCallCount -= 1;
     }
   }
 
   /** Stops waiting for a consumer or producer when the client logs that the broker rejected it. */
-  #rejectOnLoggedError<T extends Handle>(creating: Promise<T>, prefix: string, rejection: RegExp): Promise<T> {
+  #rejectOnLoggedError<T extends ConsumerOrProducer>(
+    creating: Promise<T>,
+    prefix: string,
+    rejection: RegExp,
+  ): Promise<T> {
     return new Promise((resolve, reject) => {
-      const stopWatching = this.log.watch(prefix, (line) => {
+      const stopWatching = this.clientLog.addLineListener(prefix, (line) => {
         if (!rejection.test(line)) return;
         stopWatching();
-        reject(transportError('the broker rejected the request', new Error(line)));
-        creating.then((late) => this.closeHandle(late, 'closing')).catch(() => undefined);
+        reject(toTransportError('the broker rejected the request', new Error(line)));
+        creating.then((late) => this.closeConsumerOrProducer(late, 'closing')).catch(() => undefined);
       });
       void creating.finally(stopWatching).then(resolve, reject);
     });
@@ -197,24 +206,24 @@ export class OfficialConnection {
   async #close(): Promise<void> {
     const client = this.#client;
     this.#client = undefined;
-    this.log.stop();
+    this.clientLog.stop();
     if (client === undefined) return;
     try {
       if (this.options.client !== undefined) return;
       await Promise.allSettled(this.#callsBlockingClose);
       await client.close();
     } finally {
-      release(client);
-      if (hasTokenSupplier(this.options)) void releaseTokenSuppliers(this.reports.logger);
+      allowGarbageCollection(client);
+      if (hasTokenSupplier(this.options)) void releaseTokenSuppliers(this.reporter.logger);
     }
   }
 }
 
 /** The first `close()` waits for the broker. A second one ends the pending calls, and the client then no longer waits. */
-function forceClose(handle: Handle): void {
+function forceClose(handle: ConsumerOrProducer): void {
   void Promise.allSettled([handle.close(), handle.close()]);
 }
 
 function closedError(): Error {
-  return alreadyClosed('the pulsar transport');
+  return alreadyClosedError('the pulsar transport');
 }

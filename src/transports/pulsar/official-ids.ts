@@ -20,20 +20,20 @@ const BATCH_INDEX_FIELD = 4;
 const BATCH_SIZE_FIELD = 6;
 const FIRST_CHUNK_FIELD = 7;
 
-const VARINT = 0;
-const LENGTH_DELIMITED = 2;
+const WIRE_TYPE_VARINT = 0;
+const WIRE_TYPE_LENGTH_DELIMITED = 2;
 /** Unsigned 64-bit -1, rounded to a double. Brokers return it for a duplicate. Nearby values are invalid anyway. */
 const UINT64_MINUS_ONE = 2 ** 64;
 
 /** @param topicOf the full topic name for a partition, -1 for none. @throws PulseworkError MESSAGE_ID_INVALID. */
 export function toMessageId(id: OfficialMessageId, topicOf: (partition: number) => string): MessageId {
-  const { fields, firstChunk } = readFields(id.serialize());
+  const { fields, firstChunk } = decodeMessageIdFields(id.serialize());
   const partition = fields[PARTITION_FIELD] ?? -1;
   const batchIndex = fields[BATCH_INDEX_FIELD] ?? -1;
   const batchSize = fields[BATCH_SIZE_FIELD] ?? 0;
   const result = {
-    ledgerId: required(fields[LEDGER_ID_FIELD]),
-    entryId: required(fields[ENTRY_ID_FIELD]),
+    ledgerId: requireIdField(fields[LEDGER_ID_FIELD]),
+    entryId: requireIdField(fields[ENTRY_ID_FIELD]),
     partition,
     batchIndex,
     batchSize: batchIndex < 0 ? 0 : batchSize > 0 ? batchSize : UNKNOWN_BATCH_SIZE,
@@ -45,10 +45,10 @@ export function toMessageId(id: OfficialMessageId, topicOf: (partition: number) 
 }
 
 /** The id of the whole entry. @throws PulseworkError MESSAGE_ID_INVALID. */
-export function officialIdOf({ MessageId: ids }: OfficialModule, id: MessageId): OfficialMessageId {
+export function toOfficialEntryId({ MessageId: ids }: OfficialModule, id: MessageId): OfficialMessageId {
   checkMessageId(id);
-  const bytes = positionBytes(id);
-  if (id.partition >= 0) bytes.push(PARTITION_FIELD << 3, ...varint(BigInt(id.partition)));
+  const bytes = encodePosition(id);
+  if (id.partition >= 0) bytes.push(PARTITION_FIELD << 3, ...encodeVarint(BigInt(id.partition)));
   return ids.deserialize(Buffer.from(bytes));
 }
 
@@ -57,25 +57,27 @@ export function officialIdOf({ MessageId: ids }: OfficialModule, id: MessageId):
  * chunked id it seeks to the first chunk but compares with the last, so the last is set to a position before all messages.
  * @throws PulseworkError MESSAGE_ID_INVALID.
  */
-export function seekIdOf({ MessageId: ids }: OfficialModule, id: MessageId): OfficialMessageId {
+export function toInclusiveSeekId({ MessageId: ids }: OfficialModule, id: MessageId): OfficialMessageId {
   checkMessageId(id);
-  const first = positionBytes(id.firstChunk ?? id);
-  const last = positionBytes({ ledgerId: -1, entryId: -1 });
-  return ids.deserialize(Buffer.from([...last, (FIRST_CHUNK_FIELD << 3) | LENGTH_DELIMITED, first.length, ...first]));
+  const first = encodePosition(id.firstChunk ?? id);
+  const last = encodePosition({ ledgerId: -1, entryId: -1 });
+  return ids.deserialize(
+    Buffer.from([...last, (FIRST_CHUNK_FIELD << 3) | WIRE_TYPE_LENGTH_DELIMITED, first.length, ...first]),
+  );
 }
 
-function positionBytes({ ledgerId, entryId }: Position): number[] {
-  const unsigned = (value: number): number[] => varint(BigInt.asUintN(64, BigInt(value)));
+function encodePosition({ ledgerId, entryId }: Position): number[] {
+  const unsigned = (value: number): number[] => encodeVarint(BigInt.asUintN(64, BigInt(value)));
   return [LEDGER_ID_FIELD << 3, ...unsigned(ledgerId), ENTRY_ID_FIELD << 3, ...unsigned(entryId)];
 }
 
 function readPosition(bytes: Uint8Array): Position {
-  const { fields } = readFields(bytes);
-  return { ledgerId: required(fields[LEDGER_ID_FIELD]), entryId: required(fields[ENTRY_ID_FIELD]) };
+  const { fields } = decodeMessageIdFields(bytes);
+  return { ledgerId: requireIdField(fields[LEDGER_ID_FIELD]), entryId: requireIdField(fields[ENTRY_ID_FIELD]) };
 }
 
 /** Reads numeric fields by number and skips unknown ones. Avoids BigInt and Map, because it runs per message. */
-function readFields(bytes: Uint8Array): {
+function decodeMessageIdFields(bytes: Uint8Array): {
   fields: readonly (number | undefined)[];
   firstChunk: Position | undefined;
 } {
@@ -96,11 +98,11 @@ function readFields(bytes: Uint8Array): {
   while (at < bytes.length) {
     const tag = next();
     const wireType = tag % 8;
-    if (wireType !== VARINT && wireType !== LENGTH_DELIMITED) throw unreadableIdError();
+    if (wireType !== WIRE_TYPE_VARINT && wireType !== WIRE_TYPE_LENGTH_DELIMITED) throw unreadableIdError();
     const value = next();
     const field = Math.floor(tag / 8);
     if (field === FIRST_CHUNK_FIELD) firstChunk = readPosition(bytes.subarray(at, at + value));
-    if (wireType === LENGTH_DELIMITED) at += value;
+    if (wireType === WIRE_TYPE_LENGTH_DELIMITED) at += value;
     else if (field <= BATCH_SIZE_FIELD) fields[field] = value;
   }
   return { fields, firstChunk };
@@ -110,12 +112,12 @@ function unreadableIdError(): PulseworkError {
   return new PulseworkError('MESSAGE_ID_INVALID', '"pulsar-client" returned a message id in an unknown format');
 }
 
-function required(value: number | undefined): number {
+function requireIdField(value: number | undefined): number {
   if (value === undefined) throw unreadableIdError();
   return value;
 }
 
-function varint(value: bigint): number[] {
+function encodeVarint(value: bigint): number[] {
   const bytes: number[] = [];
   let rest = value;
   for (; rest >= 0x80n; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);

@@ -1,6 +1,6 @@
 // Converts schemas for the addon.
 import type { SchemaInfo } from '../../core/message/schema-info.js';
-import { notSupported } from './official-errors.js';
+import { notSupportedError } from './official-errors.js';
 
 export interface OfficialSchema {
   schemaType: 'String' | 'Json' | 'Avro' | 'Protobuf' | 'ProtobufNative';
@@ -9,7 +9,7 @@ export interface OfficialSchema {
 }
 
 /** The C++ client does not send numeric schemas to the broker, and the addon cannot build KeyValue messages. */
-const TYPES: ReadonlyMap<string, OfficialSchema['schemaType']> = new Map([
+const SCHEMA_TYPE_NAMES: ReadonlyMap<string, OfficialSchema['schemaType']> = new Map([
   ['string', 'String'],
   ['json', 'Json'],
   ['avro', 'Avro'],
@@ -17,15 +17,15 @@ const TYPES: ReadonlyMap<string, OfficialSchema['schemaType']> = new Map([
   ['protobuf-native', 'ProtobufNative'],
 ]);
 
-export function isOfficialSchema({ type }: SchemaInfo): boolean {
-  return TYPES.has(type);
+export function isSupportedSchemaType({ type }: SchemaInfo): boolean {
+  return SCHEMA_TYPE_NAMES.has(type);
 }
 
 /** The `schema` entry of a producer or consumer configuration. @throws TransportError NOT_SUPPORTED */
-export function schemaConfig(schema: SchemaInfo | undefined): { schema?: OfficialSchema } {
+export function toSchemaConfig(schema: SchemaInfo | undefined): { schema?: OfficialSchema } {
   if (schema === undefined) return {};
-  const schemaType = TYPES.get(schema.type);
+  const schemaType = SCHEMA_TYPE_NAMES.get(schema.type);
   if (schemaType !== undefined)
     return { schema: { schemaType, schema: schema.definition, properties: { ...schema.properties } } };
-  throw notSupported(`pulsar-client does not support ${schema.type} schemas; use wire() from pulsework/wire`);
+  throw notSupportedError(`pulsar-client does not support ${schema.type} schemas; use wire() from pulsework/wire`);
 }

@@ -2,10 +2,10 @@
 // such as binary keys, null payloads and NUL characters.
 import { TransportError, describeValue } from '../../core/base/errors.js';
 import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
-import { publishProblem } from '../../core/message/message-checks.js';
+import { invalidPublishError } from '../../core/message/message-checks.js';
 import { utf8Length } from '../../core/base/text.js';
 import type { OfficialOutgoingMessage } from './official-client.js';
-import { notSupported } from './official-errors.js';
+import { notSupportedError } from './official-errors.js';
 import { DELIVER_AT_PROPERTY } from './received-message.js';
 
 /**
@@ -19,45 +19,46 @@ const PROPERTY_OVERHEAD_BYTES = 8;
 const NUL = '\0';
 /** Dead letter properties that describe a failure. They may quote a binary payload, which must not block the dead letter. */
 const FAILURE_PROPERTY_PATTERN = /^pulsework-(reason|fingerprint|error-name|error-message|stack|cause-chain)$/;
-const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const strictUtf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
  * @param topic used in error messages.
  * @param limit the message size limit in bytes.
  * @throws ConfigurationError for an invalid message; TransportError MESSAGE_TOO_LARGE, NOT_SUPPORTED.
  */
-export function officialMessageOf(
+export function toOfficialMessage(
   topic: string,
   message: EncodedMessage,
   sequenceId: number,
   limit: number,
 ): OfficialOutgoingMessage {
   // A negative sequence id would crash the process.
-  const wrong = publishProblem(message, sequenceId);
+  const wrong = invalidPublishError(message, sequenceId);
   if (wrong !== undefined) throw wrong;
   const official: OfficialOutgoingMessage = {
-    data: dataOf(topic, message.payload),
-    properties: propertiesOf(topic, message),
+    data: toPayloadBuffer(topic, message.payload),
+    properties: toOfficialProperties(topic, message),
     sequenceId,
   };
-  if (message.key !== undefined) official.partitionKey = keyOf(topic, message.key);
-  if (message.orderingKey !== undefined) official.orderingKey = orderingKeyOf(topic, message.orderingKey);
-  if (message.eventTimeMs !== undefined) official.eventTimestamp = timeOf(topic, 'event time', message.eventTimeMs);
+  if (message.key !== undefined) official.partitionKey = toPartitionKey(topic, message.key);
+  if (message.orderingKey !== undefined) official.orderingKey = decodeOrderingKey(topic, message.orderingKey);
+  if (message.eventTimeMs !== undefined)
+    official.eventTimestamp = validateTimestamp(topic, 'event time', message.eventTimeMs);
   if (message.deliverAtMs !== undefined)
-    official.deliverAt = timeOf(topic, 'delivery time', Math.ceil(message.deliverAtMs));
-  checkSize(topic, official, limit);
+    official.deliverAt = validateTimestamp(topic, 'delivery time', Math.ceil(message.deliverAtMs));
+  checkMessageSize(topic, official, limit);
   return official;
 }
 
-function dataOf(topic: string, payload: Uint8Array | null): Buffer {
+function toPayloadBuffer(topic: string, payload: Uint8Array | null): Buffer {
   if (payload !== null) return Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
-  throw notSupported(
+  throw notSupportedError(
     `message for topic "${topic}" has a null payload, which "pulsar-client" would publish as an empty payload; use pulsework/wire`,
   );
 }
 
 /** The copy has no prototype, because the addon also reads inherited properties. */
-function propertiesOf(topic: string, { properties, deliverAtMs }: EncodedMessage): Record<string, string> {
+function toOfficialProperties(topic: string, { properties, deliverAtMs }: EncodedMessage): Record<string, string> {
   const copy = Object.create(null) as Record<string, string>;
   for (const [name, value] of Object.entries(properties)) {
     if (!name.includes(NUL) && !value.includes(NUL)) copy[name] = value;
@@ -69,21 +70,21 @@ function propertiesOf(topic: string, { properties, deliverAtMs }: EncodedMessage
   return copy;
 }
 
-function keyOf(topic: string, key: MessageKey): string {
+function toPartitionKey(topic: string, key: MessageKey): string {
   if (typeof key !== 'string')
-    throw notSupported(
+    throw notSupportedError(
       `message for topic "${topic}" has a binary key, which "pulsar-client" does not support; use a string key or pulsework/wire`,
     );
   if (key.includes(NUL)) throw containsNulError(topic, 'its key');
   return key;
 }
 
-function orderingKeyOf(topic: string, bytes: Uint8Array): string {
+function decodeOrderingKey(topic: string, bytes: Uint8Array): string {
   let text: string;
   try {
-    text = strictUtf8.decode(bytes);
+    text = strictUtf8Decoder.decode(bytes);
   } catch {
-    throw notSupported(
+    throw notSupportedError(
       `message for topic "${topic}" has an ordering key that is not valid UTF-8, which "pulsar-client" does not support; use pulsework/wire`,
     );
   }
@@ -92,21 +93,21 @@ function orderingKeyOf(topic: string, bytes: Uint8Array): string {
 }
 
 function containsNulError(topic: string, what: string): TransportError {
-  return notSupported(
+  return notSupportedError(
     `message for topic "${topic}": ${what} contains a NUL character, and "pulsar-client" would drop the text after that character; remove the character or use pulsework/wire`,
   );
 }
 
 /** The addon would ignore an invalid time or treat it as now. */
-function timeOf(topic: string, what: string, epochMs: number): number {
+function validateTimestamp(topic: string, what: string, epochMs: number): number {
   if (Number.isSafeInteger(epochMs) && epochMs >= 0) return epochMs;
-  throw notSupported(
+  throw notSupportedError(
     `the ${what} of a message for topic "${topic}" must be a non-negative integer in epoch milliseconds, got ${describeValue(epochMs)}`,
   );
 }
 
 /** An oversized message would make the broker close the connection, which other producers and consumers share. */
-function checkSize(topic: string, message: OfficialOutgoingMessage, limit: number): void {
+function checkMessageSize(topic: string, message: OfficialOutgoingMessage, limit: number): void {
   let metadata = utf8Length(message.partitionKey ?? '') + utf8Length(message.orderingKey ?? '');
   const properties = Object.entries(message.properties);
   for (const [name, value] of properties) metadata += utf8Length(name) + utf8Length(value);

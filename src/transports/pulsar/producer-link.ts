@@ -1,29 +1,29 @@
 // One producer of the official client, on one topic or partition. If the broker rejects a reconnect, the client
 // keeps trying and reports only send timeouts, so the real cause is taken from its log.
 import type { PublisherRequest } from '../../ports/transport.js';
-import { producerSettings } from './client-options.js';
+import { toProducerConfig } from './client-options.js';
 import type { TransportError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { partitionOf } from '../../core/message/topic-name.js';
-import { StallSlot } from '../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../ports/stall-slot.js';
 import { parseRejectedReconnect } from './client-log.js';
 import type { OfficialOutgoingMessage, OfficialProducer } from './official-client.js';
 import type { OfficialConnection } from './official-connection.js';
-import { closeQuietly, publishError, transportError } from './official-errors.js';
+import { ignoreAlreadyClosed, toPublishError, toTransportError } from './official-errors.js';
 import { toMessageId } from './official-ids.js';
-import { schemaConfig } from './official-schema.js';
+import { toSchemaConfig } from './official-schema.js';
 
 export class ProducerLink {
   readonly #topic: string;
   readonly #partition: number;
   readonly #addonConnection: OfficialConnection;
   readonly #producer: OfficialProducer;
-  readonly #stall: StallSlot;
-  readonly #stopWatching: () => void;
-  #pendingSends = 0;
+  readonly #publishStall: OperationStallTracker;
+  readonly #stopWatchingLog: () => void;
+  #pendingSendCount = 0;
   /** Why the broker rejected the latest reconnect, until the next receipt. */
-  #rejection: TransportError | undefined;
-  #failure: TransportError | undefined;
+  #lastReconnectError: TransportError | undefined;
+  #permanentError: TransportError | undefined;
   #closing: Promise<void> | undefined;
 
   private constructor(addonConnection: OfficialConnection, topic: string, producer: OfficialProducer) {
@@ -31,9 +31,9 @@ export class ProducerLink {
     this.#partition = partitionOf(topic);
     this.#addonConnection = addonConnection;
     this.#producer = producer;
-    this.#stall = new StallSlot(addonConnection.reports, { kind: 'publish', topic });
+    this.#publishStall = new OperationStallTracker(addonConnection.reporter, { kind: 'publish', topic });
     const prefix = `[${topic}, ${producer.getProducerName?.() ?? ''}]`;
-    this.#stopWatching = addonConnection.log.watch(prefix, (line) => this.#onLogLine(line));
+    this.#stopWatchingLog = addonConnection.clientLog.addLineListener(prefix, (line) => this.#onLogLine(line));
   }
 
   /** @throws TransportError */
@@ -50,32 +50,35 @@ export class ProducerLink {
       messageRoutingMode: 'RoundRobinDistribution',
       hashingScheme: options.keyHash === 'java' ? 'JavaStringHash' : 'Murmur3_32Hash',
       compressionType: options.compression,
-      ...producerSettings(request),
-      ...schemaConfig(request.schema),
+      ...toProducerConfig(request),
+      ...toSchemaConfig(request.schema),
     });
     return new ProducerLink(official, topic, producer);
   }
 
   /** @throws TransportError */
   async send(message: OfficialOutgoingMessage): Promise<MessageId> {
-    if (this.#failure !== undefined) throw this.#failure;
-    if (this.#rejection !== undefined) this.#stall.set(this.#rejection);
-    this.#pendingSends += 1;
+    if (this.#permanentError !== undefined) throw this.#permanentError;
+    if (this.#lastReconnectError !== undefined) this.#publishStall.set(this.#lastReconnectError);
+    this.#pendingSendCount += 1;
     try {
       const id = toMessageId(await this.#producer.send(message), () => this.#topic);
-      this.#rejection = undefined;
+      this.#lastReconnectError = undefined;
       return { ...id, partition: this.#partition };
     } catch (error) {
-      throw (this.#failure as TransportError | undefined) ?? publishError(this.#topic, error, this.#rejection);
+      throw (
+        (this.#permanentError as TransportError | undefined) ??
+        toPublishError(this.#topic, error, this.#lastReconnectError)
+      );
     } finally {
-      this.#pendingSends -= 1;
-      if (this.#pendingSends === 0 || this.#rejection === undefined) this.#stall.clear();
+      this.#pendingSendCount -= 1;
+      if (this.#pendingSendCount === 0 || this.#lastReconnectError === undefined) this.#publishStall.clear();
     }
   }
 
   async close(): Promise<void> {
     try {
-      await closeQuietly(this.#producer.flush(), `flushing the producer of "${this.#topic}"`);
+      await ignoreAlreadyClosed(this.#producer.flush(), `flushing the producer of "${this.#topic}"`);
     } finally {
       await this.#closeProducer();
     }
@@ -84,18 +87,21 @@ export class ProducerLink {
   #onLogLine(line: string): void {
     const answer = parseRejectedReconnect(line);
     if (answer === undefined) return;
-    this.#rejection = transportError(`publishing to "${this.#topic}"`, answer);
+    this.#lastReconnectError = toTransportError(`publishing to "${this.#topic}"`, answer);
     // An idle producer is left to reconnect: the cause may be gone before the next message.
-    if (this.#pendingSends === 0 && this.#rejection.code !== 'TOPIC_TERMINATED') return;
-    if (this.#rejection.retriable) return this.#stall.set(this.#rejection);
-    this.#failure = this.#rejection;
+    if (this.#pendingSendCount === 0 && this.#lastReconnectError.code !== 'TOPIC_TERMINATED') return;
+    if (this.#lastReconnectError.retriable) return this.#publishStall.set(this.#lastReconnectError);
+    this.#permanentError = this.#lastReconnectError;
     // Closing fails the pending sends.
     this.#closeProducer().catch(() => undefined);
   }
 
   #closeProducer(): Promise<void> {
-    this.#stopWatching();
-    this.#closing ??= this.#addonConnection.closeHandle(this.#producer, `closing the producer of "${this.#topic}"`);
+    this.#stopWatchingLog();
+    this.#closing ??= this.#addonConnection.closeConsumerOrProducer(
+      this.#producer,
+      `closing the producer of "${this.#topic}"`,
+    );
     return this.#closing;
   }
 }

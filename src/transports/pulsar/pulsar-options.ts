@@ -2,7 +2,7 @@
 // options, so all of them are checked here.
 import { ConfigurationError, describeValue } from '../../core/base/errors.js';
 import {
-  checkValues,
+  checkKnownOptionValues,
   defaultsOf,
   option,
   optionNames,
@@ -14,7 +14,7 @@ import { OptionChecker, seconds } from '../../core/base/options.js';
 import { CLOCK_METHODS, type Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { systemClock } from '../../system/system-clock.js';
-import { missingInModule, type OfficialClient, type OfficialModule } from './official-client.js';
+import { findMissingModuleMembers, type OfficialClient, type OfficialModule } from './official-client.js';
 import type { TokenSupplier } from './token-supplier.js';
 
 export type PulsarAuthentication =
@@ -135,7 +135,7 @@ export const MAX_INT32 = 2 ** 31 - 1;
 /** The client allocates a slot per thread up front, so a huge value would crash the process. */
 const MAX_IO_THREADS = 1_000;
 
-const MAXIMUMS = {
+const MAX_VALUE_BY_OPTION = {
   operationTimeoutMs: MAX_INT32,
   connectTimeoutMs: MAX_INT32,
   sendTimeoutMs: MAX_INT32,
@@ -155,7 +155,7 @@ const CLIENT_CREATION_OPTIONS = [
   'logLevel',
 ] as const;
 
-const CLIENT_METHODS = ['subscribe', 'createProducer', 'getPartitionsForTopic', 'close'] as const;
+const REQUIRED_CLIENT_METHODS = ['subscribe', 'createProducer', 'getPartitionsForTopic', 'close'] as const;
 
 /** @throws ConfigurationError with every problem. */
 export function resolvePulsarOptions(options: PulsarOptions): ResolvedPulsarOptions {
@@ -163,10 +163,10 @@ export function resolvePulsarOptions(options: PulsarOptions): ResolvedPulsarOpti
   const unchecked: unknown = options;
   if (!check.object('options', unchecked)) throw new ConfigurationError(check.problems);
   check.unknownOptions(options, optionNames(PULSAR_OPTIONS));
-  checkSource(options, check);
-  checkValues(PULSAR_OPTIONS, options, check);
-  for (const [name, most] of Object.entries(MAXIMUMS)) {
-    const given = options[name as keyof typeof MAXIMUMS];
+  checkClientOrServiceUrl(options, check);
+  checkKnownOptionValues(PULSAR_OPTIONS, options, check);
+  for (const [name, most] of Object.entries(MAX_VALUE_BY_OPTION)) {
+    const given = options[name as keyof typeof MAX_VALUE_BY_OPTION];
     if (typeof given === 'number' && given > most) check.problem(`"${name}" must be at most ${most}, got ${given}`);
   }
   checkTls(options, check);
@@ -174,10 +174,10 @@ export function resolvePulsarOptions(options: PulsarOptions): ResolvedPulsarOpti
   return { ...withDefaults(PULSAR_OPTIONS, options), tls: options.tls ?? {}, clock: options.clock ?? systemClock };
 }
 
-function checkSource(options: PulsarOptions, check: OptionChecker): void {
+function checkClientOrServiceUrl(options: PulsarOptions, check: OptionChecker): void {
   const { serviceUrl, client, module } = options as Readonly<Record<keyof PulsarOptions, unknown>>;
-  check.methods('client', client, CLIENT_METHODS, 'new Client(...) from pulsar-client');
-  const missing = module === undefined ? [] : missingInModule(module);
+  check.methods('client', client, REQUIRED_CLIENT_METHODS, 'new Client(...) from pulsar-client');
+  const missing = module === undefined ? [] : findMissingModuleMembers(module);
   if (missing.length > 0) {
     const lacks = `it has no ${missing.join(', ')}`;
     check.problem(`"module" must be the result of import('pulsar-client'), got ${describeValue(module)}: ${lacks}`);
@@ -208,7 +208,7 @@ function checkTls({ serviceUrl, tls }: PulsarOptions, check: OptionChecker): voi
 }
 
 /** The required and optional fields of each method. */
-const AUTHENTICATION_FIELDS: Readonly<Record<string, { required: readonly string[]; optional: readonly string[] }>> = {
+const AUTH_FIELDS_BY_METHOD: Readonly<Record<string, { required: readonly string[]; optional: readonly string[] }>> = {
   token: { required: ['token'], optional: [] },
   basic: { required: ['username', 'password'], optional: [] },
   tls: { required: ['certificatePath', 'privateKeyPath'], optional: [] },
@@ -218,11 +218,11 @@ const AUTHENTICATION_FIELDS: Readonly<Record<string, { required: readonly string
 /** Problems never include the values, which are secrets. */
 function checkAuthentication(authentication: unknown, check: OptionChecker): void {
   if (!check.object('authentication', authentication)) return;
-  const methods = Object.keys(AUTHENTICATION_FIELDS);
+  const methods = Object.keys(AUTH_FIELDS_BY_METHOD);
   check.required(authentication, { method: `one of ${methods.join(', ')}` }, 'authentication.');
   check.oneOf('authentication.method', authentication['method'], methods);
   const method = authentication['method'];
-  const fields = typeof method === 'string' && methods.includes(method) ? AUTHENTICATION_FIELDS[method] : undefined;
+  const fields = typeof method === 'string' && methods.includes(method) ? AUTH_FIELDS_BY_METHOD[method] : undefined;
   if (fields === undefined) return;
   const all = [...fields.required, ...fields.optional];
   check.unknownOptions(authentication, ['method', ...all], 'authentication.');

@@ -2,22 +2,22 @@
 // Java's for non-ASCII keys. It never overfills the client's queue, and it waits for receipts before it closes.
 import { replicationTargets } from '../../core/message/producer-options.js';
 import { toError } from '../../core/base/errors.js';
-import { KEY_HASHES } from '../../core/message/key-hash.js';
+import { KEY_HASH_FUNCTIONS } from '../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { Publisher, PublisherRequest } from '../../ports/transport.js';
-import { closeAll, openAll } from './link-groups.js';
+import { closeAll, openAllOrNone } from './link-groups.js';
 import type { OfficialOutgoingMessage } from './official-client.js';
 import { PARTITION_CHECK_INTERVAL_MS, type OfficialConnection } from './official-connection.js';
-import { alreadyClosed } from './official-errors.js';
-import { officialMessageOf } from './outgoing-message.js';
+import { alreadyClosedError } from './official-errors.js';
+import { toOfficialMessage } from './outgoing-message.js';
 import { ProducerLink } from './producer-link.js';
 import { MAX_INT32 } from './pulsar-options.js';
 
 interface PublisherSetup {
   /** Full name. */
   readonly topic: string;
-  readonly partitions: readonly string[];
+  readonly partitionTopics: readonly string[];
   readonly request: PublisherRequest;
   /** Called once, when the publisher has closed. */
   readonly onClosed: (closed: PulsarPublisher) => void;
@@ -34,7 +34,7 @@ export class PulsarPublisher implements Publisher {
   readonly #addonConnection: OfficialConnection;
   readonly #setup: PublisherSetup;
   /** Indexed by partition. */
-  readonly #links: ProducerLink[] = [];
+  readonly #partitionProducers: ProducerLink[] = [];
   readonly #pendingSends = new Set<Promise<unknown>>();
   /** In call order. */
   readonly #queuedPublishes: QueuedPublish[] = [];
@@ -59,7 +59,7 @@ export class PulsarPublisher implements Publisher {
   /** @throws TransportError */
   static async open(official: OfficialConnection, setup: PublisherSetup): Promise<PulsarPublisher> {
     const publisher = new PulsarPublisher(official, setup);
-    await publisher.#attach(setup.partitions);
+    await publisher.#openPartitionProducers(setup.partitionTopics);
     return publisher;
   }
 
@@ -69,10 +69,10 @@ export class PulsarPublisher implements Publisher {
   }
 
   async publish(message: EncodedMessage, sequenceId: number): Promise<MessageId> {
-    if (this.#closing !== undefined) throw alreadyClosed(`publisher of "${this.topic}"`);
+    if (this.#closing !== undefined) throw alreadyClosedError(`publisher of "${this.topic}"`);
     const { clock, maxMessageBytes, maxPendingMessages } = this.#addonConnection.options;
     const { request } = this.#setup;
-    const official = officialMessageOf(
+    const official = toOfficialMessage(
       this.topic,
       message,
       sequenceId,
@@ -81,8 +81,8 @@ export class PulsarPublisher implements Publisher {
     const clusters = replicationTargets(request);
     if (clusters !== undefined) official.replicationClusters = [...clusters];
     this.#lastSequenceId = Math.max(this.#lastSequenceId, sequenceId);
-    const isPartitioned = this.#setup.partitions[0] !== this.topic;
-    if (isPartitioned && clock.elapsedMs() >= this.#nextPartitionCheckMs) void this.#findNewPartitions();
+    const isPartitioned = this.#setup.partitionTopics[0] !== this.topic;
+    if (isPartitioned && clock.elapsedMs() >= this.#nextPartitionCheckMs) void this.#connectNewPartitions();
     if (this.#pendingSends.size < maxPendingMessages) return this.#send(official);
     // The client copies the bytes when it sends. Until then the caller could change them.
     official.data = Buffer.from(official.data);
@@ -96,13 +96,14 @@ export class PulsarPublisher implements Publisher {
   }
 
   async #close(): Promise<void> {
-    for (const { reject } of this.#queuedPublishes.splice(0)) reject(alreadyClosed(`publisher of "${this.topic}"`));
+    for (const { reject } of this.#queuedPublishes.splice(0))
+      reject(alreadyClosedError(`publisher of "${this.topic}"`));
     await Promise.allSettled(this.#pendingSends);
-    await closeAll(this.#links).finally(() => this.#setup.onClosed(this));
+    await closeAll(this.#partitionProducers).finally(() => this.#setup.onClosed(this));
   }
 
-  async #attach(partitions: readonly string[]): Promise<void> {
-    const added = partitions.slice(this.#links.length);
+  async #openPartitionProducers(partitions: readonly string[]): Promise<void> {
+    const added = partitions.slice(this.#partitionProducers.length);
     const { request } = this.#setup;
     const isShared = (request.accessMode ?? 'shared') === 'shared';
     const opening: Promise<ProducerLink>[] = [];
@@ -111,26 +112,26 @@ export class PulsarPublisher implements Publisher {
       // Acquire partitions in order, or two exclusive publishers could deadlock.
       opening.push(isShared ? open() : (opening.at(-1)?.then(open) ?? open()));
     }
-    const links = await openAll(opening);
-    if (this.#closing === undefined) this.#links.push(...links);
+    const links = await openAllOrNone(opening);
+    if (this.#closing === undefined) this.#partitionProducers.push(...links);
     else await closeAll(links);
   }
 
   /** Started by a publish, because a timer would keep an idle process alive. */
-  async #findNewPartitions(): Promise<void> {
-    const { options, reports } = this.#addonConnection;
+  async #connectNewPartitions(): Promise<void> {
+    const { options, reporter } = this.#addonConnection;
     this.#nextPartitionCheckMs = Infinity;
     try {
-      await this.#attach(await this.#addonConnection.partitionsOf(this.topic));
+      await this.#openPartitionProducers(await this.#addonConnection.partitionsOf(this.topic));
     } catch (error) {
       if (this.#closing === undefined)
-        reports.logger.warn('checking for new partitions failed', { topic: this.topic, error: toError(error) });
+        reporter.logger.warn('checking for new partitions failed', { topic: this.topic, error: toError(error) });
     }
     this.#nextPartitionCheckMs = options.clock.elapsedMs() + PARTITION_CHECK_INTERVAL_MS;
   }
 
   async #send(message: OfficialOutgoingMessage): Promise<MessageId> {
-    const sending = this.#linkFor(message).send(message);
+    const sending = this.#chooseProducer(message).send(message);
     this.#pendingSends.add(sending);
     try {
       return await sending;
@@ -141,11 +142,11 @@ export class PulsarPublisher implements Publisher {
     }
   }
 
-  #linkFor({ partitionKey }: OfficialOutgoingMessage): ProducerLink {
-    const hash = KEY_HASHES[this.#setup.request.keyHash ?? this.#addonConnection.options.keyHash];
+  #chooseProducer({ partitionKey }: OfficialOutgoingMessage): ProducerLink {
+    const hash = KEY_HASH_FUNCTIONS[this.#setup.request.keyHash ?? this.#addonConnection.options.keyHash];
     const position = partitionKey === undefined ? this.#roundRobinIndex++ : hash(partitionKey);
-    const link = this.#links[position % this.#links.length];
-    if (link === undefined) throw alreadyClosed(`publisher of "${this.topic}"`);
+    const link = this.#partitionProducers[position % this.#partitionProducers.length];
+    if (link === undefined) throw alreadyClosedError(`publisher of "${this.topic}"`);
     return link;
   }
 }

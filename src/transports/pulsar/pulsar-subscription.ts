@@ -3,7 +3,7 @@
 import { toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../core/message/message-id.js';
-import { ReceiveQueue, signalProblem } from '../../core/client/receive-queue.js';
+import { ReceiveQueue, invalidAbortSignalError } from '../../core/client/receive-queue.js';
 import { StateListener } from '../../core/client/state-listener.js';
 import { supportsIndividualRedelivery, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import {
@@ -15,32 +15,32 @@ import {
 } from '../../core/client/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Subscription, SubscriptionState } from '../../ports/transport.js';
-import { ConsumerLink, type LinkOwner } from './consumer-link.js';
-import { closeAll, openAll } from './link-groups.js';
+import { ConsumerLink, type ConsumerLinkOwner } from './consumer-link.js';
+import { closeAll, openAllOrNone } from './link-groups.js';
 import { PARTITION_CHECK_INTERVAL_MS, type OfficialConnection } from './official-connection.js';
-import { alreadyClosed, notSupported } from './official-errors.js';
-import { STALL_CHECK_INTERVAL_MS, SilenceWatch } from './silence-watch.js';
+import { alreadyClosedError, notSupportedError } from './official-errors.js';
+import { STALL_CHECK_INTERVAL_MS, BrokerLivenessCheck } from './silence-watch.js';
 import { MAX_INT32 } from './pulsar-options.js';
 
 /** The connection polling interval. The client waits about 100 ms to reconnect, so no disconnect is missed. */
-export const POLL_INTERVAL_MS = 25;
+export const CONNECTION_POLL_INTERVAL_MS = 25;
 
 /** The client's queue has no byte limit, and the default for a batch handler would be thousands of messages. */
 const MAX_DEFAULT_PREFETCH = 100;
 
-export class PulsarSubscription implements Subscription, LinkOwner {
+export class PulsarSubscription implements Subscription, ConsumerLinkOwner {
   readonly #spec: SubscriptionSpec;
   readonly #addonConnection: OfficialConnection;
-  readonly #silenceWatch: SilenceWatch;
+  readonly #brokerLivenessCheck: BrokerLivenessCheck;
   readonly #onClosed: (closed: PulsarSubscription) => void;
   readonly #queue = new ReceiveQueue();
   /** Keyed by the full name of the topic or partition. */
-  readonly #links = new Map<string, ConsumerLink>();
+  readonly #consumersByTopic = new Map<string, ConsumerLink>();
   readonly #stateListener = new StateListener<SubscriptionState>();
   /** Rejects the pending `receive`. */
-  #rejectReceive: (error: Error) => void = () => undefined;
+  #rejectPendingReceive: (error: Error) => void = () => undefined;
   readonly #timers = new Set<Timer>();
-  #warnedAboutKeys = false;
+  #hasWarnedAboutMissingKey = false;
   #paused = false;
   #closing: Promise<void> | undefined;
 
@@ -51,7 +51,7 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   ) {
     this.#spec = spec;
     this.#addonConnection = addonConnection;
-    this.#silenceWatch = new SilenceWatch(addonConnection, spec);
+    this.#brokerLivenessCheck = new BrokerLivenessCheck(addonConnection, spec);
     this.#onClosed = onClosed;
   }
 
@@ -67,16 +67,16 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   ): Promise<PulsarSubscription> {
     if (spec.prefetch < 1) {
       const text = `subscription "${spec.subscription}" has a prefetch of 0: with it "pulsar-client" never delivers the rest of a producer batch; use 1 or more`;
-      throw notSupported(text);
+      throw notSupportedError(text);
     }
     const subscription = new PulsarSubscription(spec, official, forget);
-    await subscription.#attach(spec);
-    subscription.#startChecks();
+    await subscription.#openMissingConsumers(spec);
+    subscription.#startPeriodicChecks();
     return subscription;
   }
 
   async receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
-    const problem = signalProblem(signal);
+    const problem = invalidAbortSignalError(signal);
     if (problem !== undefined) throw problem;
     if (this.#closed || signal.aborted) return undefined;
     const message = this.#queue.take();
@@ -84,16 +84,16 @@ export class PulsarSubscription implements Subscription, LinkOwner {
     const next = this.#queue.wait(signal);
     this.#requestMessages();
     return new Promise((resolve, reject) => {
-      this.#rejectReceive = reject;
+      this.#rejectPendingReceive = reject;
       next.then(resolve, reject);
     });
   }
 
   async acknowledge(ids: readonly MessageId[]): Promise<void> {
     checkMessageIdList(ids);
-    const targets = ids.map((id) => ({ id, link: this.#linkOf(id) }));
+    const targets = ids.map((id) => ({ id, link: this.#consumerOf(id) }));
     // Validate all ids before acknowledging any.
-    for (const { id, link } of targets) link.checkId(id);
+    for (const { id, link } of targets) link.checkIdCanBeAcked(id);
     for (const { link } of targets) link.checkConnected();
     await Promise.all(targets.map(({ id, link }) => link.acknowledge(id)));
   }
@@ -101,20 +101,20 @@ export class PulsarSubscription implements Subscription, LinkOwner {
   async acknowledgeCumulative(id: MessageId): Promise<void> {
     if (supportsIndividualRedelivery(this.#spec.type)) {
       const text = `subscription "${this.#spec.subscription}" is ${this.#spec.type}: cumulative acknowledgement needs exclusive or failover`;
-      throw notSupported(text);
+      throw notSupportedError(text);
     }
-    const link = this.#linkOf(id);
-    link.checkId(id);
+    const link = this.#consumerOf(id);
+    link.checkIdCanBeAcked(id);
     link.checkConnected();
     await link.acknowledgeCumulative(id);
   }
 
   async redeliver(ids: readonly MessageId[]): Promise<void> {
-    const byLink = groupIdsByTopic(ids, (id) => this.#linkOf(id));
+    const byLink = groupIdsByTopic(ids, (id) => this.#consumerOf(id));
     this.#checkOpen();
     if (ids.length === 0) return;
     const singly = supportsIndividualRedelivery(this.#spec.type);
-    const links = singly ? [...byLink.keys()] : [...this.#links.values()];
+    const links = singly ? [...byLink.keys()] : [...this.#consumersByTopic.values()];
     // Check every topic first. Retrying after a partial failure would count some redeliveries twice.
     for (const link of links) link.checkConnected();
     const requests = links.map((link) => (singly ? link.redeliver(byLink.get(link) ?? []) : link.redeliverAll()));
@@ -133,13 +133,13 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   async seek(to: SeekTarget): Promise<void> {
     this.#checkOpen();
-    const links = isMessageIdTarget(to) ? [this.#linkOf(to)] : [...this.#links.values()];
+    const links = isMessageIdTarget(to) ? [this.#consumerOf(to)] : [...this.#consumersByTopic.values()];
     for (const link of links) link.checkConnected();
     await Promise.all(links.map((link) => link.seek(to)));
   }
 
   onState(report: (state: SubscriptionState) => void): void {
-    const states = [...this.#links.values()].map(({ state }) => state);
+    const states = [...this.#consumersByTopic.values()].map(({ state }) => state);
     this.#stateListener.listen(report, states);
   }
 
@@ -155,67 +155,67 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   async #close(): Promise<void> {
     for (const timer of this.#timers) timer.cancel();
-    this.#silenceWatch.close();
+    this.#brokerLivenessCheck.close();
     this.#queue.remove(() => true);
     this.#queue.resolveWaiter(undefined);
-    await closeAll(this.#links.values()).finally(() => this.#onClosed(this));
+    await closeAll(this.#consumersByTopic.values()).finally(() => this.#onClosed(this));
   }
 
-  arrived(message: ReceivedMessage): void {
-    this.#silenceWatch.recordArrival();
-    if (message.key === undefined && message.orderingKey === undefined) this.#warnAboutKeys(message);
+  onMessage(message: ReceivedMessage): void {
+    this.#brokerLivenessCheck.recordMessageReceived();
+    if (message.key === undefined && message.orderingKey === undefined) this.#warnAboutMissingKey(message);
     this.#queue.push(message);
     if (this.#queue.hasWaiter) this.#queue.resolveWaiter(this.#queue.take());
   }
 
-  dropQueued(topic: string): void {
+  dropQueuedMessages(topic: string): void {
     this.#queue.remove((message) => message.id.topic === topic);
     // The dropped message may have completed the only pending `receive()`.
     if (this.#queue.hasWaiter) this.#requestMessages();
   }
 
-  stateChanged(state: SubscriptionState): void {
+  onStateChanged(state: SubscriptionState): void {
     this.#stateListener.notify(state);
   }
 
-  failed(error: Error): void {
-    this.#rejectReceive(error);
+  onReceiveFailed(error: Error): void {
+    this.#rejectPendingReceive(error);
     this.#queue.resolveWaiter(undefined);
   }
 
   /** Opens a consumer on every topic or partition that has none yet. */
-  async #attach(spec: SubscriptionSpec): Promise<void> {
+  async #openMissingConsumers(spec: SubscriptionSpec): Promise<void> {
     const official = this.#addonConnection;
     const topics = new Set((await Promise.all(spec.topics.map((topic) => official.partitionsOf(topic)))).flat());
     const prefetch = spec.adaptivePrefetch === true ? Math.min(spec.prefetch, MAX_DEFAULT_PREFETCH) : spec.prefetch;
     const queueSize = Math.min(Math.max(1, Math.floor(prefetch / topics.size)), MAX_INT32);
-    const added = [...topics].filter((topic) => !this.#links.has(topic));
-    const links = await openAll(
+    const added = [...topics].filter((topic) => !this.#consumersByTopic.has(topic));
+    const links = await openAllOrNone(
       added.map((topic) => ConsumerLink.open(topic, spec, queueSize, { official, owner: this })),
     );
     if (this.#closed) return closeAll(links);
     for (const link of links) {
-      this.#links.set(link.topic, link);
-      this.stateChanged(link.state);
+      this.#consumersByTopic.set(link.topic, link);
+      this.onStateChanged(link.state);
     }
     if (this.#queue.hasWaiter) this.#requestMessages();
   }
 
-  async #findNewPartitions(): Promise<void> {
+  async #connectNewPartitions(): Promise<void> {
     try {
       // Producers may have found a new partition first.
-      await this.#attach({ ...this.#spec, initialPosition: 'earliest' });
+      await this.#openMissingConsumers({ ...this.#spec, initialPosition: 'earliest' });
     } catch (error) {
       const fields = { subscription: this.#spec.subscription, error: toError(error) };
-      if (!this.#closed) this.#addonConnection.reports.logger.warn('checking for new partitions failed', fields);
+      if (!this.#closed) this.#addonConnection.reporter.logger.warn('checking for new partitions failed', fields);
     }
   }
 
   /** The addon cuts a key at its first zero byte, so a key that starts with one cannot be told from a missing key. */
-  #warnAboutKeys({ id }: ReceivedMessage): void {
-    if (this.#warnedAboutKeys || this.#spec.type !== 'key-shared') return;
-    this.#warnedAboutKeys = true;
-    this.#addonConnection.reports.logger.warn(
+  #warnAboutMissingKey({ id }: ReceivedMessage): void {
+    if (this.#hasWarnedAboutMissingKey || this.#spec.type !== 'key-shared') return;
+    this.#hasWarnedAboutMissingKey = true;
+    this.#addonConnection.reporter.logger.warn(
       'a message arrived without a key and is not ordered; pulsar-client cannot read binary ordering keys, so use pulsework/wire if the producer sets them',
       { topic: id.topic, subscription: this.#spec.subscription },
     );
@@ -223,37 +223,39 @@ export class PulsarSubscription implements Subscription, LinkOwner {
 
   #requestMessages(): void {
     if (this.#paused) return;
-    for (const link of this.#links.values()) link.requestMessage();
+    for (const link of this.#consumersByTopic.values()) link.requestMessage();
   }
 
-  #startChecks(): void {
-    this.#repeat(POLL_INTERVAL_MS, () => this.#links.forEach((link) => link.pollConnection()));
-    this.#repeat(STALL_CHECK_INTERVAL_MS, () => {
-      const links = [...this.#links.values()];
+  #startPeriodicChecks(): void {
+    this.#runPeriodically(CONNECTION_POLL_INTERVAL_MS, () =>
+      this.#consumersByTopic.forEach((link) => link.pollConnection()),
+    );
+    this.#runPeriodically(STALL_CHECK_INTERVAL_MS, () => {
+      const links = [...this.#consumersByTopic.values()];
       for (const link of links) link.reportStalls();
-      this.#silenceWatch.check(links.some(({ state }) => state.state === 'lost'));
+      this.#brokerLivenessCheck.check(links.some(({ state }) => state.state === 'lost'));
     });
-    this.#repeat(PARTITION_CHECK_INTERVAL_MS, () => this.#findNewPartitions());
+    this.#runPeriodically(PARTITION_CHECK_INTERVAL_MS, () => this.#connectNewPartitions());
   }
 
   /** Runs `task` until the subscription closes, with a pause before each run. */
-  #repeat(pauseMs: number, task: () => Promise<void> | void): void {
+  #runPeriodically(pauseMs: number, task: () => Promise<void> | void): void {
     if (this.#closed) return;
     const timer = this.#addonConnection.options.clock.setTimer(pauseMs, () => {
       this.#timers.delete(timer);
-      void Promise.resolve(task()).then(() => this.#repeat(pauseMs, task));
+      void Promise.resolve(task()).then(() => this.#runPeriodically(pauseMs, task));
     });
     this.#timers.add(timer);
   }
 
-  #linkOf(id: MessageId): ConsumerLink {
+  #consumerOf(id: MessageId): ConsumerLink {
     this.#checkOpen();
-    const link = findByMessageTopic(this.#links, id);
+    const link = findByMessageTopic(this.#consumersByTopic, id);
     if (link === undefined) throw foreignMessageIdError(this.#spec.subscription, id);
     return link;
   }
 
   #checkOpen(): void {
-    if (this.#closed) throw alreadyClosed(`subscription "${this.#spec.subscription}"`);
+    if (this.#closed) throw alreadyClosedError(`subscription "${this.#spec.subscription}"`);
   }
 }

@@ -2,7 +2,7 @@
 // lose acknowledgements, and closes objects that are garbage collected.
 import { checkProducerFields, type ProducerOptions } from '../../core/message/producer-options.js';
 import type { ConsumerOptions } from '../../core/message/consumer-options.js';
-import { unsupportedByAddon } from './client-options.js';
+import { describeUnsupportedOptions } from './client-options.js';
 import { TransportError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import {
@@ -23,12 +23,12 @@ import { safeLogger } from '../../system/safe-logger.js';
 import { closeAll, type Closable } from './link-groups.js';
 import { NEGATIVE_ACK_DELAY_MS } from './negative-ack-queue.js';
 import { OfficialConnection } from './official-connection.js';
-import { alreadyClosed, notSupported } from './official-errors.js';
+import { alreadyClosedError, notSupportedError } from './official-errors.js';
 import { PulsarPublisher } from './pulsar-publisher.js';
 import { resolvePulsarOptions, type PulsarOptions, type ResolvedPulsarOptions } from './pulsar-options.js';
 import { PulsarSubscription } from './pulsar-subscription.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
-import { isOfficialSchema } from './official-schema.js';
+import { isSupportedSchemaType } from './official-schema.js';
 
 /** The addon has no ack receipts or flow pausing. Only in-memory retries preserve order. */
 const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
@@ -38,7 +38,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
 ]);
 
 /** The addon ignores encryption settings on a `Client`, and nothing shows whether the user passed any. */
-const SUPPLIED_CLIENT_WARNING =
+const USER_SUPPLIED_CLIENT_WARNING =
   'passing your own "client" has two limits. It does not enable end-to-end encryption, even if the client has encryption keys. ' +
   'Connection errors and discarded corrupt entries appear only in the log of that client; pass "serviceUrl" instead to see them in the Pulsework log';
 
@@ -58,7 +58,7 @@ export class PulsarTransport implements Transport {
   readonly #options: ResolvedPulsarOptions;
   readonly #connection: OfficialConnection;
   readonly #openResources = new Set<Closable>();
-  #warnedAboutClient = false;
+  #hasWarnedAboutUserClient = false;
   #closing: Promise<void> | undefined;
 
   /** Use `pulsar(...)`. */
@@ -73,11 +73,11 @@ export class PulsarTransport implements Transport {
 
   /** @throws also PulseworkError PEER_NOT_INSTALLED, PEER_NOT_LOADABLE. */
   async subscribe(spec: SubscriptionSpec): Promise<Subscription> {
-    checkSpec(spec);
+    checkSubscriptionSpec(spec);
     const topics = spec.topics.map((topic) => validateTopic(topic));
     const official = await this.#connect();
     const checked = { ...spec, topics };
-    return this.#track(
+    return this.#trackOpenResource(
       await PulsarSubscription.open(official, checked, (closed) => void this.#openResources.delete(closed)),
     );
   }
@@ -87,21 +87,23 @@ export class PulsarTransport implements Transport {
     const { initialSubscription, producerName, ...options } = request;
     const full = validateTopic(topic);
     const check = new OptionChecker(`publisher of "${full}"`);
-    checkName('initialSubscription', initialSubscription, check);
-    checkName('producerName', producerName, check);
+    checkNameHasNoNul('initialSubscription', initialSubscription, check);
+    checkNameHasNoNul('producerName', producerName, check);
     checkProducerFields(options, check);
-    for (const problem of unsupportedByAddon(options)) check.problem(problem);
+    for (const problem of describeUnsupportedOptions(options)) check.problem(problem);
     check.throwIfAny();
     const official = await this.#connect();
     const partitions = await official.partitionsOf(full);
     if (initialSubscription !== undefined)
       await Promise.all(partitions.map((name) => createSubscription(official, name, initialSubscription)));
     const forget = (closed: PulsarPublisher): void => void this.#openResources.delete(closed);
-    return this.#track(await PulsarPublisher.open(official, { topic: full, partitions, onClosed: forget, request }));
+    return this.#trackOpenResource(
+      await PulsarPublisher.open(official, { topic: full, partitionTopics: partitions, onClosed: forget, request }),
+    );
   }
 
   unsupportedOptions(options: ProducerOptions & ConsumerOptions): readonly string[] {
-    return unsupportedByAddon(options);
+    return describeUnsupportedOptions(options);
   }
 
   /** @internal */
@@ -110,11 +112,11 @@ export class PulsarTransport implements Transport {
   }
 
   supportsSchema(schema: SchemaInfo): boolean {
-    return isOfficialSchema(schema);
+    return isSupportedSchemaType(schema);
   }
 
   observe(observer: TransportObserver): void {
-    this.#connection.reports.observe({
+    this.#connection.reporter.observe({
       logger: safeLogger(observer.logger),
       stalled: (stall) => observer.stalled(stall),
     });
@@ -132,7 +134,7 @@ export class PulsarTransport implements Transport {
   }
 
   async #closeAll(): Promise<void> {
-    this.#connection.reports.close();
+    this.#connection.reporter.close();
     try {
       await closeAll(this.#openResources);
     } finally {
@@ -141,41 +143,41 @@ export class PulsarTransport implements Transport {
   }
 
   async #connect(): Promise<OfficialConnection> {
-    if (this.#closing !== undefined) throw alreadyClosed('the pulsar transport');
+    if (this.#closing !== undefined) throw alreadyClosedError('the pulsar transport');
     await this.#connection.open();
-    const { logger } = this.#connection.reports;
-    if (this.#options.client !== undefined && !this.#warnedAboutClient && logger.isEnabled?.('warn') === true) {
-      this.#warnedAboutClient = true;
-      logger.warn(SUPPLIED_CLIENT_WARNING);
+    const { logger } = this.#connection.reporter;
+    if (this.#options.client !== undefined && !this.#hasWarnedAboutUserClient && logger.isEnabled?.('warn') === true) {
+      this.#hasWarnedAboutUserClient = true;
+      logger.warn(USER_SUPPLIED_CLIENT_WARNING);
     }
     return this.#connection;
   }
 
   /** Tracks a new resource, or closes it if `close()` was called while it was opening. */
-  async #track<T extends Closable>(opened: T): Promise<T> {
+  async #trackOpenResource<T extends Closable>(opened: T): Promise<T> {
     this.#openResources.add(opened);
     if (this.#closing === undefined) return opened;
     await opened.close();
-    throw alreadyClosed('the pulsar transport');
+    throw alreadyClosedError('the pulsar transport');
   }
 }
 
-function checkSpec(spec: { readonly [K in keyof SubscriptionSpec]: unknown }): void {
+function checkSubscriptionSpec(spec: { readonly [K in keyof SubscriptionSpec]: unknown }): void {
   const check = new OptionChecker('subscribe');
   if (check.object('spec', spec)) {
     check.unknownOptions(spec, SUBSCRIPTION_FIELDS);
     if (spec.pattern !== undefined)
       check.problem('"pattern" is not supported by pulsework/pulsar; list the topics or use pulsework/wire');
     checkSubscriptionFields(spec, check);
-    for (const problem of unsupportedByAddon(spec)) check.problem(problem);
-    checkName('subscription', spec.subscription, check);
-    checkName('consumerName', spec.consumerName, check);
+    for (const problem of describeUnsupportedOptions(spec)) check.problem(problem);
+    checkNameHasNoNul('subscription', spec.subscription, check);
+    checkNameHasNoNul('consumerName', spec.consumerName, check);
   }
   check.throwIfAny();
 }
 
 /** The addon truncates strings at the first NUL. */
-function checkName(name: string, value: unknown, check: OptionChecker): void {
+function checkNameHasNoNul(name: string, value: unknown, check: OptionChecker): void {
   check.nonEmptyString(name, value);
   if (typeof value === 'string' && value.includes('\0'))
     check.problem(`${JSON.stringify(name)} must not contain a NUL character`);
@@ -184,10 +186,11 @@ function checkName(name: string, value: unknown, check: OptionChecker): void {
 function validateTopic(topic: string): string {
   const full = fullTopicName(topic);
   if (isScalableTopic(full))
-    throw notSupported(
+    throw notSupportedError(
       `${full} is a scalable topic, which pulsar-client does not support; use wire() from "pulsework/wire"`,
     );
-  if (full.includes('\0')) throw notSupported(`topic name ${JSON.stringify(full)} must not contain a NUL character`);
+  if (full.includes('\0'))
+    throw notSupportedError(`topic name ${JSON.stringify(full)} must not contain a NUL character`);
   return full;
 }
 
@@ -205,7 +208,7 @@ async function createSubscription(official: OfficialConnection, topic: string, s
       ackTimeoutMs: 0,
       batchIndexAckEnabled: true,
     });
-    await official.closeHandle(consumer, subject);
+    await official.closeConsumerOrProducer(consumer, subject);
   } catch (error) {
     if (!(error instanceof TransportError && error.code === 'CONSUMER_BUSY')) throw error;
   }

@@ -10,17 +10,17 @@ import type { OfficialMessage } from './official-client.js';
 export const DELIVER_AT_PROPERTY = 'pulsework-deliver-at';
 
 /** The largest array index. Larger numbers are ordinary property names. */
-const MAX_INDEX = 2 ** 32 - 2;
+const MAX_ARRAY_INDEX = 2 ** 32 - 2;
 
-export function receivedMessageOf(message: OfficialMessage, id: MessageId, connection: number): ReceivedMessage {
+export function toReceivedMessage(message: OfficialMessage, id: MessageId, connection: number): ReceivedMessage {
   const read = readProperties(message);
   return {
     id,
     connection,
     payload: message.getData(),
     key: undefinedIfEmpty(message.getPartitionKey()),
-    orderingKey: bytesOf(message.getOrderingKey()),
-    eventTimeMs: timeOf(message.getEventTimestamp()),
+    orderingKey: toBytesUnlessEmpty(message.getOrderingKey()),
+    eventTimeMs: undefinedIfZero(message.getEventTimestamp()),
     publishTimeMs: message.getPublishTimestamp(),
     redeliveryCount: message.getRedeliveryCount(),
     producerName: undefinedIfEmpty(message.getProducerName()),
@@ -28,11 +28,11 @@ export function receivedMessageOf(message: OfficialMessage, id: MessageId, conne
   };
 }
 
-type ReadProperties = Pick<ReceivedMessage, 'properties' | 'deliverAtMs' | 'unreadable'>;
+type ParsedProperties = Pick<ReceivedMessage, 'properties' | 'deliverAtMs' | 'unreadable'>;
 
-function readProperties(message: OfficialMessage): ReadProperties {
+function readProperties(message: OfficialMessage): ParsedProperties {
   try {
-    const properties = copyOf(message.getProperties());
+    const properties = copyAddonProperties(message.getProperties());
     const deliverAt = properties[DELIVER_AT_PROPERTY];
     if (deliverAt === undefined || !/^\d{1,15}$/.test(deliverAt)) return { properties };
     Reflect.deleteProperty(properties, DELIVER_AT_PROPERTY);
@@ -43,7 +43,7 @@ function readProperties(message: OfficialMessage): ReadProperties {
   }
 }
 
-function copyOf(given: unknown): Record<string, string> {
+function copyAddonProperties(given: unknown): Record<string, string> {
   if (typeof given !== 'object' || given === null)
     throw new TypeError(`getProperties() returned ${describeValue(given)}`);
   const copy = Object.create(null) as Record<string, string>;
@@ -51,7 +51,7 @@ function copyOf(given: unknown): Record<string, string> {
   // Iterate by key, because a property named 4294967294 makes the array that long.
   for (const name of Object.keys(given)) {
     copy[name] = String((given as Record<string, unknown>)[name]);
-    if (/^(0|[1-9]\d{0,9})$/.test(name) && Number(name) <= MAX_INDEX) end = Math.max(end, Number(name) + 1);
+    if (/^(0|[1-9]\d{0,9})$/.test(name) && Number(name) <= MAX_ARRAY_INDEX) end = Math.max(end, Number(name) + 1);
   }
   // A numeric property named `length` ends up as the array's length.
   if (Array.isArray(given) && given.length !== end) copy['length'] = String(given.length);
@@ -63,11 +63,11 @@ function undefinedIfEmpty(text: string): string | undefined {
   return text === '' ? undefined : text;
 }
 
-function bytesOf(text: string): Uint8Array | undefined {
+function toBytesUnlessEmpty(text: string): Uint8Array | undefined {
   return text === '' ? undefined : Buffer.from(text);
 }
 
 /** 0 means not set. */
-function timeOf(epochMs: number): number | undefined {
+function undefinedIfZero(epochMs: number): number | undefined {
   return epochMs === 0 ? undefined : epochMs;
 }

@@ -2,49 +2,52 @@
 // ping, so a partition lookup serves as one.
 import { TransportError } from '../../core/base/errors.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
-import { StallSlot } from '../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../ports/stall-slot.js';
 import type { OfficialConnection } from './official-connection.js';
 
 /** Two checks detect silence. Together with the runtime's grace period, that must stay below 10 seconds. */
 export const STALL_CHECK_INTERVAL_MS = 1_500;
 
-export class SilenceWatch {
+export class BrokerLivenessCheck {
   readonly #addonConnection: OfficialConnection;
   readonly #spec: SubscriptionSpec;
-  readonly #stall: StallSlot;
+  readonly #connectionStall: OperationStallTracker;
   #isProbing = false;
   #wasProbeAnswered = true;
-  #arrivalsSinceCheck = 0;
+  #messageCountSinceLastCheck = 0;
 
   constructor(addonConnection: OfficialConnection, spec: SubscriptionSpec) {
     this.#addonConnection = addonConnection;
     this.#spec = spec;
-    this.#stall = new StallSlot(addonConnection.reports, { kind: 'connection', subscription: spec.subscription });
+    this.#connectionStall = new OperationStallTracker(addonConnection.reporter, {
+      kind: 'connection',
+      subscription: spec.subscription,
+    });
   }
 
-  recordArrival(): void {
-    this.#arrivalsSinceCheck += 1;
+  recordMessageReceived(): void {
+    this.#messageCountSinceLastCheck += 1;
   }
 
   /** @param isDisconnected whether a consumer has lost its connection, which it reports itself. */
   check(isDisconnected: boolean): void {
     // Fewer messages could all have come from the client's queue.
-    const isFlowing = this.#arrivalsSinceCheck > this.#spec.prefetch;
-    this.#arrivalsSinceCheck = 0;
-    if (this.#wasProbeAnswered || isFlowing) this.#stall.clear();
+    const isFlowing = this.#messageCountSinceLastCheck > this.#spec.prefetch;
+    this.#messageCountSinceLastCheck = 0;
+    if (this.#wasProbeAnswered || isFlowing) this.#connectionStall.clear();
     else if (!isDisconnected) {
       const { serviceUrl = 'the service URL' } = this.#addonConnection.options;
       const text = `a broker at ${serviceUrl} does not answer; check the broker and the network`;
-      this.#stall.set(new TransportError('CONNECTION_LOST', text, { retriable: true }));
+      this.#connectionStall.set(new TransportError('CONNECTION_LOST', text, { retriable: true }));
     }
-    if (!this.#isProbing && !isDisconnected) void this.#probe();
+    if (!this.#isProbing && !isDisconnected) void this.#probeBroker();
   }
 
   close(): void {
-    this.#stall.clear();
+    this.#connectionStall.clear();
   }
 
-  async #probe(): Promise<void> {
+  async #probeBroker(): Promise<void> {
     this.#isProbing = true;
     this.#wasProbeAnswered = false;
     this.#wasProbeAnswered = await this.#addonConnection.partitionsOf(this.#spec.topics[0] ?? '').then(

@@ -23,12 +23,12 @@ export function safeTokenSupplier(supplier: TokenSupplier, logger: Logger): () =
 }
 
 /** One collection frees the client and the next its authentication object. The third allows for a late finalizer. */
-const GC_PASSES = 3;
+const FORCED_GC_PASS_COUNT = 3;
 
 /** Frees the suppliers of closed clients. An idle process never collects garbage by itself, so it would never exit. */
 export async function releaseTokenSuppliers(logger: Logger): Promise<void> {
   try {
-    await collectGarbage(GC_PASSES);
+    await collectGarbage(FORCED_GC_PASS_COUNT);
   } catch (error) {
     const text = 'the token supplier of pulsar-client keeps the process alive; call process.exit() after shutdown';
     logger.warn(text, { error: toError(error) });

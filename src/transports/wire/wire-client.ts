@@ -6,9 +6,9 @@ import { supportsIndividualRedelivery } from '../../core/message/subscription-sp
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { TransportObserver } from '../../ports/transport.js';
 import { ClusterInspector } from './cluster/cluster-inspector.js';
-import { lookupName } from './cluster/scalable-brokers.js';
+import { placeholderLookupTopic } from './cluster/scalable-brokers.js';
 import { findEquivalentSchema } from './cluster/equivalent-schema.js';
-import { isTopicMissing, topicExists } from './cluster/missing-topic.js';
+import { isMissingAndNotAutoCreated, topicExists } from './cluster/missing-topic.js';
 import { DEFAULT_MAX_MESSAGE_BYTES } from './network/connection.js';
 import { retryTransient } from './network/retry-transient.js';
 import {
@@ -16,20 +16,20 @@ import {
   type ResolvedPublisherOptions,
   type WirePublisherOptions,
 } from './producer/publisher-options.js';
-import { alreadyClosed, connectionLost, requiredSubscriptionPrefix } from './network/server-errors.js';
-import { NamedTopics, PatternTopics } from './cluster/topic-source.js';
-import { fetchSchema, toSchemaData, withoutVersion, type TopicSchema } from './cluster/topic-schema.js';
+import { alreadyClosedError, connectionLostError, requiredSubscriptionPrefix } from './network/server-errors.js';
+import { NamedTopicSource, PatternTopicSource } from './cluster/topic-source.js';
+import { fetchSchema, toSchemaData, toSchemaInfo, type TopicSchema } from './cluster/topic-schema.js';
 import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
 import { WireTransactions } from './cluster/wire-transactions.js';
-import { ConsumerDeadLetters } from './consumer/dead-letter-policy.js';
+import { DeadLetterRouter } from './consumer/dead-letter-policy.js';
 import { WireConsumer } from './consumer/wire-consumer.js';
-import { ConsumerOrder } from './consumer/wire-consumer-order.js';
+import { ConsumerKeyOrdering } from './consumer/wire-consumer-order.js';
 import {
   resolveConsumerOptions,
   resolveSubscribeOptions,
   type OrderedSubscribeOptions,
-  type ResolvedConsumer,
-  type ResolvedSubscription,
+  type ResolvedConsumerOptions,
+  type ResolvedSubscriptionOptions,
   type WireConsumerOptions,
 } from './consumer/wire-consumer-options.js';
 import { ConsumerRedelivery } from './consumer/wire-consumer-redelivery.js';
@@ -192,7 +192,7 @@ export class WireClient {
       options,
     );
     if (answer.name === 'GET_TOPICS_OF_NAMESPACE_RESPONSE') return answer.body.topics ?? [];
-    throw connectionLost(`cannot list the topics of ${namespace}: unexpected response ${answer.name}`);
+    throw connectionLostError(`cannot list the topics of ${namespace}: unexpected response ${answer.name}`);
   }
 
   /** Whether the topic does not exist and the broker would not create it. Creates nothing. */
@@ -200,7 +200,10 @@ export class WireClient {
     const full = this.#resolveTopic(topic);
     const classic = isScalableTopic(full) ? withDomain('persistent', full) : full;
     // The broker's policy for automatic creation covers both kinds of topic.
-    return (await isTopicMissing(this.#context, classic)) && (await this.inspector.segmentsOf(full)) === undefined;
+    return (
+      (await isMissingAndNotAutoCreated(this.#context, classic)) &&
+      (await this.inspector.segmentsOf(full)) === undefined
+    );
   }
 
   /** See `Transport.backlogOf`. The binary protocol reports a backlog only to a consumer. @internal */
@@ -235,7 +238,7 @@ export class WireClient {
   }
 
   /** @internal */
-  checkOutcomeRepeats(topic: string, subscription: string): void {
+  warnIfTransactionEndResendDenied(topic: string, subscription: string): void {
     if (!isScalableTopic(topic)) this.#transactions.checkOutcomeResendAllowed({ topic, subscription });
   }
 
@@ -255,7 +258,7 @@ export class WireClient {
     void Promise.allSettled([this.close(), this.#context.pool.destroy()]);
   }
 
-  async #openSubscription(resolved: ResolvedSubscription): Promise<WireSubscription> {
+  async #openSubscription(resolved: ResolvedSubscriptionOptions): Promise<WireSubscription> {
     const { spec, pattern } = resolved;
     // A lookup does not create the topic.
     for (const topic of pattern === undefined ? spec.topics : [`${pattern.namespace}/lookup`])
@@ -265,22 +268,22 @@ export class WireClient {
     if (pattern !== undefined) await this.#fetchMaxMessageSize(fullTopicName(`${pattern.namespace}/lookup`));
     const source =
       pattern === undefined
-        ? new NamedTopics(this.#context, spec.topics, resolved)
-        : new PatternTopics(this.#context, pattern, resolved);
+        ? new NamedTopicSource(this.#context, spec.topics, resolved)
+        : new PatternTopicSource(this.#context, pattern, resolved);
     const forget = (closed: WireSubscription): void => void this.#openResources.delete(closed);
     return WireSubscription.open(this.#context, spec, { source, forget });
   }
 
-  #createConsumer(subscription: WireSubscription, { spec, ...resolved }: ResolvedConsumer): WireConsumer {
+  #createConsumer(subscription: WireSubscription, { spec, ...resolved }: ResolvedConsumerOptions): WireConsumer {
     const { options } = this.#context;
     const deadLetters =
       resolved.deadLetterPolicy &&
-      new ConsumerDeadLetters({
+      new DeadLetterRouter({
         policy: resolved.deadLetterPolicy,
         subscription: spec.subscription,
         transport: {
           publisher: (topic, request) => this.publisher(topic, { ...request, batching: false }),
-          schemaOf: async (topic, version) => withoutVersion(await this.topicSchema(topic, version)),
+          schemaOf: async (topic, version) => toSchemaInfo(await this.topicSchema(topic, version)),
         },
         acknowledge: (id) => consumer.acknowledge([id]),
       });
@@ -298,9 +301,9 @@ export class WireClient {
       options,
     );
     const keepsOrder = (spec.orderedNegativeAck ?? 'disabled') !== 'disabled';
-    const { hasAdmission } = resolved;
-    const parts = { subscription, redelivery, clock: options.clock, hasAdmission };
-    const order = keepsOrder ? new ConsumerOrder(parts) : undefined;
+    const { usesOrderedProcessingAdmission } = resolved;
+    const parts = { subscription, redelivery, clock: options.clock, hasAdmission: usesOrderedProcessingAdmission };
+    const order = keepsOrder ? new ConsumerKeyOrdering(parts) : undefined;
     const forget = (closed: WireConsumer): void => void this.#openResources.delete(closed);
     const consumer: WireConsumer = new WireConsumer(subscription, { redelivery, order, early, forget });
     return consumer;
@@ -309,7 +312,7 @@ export class WireClient {
   /** Returns the topic's full name, and records it for finding a broker through an HTTP service URL. */
   #resolveTopic(topic: string): string {
     const full = fullTopicName(topic);
-    this.#context.pool.discovery?.note(isScalableTopic(full) ? lookupName(full) : full);
+    this.#context.pool.discovery?.note(isScalableTopic(full) ? placeholderLookupTopic(full) : full);
     return full;
   }
 
@@ -322,7 +325,7 @@ export class WireClient {
   async #fetchMaxMessageSize(topic: string): Promise<void> {
     const { pool, lookup } = this.#context;
     if (pool.maxMessageBytes === undefined)
-      await lookup.connectionFor(isScalableTopic(topic) ? lookupName(topic) : topic).catch(() => undefined);
+      await lookup.connectionFor(isScalableTopic(topic) ? placeholderLookupTopic(topic) : topic).catch(() => undefined);
   }
 
   /** Tracks a new resource, or closes it if `close()` was called while it was opening. */
@@ -330,10 +333,10 @@ export class WireClient {
     this.#openResources.add(opened);
     if (!this.#closed) return opened;
     await opened.close();
-    throw alreadyClosed('the wire client');
+    throw alreadyClosedError('the wire client');
   }
 
   #checkOpen(): void {
-    if (this.#closed) throw alreadyClosed('the wire client');
+    if (this.#closed) throw alreadyClosedError('the wire client');
   }
 }

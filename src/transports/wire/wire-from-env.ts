@@ -10,7 +10,7 @@ import {
 } from './authentication/authentication.js';
 import { oauth2Authentication } from './authentication/oauth2-authentication.js';
 import { readSecretFile } from './authentication/secret-text.js';
-import { parseClientUrl } from './network/service-url.js';
+import { parsePulsarOrHttpUrl } from './network/service-url.js';
 import type { TlsOptions } from './network/tls-options.js';
 import type { WireOptions } from './network/wire-options.js';
 import { wire, type WireTransport } from './wire-transport.js';
@@ -31,24 +31,24 @@ export function wireFromEnv(
   env?: Readonly<Record<string, string | undefined>>,
 ): WireTransport {
   const variable: EnvReader = (name) => {
-    const value = (env === undefined ? systemEnvironment.variable(name) : env[name])?.trim();
+    const value = (env === undefined ? systemEnvironment.getVariable(name) : env[name])?.trim();
     return value === '' ? undefined : value;
   };
   const check = new OptionChecker('wireFromEnv');
   check.object('overrides', overrides);
   check.throwIfAny();
   const serviceUrl = overrides.serviceUrl ?? variable('PULSAR_URL') ?? '';
-  const parsed = parseClientUrl(serviceUrl);
+  const parsed = parsePulsarOrHttpUrl(serviceUrl);
   if (serviceUrl === '') check.problem('PULSAR_URL is not set; set it to an address such as pulsar://localhost:6650');
   else if (typeof parsed === 'string' && overrides.serviceUrl === undefined) check.problem(`PULSAR_URL ${parsed}`);
-  const tls = overrides.tls ?? tlsOf(variable, check);
-  const authentication = overrides.authentication ?? authenticationOf(variable, check);
+  const tls = overrides.tls ?? readTlsOptions(variable, check);
+  const authentication = overrides.authentication ?? readAuthentication(variable, check);
   check.throwIfAny();
   const addresses = { adminUrl: variable('PULSAR_ADMIN_URL'), listenerName: variable('PULSAR_LISTENER_NAME') };
   return wire({ ...addresses, ...withoutUndefined(overrides), serviceUrl, tls, authentication });
 }
 
-function tlsOf(variable: EnvReader, check: OptionChecker): TlsOptions | undefined {
+function readTlsOptions(variable: EnvReader, check: OptionChecker): TlsOptions | undefined {
   const verify = variable('PULSAR_TLS_VERIFY_HOSTNAME')?.toLowerCase();
   check.oneOf('PULSAR_TLS_VERIFY_HOSTNAME', verify, ['true', 'false']);
   const tls = withoutUndefined({
@@ -63,7 +63,7 @@ function tlsOf(variable: EnvReader, check: OptionChecker): TlsOptions | undefine
   return Object.keys(tls).length === 0 ? undefined : tls;
 }
 
-function authenticationOf(variable: EnvReader, check: OptionChecker): Authentication | undefined {
+function readAuthentication(variable: EnvReader, check: OptionChecker): Authentication | undefined {
   const token = variable('PULSAR_TOKEN');
   const tokenFile = variable('PULSAR_TOKEN_FILE');
   const oauth2 = withoutUndefined({

@@ -11,7 +11,7 @@ import type {
   TransportObserver,
 } from '../../ports/transport.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
-import { withoutVersion } from './cluster/topic-schema.js';
+import { toSchemaInfo } from './cluster/topic-schema.js';
 import { WireClient } from './wire-client.js';
 import type { WireOptions } from './network/wire-options.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
@@ -57,7 +57,7 @@ export class WireTransport implements Transport {
       pattern === undefined ? { ...spec, topics } : { ...spec, pattern },
     );
     const [topic] = spec.transactionalAcks === true ? opened.topics() : [];
-    if (topic !== undefined) this.client.checkOutcomeRepeats(topic, spec.subscription);
+    if (topic !== undefined) this.client.warnIfTransactionEndResendDenied(topic, spec.subscription);
     return opened;
   }
 
@@ -109,7 +109,7 @@ export class WireTransport implements Transport {
   }
 
   async schemaOf(topic: string, version?: string): Promise<SchemaInfo | undefined> {
-    return withoutVersion(await this.client.topicSchema(topic, version));
+    return toSchemaInfo(await this.client.topicSchema(topic, version));
   }
 
   observe(observer: TransportObserver): void {

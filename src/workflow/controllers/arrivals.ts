@@ -3,12 +3,12 @@
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { Controller } from '../events/controller-record.js';
 import {
-  ARRIVALS_PREFIX,
-  compareByStart,
+  START_ORDER_RECORD_PREFIX,
+  compareByStartOrder,
   limiterKey,
   nextPermitRequest,
   sendPermitRequest,
-  type ArrivalsState,
+  type StartOrderState,
   type PermitRequest,
 } from '../limits/limit-protocol.js';
 import type { ActivationDependencies } from '../worker/activation-parts.js';
@@ -17,22 +17,22 @@ const PAGE_SIZE = 100;
 
 type Dependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'wake' | 'workflowFor'>;
 
-export function createArrivalsController(
+export function createStartOrderController(
   { name }: WorkflowKey,
   parts: Dependencies,
-): Controller<ArrivalsState, PermitRequest> {
-  const workflow = name.slice(ARRIVALS_PREFIX.length);
+): Controller<StartOrderState, PermitRequest> {
+  const workflow = name.slice(START_ORDER_RECORD_PREFIX.length);
   return async (state, requests) => {
     const untilMs = requests.reduce((latest, { startedMs }) => Math.max(latest, startedMs + 1), state.queuedBeforeMs);
     const earlier = await findMissingPermitRequests(workflow, state.queuedBeforeMs, untilMs, requests, parts);
     // A limiter drops a repeated request, so the turn may be repeated.
-    for (const request of [...earlier, ...requests].toSorted(compareByStart)) {
+    for (const request of [...earlier, ...requests].toSorted(compareByStartOrder)) {
       await parts.store('updating a workflow limiter', (store) =>
         sendPermitRequest(store, workflow, request, parts.clock.now()),
       );
       parts.wake(limiterKey(workflow, request.limiter), false);
     }
-    return { state: { queuedBeforeMs: untilMs }, nextTurnAt: undefined };
+    return { state: { queuedBeforeMs: untilMs }, nextRunAt: undefined };
   };
 }
 

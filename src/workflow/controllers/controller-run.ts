@@ -4,7 +4,7 @@ import type { ActivationDependencies } from '../worker/activation-parts.js';
 import { Lease } from '../worker/lease.js';
 import type { Controller } from '../events/controller-record.js';
 
-export class ControllerRun<State, Command> {
+export class ControllerActivation<State, Command> {
   wasAcquired = false;
   wasWoken = false;
   readonly #deps: ActivationDependencies;
@@ -55,7 +55,7 @@ export class ControllerRun<State, Command> {
       const commands = events.map(({ payload }) => payload as Command);
       const turn = await this.#controller(state, commands);
       state = turn.state;
-      const release = this.#leaseReleaseFor(turn.nextTurnAt, seen);
+      const release = this.#planLeaseRelease(turn.nextRunAt, seen);
       const { released } = await this.#lease.write({
         entries: [],
         outgoing: [],
@@ -68,7 +68,7 @@ export class ControllerRun<State, Command> {
     }
   }
 
-  #leaseReleaseFor(
+  #planLeaseRelease(
     next: 'now' | number | undefined,
     seen: number,
   ): { seen: number; wakeMs: number | undefined } | undefined {

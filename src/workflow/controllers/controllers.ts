@@ -1,34 +1,37 @@
 // The controllers that a worker runs for each of its workflow types.
 import type { WorkflowKey, WorkflowVersion } from '../../ports/workflow-store.js';
-import { ARRIVALS_PREFIX, LIMITER_PREFIX } from '../limits/limit-protocol.js';
-import { createArrivalsController } from './arrivals.js';
+import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
+import { createStartOrderController } from './arrivals.js';
 import { createLimiterController } from './limiter.js';
-import { SCHEDULE_PREFIX } from '../schedules/schedule-state.js';
+import { SCHEDULE_RECORD_PREFIX } from '../schedules/schedule-state.js';
 import { createScheduleController } from './scheduler.js';
 import type { ActivationDependencies } from '../worker/activation-parts.js';
 import type { IntakeDependencies } from '../worker/event-intake.js';
-import { CONTROLLER_VERSION } from '../events/controller-record.js';
-import { ControllerRun } from './controller-run.js';
+import { CONTROLLER_FORMAT_VERSION } from '../events/controller-record.js';
+import { ControllerActivation } from './controller-run.js';
 
-type AnyControllerRun = Pick<ControllerRun<never, never>, keyof ControllerRun<never, never>>;
+type AnyControllerActivation = Pick<ControllerActivation<never, never>, keyof ControllerActivation<never, never>>;
 
 /** Includes the limiters of types without limits, which release their queues after a deploy removes the limits. */
-export function controllerVersions(workflows: readonly string[]): WorkflowVersion[] {
+export function controllerRecordVersions(workflows: readonly string[]): WorkflowVersion[] {
   return workflows.flatMap((workflow) =>
-    [SCHEDULE_PREFIX, LIMITER_PREFIX, ARRIVALS_PREFIX].map((prefix) => ({
+    [SCHEDULE_RECORD_PREFIX, LIMITER_RECORD_PREFIX, START_ORDER_RECORD_PREFIX].map((prefix) => ({
       name: prefix + workflow,
-      version: CONTROLLER_VERSION,
+      version: CONTROLLER_FORMAT_VERSION,
     })),
   );
 }
 
 /** Returns undefined if the key belongs to a workflow. */
-export function controllerFor(
+export function createControllerActivation(
   key: WorkflowKey,
   parts: ActivationDependencies & IntakeDependencies,
-): AnyControllerRun | undefined {
-  if (key.name.startsWith(SCHEDULE_PREFIX)) return new ControllerRun(key, parts, createScheduleController(key, parts));
-  if (key.name.startsWith(LIMITER_PREFIX)) return new ControllerRun(key, parts, createLimiterController(key, parts));
-  if (key.name.startsWith(ARRIVALS_PREFIX)) return new ControllerRun(key, parts, createArrivalsController(key, parts));
+): AnyControllerActivation | undefined {
+  if (key.name.startsWith(SCHEDULE_RECORD_PREFIX))
+    return new ControllerActivation(key, parts, createScheduleController(key, parts));
+  if (key.name.startsWith(LIMITER_RECORD_PREFIX))
+    return new ControllerActivation(key, parts, createLimiterController(key, parts));
+  if (key.name.startsWith(START_ORDER_RECORD_PREFIX))
+    return new ControllerActivation(key, parts, createStartOrderController(key, parts));
   return undefined;
 }

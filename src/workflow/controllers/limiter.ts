@@ -2,30 +2,35 @@
 import { minutes } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { nextPollMs, type Controller, type ControllerTurnResult } from '../events/controller-record.js';
+import { nextPollAtMs, type Controller, type ControllerResult } from '../events/controller-record.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import type { WorkflowLimit } from '../define/limit-options.js';
 import type { ActivationDependencies } from '../worker/activation-parts.js';
 import type { IntakeDependencies } from '../worker/event-intake.js';
-import { LIMITER_PREFIX, TYPE_LIMITER_ID, grantEvent, permitTicketOf } from '../limits/limit-protocol.js';
 import {
-  activePermit,
+  LIMITER_RECORD_PREFIX,
+  WORKFLOW_TYPE_LIMITER_ID,
+  createPermitGrantEvent,
+  permitRunIdOf,
+} from '../limits/limit-protocol.js';
+import {
+  findActivePermit,
   applyCommand,
   compactState,
-  freePermits,
-  rateUsage,
+  countFreePermits,
+  listRateLimitUsage,
   type LimiterCommand,
   type LimiterState,
   type Permit,
   type PermitWaiter,
   type WaiterQueue,
 } from '../limits/limiter-state.js';
-import { discardPage, isEmpty, takeWaiters, writePages } from './waiter-queue.js';
+import { discardWaiterPage, isEmpty, takeWaiters, storeFullWaiterPages } from './waiter-queue.js';
 
 /** How often a limiter with waiters checks its permits, in case a workflow ended without telling it. */
 const PERMIT_AUDIT_INTERVAL_MS = minutes(10);
 /** Bounds the parallel store calls, and the grants per key in a turn. */
-const BATCH_SIZE = 50;
+const PERMIT_BATCH_SIZE = 50;
 
 type Dependencies = ActivationDependencies & Pick<IntakeDependencies, 'dispatch'>;
 
@@ -33,62 +38,62 @@ export function createLimiterController(
   key: WorkflowKey,
   parts: Dependencies,
 ): Controller<LimiterState, LimiterCommand> {
-  return (state, commands) => new LimiterTurn(key, state, parts).run(commands);
+  return (state, commands) => new LimiterIteration(key, state, parts).run(commands);
 }
 
-class LimiterTurn {
-  readonly #workflow: string;
-  readonly #id: string;
+class LimiterIteration {
+  readonly #workflowName: string;
+  readonly #limiterId: string;
   readonly #limit: WorkflowLimit;
   readonly #state: LimiterState;
   readonly #deps: Dependencies;
   readonly #nowMs: number;
 
   constructor({ name, id }: WorkflowKey, state: LimiterState, deps: Dependencies) {
-    this.#workflow = name.slice(LIMITER_PREFIX.length);
-    this.#id = id;
-    const limits = deps.newest(this.#workflow)?.options.limits;
-    this.#limit = (id === TYPE_LIMITER_ID ? limits : limits?.perKey) ?? {};
+    this.#workflowName = name.slice(LIMITER_RECORD_PREFIX.length);
+    this.#limiterId = id;
+    const limits = deps.newest(this.#workflowName)?.options.limits;
+    this.#limit = (id === WORKFLOW_TYPE_LIMITER_ID ? limits : limits?.perKey) ?? {};
     this.#state = state;
     this.#deps = deps;
     this.#nowMs = deps.clock.now();
   }
 
-  async run(commands: readonly LimiterCommand[]): Promise<ControllerTurnResult<LimiterState>> {
+  async run(commands: readonly LimiterCommand[]): Promise<ControllerResult<LimiterState>> {
     const state = this.#state;
     for (const command of commands) applyCommand(state, command);
-    await inBatches(this.#permitsWithStatus('granted'), (permit) => this.#deliverPermit(permit));
-    await inBatches(state.usedPages.splice(0), (id) => discardPage(id, this.#deps));
+    await forEachInBatches(this.#permitsWithStatus('granted'), (permit) => this.#deliverPermit(permit));
+    await forEachInBatches(state.usedPages.splice(0), (id) => discardWaiterPage(id, this.#deps));
     await this.#reclaimPermits();
     compactState(state, this.#limit, this.#nowMs);
     for (const queue of state.queues) {
       await this.#grantPermits(queue);
-      await writePages(queue, this.#deps);
+      await storeFullWaiterPages(queue, this.#deps);
     }
     state.queues = state.queues.filter((queue) => !isEmpty(queue));
     if (state.queues.length > 0 && this.#nowMs >= state.auditedMs + PERMIT_AUDIT_INTERVAL_MS) {
       state.auditedMs = this.#nowMs;
-      await inBatches(this.#permitsWithStatus('held'), (permit) => this.#reclaimIfStale(permit));
+      await forEachInBatches(this.#permitsWithStatus('held'), (permit) => this.#reclaimIfStale(permit));
     }
-    const next = this.#nextTurnTime();
+    const next = this.#nextRunTime();
     state.isIdle = next === undefined;
-    if (next === 'now' || state.queues.length === 0) return { state, nextTurnAt: next };
-    return { state, nextTurnAt: Math.min(next ?? Infinity, state.auditedMs + PERMIT_AUDIT_INTERVAL_MS) };
+    if (next === 'now' || state.queues.length === 0) return { state, nextRunAt: next };
+    return { state, nextRunAt: Math.min(next ?? Infinity, state.auditedMs + PERMIT_AUDIT_INTERVAL_MS) };
   }
 
   async #deliverPermit(permit: Permit): Promise<void> {
-    const key = { name: this.#workflow, id: permit.id };
+    const key = { name: this.#workflowName, id: permit.id };
     const isTimed = this.#limit.rate !== undefined;
     permit.status = 'held';
     if (!isTimed) permit.begunMs = this.#nowMs;
     const record = await this.#findUnfinishedWorkflow(permit.id);
     // The workflow has ended, or it received the permit before a crash and has continued as new.
-    if (record === undefined || permitTicketOf(record) !== permit.ticket) {
+    if (record === undefined || permitRunIdOf(record) !== permit.ticket) {
       await this.#reclaimIfStale(permit);
-      if (activePermit(this.#state, permit.id) === permit) permit.begunMs ??= this.#nowMs;
+      if (findActivePermit(this.#state, permit.id) === permit) permit.begunMs ??= this.#nowMs;
       return;
     }
-    const event = grantEvent({ limiter: this.#id, isTimed }, permit.ticket);
+    const event = createPermitGrantEvent({ limiter: this.#limiterId, isTimed }, permit.ticket);
     const times = { nowMs: this.#deps.clock.now(), keepMs: 0 };
     const answer = await this.#deps.store('granting a workflow permit', (store) => store.append(key, event, times));
     // After a repeated request, a workflow that is already running does not report its beginning again.
@@ -98,18 +103,18 @@ class LimiterTurn {
   }
 
   #reclaimPermits(): Promise<void> {
-    return inBatches(this.#state.ending.splice(0), async (ending) => {
-      const permit = activePermit(this.#state, ending.id);
+    return forEachInBatches(this.#state.ending.splice(0), async (ending) => {
+      const permit = findActivePermit(this.#state, ending.id);
       if (await this.#isPermitInUse(ending)) this.#state.ending.push(ending);
       else if (permit !== undefined) await this.#reclaimIfStale(permit);
     });
   }
 
   async #grantPermits(queue: WaiterQueue): Promise<void> {
-    const count = Math.min(BATCH_SIZE, this.#freePermitCount(queue));
+    const count = Math.min(PERMIT_BATCH_SIZE, this.#freePermitCount(queue));
     if (count <= 0) return;
     for (const waiter of await takeWaiters(queue, count, this.#state.usedPages, this.#deps)) {
-      const earlier = activePermit(this.#state, waiter.id);
+      const earlier = findActivePermit(this.#state, waiter.id);
       if (earlier !== undefined) {
         // A request is either repeated or outdated, or the earlier permit belongs to a run that has ended.
         if (earlier.ticket === waiter.ticket || !(await this.#isPermitInUse(waiter))) continue;
@@ -121,26 +126,26 @@ class LimiterTurn {
 
   /** Takes the permit back unless its workflow still has it. */
   async #reclaimIfStale(permit: Permit): Promise<void> {
-    const key = { name: this.#workflow, id: permit.id };
+    const key = { name: this.#workflowName, id: permit.id };
     const inbox =
       (await this.#findUnfinishedWorkflow(permit.id)) === undefined
         ? []
         : await this.#deps.store('reading workflow events', (store) => store.inbox(key, 0));
-    if (!itemsOfKind(inbox.map(decodeEvent), 'permit').some(({ limiter: id }) => id === this.#id))
+    if (!itemsOfKind(inbox.map(decodeEvent), 'permit').some(({ limiter: id }) => id === this.#limiterId))
       permit.status = 'returned';
   }
 
   async #isPermitInUse({ id, ticket }: PermitWaiter): Promise<boolean> {
     const record = await this.#findUnfinishedWorkflow(id);
-    return record !== undefined && permitTicketOf(record) === ticket;
+    return record !== undefined && permitRunIdOf(record) === ticket;
   }
 
   async #findUnfinishedWorkflow(id: string): Promise<WorkflowRecord | undefined> {
-    const record = await this.#deps.store('reading a workflow', (store) => store.get({ name: this.#workflow, id }));
+    const record = await this.#deps.store('reading a workflow', (store) => store.get({ name: this.#workflowName, id }));
     return record === undefined || hasEnded(record.status) ? undefined : record;
   }
 
-  #nextTurnTime(): ControllerTurnResult<LimiterState>['nextTurnAt'] {
+  #nextRunTime(): ControllerResult<LimiterState>['nextRunAt'] {
     const { queues, ending, usedPages } = this.#state;
     if (
       this.#permitsWithStatus('granted').length + usedPages.length > 0 ||
@@ -148,15 +153,15 @@ class LimiterTurn {
     )
       return 'now';
     const times = [
-      ...ending.map(({ atMs }) => nextPollMs(atMs, this.#nowMs)),
-      ...queues.flatMap(({ key }) => rateUsage(this.#state, key, this.#limit)).map(({ untilMs }) => untilMs),
+      ...ending.map(({ atMs }) => nextPollAtMs(atMs, this.#nowMs)),
+      ...queues.flatMap(({ key }) => listRateLimitUsage(this.#state, key, this.#limit)).map(({ untilMs }) => untilMs),
     ];
     const nextMs = times.reduce((first, ms) => (ms > this.#nowMs ? Math.min(first, ms) : first), Infinity);
     return nextMs === Infinity ? undefined : nextMs;
   }
 
   #freePermitCount({ key }: WaiterQueue): number {
-    return freePermits(this.#state, key, this.#limit, this.#nowMs);
+    return countFreePermits(this.#state, key, this.#limit, this.#nowMs);
   }
 
   #permitsWithStatus(status: Permit['status']): Permit[] {
@@ -164,6 +169,7 @@ class LimiterTurn {
   }
 }
 
-async function inBatches<T>(items: readonly T[], run: (item: T) => Promise<void>): Promise<void> {
-  for (let i = 0; i < items.length; i += BATCH_SIZE) await Promise.all(items.slice(i, i + BATCH_SIZE).map(run));
+async function forEachInBatches<T>(items: readonly T[], run: (item: T) => Promise<void>): Promise<void> {
+  for (let i = 0; i < items.length; i += PERMIT_BATCH_SIZE)
+    await Promise.all(items.slice(i, i + PERMIT_BATCH_SIZE).map(run));
 }

@@ -1,27 +1,27 @@
 // The controller of one schedule. A workflow's id contains its tick, so repeating a start has no effect.
 import { minutes } from '../../core/base/options.js';
-import { hasEnded, journalError } from '../../core/records/workflow-journal.js';
+import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { nextPollMs, type Controller, type ControllerTurnResult } from '../events/controller-record.js';
+import { nextPollAtMs, type Controller, type ControllerResult } from '../events/controller-record.js';
 import type { EventMessage } from '../events/event-message.js';
 import { storeEvent, type IntakeDependencies } from '../worker/event-intake.js';
 import {
   MAX_QUEUED_TICKS,
-  SCHEDULE_ATTRIBUTE,
-  SCHEDULE_PREFIX,
+  SCHEDULE_ID_SEARCH_ATTRIBUTE,
+  SCHEDULE_RECORD_PREFIX,
   applyCommand,
   firstTickAfterCatchUp,
   queueDueTicks,
   applyOverlapPolicy,
-  tickId,
+  workflowIdForTick,
   withScheduledStarts,
   type ScheduleCommand,
   type ScheduleState,
 } from '../schedules/schedule-state.js';
 
 /** `running` is listed twice, so that a workflow that is resumed between two queries is not missed. */
-const LISTED_STATUSES = ['running', 'blocked', 'stuck', 'running'] as const;
+const UNFINISHED_STATUSES_TO_LIST = ['running', 'blocked', 'stuck', 'running'] as const;
 /** Further workflows are found once these have ended. */
 const MAX_LISTED_WORKFLOWS = 100;
 
@@ -32,36 +32,36 @@ export function createScheduleController(
   parts: Dependencies,
 ): Controller<ScheduleState, ScheduleCommand> {
   const own = new Scheduler(key, parts);
-  return (state, commands) => own.runTurn(state, commands);
+  return (state, commands) => own.runIteration(state, commands);
 }
 
 class Scheduler {
-  readonly #workflow: string;
-  readonly #id: string;
+  readonly #workflowName: string;
+  readonly #scheduleId: string;
   readonly #deps: Dependencies;
 
   constructor({ name, id }: WorkflowKey, deps: Dependencies) {
-    this.#workflow = name.slice(SCHEDULE_PREFIX.length);
-    this.#id = id;
+    this.#workflowName = name.slice(SCHEDULE_RECORD_PREFIX.length);
+    this.#scheduleId = id;
     this.#deps = deps;
   }
 
-  async runTurn(
+  async runIteration(
     stored: ScheduleState,
     commands: readonly ScheduleCommand[],
-  ): Promise<ControllerTurnResult<ScheduleState>> {
+  ): Promise<ControllerResult<ScheduleState>> {
     // Read the time first: a pause that arrives during the starts must still prevent later ticks.
     const nowMs = this.#deps.clock.now();
     const commanded = commands.reduce(
       (state, command) => this.#applyCommand(state, command),
       await this.#startDueWorkflows(stored),
     );
-    const state = await this.#applyOverlap(queueDueTicks(this.#catchUp(commanded, nowMs), nowMs));
+    const state = await this.#enforceOverlapPolicy(queueDueTicks(this.#applyCatchUpPolicy(commanded, nowMs), nowMs));
     const { starting, queued, nextMs } = state;
-    if (starting.length > 0) return { state, nextTurnAt: 'now' };
-    if (queued[0] === undefined) return { state, nextTurnAt: nextMs };
-    const pollMs = nextPollMs(state.lastStartMs ?? queued[0], nowMs);
-    return { state, nextTurnAt: queued.length < MAX_QUEUED_TICKS ? Math.min(pollMs, nextMs ?? Infinity) : pollMs };
+    if (starting.length > 0) return { state, nextRunAt: 'now' };
+    if (queued[0] === undefined) return { state, nextRunAt: nextMs };
+    const pollMs = nextPollAtMs(state.lastStartMs ?? queued[0], nowMs);
+    return { state, nextRunAt: queued.length < MAX_QUEUED_TICKS ? Math.min(pollMs, nextMs ?? Infinity) : pollMs };
   }
 
   #applyCommand(state: ScheduleState, command: ScheduleCommand): ScheduleState {
@@ -85,7 +85,7 @@ class Scheduler {
         kind: 'start',
         id,
         input,
-        attributes: { ...attributes, [SCHEDULE_ATTRIBUTE]: this.#id },
+        attributes: { ...attributes, [SCHEDULE_ID_SEARCH_ATTRIBUTE]: this.#scheduleId },
       });
       if (error !== undefined)
         this.#deps.logger.error('schedule could not start its workflow; correct it with schedules.set()', {
@@ -97,11 +97,11 @@ class Scheduler {
       ...state,
       starting: [],
       lastStartMs: this.#deps.clock.now(),
-      error: error && journalError(error, this.#deps.redact).message,
+      error: error && toRedactedJournalError(error, this.#deps.redact).message,
     };
   }
 
-  #catchUp(state: ScheduleState, nowMs: number): ScheduleState {
+  #applyCatchUpPolicy(state: ScheduleState, nowMs: number): ScheduleState {
     // A takeover after a crash delays ticks by a lease, which must not count as missing them.
     const nextMs = firstTickAfterCatchUp(state, nowMs - Math.max(minutes(1), 2 * this.#deps.leaseMs), nowMs);
     if (nextMs !== state.nextMs)
@@ -113,11 +113,11 @@ class Scheduler {
     return { ...state, nextMs };
   }
 
-  async #applyOverlap(state: ScheduleState): Promise<ScheduleState> {
+  async #enforceOverlapPolicy(state: ScheduleState): Promise<ScheduleState> {
     // A triggered workflow has to exist before a tick can overlap with it.
     if (state.queued.length === 0 || state.starting.length > 0) return state;
     const overlap = state.options?.overlap ?? 'allow';
-    const busyIds = overlap === 'allow' ? [] : await this.#unfinishedRuns(state.lastId);
+    const busyIds = overlap === 'allow' ? [] : await this.#listUnfinishedWorkflowIds(state.lastId);
     if (overlap === 'replace')
       for (const id of busyIds) await this.#send({ v: 1, kind: 'cancel', id, eventId: 'schedule/replace' });
     const { start, keep } = applyOverlapPolicy(state, busyIds.length > 0);
@@ -130,20 +130,20 @@ class Scheduler {
       });
     return withScheduledStarts(
       { ...state, queued: keep },
-      start.map((tickMs) => tickId(this.#id, tickMs)),
+      start.map((tickMs) => workflowIdForTick(this.#scheduleId, tickMs)),
     );
   }
 
   /** Includes triggered, retried and forked workflows. The latest one may have removed its search attribute. */
-  async #unfinishedRuns(lastId: string | undefined): Promise<readonly string[]> {
+  async #listUnfinishedWorkflowIds(lastId: string | undefined): Promise<readonly string[]> {
     const filter = {
-      name: this.#workflow,
-      attributes: { [SCHEDULE_ATTRIBUTE]: this.#id },
+      name: this.#workflowName,
+      attributes: { [SCHEDULE_ID_SEARCH_ATTRIBUTE]: this.#scheduleId },
       limit: MAX_LISTED_WORKFLOWS,
     };
     const found = await this.#deps.store('listing workflows', async (store) => {
-      const records = lastId === undefined ? [] : [await store.get({ name: this.#workflow, id: lastId })];
-      for (const status of LISTED_STATUSES) records.push(...(await store.list({ ...filter, status })));
+      const records = lastId === undefined ? [] : [await store.get({ name: this.#workflowName, id: lastId })];
+      for (const status of UNFINISHED_STATUSES_TO_LIST) records.push(...(await store.list({ ...filter, status })));
       return records;
     });
     return [...new Set(found.flatMap((record) => (record === undefined || hasEnded(record.status) ? [] : record.id)))];
@@ -152,14 +152,14 @@ class Scheduler {
   /** @returns the reason if the event is rejected */
   async #send(event: EventMessage): Promise<Error | undefined> {
     const { id, kind } = event;
-    const context = this.#deps.telemetry.contextOf({}, { workflow: this.#workflow, id, kind });
-    const result = await storeEvent(this.#workflow, event, context, this.#deps);
+    const context = this.#deps.telemetry.contextOf({}, { workflow: this.#workflowName, id, kind });
+    const result = await storeEvent(this.#workflowName, event, context, this.#deps);
     if (result.kind === 'invalid') return result.error;
-    this.#deps.dispatch({ name: this.#workflow, id }, false);
+    this.#deps.dispatch({ name: this.#workflowName, id }, false);
     return undefined;
   }
 
   get #logFields(): LogFields {
-    return { workflow: this.#workflow, schedule: this.#id };
+    return { workflow: this.#workflowName, schedule: this.#scheduleId };
   }
 }

@@ -1,12 +1,12 @@
 // A durable first-in, first-out queue. The middle of a long queue is kept in immutable page records, so that a
 // limiter's turn does not read and write its whole backlog.
 import type { WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
-import { createRecord } from '../events/controller-record.js';
+import { createRecordIfAbsent } from '../events/controller-record.js';
 import type { ActivationDependencies } from '../worker/activation-parts.js';
 import type { PermitWaiter, WaiterQueue } from '../limits/limiter-state.js';
 
-const PAGE_RECORD_NAME = 'pulsework/limiter-page';
-const PAGE_SIZE = 100;
+const WAITER_PAGE_RECORD_NAME = 'pulsework/limiter-page';
+const WAITERS_PER_PAGE = 100;
 
 type Dependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'newSeed' | 'owner' | 'leaseMs'>;
 
@@ -23,31 +23,33 @@ export async function takeWaiters(
 ): Promise<PermitWaiter[]> {
   const id = queue.head.length === 0 ? queue.pages.shift() : undefined;
   if (id !== undefined) {
-    const page = await parts.store('reading queued workflows', (store) => store.get({ name: PAGE_RECORD_NAME, id }));
+    const page = await parts.store('reading queued workflows', (store) =>
+      store.get({ name: WAITER_PAGE_RECORD_NAME, id }),
+    );
     queue.head = (page?.input ?? []) as PermitWaiter[];
     usedPages.push(id);
   }
   return (queue.head.length > 0 ? queue.head : queue.tail).splice(0, count);
 }
 
-export async function writePages(queue: WaiterQueue, parts: Dependencies): Promise<void> {
-  while (queue.tail.length >= PAGE_SIZE) {
+export async function storeFullWaiterPages(queue: WaiterQueue, parts: Dependencies): Promise<void> {
+  while (queue.tail.length >= WAITERS_PER_PAGE) {
     const nowMs = parts.clock.now();
-    const key = { name: PAGE_RECORD_NAME, id: `${nowMs}-${parts.newSeed()}` };
-    const waiters = queue.tail.splice(0, PAGE_SIZE);
-    await parts.store('storing queued workflows', (store) => createRecord(store, key, waiters, nowMs));
+    const key = { name: WAITER_PAGE_RECORD_NAME, id: `${nowMs}-${parts.newSeed()}` };
+    const waiters = queue.tail.splice(0, WAITERS_PER_PAGE);
+    await parts.store('storing queued workflows', (store) => createRecordIfAbsent(store, key, waiters, nowMs));
     // A new record is due, and every scan would have to skip it.
-    await changePage(key, { status: 'running', waits: [] }, parts);
+    await updateWaiterPage(key, { status: 'running', waits: [] }, parts);
     queue.pages.push(key.id);
   }
 }
 
 /** The page is then purged like a finished workflow. */
-export function discardPage(id: string, parts: Dependencies): Promise<void> {
-  return changePage({ name: PAGE_RECORD_NAME, id }, { status: 'completed' }, parts);
+export function discardWaiterPage(id: string, parts: Dependencies): Promise<void> {
+  return updateWaiterPage({ name: WAITER_PAGE_RECORD_NAME, id }, { status: 'completed' }, parts);
 }
 
-function changePage(key: WorkflowKey, change: WorkflowChange, parts: Dependencies): Promise<void> {
+function updateWaiterPage(key: WorkflowKey, change: WorkflowChange, parts: Dependencies): Promise<void> {
   return parts.store('storing queued workflows', async (store) => {
     const nowMs = parts.clock.now();
     const page = await store.acquire(key, { owner: parts.owner, leaseMs: parts.leaseMs, nowMs });

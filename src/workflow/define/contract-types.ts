@@ -29,23 +29,23 @@ export type ResultOf<T> = T extends { readonly result: infer S } ? SignalPayload
 export type SignalPayload<S> = S extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<S> : unknown;
 
 /** Marks a `FlowOf<W>`, so that callers can find `W` through the `run` method of a class. */
-export interface TypedBy<W> {
+export interface WorkflowTypeBrand<W> {
   /** For type inference only; never set at runtime. The array keeps it from affecting assignability. */
   readonly types?: [W] | unknown[] | undefined;
 }
 
 /** The `input`, `signals`, `queries` and `updates` of `W`, as far as they are known. */
 export type ContractOf<W> = W extends { readonly kind: 'workflow'; readonly types?: infer Types }
-  ? DefinitionContract<Required<NonNullable<Types>>>
+  ? ContractOfDefinition<Required<NonNullable<Types>>>
   : W extends abstract new (...args: never[]) => { run(flow: infer F, input: never): void }
     ? 'types' extends keyof F
       ? ContractOf<Extract<F['types'], [unknown]>[0]>
       : unknown
     : W extends { run(flow: never, input: infer In): void }
-      ? MethodContract<Omit<W, 'run'>, In>
+      ? ContractOfMethods<Omit<W, 'run'>, In>
       : W;
 
-type DefinitionContract<Types> = {
+type ContractOfDefinition<Types> = {
   readonly [Name in keyof Types]: Name extends 'input' ? StandardSchemaV1<Types[Name]> : Types[Name];
 };
 
@@ -61,7 +61,7 @@ type MethodSchemas<Instance> = {
 };
 
 /** Decorators do not change the type of a class, so each public method counts as a signal, a query and an update. */
-interface MethodContract<Instance, In> {
+interface ContractOfMethods<Instance, In> {
   readonly input: StandardSchemaV1<In>;
   readonly signals: {
     readonly [Name in keyof MethodSchemas<Instance>]: FieldOf<MethodSchemas<Instance>[Name], 'input'>;
@@ -72,10 +72,10 @@ interface MethodContract<Instance, In> {
 
 type FieldOf<T, Name> = Name extends keyof T ? T[Name] : unknown;
 type NamesOf<Declared> = unknown extends Declared ? string : keyof NonNullable<Declared> & string;
-type EntryOf<Declared, N> = FieldOf<NonNullable<Declared>, N>;
+type DeclaredSchemaOf<Declared, N> = FieldOf<NonNullable<Declared>, N>;
 
 /** `N` if it is `string` or a pattern. Such a name is checked at runtime. */
-type WideName<N extends string> = Partial<Record<N, never>> extends Record<N, unknown> ? N : never;
+type NonLiteralName<N extends string> = Partial<Record<N, never>> extends Record<N, unknown> ? N : never;
 /** Adds `Given` if it is `unknown`. Such a value is checked at runtime. */
 export type OrUnknown<Expected, Given> = Expected | (unknown extends Given ? Given : never);
 
@@ -102,27 +102,27 @@ type QueryTypesOf<Declared> = Declared extends StandardSchemaV1
   ? QueryTypes<unknown, Declared>
   : QueryTypes<FieldOf<Declared, 'input'>, FieldOf<Declared, 'result'>>;
 
-interface CallTypes<Signals, Queries, N> {
+interface SignalAndQueryTypes<Signals, Queries, N> {
   readonly signalName: NamesOf<Signals>;
-  readonly sent: SchemaInput<EntryOf<Signals, N>>;
-  readonly received: SignalPayload<EntryOf<Signals, N>>;
+  readonly sent: SchemaInput<DeclaredSchemaOf<Signals, N>>;
+  readonly received: SignalPayload<DeclaredSchemaOf<Signals, N>>;
   readonly queryName: QueryNames<Queries>;
-  readonly query: QueryTypesOf<EntryOf<Queries, N>>;
+  readonly query: QueryTypesOf<DeclaredSchemaOf<Queries, N>>;
 }
 
 /** The compiler resolves an index into this type from the constraints of `W` and `N`, so generic callers compile. */
-type CallTypesOf<W, N = string> = W extends unknown
+type SignalAndQueryTypesOf<W, N = string> = W extends unknown
   ? N extends unknown
-    ? CallTypes<FieldOf<ContractOf<W>, 'signals'>, FieldOf<ContractOf<W>, 'queries'>, N>
+    ? SignalAndQueryTypes<FieldOf<ContractOf<W>, 'signals'>, FieldOf<ContractOf<W>, 'queries'>, N>
     : never
   : never;
 
-export type SignalName<W, N extends string> = CallTypesOf<W>['signalName'] | WideName<N>;
-export type SignalInput<W, N> = CallTypesOf<W, N>['sent'];
-export type SignalReceived<W, N> = CallTypesOf<W, N>['received'];
+export type SignalName<W, N extends string> = SignalAndQueryTypesOf<W>['signalName'] | NonLiteralName<N>;
+export type SignalInput<W, N> = SignalAndQueryTypesOf<W, N>['sent'];
+export type ReceivedSignalPayload<W, N> = SignalAndQueryTypesOf<W, N>['received'];
 
-export type QueryName<W, N extends string> = CallTypesOf<W>['queryName'] | WideName<N>;
-export type QueryOf<W, N> = CallTypesOf<W, N>['query'];
+export type QueryName<W, N extends string> = SignalAndQueryTypesOf<W>['queryName'] | NonLiteralName<N>;
+export type NamedQueryTypes<W, N> = SignalAndQueryTypesOf<W, N>['query'];
 
 export type UpdatesOf<W> =
   ContractOf<W> extends { readonly updates: infer U extends DeclaredUpdates } ? U : DeclaredUpdates;
@@ -130,5 +130,5 @@ export type UpdateName<W> = keyof UpdatesOf<W> & string;
 export type UpdateInput<W, N extends UpdateName<W>> = SchemaInput<UpdatesOf<W>[N]['input']>;
 export type UpdateResult<W, N extends UpdateName<W>> = ResultOf<UpdatesOf<W>[N]>;
 
-export type NextInput<W> = InputOf<FieldOf<ContractOf<W>, 'input'>>['input'];
+export type ContinueAsNewInput<W> = InputOf<FieldOf<ContractOf<W>, 'input'>>['input'];
 type InputOf<S> = S extends unknown ? { readonly input: SchemaInput<S> } : never;

@@ -18,9 +18,9 @@ export interface UpdateMethodOptions<I, R, Instance> {
 
 type Schema = StandardSchemaV1 | undefined;
 /** Without a schema, the method may declare any parameter type. */
-type Parameter<I> = I extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<I> : never;
+type MethodInput<I> = I extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<I> : never;
 type MethodDecoratorOf<I, R, Rest extends unknown[]> = CheckedDecorator<
-  (input: Parameter<I>, ...rest: Rest) => SchemaInput<R> | Promise<SchemaInput<R>>,
+  (input: MethodInput<I>, ...rest: Rest) => SchemaInput<R> | Promise<SchemaInput<R>>,
   MethodMustReturn<SchemaInput<R>>
 >;
 
@@ -29,7 +29,7 @@ type MethodDecoratorOf<I, R, Rest extends unknown[]> = CheckedDecorator<
 (Symbol as { metadata?: symbol }).metadata ??= Symbol.for('Symbol.metadata');
 
 const METHODS_METADATA_KEY = Symbol.for('pulsework.workflow-methods');
-const DECORATORS = { signals: '@Signal', queries: '@Query', updates: '@Update' } as const;
+const DECORATOR_NAME_BY_KIND = { signals: '@Signal', queries: '@Query', updates: '@Update' } as const;
 const PASS_THROUGH_SCHEMA: StandardSchemaV1 = {
   '~standard': { version: 1, vendor: 'pulsework', validate: (value) => ({ value }) },
 };
@@ -39,7 +39,7 @@ const PASS_THROUGH_SCHEMA: StandardSchemaV1 = {
  * @param payload the schema of the payload
  */
 export function Signal<I extends Schema = undefined>(payload?: I): MethodDecoratorOf<I, undefined, [flow: never]> {
-  return methodDecorator({ kind: 'signals', schemas: payload });
+  return createMethodDecorator({ kind: 'signals', schemas: payload });
 }
 
 /**
@@ -49,7 +49,7 @@ export function Signal<I extends Schema = undefined>(payload?: I): MethodDecorat
 export function Query<I extends Schema = undefined, R extends Schema = undefined>(
   schemas?: { readonly input?: I; readonly result?: R } | (R & StandardSchemaV1),
 ): MethodDecoratorOf<I, R, []> {
-  return methodDecorator({ kind: 'queries', schemas });
+  return createMethodDecorator({ kind: 'queries', schemas });
 }
 
 /**
@@ -66,10 +66,10 @@ export function Update<I extends Schema = undefined, R extends Schema = undefine
   options: UpdateMethodOptions<I, R, Instance> = {},
 ): MethodDecoratorOf<I, R, [flow: never]> {
   const { validate, ...schemas } = options;
-  return methodDecorator({ kind: 'updates', schemas, validate });
+  return createMethodDecorator({ kind: 'updates', schemas, validate });
 }
 
-function methodDecorator(
+function createMethodDecorator(
   declared: Omit<DecoratedMethod, 'name'>,
 ): (target: unknown, name: unknown, descriptor?: { readonly value?: unknown }) => void {
   return (target, nameOrContext, descriptor) => {
@@ -81,10 +81,10 @@ function methodDecorator(
         : context.kind === 'method' && !context.static && !context.private;
     if (!isMethod || typeof name !== 'string' || name === 'run')
       throw new ConfigurationError([
-        `${DECORATORS[declared.kind]} on "${String(name)}" must be on a public instance method other than run`,
+        `${DECORATOR_NAME_BY_KIND[declared.kind]} on "${String(name)}" must be on a public instance method other than run`,
       ]);
     const holder = context === undefined ? (target as object).constructor : (context.metadata as object);
-    const others = methodsOf(holder).filter((known) => known.kind !== declared.kind || known.name !== name);
+    const others = readMethodsMetadata(holder).filter((known) => known.kind !== declared.kind || known.name !== name);
     Object.defineProperty(holder, METHODS_METADATA_KEY, {
       value: [...others, { ...declared, name }],
       configurable: true,
@@ -93,19 +93,22 @@ function methodDecorator(
 }
 
 /** A class and its metadata object both inherit from those of the parent class. */
-function methodsOf(
+function readMethodsMetadata(
   holder: { readonly [METHODS_METADATA_KEY]?: readonly DecoratedMethod[] } | undefined,
 ): readonly DecoratedMethod[] {
   return holder?.[METHODS_METADATA_KEY] ?? [];
 }
 
 /** @param metadata the class's metadata object, with standard decorators */
-export function decoratedMethods(workflowClass: object, metadata: object | undefined): readonly DecoratedMethod[] {
-  return [...methodsOf(workflowClass), ...methodsOf(metadata)];
+export function collectDecoratedMethods(
+  workflowClass: object,
+  metadata: object | undefined,
+): readonly DecoratedMethod[] {
+  return [...readMethodsMetadata(workflowClass), ...readMethodsMetadata(metadata)];
 }
 
 /** Adds the declarations of the methods to the options. `checkMethods` reports conflicts. */
-export function withMethods(options: WorkflowOptions, methods: readonly DecoratedMethod[]): WorkflowOptions {
+export function withMethodSchemas(options: WorkflowOptions, methods: readonly DecoratedMethod[]): WorkflowOptions {
   return methods.reduce<WorkflowOptions>((all, { kind, name, schemas }) => {
     const given = schemas as QuerySchemas | undefined;
     const entry = {
@@ -123,14 +126,14 @@ export function checkMethods(
   check: OptionChecker,
 ): void {
   for (const { kind, name, schemas, validate } of methods) {
-    const method = `${DECORATORS[kind]} method ${JSON.stringify(name)}`;
+    const method = `${DECORATOR_NAME_BY_KIND[kind]} method ${JSON.stringify(name)}`;
     const declared = options[kind] ?? {};
     check.function(`${name}.validate`, validate);
     if (!Object.hasOwn(declared, name))
       check.problem(
         `${method} is not in the contract; its "${kind}" are: ${Object.keys(declared).join(', ') || 'none'}`,
       );
-    else if (!matchesDeclaredSchemas(querySchemas(schemas), querySchemas(declared[name])))
+    else if (!matchesDeclaredSchemas(normalizeQuerySchemas(schemas), normalizeQuerySchemas(declared[name])))
       check.problem(`${method} has other schemas than "${kind}.${name}"; pass the same schemas to both`);
   }
 }
@@ -139,7 +142,7 @@ function matchesDeclaredSchemas(own: QuerySchemas, declared: QuerySchemas): bool
   return (['input', 'result'] as const).every((part) => own[part] === undefined || own[part] === declared[part]);
 }
 
-export function querySchemas(declared: QuerySchemas | StandardSchemaV1 | undefined): QuerySchemas {
+export function normalizeQuerySchemas(declared: QuerySchemas | StandardSchemaV1 | undefined): QuerySchemas {
   return isSchema(declared) ? { result: declared as StandardSchemaV1 } : ((declared ?? {}) as QuerySchemas);
 }
 

@@ -3,9 +3,9 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { OptionChecker } from '../../core/base/options.js';
 import type { MethodMustReturn, ParameterMustAccept } from '../../core/handler/method-checks.js';
 import type { DeclaredQueries, DeclaredSignals, DeclaredUpdates } from './contract-types.js';
-import { decoratedMethods, withMethods } from './decorated-methods.js';
+import { collectDecoratedMethods, withMethodSchemas } from './decorated-methods.js';
 import {
-  WORKFLOW_CLASS,
+  WORKFLOW_METADATA_KEY,
   isContract,
   optionsOf,
   type WorkflowClass,
@@ -104,8 +104,12 @@ export function Workflow<I extends StandardSchemaV1, R extends StandardSchemaV1 
   const own = hasContract ? optionsOf(options) : options;
   return (given: unknown, context?: ClassDecoratorContext) => {
     const workflowClass = given as object;
-    const methods = decoratedMethods(workflowClass, context?.metadata);
-    const record: WorkflowClassMetadata = { name, options: hasContract ? own : withMethods(own, methods), methods };
-    Object.defineProperty(workflowClass, WORKFLOW_CLASS, { value: record, configurable: true });
+    const methods = collectDecoratedMethods(workflowClass, context?.metadata);
+    const record: WorkflowClassMetadata = {
+      name,
+      options: hasContract ? own : withMethodSchemas(own, methods),
+      methods,
+    };
+    Object.defineProperty(workflowClass, WORKFLOW_METADATA_KEY, { value: record, configurable: true });
   };
 }

@@ -91,7 +91,7 @@ export interface WorkflowDefinition<In = unknown, Out = unknown, U = DeclaredUpd
 }
 
 /** The class property in which `@Workflow` stores its arguments. */
-export const WORKFLOW_CLASS: unique symbol = Symbol.for('pulsework.workflow-class') as never;
+export const WORKFLOW_METADATA_KEY: unique symbol = Symbol.for('pulsework.workflow-class') as never;
 
 /** A method with `@Signal`, `@Query` or `@Update`. */
 export interface DecoratedMethod {
@@ -143,7 +143,7 @@ export function isWorkflowName(name: unknown): name is string {
 }
 
 /** @returns undefined if `reference` is not a workflow name, definition or class */
-export function referencedName(reference: unknown): string | undefined {
+export function workflowNameOf(reference: unknown): string | undefined {
   if (typeof reference === 'string') return reference;
   if (isDefinition(reference) || isContract(reference)) return reference.name;
   return typeof reference === 'function' ? classMetadataOf(reference)?.name : undefined;
@@ -163,8 +163,8 @@ export function isDefinition(value: unknown): value is WorkflowDefinition {
 
 /** Ignores inherited metadata, so a subclass does not take its parent's workflow name. */
 export function classMetadataOf(workflowClass: object): WorkflowClassMetadata | undefined {
-  if (!Object.hasOwn(workflowClass, WORKFLOW_CLASS)) return undefined;
-  return (workflowClass as { readonly [WORKFLOW_CLASS]?: WorkflowClassMetadata })[WORKFLOW_CLASS];
+  if (!Object.hasOwn(workflowClass, WORKFLOW_METADATA_KEY)) return undefined;
+  return (workflowClass as { readonly [WORKFLOW_METADATA_KEY]?: WorkflowClassMetadata })[WORKFLOW_METADATA_KEY];
 }
 
 /** Outcomes that a step can return instead of a value to control how its failure is handled. */

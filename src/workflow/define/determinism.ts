@@ -1,31 +1,31 @@
 // Handles non-deterministic calls, such as `Date.now()`, in workflow methods.
-import type { GlobalGuard, NondeterministicCall } from '../../ports/global-guard.js';
+import type { NondeterminismDetector, NondeterministicCall } from '../../ports/global-guard.js';
 import type { Logger } from '../../ports/logger.js';
 
 export type DeterminismGuard = 'off' | 'warn' | 'block';
 
-export const DETERMINISM_GUARDS: readonly DeterminismGuard[] = ['off', 'warn', 'block'];
+export const DETERMINISM_GUARD_MODES: readonly DeterminismGuard[] = ['off', 'warn', 'block'];
 
 /** Runs a method under the guard. @param refuse blocks the workflow with the given reason */
-export type DeterminismWatch = <T>(refuse: (sentence: string) => void, run: () => T) => T;
+export type RunWithDeterminismGuard = <T>(refuse: (sentence: string) => void, run: () => T) => T;
 
 /** Maximum distinct call sites logged in `warn` mode. */
-const MAX_WARNINGS = 100;
+const MAX_WARNED_CALL_SITES = 100;
 
 /** @returns undefined if the guard is off */
-export function createDeterminismWatch(
+export function createDeterminismGuardFactory(
   kind: DeterminismGuard,
-  guard: GlobalGuard,
+  guard: NondeterminismDetector,
   logger: Pick<Logger, 'warn'>,
-): ((workflow: string) => DeterminismWatch) | undefined {
+): ((workflow: string) => RunWithDeterminismGuard) | undefined {
   if (kind === 'off') return undefined;
   if (kind === 'block')
-    return () => (refuse, run) => guard.within((use) => refuse(describeNondeterministicCall(use)), run);
+    return () => (refuse, run) => guard.runWithDetection((use) => refuse(describeNondeterministicCall(use)), run);
   const told = new Set<string>();
   return (workflow) => (_refuse, run) =>
-    guard.within((use) => {
-      const text = `${workflow} ${use.what} ${use.place ?? ''}`;
-      if (told.has(text) || told.size >= MAX_WARNINGS) return;
+    guard.runWithDetection((use) => {
+      const text = `${workflow} ${use.expression} ${use.sourceLocation ?? ''}`;
+      if (told.has(text) || told.size >= MAX_WARNED_CALL_SITES) return;
       told.add(text);
       logger.warn('workflow method called a non-deterministic function', {
         workflow,
@@ -34,7 +34,11 @@ export function createDeterminismWatch(
     }, run);
 }
 
-function describeNondeterministicCall({ what, instead, place }: NondeterministicCall): string {
-  const where = place === undefined ? '' : ` (${place})`;
-  return `the workflow code called ${what}${where}, which is not deterministic on replay; use ${instead}`;
+function describeNondeterministicCall({
+  expression,
+  deterministicAlternative,
+  sourceLocation,
+}: NondeterministicCall): string {
+  const where = sourceLocation === undefined ? '' : ` (${sourceLocation})`;
+  return `the workflow code called ${expression}${where}, which is not deterministic on replay; use ${deterministicAlternative}`;
 }

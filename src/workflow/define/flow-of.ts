@@ -1,19 +1,19 @@
 // The `flow` argument with the types of one workflow.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type {
-  NextInput,
+  ContinueAsNewInput,
   OrUnknown,
   QueryName,
-  QueryOf,
+  NamedQueryTypes,
   SignalName,
   SignalPayload,
-  SignalReceived,
-  TypedBy,
+  ReceivedSignalPayload,
+  WorkflowTypeBrand,
   UpdatesOf,
 } from './contract-types.js';
 import type { SignalOptions, FullFlow } from './definition.js';
 
-type ReceivedSignal<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : SignalReceived<W, N>;
+type ReceivedSignal<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : ReceivedSignalPayload<W, N>;
 
 /**
  * A `flow` whose signals, queries, updates and input are those of `W`: the type of a contract, or the workflow's own
@@ -22,7 +22,7 @@ type ReceivedSignal<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : S
  * @example
  * async run(flow: FlowOf<typeof orderContract>, order: Order) {}
  */
-export interface FlowOf<W> extends FullFlow<UpdatesOf<W>>, TypedBy<W> {
+export interface FlowOf<W> extends FullFlow<UpdatesOf<W>>, WorkflowTypeBrand<W> {
   signal<S extends StandardSchemaV1 | undefined = undefined, N extends string = string>(
     name: SignalName<W, N>,
     options: SignalOptions<S> & { readonly timeoutMs: number },
@@ -31,10 +31,12 @@ export interface FlowOf<W> extends FullFlow<UpdatesOf<W>>, TypedBy<W> {
     name: SignalName<W, N>,
     options?: SignalOptions<S>,
   ): Promise<ReceivedSignal<W, N, S>>;
-  onSignal<N extends string>(name: SignalName<W, N>, handler: (payload: SignalReceived<W, N>) => unknown): void;
+  onSignal<N extends string>(name: SignalName<W, N>, handler: (payload: ReceivedSignalPayload<W, N>) => unknown): void;
   query<N extends string>(
     name: QueryName<W, N>,
-    answer: (input: QueryOf<W, N>['received']) => QueryOf<W, N>['answer'] | Promise<QueryOf<W, N>['answer']>,
+    answer: (
+      input: NamedQueryTypes<W, N>['received'],
+    ) => NamedQueryTypes<W, N>['answer'] | Promise<NamedQueryTypes<W, N>['answer']>,
   ): void;
-  continueAsNew<Given>(input: OrUnknown<NextInput<W>, Given>): Promise<never>;
+  continueAsNew<Given>(input: OrUnknown<ContinueAsNewInput<W>, Given>): Promise<never>;
 }

@@ -2,7 +2,7 @@
 import type { OptionChecker } from '../../core/base/options.js';
 
 /** A limiter lists the holders of its concurrency permits in one record. */
-const MAX_LIMIT = 10_000;
+const MAX_CONCURRENCY_OR_RATE_LIMIT = 10_000;
 
 export interface WorkflowLimit {
   /** The maximum number of workflows that have begun and not ended, including sleeping ones. @default unlimited */
@@ -34,17 +34,17 @@ export function isLimited({ concurrency, rate }: WorkflowLimit): boolean {
 
 function checkLimit(limit: Record<string, unknown>, prefix: string, extraOption: string, check: OptionChecker): void {
   check.unknownOptions(limit, ['concurrency', 'rate', extraOption], prefix);
-  checkCount(`${prefix}concurrency`, limit['concurrency'], check);
+  checkLimitValue(`${prefix}concurrency`, limit['concurrency'], check);
   const { rate } = limit;
   if (rate === undefined || !check.object(`${prefix}rate`, rate, '{ limit, perMs }')) return;
   check.unknownOptions(rate, ['limit', 'perMs'], `${prefix}rate.`);
   check.required(rate, { limit: 'a positive integer', perMs: 'a duration in milliseconds' }, `${prefix}rate.`);
-  checkCount(`${prefix}rate.limit`, rate['limit'], check);
+  checkLimitValue(`${prefix}rate.limit`, rate['limit'], check);
   check.durationMs(`${prefix}rate.perMs`, rate['perMs'], { minMs: 1 });
 }
 
-function checkCount(name: string, value: unknown, check: OptionChecker): void {
+function checkLimitValue(name: string, value: unknown, check: OptionChecker): void {
   check.positiveInteger(name, value);
-  if (typeof value === 'number' && value > MAX_LIMIT)
-    check.problem(`"${name}" must be at most ${MAX_LIMIT}, got ${value}`);
+  if (typeof value === 'number' && value > MAX_CONCURRENCY_OR_RATE_LIMIT)
+    check.problem(`"${name}" must be at most ${MAX_CONCURRENCY_OR_RATE_LIMIT}, got ${value}`);
 }

@@ -34,7 +34,7 @@ export function fromStoredValue(stored: unknown): unknown {
   if (typeof stored !== 'object' || stored === null) return stored;
   if (Array.isArray(stored)) return stored.map(fromStoredValue);
   const fields = mapFields(stored, fromStoredValue);
-  const revive = REVIVERS.get(fields[TYPE_TAG_KEY]);
+  const revive = REVIVER_BY_TYPE_TAG.get(fields[TYPE_TAG_KEY]);
   try {
     return revive === undefined ? fields : revive(fields['value'] as never);
   } catch {
@@ -43,18 +43,18 @@ export function fromStoredValue(stored: unknown): unknown {
 }
 
 /** Whether a stored value contains a type that JSON lacks. */
-export function hasTaggedValue(stored: unknown): boolean {
+export function containsNonJsonType(stored: unknown): boolean {
   return (
     typeof stored === 'object' &&
     stored !== null &&
-    (TYPE_TAG_KEY in stored || Object.values(stored).some(hasTaggedValue))
+    (TYPE_TAG_KEY in stored || Object.values(stored).some(containsNonJsonType))
   );
 }
 
 /** Copies the data in a value that is used later. Instances of other classes cannot be copied and stay shared. */
-export function snapshot<T>(value: T, above: readonly unknown[] = []): T {
+export function deepCopyData<T>(value: T, above: readonly unknown[] = []): T {
   if (typeof value !== 'object' || value === null || above.includes(value)) return value;
-  const copy = (part: unknown): unknown => snapshot(part, [...above, value]);
+  const copy = (part: unknown): unknown => deepCopyData(part, [...above, value]);
   if (Array.isArray(value)) return value.map(copy) as T;
   if (value instanceof Date) return new Date(value.getTime()) as T;
   if (value instanceof Map) return new Map([...value].map(copy) as never) as T;
@@ -63,19 +63,19 @@ export function snapshot<T>(value: T, above: readonly unknown[] = []): T {
   return isPlainObject(value) ? (mapFields(value, copy) as T) : value;
 }
 
-const REVIVERS = new Map<unknown, (value: never) => unknown>([
+const REVIVER_BY_TYPE_TAG = new Map<unknown, (value: never) => unknown>([
   ['undefined', () => undefined],
   ['bigint', (digits: string) => BigInt(digits)],
   ['Date', (iso: string) => new Date(iso)],
   ['Map', (entries: [unknown, unknown][]) => new Map(entries)],
   ['Set', (items: unknown[]) => new Set(items)],
-  ['Buffer', bytesOf],
-  ['Uint8Array', (base64: string) => new Uint8Array(bytesOf(base64))],
-  ['ArrayBuffer', (base64: string) => new Uint8Array(bytesOf(base64)).buffer],
+  ['Buffer', decodeBase64],
+  ['Uint8Array', (base64: string) => new Uint8Array(decodeBase64(base64))],
+  ['ArrayBuffer', (base64: string) => new Uint8Array(decodeBase64(base64)).buffer],
   ['Object', (entries: [string, unknown][]) => Object.fromEntries(entries)],
 ]);
 
-function bytesOf(base64: unknown): Uint8Array {
+function decodeBase64(base64: unknown): Uint8Array {
   if (typeof base64 !== 'string') throw new TypeError('expected base64');
   return Buffer.from(base64, 'base64');
 }
@@ -109,7 +109,7 @@ function encodeObject(value: object, path: string, above: Set<object>): unknown 
     return taggedValue(type, (value as Date).toISOString());
   if (type === 'Uint8Array' || type === 'ArrayBuffer')
     return taggedValue(Buffer.isBuffer(value) ? 'Buffer' : type, Buffer.from(value as Uint8Array).toString('base64'));
-  if (type !== 'Object' || hasHiddenState(value)) throw new UnstorableValueError(path, describeValue(value));
+  if (type !== 'Object' || hasUnserializableState(value)) throw new UnstorableValueError(path, describeValue(value));
   const entries = Object.entries(value)
     .filter(([, part]) => part !== undefined)
     .map(([name, part]) => [name, encodePart(part, name)] as const);
@@ -117,7 +117,7 @@ function encodeObject(value: object, path: string, above: Set<object>): unknown 
 }
 
 /** Detects objects that their enumerable fields do not describe. */
-function hasHiddenState(value: object): boolean {
+function hasUnserializableState(value: object): boolean {
   if (Symbol.iterator in value || isError(value)) return true;
   if (typeof (value as { readonly toJSON?: unknown }).toJSON === 'function') return true;
   if (isPlainObject(value) || Object.keys(value).length > 0) return false;

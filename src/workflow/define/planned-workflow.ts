@@ -1,9 +1,9 @@
 // A validated workflow definition, ready to run.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../../core/base/errors.js';
-import { issuesText } from '../../runtime/base/payload.js';
+import { formatValidationIssues } from '../../runtime/base/payload.js';
 import type { WorkflowMethod, WorkflowOptions } from './definition.js';
-import type { DeterminismWatch } from './determinism.js';
+import type { RunWithDeterminismGuard } from './determinism.js';
 import { fromStoredValue } from './plain-value.js';
 
 /** The part of a definition that a client knows. */
@@ -12,11 +12,11 @@ export interface DeclaredWorkflow {
   readonly options: WorkflowOptions;
 }
 
-export interface PlannedWorkflow extends DeclaredWorkflow {
+export interface RunnableWorkflow extends DeclaredWorkflow {
   /** Returns the method for one execution. A class is resolved on each call. */
   readonly method: () => Promise<WorkflowMethod<never, unknown>>;
   /** Undefined if the determinism guard is off. */
-  readonly watch?: DeterminismWatch | undefined;
+  readonly watch?: RunWithDeterminismGuard | undefined;
 }
 
 export type ValidationResult = { readonly value: unknown } | { readonly problem: string };
@@ -38,7 +38,7 @@ export async function validateValue(schema: StandardSchemaV1 | undefined, value:
   if (schema === undefined) return { value };
   try {
     const result = await schema['~standard'].validate(value);
-    return result.issues === undefined ? { value: result.value } : { problem: issuesText(result.issues) };
+    return result.issues === undefined ? { value: result.value } : { problem: formatValidationIssues(result.issues) };
   } catch (error) {
     return { problem: `the schema threw: ${toError(error).message}` };
   }

@@ -1,19 +1,19 @@
 // Stores errors from user code with their own fields and causes, and rebuilds them for the workflow method.
 import { isError } from '../../core/base/errors.js';
-import { truncateText } from '../../core/outcome/failure-report.js';
+import { truncateErrorText } from '../../core/outcome/failure-report.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
-import { journalError, type JournalError } from '../../core/records/workflow-journal.js';
+import { toRedactedJournalError, type JournalError } from '../../core/records/workflow-journal.js';
 import { toStoredValue, fromStoredValue } from './plain-value.js';
 import { WorkflowError } from './workflow-errors.js';
 
-const MAX_FIELDS_BYTES = 8 * 1024;
-const MAX_CAUSES = 3;
+const MAX_CUSTOM_FIELDS_BYTES = 8 * 1024;
+const MAX_CAUSE_DEPTH = 3;
 const STANDARD_FIELDS: readonly string[] = ['name', 'message', 'stack'];
 
 /** Redacts and truncates every string. Omits fields that cannot be stored or do not fit. */
-export function toJournalError(error: Error, redact?: Redact, causes = MAX_CAUSES): JournalError {
-  const recorded = journalError(error, redact);
-  const fields = error instanceof WorkflowError ? [] : fieldsOf(error, redact);
+export function toJournalError(error: Error, redact?: Redact, causes = MAX_CAUSE_DEPTH): JournalError {
+  const recorded = toRedactedJournalError(error, redact);
+  const fields = error instanceof WorkflowError ? [] : storableCustomFieldsOf(error, redact);
   const own = fields.filter(([name]) => !Object.hasOwn(recorded, name));
   const cause = tryRead(() => error.cause);
   return {
@@ -36,20 +36,20 @@ export function fromJournalError({ name, message, code, stack, fields, cause }: 
   return error;
 }
 
-export function stepFailed(step: string, error: JournalError): WorkflowError {
+export function stepFailedError(step: string, error: JournalError): WorkflowError {
   const message = `step ${JSON.stringify(step)} failed permanently: ${error.message}`;
   return new WorkflowError('WORKFLOW_STEP_FAILED', message, { step, cause: fromJournalError(error) });
 }
 
-export function childFailed(child: string, error: JournalError): WorkflowError {
+export function childFailedError(child: string, error: JournalError): WorkflowError {
   const message = `child ${JSON.stringify(child)} did not complete: ${error.message}`;
   return new WorkflowError('WORKFLOW_FAILED', message, { step: child, cause: fromJournalError(error) });
 }
 
-function fieldsOf(error: Error, redact: Redact | undefined): (readonly [string, unknown])[] {
+function storableCustomFieldsOf(error: Error, redact: Redact | undefined): (readonly [string, unknown])[] {
   const shown = (_name: string, part: unknown): unknown =>
-    typeof part === 'string' ? truncateText(redactText(part, redact)) : part;
-  let bytesLeft = MAX_FIELDS_BYTES;
+    typeof part === 'string' ? truncateErrorText(redactText(part, redact)) : part;
+  let bytesLeft = MAX_CUSTOM_FIELDS_BYTES;
   return (tryRead(() => Object.keys(error)) ?? []).flatMap((name) => {
     if (STANDARD_FIELDS.includes(name)) return [];
     const json = tryRead(() => JSON.stringify(toStoredValue(Reflect.get(error, name), name), shown));

@@ -7,7 +7,7 @@ import type { InitialPosition } from '../../core/message/subscription-spec.js';
 import { isTopic, topic, type Topic } from '../../core/message/topic.js';
 
 /** The search attribute that holds the topic whose message started a workflow. */
-export const TRIGGER_ATTRIBUTE = 'pulsework.topic';
+export const TRIGGER_TOPIC_SEARCH_ATTRIBUTE = 'pulsework.topic';
 
 interface TriggerOptions<P> {
   /** Returns the workflow id, or undefined to ignore the message. */
@@ -41,14 +41,14 @@ export type WorkflowTrigger<In = unknown> = { readonly topic: Topic<never> } & (
 );
 
 /** A topic without a schema is checked only at runtime. */
-type DefaultInput<S> = unknown extends PayloadOf<S> ? never : PayloadOf<S>;
+type DefaultTriggerInput<S> = unknown extends PayloadOf<S> ? never : PayloadOf<S>;
 
 /**
  * Starts the workflow for each message on a topic, unless a workflow with that id exists.
  * @example
  * const triggers = [startOn(orders, { id: ({ payload }) => payload.orderId })];
  */
-export function startOn<S extends Topic<never> | string, In = DefaultInput<S>>(
+export function startOn<S extends Topic<never> | string, In = DefaultTriggerInput<S>>(
   source: S,
   options: StartOnOptions<PayloadOf<S>, In>,
 ): WorkflowTrigger<NoInfer<In>> {

@@ -1,11 +1,11 @@
 // Workflow errors.
-import { durationText } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/duration-text.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
 /** The error about an oversized id must not quote all of it. */
-const MAX_DESCRIBED_ID = 4_096;
+const MAX_QUOTED_ID_LENGTH = 4_096;
 
 /** An error from a workflow. Use `code` to distinguish the cases. */
 export class WorkflowError extends PulseworkError {
@@ -32,20 +32,20 @@ export class WorkflowError extends PulseworkError {
 
 /** `"fulfil-order" "A-1"`, for messages. */
 export function describeKey({ name, id }: WorkflowKey): string {
-  return `${JSON.stringify(name)} ${JSON.stringify(id.length > MAX_DESCRIBED_ID ? `${id.slice(0, 100)}...` : id)}`;
+  return `${JSON.stringify(name)} ${JSON.stringify(id.length > MAX_QUOTED_ID_LENGTH ? `${id.slice(0, 100)}...` : id)}`;
 }
 
-export function workflowCancelled(): WorkflowError {
+export function workflowCancelledError(): WorkflowError {
   return new WorkflowError('WORKFLOW_CANCELLED', 'the workflow was cancelled');
 }
 
-export function scopeCancelled(name: string): WorkflowError {
+export function scopeCancelledError(name: string): WorkflowError {
   return new WorkflowError('WORKFLOW_SCOPE_CANCELLED', `scope ${JSON.stringify(name)} was cancelled`);
 }
 
 /** @param subject the workflow or one of its scopes */
-export function timedOut(subject: string, timeoutMs: number): WorkflowError {
-  return new WorkflowError('WORKFLOW_TIMED_OUT', `${subject} timed out after ${durationText(timeoutMs)}`);
+export function timedOutError(subject: string, timeoutMs: number): WorkflowError {
+  return new WorkflowError('WORKFLOW_TIMED_OUT', `${subject} timed out after ${formatDuration(timeoutMs)}`);
 }
 
 export function isCancellation(error: unknown): boolean {
@@ -53,7 +53,7 @@ export function isCancellation(error: unknown): boolean {
 }
 
 /** The code does not match the journal or cannot be replayed. The workflow is blocked until the code is fixed. */
-export function divergedError(difference: string): WorkflowError {
+export function replayDivergedError(difference: string): WorkflowError {
   return new WorkflowError('WORKFLOW_DIVERGED', difference);
 }
 
@@ -71,11 +71,11 @@ export function invalidValueError(workflow: WorkflowKey, rule: string): Workflow
   return new WorkflowError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(workflow)}: ${rule}`, { workflow });
 }
 
-export function notFound(workflow: WorkflowKey): WorkflowError {
+export function workflowNotFoundError(workflow: WorkflowKey): WorkflowError {
   return new WorkflowError('WORKFLOW_NOT_FOUND', `workflow ${describeKey(workflow)} was not found`, { workflow });
 }
 
-export function notRegistered(name: string, registered: readonly string[]): WorkflowError {
+export function notRegisteredError(name: string, registered: readonly string[]): WorkflowError {
   const message = `no definition of workflow ${JSON.stringify(name)}; registered workflows: ${registered.join(', ') || 'none'}`;
   return new WorkflowError('WORKFLOW_NOT_FOUND', message);
 }
@@ -85,7 +85,7 @@ export function wrongStateError(workflow: WorkflowKey, state: string): WorkflowE
   return new WorkflowError('ILLEGAL_STATE', `workflow ${describeKey(workflow)} ${state}`, { workflow });
 }
 
-export function unsupportedByStore(store: string, feature: string, member: string): PulseworkError {
+export function unsupportedByStoreError(store: string, feature: string, member: string): PulseworkError {
   const message = `the workflow store "${store}" does not support ${feature}; implement WorkflowStore.${member}`;
   return new PulseworkError('NOT_SUPPORTED', message);
 }

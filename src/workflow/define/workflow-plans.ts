@@ -17,11 +17,11 @@ import {
   type WorkflowMethod,
   type WorkflowOptions,
 } from './definition.js';
-import type { DeclaredWorkflow, PlannedWorkflow } from './planned-workflow.js';
+import type { DeclaredWorkflow, RunnableWorkflow } from './planned-workflow.js';
 import { checkMethods, registerMethods } from './decorated-methods.js';
 import { checkLimits } from './limit-options.js';
 import { checkTriggers } from './triggers.js';
-import type { SharedResolver } from '../../runtime/extension.js';
+import type { RefCountedResolver } from '../../runtime/extension.js';
 
 /** A definition whose class is not instantiated yet. */
 export interface UninstantiatedWorkflow {
@@ -36,7 +36,7 @@ export type DefinitionOrClass = WorkflowDefinition | WorkflowClass;
 
 const STANDARD_SCHEMA_DESCRIPTION = 'a Standard Schema (zod, valibot, arktype, ...)';
 
-const WORKFLOW_OPTIONS = {
+const WORKFLOW_OPTION_RULES = {
   version: option.positiveInteger({ required: 'a positive integer' }),
   input: option.satisfying(STANDARD_SCHEMA_DESCRIPTION, isSchema, { required: STANDARD_SCHEMA_DESCRIPTION }),
   triggers: option.checkedSeparately(),
@@ -122,7 +122,7 @@ function checkDeclaration({ name, options }: DeclaredWorkflow): OptionChecker {
   if (!isWorkflowName(name))
     own.problem(`its name may contain only letters, digits, ".", "_" and "-", got ${describeValue(name)}`);
   if (own.object('options', options, '{ version, input }')) {
-    checkOptions(WORKFLOW_OPTIONS, options, own);
+    checkOptions(WORKFLOW_OPTION_RULES, options, own);
     checkTriggers(options['triggers'], options['signals'], own);
   }
   return own;
@@ -179,22 +179,22 @@ export function checkSchema(name: string, schema: unknown, check: OptionChecker)
 
 /** Workflows bound to their resolver. */
 export interface InstantiatedWorkflows {
-  readonly workflows: readonly PlannedWorkflow[];
+  readonly workflows: readonly RunnableWorkflow[];
   close(): Promise<void>;
 }
 
 /** @throws PulseworkError START_FAILED, or the resolver's ConfigurationError */
 export async function instantiateWorkflows(
   unbound: readonly UninstantiatedWorkflow[],
-  resolver: SharedResolver,
+  resolver: RefCountedResolver,
 ): Promise<InstantiatedWorkflows> {
-  const workflows: PlannedWorkflow[] = [];
+  const workflows: RunnableWorkflow[] = [];
   for (const { name, options, run, workflowClass, methods = [] } of unbound) {
     if (workflowClass === undefined) {
       workflows.push({ name, options, method: async () => run as WorkflowMethod<never, unknown> });
       continue;
     }
-    const resolve = (): Promise<WorkflowInstance> => instanceOf(workflowClass, (c) => resolver.resolve(c));
+    const resolve = (): Promise<WorkflowInstance> => resolveWorkflowInstance(workflowClass, (c) => resolver.resolve(c));
     // Report a class that cannot be resolved at startup.
     const first = await resolve();
     if (methods.length > 0 && first === (await resolve()))
@@ -220,7 +220,7 @@ function resolveRunMethod(
   };
 }
 
-async function instanceOf(
+async function resolveWorkflowInstance(
   workflowClass: WorkflowClass,
   resolve: (handlerClass: HandlerClass) => object | Promise<object>,
 ): Promise<WorkflowInstance> {

@@ -3,12 +3,12 @@
 import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 
 /** The format of the state and the commands. */
-export const CONTROLLER_VERSION = 1;
+export const CONTROLLER_FORMAT_VERSION = 1;
 
-export interface ControllerTurnResult<State> {
+export interface ControllerResult<State> {
   readonly state: State;
   /** When the next turn is due without a command. `now` keeps the lease. */
-  readonly nextTurnAt: 'now' | number | undefined;
+  readonly nextRunAt: 'now' | number | undefined;
 }
 
 /**
@@ -18,17 +18,17 @@ export interface ControllerTurnResult<State> {
 export type Controller<State, Command> = (
   state: State,
   commands: readonly Command[],
-) => Promise<ControllerTurnResult<State>>;
+) => Promise<ControllerResult<State>>;
 
 /** Has no effect if the record exists. */
-export async function createRecord(
+export async function createRecordIfAbsent(
   store: WorkflowStore,
   key: WorkflowKey,
   state: unknown,
   nowMs: number,
   attributes: Readonly<Record<string, string>> = {},
 ): Promise<void> {
-  await store.start(key, { version: CONTROLLER_VERSION, input: state, seed: 'controller', attributes }, nowMs);
+  await store.start(key, { version: CONTROLLER_FORMAT_VERSION, input: state, seed: 'controller', attributes }, nowMs);
 }
 
 /** The controller must exist. A repeated `eventId` is dropped. */
@@ -43,6 +43,6 @@ export async function sendCommand(
 }
 
 /** When to check again for something that has been awaited since `sinceMs`. Long waits are checked less often. */
-export function nextPollMs(sinceMs: number, nowMs: number): number {
+export function nextPollAtMs(sinceMs: number, nowMs: number): number {
   return nowMs + Math.min(60_000, Math.max(250, Math.ceil((nowMs - sinceMs) / 10)));
 }

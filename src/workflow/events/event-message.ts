@@ -6,14 +6,14 @@ import { jsonCodec, type Codec } from '../../core/message/codec.js';
 import {
   EVENT_TOPIC_PREFIX,
   decodeEventJson,
-  eventPayload,
-  readEventPayload,
+  encodeEventPayload,
+  decodeEventPayload,
   type WorkflowCodec,
 } from '../../core/records/workflow-codec.js';
 import { topic, type Topic } from '../../core/message/topic.js';
 import type { WorkflowEvent, WorkflowParent } from '../../ports/workflow-store.js';
 import { isWorkflowName, type IdReusePolicy } from '../define/definition.js';
-import { isJournalError, isStepDone } from '../../core/records/step-address.js';
+import { isJournalError, isStepDonePayload } from '../../core/records/step-address.js';
 
 export const EVENT_SUBSCRIPTION = 'pulsework-workflows';
 
@@ -75,14 +75,14 @@ export function eventTopic(name: string): Topic<EventMessage, EventMessage> {
  * The event topic as its consumer reads it. Publishers use `eventTopic`, and the runtime encodes their events.
  * @param onDecoded receives each event that was encoded on the topic
  */
-export function decodedEventTopic(
+export function eventTopicWithCodec(
   name: string,
   workflowCodec: WorkflowCodec | undefined,
   onDecoded: (event: object) => void,
 ): Topic<never, EventMessage> {
   const codec: Codec = {
     ...jsonCodec,
-    encode: (event) => eventPayload(event as EventMessage, workflowCodec),
+    encode: (event) => encodeEventPayload(event as EventMessage, workflowCodec),
     decode: (bytes) => {
       const json = jsonCodec.decode(bytes);
       const event = decodeEventJson(json, workflowCodec);
@@ -111,7 +111,7 @@ export const eventSchema: StandardSchemaV1<EventMessage, EventMessage> = {
     version: 1,
     vendor: 'pulsework',
     validate: (value) => {
-      const problems = isNewerFormat(value) ? [] : eventProblems(value);
+      const problems = isNewerFormat(value) ? [] : findEventProblems(value);
       if (problems.length > 0) return { issues: problems.map((message) => ({ message })) };
       return { value: value as EventMessage };
     },
@@ -125,16 +125,16 @@ export function isNewerFormat(value: unknown): boolean {
 }
 
 /** Returns undefined unless the payload is a valid event. */
-export function parsedEvent(payload: Uint8Array | null, codec: WorkflowCodec | undefined): EventMessage | undefined {
+export function tryParseEvent(payload: Uint8Array | null, codec: WorkflowCodec | undefined): EventMessage | undefined {
   try {
-    const value = payload && readEventPayload(payload, codec);
-    return eventProblems(value).length === 0 ? (value as EventMessage) : undefined;
+    const value = payload && decodeEventPayload(payload, codec);
+    return findEventProblems(value).length === 0 ? (value as EventMessage) : undefined;
   } catch {
     return undefined;
   }
 }
 
-function eventProblems(value: unknown): readonly string[] {
+function findEventProblems(value: unknown): readonly string[] {
   if (typeof value !== 'object' || value === null) return [`an event must be an object, got ${describeValue(value)}`];
   const { v, id, kind, eventId, name, version, attributes, payload, parent, signal } = value as Readonly<
     Record<string, unknown>
@@ -148,10 +148,19 @@ function eventProblems(value: unknown): readonly string[] {
     problems.push('"eventId" must be a non-empty string');
   if (kind === 'signal' && !isNonEmptyString(name)) problems.push('"name" of a signal must be a non-empty string');
   if (kind === 'result' && parent === undefined) problems.push('"parent" is required in a request for a result');
-  return [...problems, ...originProblems({ version, attributes, parent, signal }), ...payloadProblems(kind, payload)];
+  return [
+    ...problems,
+    ...findStartFieldProblems({ version, attributes, parent, signal }),
+    ...findPayloadProblems(kind, payload),
+  ];
 }
 
-function originProblems({ version, attributes, parent, signal }: Readonly<Record<string, unknown>>): readonly string[] {
+function findStartFieldProblems({
+  version,
+  attributes,
+  parent,
+  signal,
+}: Readonly<Record<string, unknown>>): readonly string[] {
   const problems: string[] = [];
   if (version !== undefined && !Number.isSafeInteger(version))
     problems.push(`"version" must be an integer, got ${describeValue(version)}`);
@@ -162,10 +171,10 @@ function originProblems({ version, attributes, parent, signal }: Readonly<Record
   return problems;
 }
 
-function payloadProblems(kind: unknown, payload: unknown): readonly string[] {
+function findPayloadProblems(kind: unknown, payload: unknown): readonly string[] {
   if (kind === 'child-ended' && !isChildResult(payload))
     return ['"payload" of a child-ended event must be { run, at, value } or { run, at, error: { name, message } }'];
-  if (kind !== 'step-done' || isStepDone(payload)) return [];
+  if (kind !== 'step-done' || isStepDonePayload(payload)) return [];
   return [
     '"payload" of a step-done event must be { run, at, attempt, value } or { run, at, attempt, error: { name, message }, retry }',
   ];

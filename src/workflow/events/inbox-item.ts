@@ -1,14 +1,14 @@
 // Decodes stored events. Updates, answers and permits are stored as signals with reserved names, and markers as the
 // result of a child, so that every store can hold them.
-import type { StepDone } from '../../core/records/step-address.js';
+import type { StepDonePayload } from '../../core/records/step-address.js';
 import type { UnreadSignal, UpdateRequest } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
 import type { ChildResult } from './event-message.js';
-import { markerTime } from './marker-event.js';
+import { barrierMarkerSentMs } from './marker-event.js';
 import { decodeStartRequest } from './start-requests.js';
-import { ANSWERS_SIGNAL, updateName, type CarriedUpdateAnswers } from './update-events.js';
+import { CARRIED_ANSWERS_SIGNAL_NAME, updateNameOf, type CarriedUpdateAnswers } from './update-events.js';
 
-export const PERMIT_SIGNAL = 'pulsework/permit';
+export const LIMITER_PERMIT_SIGNAL_NAME = 'pulsework/permit';
 
 export interface PermitGrant {
   readonly limiter: string;
@@ -23,27 +23,27 @@ export type InboxItem =
   | ({ readonly kind: 'permit' } & PermitGrant)
   | { readonly kind: 'marker'; readonly sentMs: number }
   | { readonly kind: 'child-ended'; readonly eventId: string; readonly end: ChildResult }
-  | { readonly kind: 'step-done'; readonly reply: StepDone }
+  | { readonly kind: 'step-done'; readonly reply: StepDonePayload }
   | { readonly kind: 'start' | 'cancel' | 'terminate' | 'resume' };
 
 export function decodeEvent(event: WorkflowEvent): InboxItem {
   const { kind, eventId, name = '', payload } = event;
   switch (kind) {
     case 'signal': {
-      const update = updateName(event);
+      const update = updateNameOf(event);
       if (update !== undefined) return { kind: 'update', id: eventId, name: update, value: payload };
-      if (name === PERMIT_SIGNAL) return { ...(payload as PermitGrant), kind: 'permit' };
+      if (name === LIMITER_PERMIT_SIGNAL_NAME) return { ...(payload as PermitGrant), kind: 'permit' };
       // The ids of callers' signals contain a slash, so a caller cannot send answers.
-      if (name === ANSWERS_SIGNAL && !eventId.includes('/'))
+      if (name === CARRIED_ANSWERS_SIGNAL_NAME && !eventId.includes('/'))
         return { ...(payload as CarriedUpdateAnswers), kind: 'answers' };
       return decodeStartRequest(event) ?? { kind, eventId, name, payload };
     }
     case 'child-ended': {
-      const sentMs = markerTime(event);
+      const sentMs = barrierMarkerSentMs(event);
       return sentMs === undefined ? { kind, eventId, end: payload as ChildResult } : { kind: 'marker', sentMs };
     }
     case 'step-done':
-      return { kind, reply: payload as StepDone };
+      return { kind, reply: payload as StepDonePayload };
     case 'cancel':
     case 'terminate':
     case 'resume':

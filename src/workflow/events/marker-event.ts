@@ -6,12 +6,12 @@ import type { EventMessage } from './event-message.js';
 /** The time of a marker that only wakes the workflow on the worker that receives it. It is not stored. */
 export const WAKE_ONLY_MARKER_TIME = -1;
 
-export function markerEvent(id: string, sentMs: number, unique: string): EventMessage {
+export function createBarrierMarkerEvent(id: string, sentMs: number, unique: string): EventMessage {
   return { v: 1, id, kind: 'child-ended', eventId: `marker/${unique}`, payload: { run: 0, at: 0, sentMs } };
 }
 
 /** Returns when a marker was sent, or undefined for any other event. */
-export function markerTime({
+export function barrierMarkerSentMs({
   kind,
   payload,
 }: {

@@ -1,7 +1,7 @@
 // Helpers for handlers that run remote steps. The reply is an outgoing message of the outcome, so the broker confirms
 // it before the request is acknowledged.
 import { redactText } from '../../core/outcome/redaction.js';
-import { RunDelivery } from '../../runtime/invoke/handler-run.js';
+import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { ConfigurationError, describeValue, isError } from '../../core/base/errors.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
@@ -20,10 +20,15 @@ import {
 import type { JournalError } from '../../core/records/workflow-journal.js';
 import { toJournalError } from '../define/recorded-error.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { referencedName, type WorkflowReference } from '../define/definition.js';
+import { workflowNameOf, type WorkflowReference } from '../define/definition.js';
 import { eventTopic } from './event-message.js';
 import { toStoredValue } from '../define/plain-value.js';
-import { STEP_PROPERTY, stepAddress, type StepAddress, type StepDone } from '../../core/records/step-address.js';
+import {
+  STEP_ADDRESS_PROPERTY,
+  parseStepAddress,
+  type StepAddress,
+  type StepDonePayload,
+} from '../../core/records/step-address.js';
 import { messageIdOf } from './workflow-ids.js';
 
 type StepRequest = Pick<Delivery, 'properties'>;
@@ -90,18 +95,18 @@ export function stepFailure(
   reason: string | Error,
   options: StepFailureOptions = {},
 ): Success | Retry | RetryAfter | Poison {
-  checkFailure(reason, options);
+  checkStepFailureArguments(reason, options);
   const { retry: again = true } = options;
   const address = replyAddressOf(delivery);
-  if (address === undefined) return outcomeOf(reason, again);
-  const redact = RunDelivery.redactOf(delivery);
+  if (address === undefined) return toFailureOutcome(reason, again);
+  const redact = HandlerDelivery.redactRuleOf(delivery);
   const error: JournalError = isError(reason)
     ? toJournalError(reason, redact)
     : { name: 'Error', message: redactText(reason, redact) };
   return { ...success(buildStepReply(address, { error, retry: again })), askedAgain: again !== false };
 }
 
-function checkFailure(reason: unknown, options: StepFailureOptions): void {
+function checkStepFailureArguments(reason: unknown, options: StepFailureOptions): void {
   const check = new OptionChecker('stepFailure');
   if (typeof reason !== 'string' && !isError(reason))
     check.problem(`"reason" must be a string or an Error, got ${describeValue(reason)}`);
@@ -118,28 +123,31 @@ function checkFailure(reason: unknown, options: StepFailureOptions): void {
  * @throws ConfigurationError
  */
 export function workflowEvents(workflow: WorkflowReference): Topic<never> {
-  const name = referencedName(workflow);
+  const name = workflowNameOf(workflow);
   if (name !== undefined) return eventTopic(name);
   const what = describeValue(workflow);
   throw new ConfigurationError([`workflowEvents() takes a workflow's name, definition or class, got ${what}`]);
 }
 
-function outcomeOf(reason: string | Error, again: boolean | number): Extract<Outcome, Retry | RetryAfter | Poison> {
+function toFailureOutcome(
+  reason: string | Error,
+  again: boolean | number,
+): Extract<Outcome, Retry | RetryAfter | Poison> {
   if (typeof again === 'number') return retryAfter(again, reason);
   return again ? retry(reason) : poison(reason);
 }
 
 function replyAddressOf({ properties }: StepRequest): StepAddress | undefined {
-  const text = properties[STEP_PROPERTY];
-  return text === undefined ? undefined : stepAddress(text);
+  const text = properties[STEP_ADDRESS_PROPERTY];
+  return text === undefined ? undefined : parseStepAddress(text);
 }
 
 /** The event id is stable across redeliveries, so the workflow uses only the first reply. */
 function buildStepReply(
   { replyTo, name, id, run, at, attempt }: StepAddress,
-  end: Pick<StepDone, 'value' | 'error' | 'retry'>,
+  end: Pick<StepDonePayload, 'value' | 'error' | 'retry'>,
 ): OutgoingMessage {
-  const payload: StepDone = { run, at, attempt, ...end };
+  const payload: StepDonePayload = { run, at, attempt, ...end };
   const eventId = messageIdOf({ record: { name, id, run } }, `${at}/${attempt}/done`);
   return { ...eventTopic(name).message({ v: 1, id, kind: 'step-done', eventId, payload }, { key: id }), replyTo };
 }

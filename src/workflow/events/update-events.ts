@@ -3,10 +3,10 @@ import { minutes } from '../../core/base/options.js';
 import { noteOf, type JournalEntry, type UpdateAnswer } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
 
-const UPDATE_PREFIX = 'pulsework/update/';
+const UPDATE_SIGNAL_PREFIX = 'pulsework/update/';
 /** `continueAsNew` empties the journal. This signal takes recent answers to the next run, for callers that still wait. */
-export const ANSWERS_SIGNAL = 'pulsework/answers';
-const ANSWER_CARRY_OVER_MS = minutes(10);
+export const CARRIED_ANSWERS_SIGNAL_NAME = 'pulsework/answers';
+const MAX_CARRIED_ANSWER_AGE_MS = minutes(10);
 const MAX_CARRIED_ANSWERS = 1_000;
 
 interface NamedEvent {
@@ -19,29 +19,31 @@ export interface CarriedUpdateAnswers {
   readonly answers: readonly UpdateAnswer[];
 }
 
-export function updateSignal(name: string): string {
-  return `${UPDATE_PREFIX}${name}`;
+export function signalNameForUpdate(name: string): string {
+  return `${UPDATE_SIGNAL_PREFIX}${name}`;
 }
 
 /** Returns undefined unless the event is an update. */
-export function updateName({ kind, name }: NamedEvent): string | undefined {
-  return kind === 'signal' && name?.startsWith(UPDATE_PREFIX) === true ? name.slice(UPDATE_PREFIX.length) : undefined;
+export function updateNameOf({ kind, name }: NamedEvent): string | undefined {
+  return kind === 'signal' && name?.startsWith(UPDATE_SIGNAL_PREFIX) === true
+    ? name.slice(UPDATE_SIGNAL_PREFIX.length)
+    : undefined;
 }
 
 /** The name of an event in traces. */
-export function operationOf(event: NamedEvent): string {
-  return updateName(event) === undefined ? event.kind : 'update';
+export function traceOperationNameOf(event: NamedEvent): string {
+  return updateNameOf(event) === undefined ? event.kind : 'update';
 }
 
 /** Returns undefined if there is nothing to carry. */
-export function carriedAnswersEvent(
+export function createAnswerCarryOverEvent(
   all: readonly UpdateAnswer[],
   run: number,
   nowMs: number,
 ): WorkflowEvent | undefined {
-  const answers = all.filter(({ atMs }) => atMs > nowMs - ANSWER_CARRY_OVER_MS).slice(-MAX_CARRIED_ANSWERS);
+  const answers = all.filter(({ atMs }) => atMs > nowMs - MAX_CARRIED_ANSWER_AGE_MS).slice(-MAX_CARRIED_ANSWERS);
   if (answers.length === 0) return undefined;
-  return { kind: 'signal', name: ANSWERS_SIGNAL, eventId: `answers-${run}`, payload: { run, answers } };
+  return { kind: 'signal', name: CARRIED_ANSWERS_SIGNAL_NAME, eventId: `answers-${run}`, payload: { run, answers } };
 }
 
 export function updateAnswersIn(entry: JournalEntry): readonly UpdateAnswer[] {

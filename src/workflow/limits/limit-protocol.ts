@@ -4,21 +4,21 @@
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { isLimited } from '../define/limit-options.js';
-import { validateStoredValue, type PlannedWorkflow } from '../define/planned-workflow.js';
-import { divergedError } from '../define/workflow-errors.js';
-import { createRecord, sendCommand } from '../events/controller-record.js';
-import { PERMIT_SIGNAL, type PermitGrant } from '../events/inbox-item.js';
-import { SeededValues } from '../replay/seeded-values.js';
+import { validateStoredValue, type RunnableWorkflow } from '../define/planned-workflow.js';
+import { replayDivergedError } from '../define/workflow-errors.js';
+import { createRecordIfAbsent, sendCommand } from '../events/controller-record.js';
+import { LIMITER_PERMIT_SIGNAL_NAME, type PermitGrant } from '../events/inbox-item.js';
+import { SeededRandomValues } from '../replay/seeded-values.js';
 import { newLimiterState, type LimiterCommand, type PermitWaiter } from './limiter-state.js';
 
 /** Followed by the workflow name. */
-export const LIMITER_PREFIX = 'pulsework/limiter/';
+export const LIMITER_RECORD_PREFIX = 'pulsework/limiter/';
 /** Followed by the workflow name. A workflow sends its first request through this controller. */
-export const ARRIVALS_PREFIX = 'pulsework/arrivals/';
+export const START_ORDER_RECORD_PREFIX = 'pulsework/arrivals/';
 /** The id of the limiter for a whole workflow type. */
-export const TYPE_LIMITER_ID = 'type';
+export const WORKFLOW_TYPE_LIMITER_ID = 'type';
 /** Keys share this many limiters, which bounds the number of records. Part of the stored format. */
-const KEY_LIMITER_SHARDS = 256;
+const PER_KEY_LIMITER_SHARD_COUNT = 256;
 const MAX_KEY_LENGTH = 256;
 
 export interface PermitRequest extends PermitWaiter {
@@ -29,35 +29,35 @@ export interface PermitRequest extends PermitWaiter {
   readonly startRank: number;
 }
 
-export interface ArrivalsState {
+export interface StartOrderState {
   /** The workflows that were created before this time have been looked for. */
   readonly queuedBeforeMs: number;
 }
 
-export function compareByStart(one: PermitRequest, other: PermitRequest): number {
+export function compareByStartOrder(one: PermitRequest, other: PermitRequest): number {
   return one.startedMs - other.startedMs || one.startRank - other.startRank;
 }
 
 export function limiterKey(workflow: string, limiter: string): WorkflowKey {
-  return { name: LIMITER_PREFIX + workflow, id: limiter };
+  return { name: LIMITER_RECORD_PREFIX + workflow, id: limiter };
 }
 
 /** Returns the request for the next missing permit, why the workflow is blocked, or undefined if it may run. */
 export async function nextPermitRequest(
-  workflow: PlannedWorkflow,
+  workflow: RunnableWorkflow,
   record: WorkflowRecord,
   grants: readonly PermitGrant[],
 ): Promise<PermitRequest | Error | undefined> {
   const { limits = {} } = workflow.options;
   const { id, runStartedMs: startedMs, startRank = 0 } = record;
-  const waiter = { id, ticket: permitTicketOf(record), startedMs, startRank };
+  const waiter = { id, ticket: permitRunIdOf(record), startedMs, startRank };
   // Never ask for a key while holding the permit of the type: the key's holder may be waiting for that permit.
   if (limits.perKey !== undefined && grants.length === 0) {
     const key = await computeLimitKey(workflow, record.input);
     return typeof key === 'string' ? { ...waiter, limiter: limiterIdForKey(key), key } : key;
   }
-  const needsPermit = isLimited(limits) && !grants.some(({ limiter }) => limiter === TYPE_LIMITER_ID);
-  return needsPermit ? { ...waiter, limiter: TYPE_LIMITER_ID, key: '' } : undefined;
+  const needsPermit = isLimited(limits) && !grants.some(({ limiter }) => limiter === WORKFLOW_TYPE_LIMITER_ID);
+  return needsPermit ? { ...waiter, limiter: WORKFLOW_TYPE_LIMITER_ID, key: '' } : undefined;
 }
 
 export async function sendPermitRequest(
@@ -67,7 +67,7 @@ export async function sendPermitRequest(
   atMs: number,
 ): Promise<void> {
   const { limiter, id, ticket, key, startedMs } = request;
-  await createRecord(store, limiterKey(workflow, limiter), newLimiterState(atMs), atMs);
+  await createRecordIfAbsent(store, limiterKey(workflow, limiter), newLimiterState(atMs), atMs);
   await sendToLimiter(store, limiterKey(workflow, limiter), { kind: 'request', id, ticket, key, startedMs, atMs });
 }
 
@@ -75,35 +75,35 @@ export function sendToLimiter(store: WorkflowStore, limiter: WorkflowKey, comman
   return sendCommand(store, limiter, `${command.kind}/${command.ticket}/${command.id}`, command, command.atMs);
 }
 
-async function computeLimitKey({ options }: PlannedWorkflow, stored: unknown): Promise<string | Error> {
+async function computeLimitKey({ options }: RunnableWorkflow, stored: unknown): Promise<string | Error> {
   const input = await validateStoredValue(options.input, stored);
   if ('problem' in input)
-    return divergedError(`the recorded workflow input does not match the schema: ${input.problem}`);
+    return replayDivergedError(`the recorded workflow input does not match the schema: ${input.problem}`);
   try {
     const key: unknown = options.limits?.perKey?.key(input.value);
     if (typeof key === 'string' && key.length <= MAX_KEY_LENGTH) return key;
-    return divergedError(
+    return replayDivergedError(
       `"limits.perKey.key" must return a string of at most ${MAX_KEY_LENGTH} characters, got ${describeValue(key)}`,
     );
   } catch (error) {
-    return divergedError(`"limits.perKey.key" threw: ${toError(error).message}`);
+    return replayDivergedError(`"limits.perKey.key" threw: ${toError(error).message}`);
   }
 }
 
 /** Distinguishes a run from a retry, and from a later workflow with the same id. */
-export function permitTicketOf({ seed, run, runStartedMs }: WorkflowRecord): string {
+export function permitRunIdOf({ seed, run, runStartedMs }: WorkflowRecord): string {
   return `${seed}/${run}/${runStartedMs}`;
 }
 
 function limiterIdForKey(key: string): string {
-  return `keys-${new SeededValues(key).next(0) % KEY_LIMITER_SHARDS}`;
+  return `keys-${new SeededRandomValues(key).next(0) % PER_KEY_LIMITER_SHARD_COUNT}`;
 }
 
-export function grantEvent(grant: PermitGrant, ticket: string): WorkflowEvent {
+export function createPermitGrantEvent(grant: PermitGrant, ticket: string): WorkflowEvent {
   return {
     kind: 'signal',
-    name: PERMIT_SIGNAL,
-    eventId: `${PERMIT_SIGNAL}/${grant.limiter}/${ticket}`,
+    name: LIMITER_PERMIT_SIGNAL_NAME,
+    eventId: `${LIMITER_PERMIT_SIGNAL_NAME}/${grant.limiter}/${ticket}`,
     payload: grant,
   };
 }

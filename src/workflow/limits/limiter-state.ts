@@ -2,7 +2,7 @@
 import type { WorkflowLimit } from '../define/limit-options.js';
 
 /** A higher rate is counted in this many intervals per period, so that the state does not grow with the limit. */
-const MAX_RATE_ENTRIES = 100;
+const RATE_BUCKETS_PER_PERIOD = 100;
 
 export interface PermitWaiter {
   /** The workflow id. */
@@ -57,13 +57,13 @@ export function newLimiterState(nowMs: number): LimiterState {
   return { permits: [], queues: [], ending: [], usedPages: [], auditedMs: nowMs };
 }
 
-export function activePermit({ permits }: LimiterState, id: string): Permit | undefined {
+export function findActivePermit({ permits }: LimiterState, id: string): Permit | undefined {
   return permits.find((permit) => permit.id === id && permit.status !== 'returned');
 }
 
 export function applyCommand(state: LimiterState, command: LimiterCommand): void {
   const { id, ticket, atMs } = command;
-  const permit = activePermit(state, id);
+  const permit = findActivePermit(state, id);
   if (command.kind === 'ending') state.ending.push({ id, ticket, atMs });
   if (command.kind === 'begun' && permit !== undefined) permit.begunMs ??= atMs;
   if (command.kind !== 'request' || permit?.ticket === ticket) return;
@@ -77,7 +77,7 @@ export function applyCommand(state: LimiterState, command: LimiterCommand): void
 }
 
 /** When the permit stops counting towards the rate. */
-function rateExpiryMs({ status, begunMs }: Permit, { rate }: WorkflowLimit): number {
+function countsTowardRateUntilMs({ status, begunMs }: Permit, { rate }: WorkflowLimit): number {
   if (rate === undefined) return -Infinity;
   if (begunMs !== undefined) return begunMs + rate.perMs;
   return status === 'returned' ? -Infinity : Infinity;
@@ -86,13 +86,13 @@ function rateExpiryMs({ status, begunMs }: Permit, { rate }: WorkflowLimit): num
 /** Drops what no longer counts. With a high rate, permits that only count towards it are merged into `starts`. */
 export function compactState(state: LimiterState, limit: WorkflowLimit, nowMs: number): void {
   const { limit: maxStarts = 0, perMs = -Infinity } = limit.rate ?? {};
-  const intervalOf = (ms: number): number => Math.floor((ms * MAX_RATE_ENTRIES) / perMs);
+  const intervalOf = (ms: number): number => Math.floor((ms * RATE_BUCKETS_PER_PERIOD) / perMs);
   const starts = (state.starts ?? []).filter(({ begunMs }) => begunMs + perMs > nowMs);
   state.permits = state.permits.filter((permit) => {
     const { key, status, begunMs } = permit;
     if (status === 'granted' || (status === 'held' && limit.concurrency !== undefined)) return true;
-    if (rateExpiryMs(permit, limit) <= nowMs) return false;
-    if (begunMs === undefined || maxStarts <= MAX_RATE_ENTRIES) return true;
+    if (countsTowardRateUntilMs(permit, limit) <= nowMs) return false;
+    if (begunMs === undefined || maxStarts <= RATE_BUCKETS_PER_PERIOD) return true;
     const same = starts.findLast((each) => each.key === key && intervalOf(each.begunMs) === intervalOf(begunMs));
     if (same === undefined) starts.push({ key, begunMs, count: 1 });
     else Object.assign(same, { begunMs: Math.max(same.begunMs, begunMs), count: same.count + 1 });
@@ -102,22 +102,24 @@ export function compactState(state: LimiterState, limit: WorkflowLimit, nowMs: n
 }
 
 /** Returns how many workflows of a key count towards the rate, and until when. */
-export function rateUsage(
+export function listRateLimitUsage(
   { permits, starts = [] }: LimiterState,
   key: string,
   limit: WorkflowLimit,
 ): readonly { readonly untilMs: number; readonly count: number }[] {
   const perMs = limit.rate?.perMs ?? -Infinity;
   return [
-    ...permits.filter((each) => each.key === key).map((each) => ({ untilMs: rateExpiryMs(each, limit), count: 1 })),
+    ...permits
+      .filter((each) => each.key === key)
+      .map((each) => ({ untilMs: countsTowardRateUntilMs(each, limit), count: 1 })),
     ...starts.filter((each) => each.key === key).map(({ begunMs, count }) => ({ untilMs: begunMs + perMs, count })),
   ];
 }
 
 /** How many more workflows of a key may begin now. */
-export function freePermits(state: LimiterState, key: string, limit: WorkflowLimit, nowMs: number): number {
+export function countFreePermits(state: LimiterState, key: string, limit: WorkflowLimit, nowMs: number): number {
   const active = state.permits.filter((permit) => permit.key === key && permit.status !== 'returned').length;
-  const recent = rateUsage(state, key, limit).reduce(
+  const recent = listRateLimitUsage(state, key, limit).reduce(
     (sum, { untilMs, count }) => sum + (untilMs > nowMs ? count : 0),
     0,
   );

@@ -2,14 +2,14 @@
 //
 // A turn delivers one result, so the operations of a turn belong to the branches that awaited this result. If a step
 // outlives the cancellation, the operations in the turn of its result are therefore rejected in its place.
-import { isCancellation, workflowCancelled } from '../define/workflow-errors.js';
+import { isCancellation, workflowCancelledError } from '../define/workflow-errors.js';
 import type { Command } from './command.js';
 import type { JournalFormat } from './journal-format.js';
 import type { CancellationScope } from './cancellation-scope.js';
 
 export class Cancellation {
   /** The code has not seen the cancellation, so new operations reject and the method cannot complete. */
-  isPending = false;
+  isPendingDelivery = false;
   /** The cancellation prevented `continueAsNew`, so the run has no result of its own. */
   hasPreventedContinueAsNew = false;
   readonly #controller = new AbortController();
@@ -28,8 +28,8 @@ export class Cancellation {
   /** @param commands the number of commands issued so far */
   request(commands: number): void {
     this.#commandCountAtRequest = commands;
-    this.#controller.abort(workflowCancelled());
-    this.isPending = true;
+    this.#controller.abort(workflowCancelledError());
+    this.isPendingDelivery = true;
   }
 
   /** Call for each open command that the request could not reject. */
@@ -39,33 +39,34 @@ export class Cancellation {
 
   /** Call in the turn that delivers the command's result. */
   onCommandSettling(command: Command, error?: Error): void {
-    if (command.owesCancellation) this.isPending = !isCancellation(error);
+    if (command.owesCancellation) this.isPendingDelivery = !isCancellation(error);
     else if (command.isCancelled && isCancellation(error) && this.#format.has('cancellationPersists'))
-      this.isPending = false;
+      this.isPendingDelivery = false;
   }
 
   /** Call in the turn in which a scope rejects. Its compensations may have outlived the request. */
-  scopeFailing({ owesCancellation }: CancellationScope, error: unknown): void {
-    if (owesCancellation) this.isPending = !isCancellation(error);
+  onScopeRejecting({ owesCancellation }: CancellationScope, error: unknown): void {
+    if (owesCancellation) this.isPendingDelivery = !isCancellation(error);
   }
 
   /** Rejects an operation that was issued while the cancellation is pending. */
   queueRejection(command: Command): void {
     if (this.#format.has('cancelsEveryBranch')) return void this.#commandsToReject.push(command);
-    this.isPending = false;
-    command.reject(workflowCancelled());
+    this.isPendingDelivery = false;
+    command.reject(workflowCancelledError());
   }
 
   /** Returns the operations to reject in a turn of their own, so that cleanup code is not intercepted too. */
   takeCommandsToReject(): readonly Command[] {
     if (!this.#format.has('cancelsEveryBranch')) return [];
-    this.isPending = false;
+    this.isPendingDelivery = false;
     return this.#commandsToReject.splice(0);
   }
 
   /** In older formats, the method is assumed to wait for a running step if the rejections caused no new command. */
   onCommandsRejected(commands: number, open: readonly Command[]): void {
     if (this.#format.has('cancelsEveryBranch') || !this.#format.has('cancellationPersists')) return;
-    if (commands === this.#commandCountAtRequest && open.some(({ kind }) => kind === 'step')) this.isPending = true;
+    if (commands === this.#commandCountAtRequest && open.some(({ kind }) => kind === 'step'))
+      this.isPendingDelivery = true;
   }
 }

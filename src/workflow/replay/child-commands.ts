@@ -2,17 +2,17 @@
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { isWorkflowName, referencedName } from '../define/definition.js';
+import { isWorkflowName, workflowNameOf } from '../define/definition.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { isStringMap } from '../events/event-message.js';
-import type { Command, CommandWork, EventWork } from './command.js';
+import type { Command, WorkflowCommandSpec, SendEventSpec } from './command.js';
 import type { ReusedResults } from './reused-results.js';
 import { checkCompensation, resolveCompensation, type CompensationArgument } from './step-command.js';
 
-interface Caller {
+interface CallingWorkflow {
   readonly record: WorkflowRecord;
   readonly commands: readonly Command[];
-  readonly reused: ReusedResults | undefined;
+  readonly reusedResults: ReusedResults | undefined;
 }
 
 export interface ChildArguments {
@@ -24,14 +24,14 @@ export interface ChildArguments {
 const NAME_REQUIREMENT_TEXT = 'a workflow name may contain only letters, digits, ".", "_" and "-"';
 
 /** @param awaits `start` for a detached child */
-export function childWork(
-  caller: Caller,
+export function buildChildCommand(
+  caller: CallingWorkflow,
   workflow: unknown,
   input: unknown,
   options: ChildArguments,
   awaits?: 'start',
-): CommandWork {
-  const name = requireName('child', workflow);
+): WorkflowCommandSpec {
+  const name = requireWorkflowName('child', workflow);
   const { name: ownName, id, run } = caller.record;
   const check = new OptionChecker(`child ${JSON.stringify(name)}`);
   if (!isWorkflowName(name)) check.problem(NAME_REQUIREMENT_TEXT);
@@ -43,7 +43,7 @@ export function childWork(
     check.problem('"attributes" must be an object with string values');
   if (options.compensate !== undefined) checkCompensation(options.compensate, check);
   check.throwIfAny();
-  const earlierId = caller.reused?.earlierChild(name);
+  const earlierId = caller.reusedResults?.earlierChild(name);
   const own = options.id ?? earlierId ?? `${ownName}/${id}/${run}/${caller.commands.length}`;
   const child = {
     name,
@@ -57,8 +57,8 @@ export function childWork(
   return { command: 'child', child };
 }
 
-export function checkTarget(workflow: unknown, id: unknown): void {
-  const name = requireName('handle', workflow);
+export function checkWorkflowHandleArguments(workflow: unknown, id: unknown): void {
+  const name = requireWorkflowName('handle', workflow);
   const check = new OptionChecker(`handle ${JSON.stringify(name)}`);
   if (!isWorkflowName(name)) check.problem(NAME_REQUIREMENT_TEXT);
   check.required({ id }, { id: 'the id of the workflow' });
@@ -66,19 +66,19 @@ export function checkTarget(workflow: unknown, id: unknown): void {
   check.throwIfAny();
 }
 
-export function resultWork({ record }: Caller, name: string, id: string): CommandWork {
+export function buildAwaitResultCommand({ record }: CallingWorkflow, name: string, id: string): WorkflowCommandSpec {
   if (name === record.name && id === record.id) throw new TypeError('a workflow cannot wait for its own result');
   return { command: 'child', child: { name, id, input: undefined, attributes: {}, resumes: false, awaits: 'result' } };
 }
 
-export function signalEvent(name: unknown, payload: unknown): EventWork['event'] {
+export function buildSignalEvent(name: unknown, payload: unknown): SendEventSpec['event'] {
   if (typeof name !== 'string' || name === '')
     throw new TypeError(`the name of a signal must be a non-empty string, got ${describeValue(name)}`);
   return { kind: 'signal', name, payload: toStoredValue(payload, `signal ${JSON.stringify(name)}`) };
 }
 
-function requireName(method: string, workflow: unknown): string {
-  const name = referencedName(workflow);
+function requireWorkflowName(method: string, workflow: unknown): string {
+  const name = workflowNameOf(workflow);
   if (name !== undefined) return name;
   throw new TypeError(`${method}() takes a workflow's name, definition or class, got ${describeValue(workflow)}`);
 }

@@ -10,7 +10,7 @@ import type { CommandKind, JournalError, WorkflowWait } from '../../core/records
 import type { Compensation, RunningStep } from '../define/definition.js';
 import type { CancellationScope } from './cancellation-scope.js';
 
-export interface RemoteWork {
+export interface RemoteStepSpec {
   readonly topic: Topic<never>;
   /** Builds the payload. For a compensation this calls user code. */
   readonly input: () => unknown;
@@ -25,17 +25,17 @@ export interface ResolvedStepPolicy {
 }
 
 /** Has either `run` for a local step or `remote` for a step that a handler runs. */
-export interface StepWork extends ResolvedStepPolicy {
+export interface StepSpec extends ResolvedStepPolicy {
   readonly run?: ((context: RunningStep) => unknown) | undefined;
-  readonly remote?: RemoteWork | undefined;
+  readonly remote?: RemoteStepSpec | undefined;
   readonly rerunsOnCancel?: boolean | undefined;
   readonly compensate: ResolvedCompensation | undefined;
 }
 
 export type ResolvedCompensation = ResolvedStepPolicy &
-  (Pick<Compensation<never>, 'run'> | { readonly remote: (done: never) => RemoteWork });
+  (Pick<Compensation<never>, 'run'> | { readonly remote: (done: never) => RemoteStepSpec });
 
-export interface ChildWork {
+export interface ChildWorkflowSpec {
   readonly name: string;
   readonly id: string;
   readonly input: unknown;
@@ -47,14 +47,14 @@ export interface ChildWork {
   readonly compensate?: ResolvedCompensation | undefined;
 }
 
-export interface PublishWork {
+export interface PublishSpec {
   readonly topic: Topic<never>;
   readonly payload: unknown;
   readonly options: MessageOptions | undefined;
 }
 
 /** A signal or cancellation for another workflow. */
-export interface EventWork {
+export interface SendEventSpec {
   readonly workflow: string;
   readonly id: string;
   readonly event:
@@ -63,10 +63,10 @@ export interface EventWork {
 }
 
 /** The arguments of each kind of command. */
-export type CommandWork =
+export type WorkflowCommandSpec =
   | {
       readonly command: 'step' | 'compensate';
-      readonly step: StepWork;
+      readonly step: StepSpec;
       readonly undoes?: number;
       readonly isScoped?: true;
     }
@@ -85,14 +85,14 @@ export type CommandWork =
       readonly drainsInbox?: true;
       readonly timeoutMs: number | undefined;
     }
-  | { readonly command: 'child'; readonly child: ChildWork }
-  | { readonly command: 'publish'; readonly publish: PublishWork | EventWork }
+  | { readonly command: 'child'; readonly child: ChildWorkflowSpec }
+  | { readonly command: 'publish'; readonly publish: PublishSpec | SendEventSpec }
   | { readonly command: 'patched' };
 
 export class Command {
   readonly at: number;
   readonly name: string;
-  readonly work: CommandWork;
+  readonly work: WorkflowCommandSpec;
   readonly promise: Promise<unknown>;
   /** `withdrawn` means that the workflow no longer waits for the command. */
   state: 'open' | 'settled' | 'withdrawn' = 'open';
@@ -143,14 +143,14 @@ export class Command {
   isCancelSent = false;
   /** Applied to this command's errors before they are recorded. */
   readonly redact: Redact | undefined;
-  readonly #result: Deferred<unknown> = deferred();
+  readonly #deferredResult: Deferred<unknown> = deferred();
 
-  constructor(at: number, name: string, work: CommandWork, redact?: Redact) {
+  constructor(at: number, name: string, work: WorkflowCommandSpec, redact?: Redact) {
     this.redact = redact;
     this.at = at;
     this.name = name;
     this.work = work;
-    this.promise = this.#result.promise;
+    this.promise = this.#deferredResult.promise;
     // Avoid an unhandled rejection. The journal records the failure.
     this.promise.catch(() => undefined);
   }
@@ -160,11 +160,11 @@ export class Command {
   }
 
   /** Undefined unless the command is a step or compensation. */
-  get step(): StepWork | undefined {
+  get step(): StepSpec | undefined {
     return this.work.command === 'step' || this.work.command === 'compensate' ? this.work.step : undefined;
   }
 
-  get child(): ChildWork | undefined {
+  get child(): ChildWorkflowSpec | undefined {
     return this.work.command === 'child' ? this.work.child : undefined;
   }
 
@@ -203,19 +203,19 @@ export class Command {
 
   resolve(value: unknown): void {
     this.state = 'settled';
-    if (this.stopReason !== undefined) return this.#result.reject(this.stopReason);
+    if (this.stopReason !== undefined) return this.#deferredResult.reject(this.stopReason);
     if (this.work.command === 'sleep') this.work.expire?.(this);
-    this.#result.resolve(value);
+    this.#deferredResult.resolve(value);
   }
 
   abandon(error: Error): void {
     this.isAbandoned = true;
-    this.#result.reject(error);
+    this.#deferredResult.reject(error);
   }
 
   reject(error: Error): void {
     this.state = 'settled';
-    this.#result.reject(error);
+    this.#deferredResult.reject(error);
   }
 }
 

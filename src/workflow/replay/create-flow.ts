@@ -3,84 +3,92 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
-import { checkTarget, childWork, resultWork, signalEvent, type ChildArguments } from './child-commands.js';
-import { Command, describeCommand, type CommandWork, type EventWork } from './command.js';
+import {
+  checkWorkflowHandleArguments,
+  buildChildCommand,
+  buildAwaitResultCommand,
+  buildSignalEvent,
+  type ChildArguments,
+} from './child-commands.js';
+import { Command, describeCommand, type WorkflowCommandSpec, type SendEventSpec } from './command.js';
 import type { CancellationScope } from './cancellation-scope.js';
-import { branchContext, type Scopes } from './scopes.js';
+import { currentAsyncContext, type CancellationScopes } from './scopes.js';
 import type { SignalHandlers } from './signal-handlers.js';
 import {
-  referencedName,
+  workflowNameOf,
   type ExternalWorkflow,
   type Flow,
   type ScopeOptions,
   type StepOptions,
 } from '../define/definition.js';
-import { toStoredValue, snapshot } from '../define/plain-value.js';
-import { uuidOf, type SeededValues } from './seeded-values.js';
-import { createStepWork, type StepArgument } from './step-command.js';
+import { toStoredValue, deepCopyData } from '../define/plain-value.js';
+import { generateUuid, type SeededRandomValues } from './seeded-values.js';
+import { createStepSpec, type StepArgument } from './step-command.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkSchema } from '../define/workflow-plans.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import type { RunnableWorkflow } from '../define/planned-workflow.js';
 import type { ReusedResults } from './reused-results.js';
 import type { UpdateHandler, Updates } from './updates.js';
 
 /** The part of an execution that a `Flow` uses. */
-interface FlowHost {
-  readonly workflow: PlannedWorkflow;
+interface FlowExecution {
+  readonly workflow: RunnableWorkflow;
   readonly record: WorkflowRecord;
   readonly commands: readonly Command[];
-  readonly values: SeededValues;
-  readonly queries: Map<string, () => unknown>;
-  readonly run: number;
+  readonly seededValues: SeededRandomValues;
+  readonly queryHandlers: Map<string, () => unknown>;
+  readonly runNumber: number;
   readonly nowMs: number;
-  readonly cancelled: AbortSignal;
+  readonly cancellationSignal: AbortSignal;
   readonly promises: PromiseScope;
-  readonly isTurn: boolean;
+  readonly isInWorkflowCode: boolean;
   readonly updates: Updates;
   readonly signalHandlers: SignalHandlers;
-  readonly scopes: Scopes;
-  readonly reused: ReusedResults | undefined;
+  readonly scopes: CancellationScopes;
+  readonly reusedResults: ReusedResults | undefined;
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
-  issue(name: string, work: CommandWork): Command;
+  issue(name: string, work: WorkflowCommandSpec): Command;
   patched(change: string): boolean;
   continueAsNew(input: unknown): Promise<never>;
   block(reason: string): void;
 }
 
-type Operation = Command | CancellationScope;
+type CommandOrScope = Command | CancellationScope;
 
 /** The operations behind each flow promise, so that a race can cancel its losers. */
-const OPERATIONS = new WeakMap<object, readonly Operation[]>();
+const OPERATIONS_BY_PROMISE = new WeakMap<object, readonly CommandOrScope[]>();
 
-export function createFlow(execution: FlowHost): Flow {
-  const { record, values } = execution;
+export function createFlow(execution: FlowExecution): Flow {
+  const { record, seededValues } = execution;
   const next = (): number => {
     // Replay skips steps, so a value drawn inside a step would shift all later values.
-    if (!execution.isTurn)
+    if (!execution.isInWorkflowCode)
       execution.block(
         'flow.random() or flow.uuid() was called inside a step; call it in the workflow method and pass the value to the step',
       );
-    return values.next(execution.commands.length);
+    return seededValues.next(execution.commands.length);
   };
   const flow = {
     id: record.id,
-    run: execution.run,
+    run: execution.runNumber,
     get cancelled() {
-      return execution.cancelled;
+      return execution.cancellationSignal;
     },
     step: (name: string, work: StepArgument, options: StepOptions<never> = {}) =>
-      issueCommand(execution, name, () => ({ command: 'step', step: createStepWork(name, work, options) })),
+      issueCommand(execution, name, () => ({ command: 'step', step: createStepSpec(name, work, options) })),
     sleep: (name: string, until: number | Date) =>
       issueCommand(execution, name, () => ({ command: 'sleep', until: validateDeadline(name, clampToZero(until)) })),
     signal: (name: string, options: { payload?: StandardSchemaV1; timeoutMs?: number | undefined } = {}) =>
-      issueCommand(execution, name, () => signalWork(execution, name, options)),
+      issueCommand(execution, name, () => buildSignalWaitCommand(execution, name, options)),
     child: (workflow: unknown, input: unknown, options: ChildArguments = {}) =>
-      issueCommand(execution, referencedName(workflow) ?? '', () => childWork(execution, workflow, input, options)),
+      issueCommand(execution, workflowNameOf(workflow) ?? '', () =>
+        buildChildCommand(execution, workflow, input, options),
+      ),
     startChild: (workflow: unknown, input: unknown, options: ChildArguments = {}) =>
       startChild(execution, workflow, input, options),
-    handle: (workflow: unknown, id: string) => createHandle(execution, workflow, id),
+    handle: (workflow: unknown, id: string) => createExternalWorkflowHandle(execution, workflow, id),
     scope: (name: string, run: () => unknown, options: ScopeOptions = {}) => createScope(execution, name, run, options),
     publish: (to: unknown, payload: unknown, options: unknown) => {
       const topic = typeof to === 'string' ? topicNamed(to) : to;
@@ -89,31 +97,31 @@ export function createFlow(execution: FlowHost): Flow {
         if (!isTopic(topic)) throw new TypeError(`publish() takes a topic or its name, got ${describeValue(to)}`);
         return {
           command: 'publish',
-          publish: { topic, payload: snapshot(payload), options: snapshot(options) as never },
+          publish: { topic, payload: deepCopyData(payload), options: deepCopyData(options) as never },
         };
       });
     },
     all: (promises: readonly unknown[]) => {
       if (!Array.isArray(promises))
         return blockWorkflow(execution, `flow.all() expects an array, got ${describeValue(promises)}`);
-      blockIfWithdrawn(execution, 'all', promises);
-      return linkOperations(promises, Promise.all(promises));
+      blockIfWaitWasCancelled(execution, 'all', promises);
+      return linkPromiseToOperations(promises, Promise.all(promises));
     },
     race: (entries: Readonly<Record<string, PromiseLike<unknown>>>) => createRace(execution, entries),
     now: () => execution.nowMs,
     random: () => next() / 2 ** 32,
-    uuid: () => uuidOf(next),
+    uuid: () => generateUuid(next),
     query: (name: string, answer: () => unknown) => registerQuery(execution, name, answer),
     onUpdate: (name: string, handle: UpdateHandler['handle'], options: Partial<UpdateHandler> = {}) =>
-      runOrBlockWorkflow(execution, 'onUpdate', () => registerUpdate(execution, name, handle, options)),
+      runOrBlockOnMisuse(execution, 'onUpdate', () => registerUpdate(execution, name, handle, options)),
     onSignal: (name: string, handler: (payload: unknown) => unknown) =>
-      runOrBlockWorkflow(execution, 'onSignal', () => registerSignal(execution, name, handler)),
-    handlersFinished: () => waitForHandlers(execution),
+      runOrBlockOnMisuse(execution, 'onSignal', () => registerSignal(execution, name, handler)),
+    handlersFinished: () => waitForSignalAndUpdateHandlers(execution),
     condition: (name: string, condition: () => boolean, options = {}) =>
       waitForCondition(execution, name, condition, options),
     setAttributes: (changes: Readonly<Record<string, string | undefined>>) => setAttributes(execution, changes),
     patched: (change: string) => {
-      if (isName(change)) return execution.patched(change);
+      if (isNonEmptyString(change)) return execution.patched(change);
       execution.block(`flow.patched() needs the name of the change, got ${describeValue(change)}`);
       return false;
     },
@@ -124,16 +132,16 @@ export function createFlow(execution: FlowHost): Flow {
   return flow as unknown as Flow;
 }
 
-function isName(name: unknown): name is string {
+function isNonEmptyString(name: unknown): name is string {
   return typeof name === 'string' && name !== '';
 }
 
-function blockWorkflow(execution: FlowHost, reason: string): Promise<never> {
+function blockWorkflow(execution: FlowExecution, reason: string): Promise<never> {
   execution.block(reason);
   return new Promise(() => undefined);
 }
 
-function continueAsNew(execution: FlowHost, input: unknown): Promise<never> {
+function continueAsNew(execution: FlowExecution, input: unknown): Promise<never> {
   try {
     return execution.continueAsNew(toStoredValue(input, 'the input of continueAsNew()'));
   } catch (error) {
@@ -141,17 +149,17 @@ function continueAsNew(execution: FlowHost, input: unknown): Promise<never> {
   }
 }
 
-function registerQuery(execution: FlowHost, name: string, answer: () => unknown): void {
-  if (isName(name) && typeof answer === 'function') execution.queries.set(name, answer);
+function registerQuery(execution: FlowExecution, name: string, answer: () => unknown): void {
+  if (isNonEmptyString(name) && typeof answer === 'function') execution.queryHandlers.set(name, answer);
   else
     execution.block(
       `flow.query() expects a name and a function, got ${describeValue(name)} and ${describeValue(answer)}`,
     );
 }
 
-function runOrBlockWorkflow(execution: FlowHost, method: string, call: () => void): void {
+function runOrBlockOnMisuse(execution: FlowExecution, method: string, call: () => void): void {
   try {
-    if (execution.isTurn) call();
+    if (execution.isInWorkflowCode) call();
     else execution.block(`flow.${method}() was called inside a step or a query; call it in the workflow method`);
   } catch (error) {
     execution.block(`invalid flow call: ${toError(error).message}`);
@@ -159,7 +167,7 @@ function runOrBlockWorkflow(execution: FlowHost, method: string, call: () => voi
 }
 
 function registerUpdate(
-  execution: FlowHost,
+  execution: FlowExecution,
   name: string,
   handle: UpdateHandler['handle'],
   options: Partial<UpdateHandler>,
@@ -175,7 +183,7 @@ function registerUpdate(
   execution.updates.handlers.set(name, { handle, validate: options.validate });
 }
 
-function registerSignal(execution: FlowHost, name: string, handler: (payload: unknown) => unknown): void {
+function registerSignal(execution: FlowExecution, name: string, handler: (payload: unknown) => unknown): void {
   const check = new OptionChecker(`signal ${JSON.stringify(name)}`);
   check.required({ name, handler }, { name: 'a non-empty string', handler: 'a function' });
   check.nonEmptyString('name', name);
@@ -185,24 +193,24 @@ function registerSignal(execution: FlowHost, name: string, handler: (payload: un
   execution.signalHandlers.handlers.set(name, handler);
 }
 
-function waitForHandlers(execution: FlowHost): Promise<unknown> {
+function waitForSignalAndUpdateHandlers(execution: FlowExecution): Promise<unknown> {
   const wait = issueCommand(execution, 'handlers finished', () => {
-    if (branchContext(execution.promises)?.isHandler === true)
+    if (currentAsyncContext(execution.promises)?.isInSignalOrUpdateHandler === true)
       throw new TypeError('handlersFinished() was called in a signal or update handler, which would wait for itself');
     const condition = (): boolean => execution.signalHandlers.isIdle && execution.updates.isIdle;
     return { command: 'signal', schema: undefined, timeoutMs: undefined, condition, drainsInbox: true };
   });
-  return linkOperations(
+  return linkPromiseToOperations(
     [wait],
     wait.then(() => undefined),
   );
 }
 
-function setAttributes(execution: FlowHost, changes: Readonly<Record<string, string | undefined>>): void {
-  runOrBlockWorkflow(execution, 'setAttributes', () => execution.setAttributes(checkedAttributes(changes)));
+function setAttributes(execution: FlowExecution, changes: Readonly<Record<string, string | undefined>>): void {
+  runOrBlockOnMisuse(execution, 'setAttributes', () => execution.setAttributes(validateSearchAttributes(changes)));
 }
 
-function checkedAttributes<T>(changes: T): T {
+function validateSearchAttributes<T>(changes: T): T {
   const isObject = typeof changes === 'object' && changes !== null && !Array.isArray(changes);
   if (isObject && Object.values(changes).every((value) => value === undefined || typeof value === 'string'))
     return changes;
@@ -210,7 +218,7 @@ function checkedAttributes<T>(changes: T): T {
 }
 
 function waitForCondition(
-  execution: FlowHost,
+  execution: FlowExecution,
   name: string,
   condition: () => boolean,
   options: { readonly timeoutMs?: number },
@@ -225,18 +233,18 @@ function waitForCondition(
     check.throwIfAny();
     return { command: 'signal', schema: undefined, timeoutMs, condition };
   });
-  return linkOperations(
+  return linkPromiseToOperations(
     [wait],
     wait.then((value) => value === true),
   );
 }
 
 /** Issues a command. Invalid arguments block the workflow, because no retry or compensation can fix them. */
-function issueCommand(execution: FlowHost, name: string, createWork: () => CommandWork): Promise<unknown> {
+function issueCommand(execution: FlowExecution, name: string, createWork: () => WorkflowCommandSpec): Promise<unknown> {
   try {
-    if (!isName(name)) throw new TypeError(`the name must be a non-empty string, got ${describeValue(name)}`);
+    if (!isNonEmptyString(name)) throw new TypeError(`the name must be a non-empty string, got ${describeValue(name)}`);
     const command = execution.issue(name, createWork());
-    OPERATIONS.set(command.promise, [command]);
+    OPERATIONS_BY_PROMISE.set(command.promise, [command]);
     return command.promise;
   } catch (error) {
     return blockWorkflow(execution, `invalid flow call: ${toError(error).message}`);
@@ -255,14 +263,14 @@ function validateDeadline(name: string, until: number | Date): number | Date {
   check.required({ until }, { until: 'a duration in milliseconds or a Date' });
   if (!isDate) check.durationMs('until', until);
   check.throwIfAny();
-  return snapshot(until);
+  return deepCopyData(until);
 }
 
-function signalWork(
-  execution: FlowHost,
+function buildSignalWaitCommand(
+  execution: FlowExecution,
   name: string,
   options: { readonly payload?: StandardSchemaV1; readonly timeoutMs?: number | undefined },
-): CommandWork {
+): WorkflowCommandSpec {
   const check = new OptionChecker(`signal ${JSON.stringify(name)}`);
   check.options(options, ['payload', 'timeoutMs']);
   checkSchema('payload', options.payload, check);
@@ -273,7 +281,7 @@ function signalWork(
   return { command: 'signal', schema: options.payload ?? execution.workflow.options.signals?.[name], timeoutMs };
 }
 
-function checkDeclaredSignal(execution: FlowHost, name: string, check: OptionChecker): void {
+function checkDeclaredSignal(execution: FlowExecution, name: string, check: OptionChecker): void {
   const { signals } = execution.workflow.options;
   if (signals !== undefined && !Object.hasOwn(signals, name))
     check.problem(
@@ -281,9 +289,14 @@ function checkDeclaredSignal(execution: FlowHost, name: string, check: OptionChe
     );
 }
 
-function createScope(execution: FlowHost, name: string, run: () => unknown, options: ScopeOptions): Promise<unknown> {
+function createScope(
+  execution: FlowExecution,
+  name: string,
+  run: () => unknown,
+  options: ScopeOptions,
+): Promise<unknown> {
   let scope: CancellationScope | undefined;
-  runOrBlockWorkflow(execution, 'scope', () => {
+  runOrBlockOnMisuse(execution, 'scope', () => {
     const check = new OptionChecker(`scope ${JSON.stringify(name)}`);
     check.required({ name, run }, { name: 'a non-empty string', run: 'a function' });
     check.nonEmptyString('name', name);
@@ -295,51 +308,56 @@ function createScope(execution: FlowHost, name: string, run: () => unknown, opti
     scope = execution.scopes.start(name, run, timeoutMs);
   });
   const cancel = (): void =>
-    runOrBlockWorkflow(execution, 'scope().cancel', () => scope && execution.scopes.cancel(scope));
+    runOrBlockOnMisuse(execution, 'scope().cancel', () => scope && execution.scopes.cancel(scope));
   const promise = Object.assign(scope?.result.promise ?? new Promise(() => undefined), { cancel });
-  if (scope !== undefined) OPERATIONS.set(promise, [scope]);
+  if (scope !== undefined) OPERATIONS_BY_PROMISE.set(promise, [scope]);
   return promise;
 }
 
-function startChild(execution: FlowHost, workflow: unknown, input: unknown, options: ChildArguments): Promise<unknown> {
-  const started = issueCommand(execution, referencedName(workflow) ?? '', () =>
-    childWork(execution, workflow, input, options, 'start'),
+function startChild(
+  execution: FlowExecution,
+  workflow: unknown,
+  input: unknown,
+  options: ChildArguments,
+): Promise<unknown> {
+  const started = issueCommand(execution, workflowNameOf(workflow) ?? '', () =>
+    buildChildCommand(execution, workflow, input, options, 'start'),
   );
   // The result is the child's id, so that a retry that reuses it addresses the same child.
-  return linkOperations(
+  return linkPromiseToOperations(
     [started],
-    started.then((id) => createHandle(execution, workflow, id as string)),
+    started.then((id) => createExternalWorkflowHandle(execution, workflow, id as string)),
   );
 }
 
-function createHandle(execution: FlowHost, workflow: unknown, id: string): ExternalWorkflow {
-  const name = referencedName(workflow) ?? '';
-  runOrBlockWorkflow(execution, 'handle', () => checkTarget(workflow, id));
-  const send = (label: string, event: () => EventWork['event']): Promise<void> =>
+function createExternalWorkflowHandle(execution: FlowExecution, workflow: unknown, id: string): ExternalWorkflow {
+  const name = workflowNameOf(workflow) ?? '';
+  runOrBlockOnMisuse(execution, 'handle', () => checkWorkflowHandleArguments(workflow, id));
+  const send = (label: string, event: () => SendEventSpec['event']): Promise<void> =>
     issueCommand(execution, label, () => ({
       command: 'publish',
       publish: { workflow: name, id, event: event() },
     })) as Promise<void>;
   return {
     id,
-    result: () => issueCommand(execution, `result of ${name}`, () => resultWork(execution, name, id)),
-    signal: (signal, payload) => send(`${name}: signal ${signal}`, () => signalEvent(signal, payload)),
+    result: () => issueCommand(execution, `result of ${name}`, () => buildAwaitResultCommand(execution, name, id)),
+    signal: (signal, payload) => send(`${name}: signal ${signal}`, () => buildSignalEvent(signal, payload)),
     cancel: () => send(`${name}: cancel`, () => ({ kind: 'cancel' })),
   };
 }
 
-function operationsOf(promise: unknown): readonly Operation[] {
-  return OPERATIONS.get(Object(promise) as object) ?? [];
+function operationsOf(promise: unknown): readonly CommandOrScope[] {
+  return OPERATIONS_BY_PROMISE.get(Object(promise) as object) ?? [];
 }
 
 /** Associates `promise` with the operations behind `promises`. */
-function linkOperations<T extends Promise<unknown>>(promises: readonly unknown[], promise: T): T {
-  OPERATIONS.set(promise, promises.flatMap(operationsOf));
+function linkPromiseToOperations<T extends Promise<unknown>>(promises: readonly unknown[], promise: T): T {
+  OPERATIONS_BY_PROMISE.set(promise, promises.flatMap(operationsOf));
   return promise;
 }
 
 /** Blocks the workflow if it reuses a withdrawn wait, which would otherwise hang silently. */
-function blockIfWithdrawn(execution: FlowHost, call: 'all' | 'race', promises: readonly unknown[]): void {
+function blockIfWaitWasCancelled(execution: FlowExecution, call: 'all' | 'race', promises: readonly unknown[]): void {
   const withdrawn = promises
     .flatMap((each) =>
       operationsOf(each)
@@ -358,7 +376,10 @@ function isThenable(value: unknown): boolean {
   return typeof (value as { readonly then?: unknown } | null | undefined)?.then === 'function';
 }
 
-function createRace(execution: FlowHost, entries: Readonly<Record<string, PromiseLike<unknown>>>): Promise<unknown> {
+function createRace(
+  execution: FlowExecution,
+  entries: Readonly<Record<string, PromiseLike<unknown>>>,
+): Promise<unknown> {
   const isObject = typeof entries === 'object' && (entries as unknown) !== null && !Array.isArray(entries);
   if (!isObject || !Object.values(entries).every(isThenable))
     return blockWorkflow(
@@ -368,7 +389,7 @@ function createRace(execution: FlowHost, entries: Readonly<Record<string, Promis
   const names = Object.keys(entries);
   if (names.length === 0) execution.block('flow.race() needs at least one entry');
   const waits = Object.values(entries);
-  blockIfWithdrawn(execution, 'race', waits);
+  blockIfWaitWasCancelled(execution, 'race', waits);
   const race = (): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const won = (settle: () => void): void => {
@@ -384,5 +405,5 @@ function createRace(execution: FlowHost, entries: Readonly<Record<string, Promis
           (error: unknown) => won(() => reject(toError(error))),
         );
     });
-  return linkOperations(waits, execution.promises.race(waits, race));
+  return linkPromiseToOperations(waits, execution.promises.race(waits, race));
 }

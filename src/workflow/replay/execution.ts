@@ -1,10 +1,10 @@
 // Runs a workflow method against a journal. After each entry the method gets one turn to run as far as it can. Replayed
 // and new entries take the same path, so both behave alike. The activation performs the requested commands.
 import {
-  JOURNAL_FORMAT,
-  formatOfMarker,
+  JOURNAL_FORMAT_VERSION,
+  readFormatVersion,
   noteOf,
-  originOf,
+  readRunOrigin,
   type CommandEntry,
   type HandledSignal,
   type JournalEntry,
@@ -14,10 +14,10 @@ import { toError } from '../../core/base/errors.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
 import type { WorkflowRecord, WorkflowStoreCapabilities } from '../../ports/workflow-store.js';
-import { Command, describeCommand, type CommandWork } from './command.js';
-import { Compensations, compensationWork } from './compensations.js';
+import { Command, describeCommand, type WorkflowCommandSpec } from './command.js';
+import { Compensations, toCompensationStepSpec } from './compensations.js';
 import { createFlow } from './create-flow.js';
-import { validateStoredValue, type PlannedWorkflow } from '../define/planned-workflow.js';
+import { validateStoredValue, type RunnableWorkflow } from '../define/planned-workflow.js';
 import { ReusedResults } from './reused-results.js';
 import { Cancellation } from './cancellation.js';
 import { FailureCauses } from './failure-causes.js';
@@ -25,41 +25,41 @@ import { flowRunNumber } from './run-origin.js';
 import {
   acceptsCancellation,
   acceptsCommands,
-  closingAction,
+  commandActionOnRunClose,
   isFailure,
-  stoppingAction,
+  commandActionOnScopeStop,
   type RunEnding,
   type RunState,
 } from './run-state.js';
 import type { CancellationScope } from './cancellation-scope.js';
-import { Scopes, type BranchContext } from './scopes.js';
+import { CancellationScopes, type WorkflowAsyncContext } from './scopes.js';
 import { SignalHandlers } from './signal-handlers.js';
 import { SearchAttributes } from './search-attributes.js';
 import { Updates } from './updates.js';
-import { SeededValues } from './seeded-values.js';
-import { crashBackoffMs, attemptEndEntry, type AttemptEnd, type StepEnvironment } from './step-end.js';
+import { SeededRandomValues } from './seeded-values.js';
+import { crashBackoffMs, buildAttemptEndEntry, type AttemptEnd, type TimeAndRandom } from './step-end.js';
 import { JournalFormat, type ReplayRule } from './journal-format.js';
-import { rememberUnstorable, unstorableProblem } from './unstorable-results.js';
+import { rememberUnstorableResult, findUnstorableResult } from './unstorable-results.js';
 import type { WorkflowMethod } from '../define/definition.js';
-import { fromStoredValue, snapshot } from '../define/plain-value.js';
-import { childFailed, fromJournalError, stepFailed } from '../define/recorded-error.js';
+import { fromStoredValue, deepCopyData } from '../define/plain-value.js';
+import { childFailedError, fromJournalError, stepFailedError } from '../define/recorded-error.js';
 import {
   WorkflowError,
-  divergedError,
+  replayDivergedError,
   isProgrammingError,
   isCancellation,
   workflowMethodError,
-  timedOut,
-  workflowCancelled,
+  timedOutError,
+  workflowCancelledError,
 } from '../define/workflow-errors.js';
 
 /** Average memory per entry, including the command and its promise but not the result. */
 const ESTIMATED_ENTRY_BYTES = 500;
 
-const HANDLER_BRANCH_CONTEXT: BranchContext = { isHandler: true };
+const HANDLER_ASYNC_CONTEXT: WorkflowAsyncContext = { isInSignalOrUpdateHandler: true };
 
 /** The services that an execution needs. */
-export interface ExecutionHost {
+export interface ExecutionDependencies {
   /** Resolves once the microtask queue is empty. */
   turn(): Promise<void>;
   readonly promiseScope: () => PromiseScope;
@@ -72,26 +72,26 @@ export interface ExecutionHost {
 }
 
 export class Execution {
-  readonly workflow: PlannedWorkflow;
+  readonly workflow: RunnableWorkflow;
   readonly record: WorkflowRecord;
   readonly commands: Command[] = [];
-  readonly values: SeededValues;
-  readonly queries = new Map<string, () => unknown>();
+  readonly seededValues: SeededRandomValues;
+  readonly queryHandlers = new Map<string, () => unknown>();
   /** Children abandoned since the last entry. They must be sent a cancel event. */
   readonly abandoned: Command[] = [];
   /** Steps that a scope has stopped since the last entry. Their running attempts must be aborted. */
   readonly stopped: Command[] = [];
   readonly promises: PromiseScope;
-  readonly scopes: Scopes;
+  readonly scopes: CancellationScopes;
   readonly signalHandlers: SignalHandlers = new SignalHandlers();
   readonly updates: Updates;
   readonly attributes: SearchAttributes;
   /** Set in a retry or fork. */
-  reused: ReusedResults | undefined;
-  readonly #host: ExecutionHost;
+  reusedResults: ReusedResults | undefined;
+  readonly #deps: ExecutionDependencies;
   #format = new JournalFormat([]);
   /** The first answer of `patched` for each name. */
-  readonly #patches = new Map<string, boolean>();
+  readonly #isPatchedByName = new Map<string, boolean>();
   /** Commands that may be open. Settled commands are pruned on each read. */
   #openCommands: Command[] = [];
   readonly #compensations = new Compensations();
@@ -102,35 +102,35 @@ export class Execution {
   /** Number of journal entries still to replay. */
   #entriesLeftToReplay = 0;
   #entryCount = 0;
-  #resultCharacterCount = 0;
-  #timeMs: number;
-  #isInTurn = false;
+  #estimatedPayloadBytes = 0;
+  #workflowTimeMs: number;
+  #isInWorkflowCode = false;
   #state: RunState = { phase: 'running' };
   /** Set if the workflow's timeout caused its cancellation. */
   #timeoutError: Error | undefined;
-  /** Resumes `#close` once no command is open. */
-  #onSettled: (() => void) | undefined;
+  /** Resumes `#closeRun` once no command is open. */
+  #onAllCommandsSettled: (() => void) | undefined;
   /** Why the workflow is blocked. */
   problem: Error | undefined;
 
-  constructor(workflow: PlannedWorkflow, record: WorkflowRecord, host: ExecutionHost) {
+  constructor(workflow: RunnableWorkflow, record: WorkflowRecord, deps: ExecutionDependencies) {
     this.workflow = workflow;
     this.record = record;
-    this.values = new SeededValues(record.seed);
-    this.#host = host;
-    this.promises = host.promiseScope();
-    this.#timeMs = record.runStartedMs;
-    this.updates = new Updates(host.redact, (problem) => (this.problem ??= problem));
+    this.seededValues = new SeededRandomValues(record.seed);
+    this.#deps = deps;
+    this.promises = deps.promiseScope();
+    this.#workflowTimeMs = record.runStartedMs;
+    this.updates = new Updates(deps.redact, (problem) => (this.problem ??= problem));
     this.attributes = new SearchAttributes(record.attributes);
-    this.scopes = new Scopes({
+    this.scopes = new CancellationScopes({
       promises: this.promises,
       open: () => this.open,
       issue: (name, work) => this.issue(name, work),
-      stop: (command, reason) => this.#stop(command, reason),
+      stop: (command, reason) => this.#stopScopedCommand(command, reason),
       nextCompensation: (scope) => this.#nextCompensation(scope),
       onBug: (error) => (this.problem ??= workflowMethodError(error)),
       onDeadline: (error, { at }) => this.#failureCauses.add(error, at),
-      onFailed: (scope, error) => this.#cancellation.scopeFailing(scope, error),
+      onFailed: (scope, error) => this.#cancellation.onScopeRejecting(scope, error),
     });
   }
 
@@ -144,7 +144,7 @@ export class Execution {
     return this.has('seededIds') ? this.record.seed : undefined;
   }
 
-  get run(): number {
+  get runNumber(): number {
     return flowRunNumber(this.record, this.#format);
   }
 
@@ -154,10 +154,10 @@ export class Execution {
   }
 
   get nowMs(): number {
-    return this.#timeMs;
+    return this.#workflowTimeMs;
   }
 
-  get cancelled(): AbortSignal {
+  get cancellationSignal(): AbortSignal {
     return this.#cancellation.signal;
   }
 
@@ -173,12 +173,12 @@ export class Execution {
 
   /** Whether a cancellation can still reach the method or its pending work. */
   get acceptsCancellation(): boolean {
-    return !this.cancelled.aborted && acceptsCancellation(this.#state, this);
+    return !this.cancellationSignal.aborted && acceptsCancellation(this.#state, this);
   }
 
   /** True while the method runs; false inside a step or after awaiting a non-flow promise. */
-  get isTurn(): boolean {
-    return this.#isInTurn;
+  get isInWorkflowCode(): boolean {
+    return this.#isInWorkflowCode;
   }
 
   /** Number of entries applied. */
@@ -188,7 +188,7 @@ export class Execution {
 
   /** Estimated memory use: a fixed cost per entry plus the serialized results. */
   get bytes(): number {
-    return this.#entryCount * ESTIMATED_ENTRY_BYTES + this.#resultCharacterCount;
+    return this.#entryCount * ESTIMATED_ENTRY_BYTES + this.#estimatedPayloadBytes;
   }
 
   /** Commands that are issued but not settled. */
@@ -199,22 +199,22 @@ export class Execution {
 
   /** The open commands that may start or expire now. */
   get runnable(): readonly Command[] {
-    if (this.reused?.isActive !== true) return this.open;
-    const { current } = this.reused;
+    if (this.reusedResults?.isActive !== true) return this.open;
+    const { current } = this.reusedResults;
     return this.open.filter((command) => command === current);
   }
 
   /** Whether updates and signals may start their handlers. */
   get acceptsUpdates(): boolean {
-    if (this.#state.phase !== 'running' || this.#cancellation.isPending) return false;
-    return !this.cancelled.aborted || !this.open.some(({ owesCancellation }) => owesCancellation);
+    if (this.#state.phase !== 'running' || this.#cancellation.isPendingDelivery) return false;
+    return !this.cancellationSignal.aborted || !this.open.some(({ owesCancellation }) => owesCancellation);
   }
 
   /** Starts the method and runs it to the end of the journal, or until `problem` is set. */
   async replay(journal: readonly JournalEntry[]): Promise<void> {
-    if (journal.some((entry) => (formatOfMarker(entry) ?? 1) > JOURNAL_FORMAT)) {
+    if (journal.some((entry) => (readFormatVersion(entry) ?? 1) > JOURNAL_FORMAT_VERSION)) {
       this.block(
-        `a newer version of Pulsework wrote this history; upgrade this worker, which reads format ${JOURNAL_FORMAT}`,
+        `a newer version of Pulsework wrote this history; upgrade this worker, which reads format ${JOURNAL_FORMAT_VERSION}`,
       );
       return;
     }
@@ -226,44 +226,45 @@ export class Execution {
     this.#entriesLeftToReplay = journal.length;
     const input = await validateStoredValue(this.workflow.options.input, this.record.input);
     if ('problem' in input) {
-      this.problem = divergedError(`the recorded workflow input does not match the schema: ${input.problem}`);
+      this.problem = replayDivergedError(`the recorded workflow input does not match the schema: ${input.problem}`);
       return;
     }
     const method = await this.workflow.method().catch((error: unknown) => void (this.problem = toError(error)));
     if (method === undefined) return;
     // A run that inherited a cancellation is cancelled before its method starts.
     const [, second] = journal;
-    const isCancelled = this.reused === undefined && this.has('inheritsCancellation') && second?.kind === 'cancelled';
+    const isCancelled =
+      this.reusedResults === undefined && this.has('inheritsCancellation') && second?.kind === 'cancelled';
     if (isCancelled) this.#cancel(second.timeoutMs);
-    const start = isCancelled ? 2 : Number(this.reused !== undefined);
+    const start = isCancelled ? 2 : Number(this.reusedResults !== undefined);
     this.#entriesLeftToReplay -= start;
-    await this.#runTurn(() => void this.#runMethod(method, input.value));
+    await this.#runCodeUntilItWaits(() => void this.#runWorkflowMethod(method, input.value));
     for (const entry of journal.slice(start)) {
       if (this.problem !== undefined) return;
       this.abandoned.length = 0;
       this.#entriesLeftToReplay -= 1;
       await this.apply(entry);
     }
-    const unstorable = unstorableProblem(this.workflow, this.record);
+    const unstorable = findUnstorableResult(this.workflow, this.record);
     if (unstorable !== undefined && this.commands[unstorable.commandIndex]?.inDoubt === true)
       this.block(unstorable.problem);
   }
 
   /** Returns the format markers to write before a new entry. Call it before applying the entry. */
   markersBefore(entry: JournalEntry): readonly JournalEntry[] {
-    return this.#format.markersBefore(entry, this.cancelled.aborted);
+    return this.#format.takeFormatMarkersBefore(entry, this.cancellationSignal.aborted);
   }
 
   /** Returns the entry for a finished attempt. A result that cannot be stored blocks the workflow instead. */
-  attemptEntry(command: Command, end: AttemptEnd, facts: StepEnvironment): JournalEntry | undefined {
+  attemptEntry(command: Command, end: AttemptEnd, facts: TimeAndRandom): JournalEntry | undefined {
     try {
-      const entry = attemptEndEntry(command, end, facts);
+      const entry = buildAttemptEndEntry(command, end, facts);
       if (entry?.kind !== 'attempt-failed' || command.stopReason === undefined || !command.isCancelled) return entry;
       const { at, atMs, error, late } = entry;
       return { kind: 'failed', at, atMs, error, ...(late && { late }) };
     } catch (error) {
       const problem = `${toError(error).message}; correct the step, and it runs again with the same idempotency key`;
-      rememberUnstorable(this.workflow, this.record, { commandIndex: command.at, problem });
+      rememberUnstorableResult(this.workflow, this.record, { commandIndex: command.at, problem });
       this.block(problem);
       return undefined;
     }
@@ -284,30 +285,33 @@ export class Execution {
 
   /** Applies a replayed or new entry and advances the method. */
   async apply(entry: JournalEntry): Promise<void> {
-    this.reused?.applied(entry);
-    const format = formatOfMarker(entry);
+    this.reusedResults?.applied(entry);
+    const format = readFormatVersion(entry);
     if (format !== undefined) {
-      this.#format.applyMarker(format);
-      return this.#applyNote(noteOf(entry), entry.atMs);
+      this.#format.applyFormatMarker(format);
+      return this.#applyJournalNote(noteOf(entry), entry.atMs);
     }
     this.#entryCount += 1;
     if (entry.kind === 'completed' && entry.value !== undefined)
-      this.#resultCharacterCount += JSON.stringify(entry.value).length;
+      this.#estimatedPayloadBytes += JSON.stringify(entry.value).length;
     if (entry.kind !== 'command')
-      this.#timeMs = Math.max(this.#timeMs, ('keptMs' in entry ? entry.keptMs : undefined) ?? entry.atMs);
-    if (entry.kind === 'cancelled') return this.#runCancellationTurn(() => this.#cancel(entry.timeoutMs));
-    if (entry.kind === 'resumed') this.#resume();
+      this.#workflowTimeMs = Math.max(
+        this.#workflowTimeMs,
+        ('keptMs' in entry ? entry.keptMs : undefined) ?? entry.atMs,
+      );
+    if (entry.kind === 'cancelled') return this.#runCodeWithCancellation(() => this.#cancel(entry.timeoutMs));
+    if (entry.kind === 'resumed') this.#resumeStuckCommands();
     else if (entry.kind !== 'ended') await this.#applyEntryToCommand(this.commands[entry.at], entry);
   }
 
   /** Registers a command and compares it with the journal, if it is recorded there. */
-  issue(name: string, work: CommandWork): Command {
-    if (!this.#isInTurn) return this.#rejectOutOfTurnCommand(name, work);
+  issue(name: string, work: WorkflowCommandSpec): Command {
+    if (!this.#isInWorkflowCode) return this.#rejectCommandOutsideWorkflowCode(name, work);
     const scope = this.scopes.current;
     if (work.command !== 'compensate' && work.command !== 'patched') {
       // The command never settles. A rejection would make a retry loop in the branch spin.
       if (!acceptsCommands(this.#state, this) || scope?.acceptsCommands === false) return this.#newCommand(name, work);
-      if (this.#cancellation.isPending) {
+      if (this.#cancellation.isPendingDelivery) {
         const intercepted = this.#newCommand(name, work);
         this.#cancellation.queueRejection(intercepted);
         return intercepted;
@@ -319,20 +323,21 @@ export class Execution {
     this.#checkAgainstJournal(command);
     this.commands.push(command);
     this.#openCommands.push(command);
-    this.reused?.issued(command);
+    this.reusedResults?.issued(command);
     return command;
   }
 
   /** True if the patch is recorded here, or replay has reached the end of the journal. Later calls get that answer. */
   patched(change: string): boolean {
-    const known = this.#patches.get(change);
+    const known = this.#isPatchedByName.get(change);
     if (known !== undefined && this.has('recordsPatchOnce')) return known;
     // Format 1 records every call that returned true, and those calls must replay as recorded.
     const next = this.#recordedCommands[this.commands.length];
     const isRecorded = next?.command === 'patched' && next.name === change;
     const isNew = known !== false && next === undefined && this.#entriesLeftToReplay === 0;
-    const answer = this.reused?.isActive === true ? this.reused.origin.patches.includes(change) : isRecorded || isNew;
-    this.#patches.set(change, known ?? answer);
+    const answer =
+      this.reusedResults?.isActive === true ? this.reusedResults.origin.patches.includes(change) : isRecorded || isNew;
+    this.#isPatchedByName.set(change, known ?? answer);
     if (!answer) return false;
     const command = this.issue(change, { command: 'patched' });
     if (command.state === 'open') command.resolve(undefined);
@@ -341,22 +346,22 @@ export class Execution {
 
   continueAsNew(input: unknown): Promise<never> {
     // The next run would not know about the cancellation.
-    if (this.cancelled.aborted && this.has('cancellationPersists')) {
-      if (!this.has('cancelsEveryBranch')) this.#cancellation.isPending = false;
+    if (this.cancellationSignal.aborted && this.has('cancellationPersists')) {
+      if (!this.has('cancelsEveryBranch')) this.#cancellation.isPendingDelivery = false;
       this.#cancellation.hasPreventedContinueAsNew = true;
-      return Promise.reject(workflowCancelled());
+      return Promise.reject(workflowCancelledError());
     }
-    void this.#close({ kind: 'continued', input });
+    void this.#closeRun({ kind: 'continued', input });
     return new Promise(() => undefined);
   }
 
   /** Blocks the workflow because its code broke a rule. */
   block(sentence: string): void {
-    this.problem ??= divergedError(sentence);
+    this.problem ??= replayDivergedError(sentence);
   }
 
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void {
-    const { capabilities } = this.#host;
+    const { capabilities } = this.#deps;
     const tooLarge = this.#format.has('limitsAttributes') ? this.attributes.exceededLimit(changes) : undefined;
     if (tooLarge !== undefined) this.block(`flow.setAttributes(): ${tooLarge}`);
     else if (capabilities === undefined || capabilities.updatesAttributes === true) this.attributes.set(changes);
@@ -365,21 +370,21 @@ export class Execution {
 
   /** Whether the start of this child goes through the broker, which may drop it. */
   isRemoteChild({ child }: Command): boolean {
-    return child !== undefined && this.#host.names?.includes(child.name) === false;
+    return child !== undefined && this.#deps.names?.includes(child.name) === false;
   }
 
   #inheritFromEarlierRun(journal: readonly JournalEntry[]): void {
-    const origin = originOf(journal);
+    const origin = readRunOrigin(journal);
     if (origin === undefined) return;
-    this.reused = new ReusedResults(origin);
-    this.values.inherited = origin.seeds;
-    this.#timeMs = origin.startedMs ?? this.#timeMs;
+    this.reusedResults = new ReusedResults(origin);
+    this.seededValues.inherited = origin.seeds;
+    this.#workflowTimeMs = origin.startedMs ?? this.#workflowTimeMs;
   }
 
-  async #applyNote(note: JournalNote | undefined, atMs: number): Promise<void> {
+  async #applyJournalNote(note: JournalNote | undefined, atMs: number): Promise<void> {
     if (note === undefined) return;
     this.#entryCount += 1;
-    this.#resultCharacterCount += JSON.stringify(note).length;
+    this.#estimatedPayloadBytes += JSON.stringify(note).length;
     if (note.kind === 'answers') this.updates.recorded(note.answers);
     if (note.kind === 'scope') this.scopes.noteRecorded();
     if (note.kind === 'signal') return this.#handleSignal(note, atMs);
@@ -389,7 +394,7 @@ export class Execution {
       this.block(`recorded update ${JSON.stringify(note.name)} no longer matches its schema: ${input.problem}`);
       return;
     }
-    this.#timeMs = Math.max(this.#timeMs, note.keptMs ?? atMs);
+    this.#workflowTimeMs = Math.max(this.#workflowTimeMs, note.keptMs ?? atMs);
     await this.#runHandler(() => this.updates.run(note, input.value));
   }
 
@@ -401,16 +406,16 @@ export class Execution {
       this.block(`recorded signal ${JSON.stringify(name)} no longer matches the code: ${payload.problem}`);
       return;
     }
-    this.#timeMs = Math.max(this.#timeMs, keptMs ?? atMs);
+    this.#workflowTimeMs = Math.max(this.#workflowTimeMs, keptMs ?? atMs);
     // The main line receives a cancellation itself, and may handle it.
     const onError = (error: unknown): void =>
-      this.cancelled.aborted && isCancellation(error) ? undefined : this.#onFunctionThrew(error);
+      this.cancellationSignal.aborted && isCancellation(error) ? undefined : this.#onWorkflowCodeThrew(error);
     await this.#runHandler(() => this.signalHandlers.run(name, payload.value, onError));
   }
 
   #runHandler(run: () => Promise<void>): Promise<void> {
-    return this.#runTurn(
-      () => void this.promises.withContext(HANDLER_BRANCH_CONTEXT, () => this.#runWithDeterminismGuard(run)),
+    return this.#runCodeUntilItWaits(
+      () => void this.promises.withContext(HANDLER_ASYNC_CONTEXT, () => this.#runWithDeterminismGuard(run)),
     );
   }
 
@@ -420,8 +425,8 @@ export class Execution {
     return watch === undefined ? run() : watch((sentence) => this.block(sentence), run);
   }
 
-  #newCommand(name: string, work: CommandWork): Command {
-    const create = (): Command => new Command(this.commands.length, name, work, this.#host.redact);
+  #newCommand(name: string, work: WorkflowCommandSpec): Command {
+    const create = (): Command => new Command(this.commands.length, name, work, this.#deps.redact);
     return this.promises.leaf(create, ({ promise }) => promise);
   }
 
@@ -429,7 +434,7 @@ export class Execution {
     const recorded = this.#recordedCommands[this.commands.length];
     if (recorded === undefined || (recorded.command === command.kind && recorded.name === command.name)) return;
     const was = describeCommand({ kind: recorded.command, name: recorded.name });
-    this.problem ??= divergedError(
+    this.problem ??= replayDivergedError(
       `the history has ${was}, but the code requested ${describeCommand(command)} (command ${recorded.at})`,
     );
   }
@@ -445,9 +450,9 @@ export class Execution {
     }
   }
 
-  #rejectOutOfTurnCommand(name: string, work: CommandWork): Command {
+  #rejectCommandOutsideWorkflowCode(name: string, work: WorkflowCommandSpec): Command {
     const command = this.#newCommand(name, work);
-    const rule = divergedError(
+    const rule = replayDivergedError(
       `${describeCommand(command)} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
     );
     this.problem ??= rule;
@@ -481,12 +486,12 @@ export class Execution {
         Object.assign(command, { inDoubt: false, stuck: true, stuckError: entry.error, dueMs: undefined });
         return;
       case 'completed':
-        return this.#complete(command, entry);
+        return this.#completeCommand(command, entry);
       case 'failed': {
         command.inDoubt = false;
         const error = command.stopReason ?? failureOf(command, entry);
         if (command.stopReason === undefined) this.#failureCauses.add(error, command.at);
-        return this.#runCancellationTurn(() => this.#fail(command, error));
+        return this.#runCodeWithCancellation(() => this.#failCommand(command, error));
       }
     }
   }
@@ -497,27 +502,27 @@ export class Execution {
     else command.uncountedFailures += 1;
     const { stopReason } = command;
     if (stopReason !== undefined && command.step?.rerunsOnCancel !== true)
-      await this.#runCancellationTurn(() => this.#fail(command, stopReason));
+      await this.#runCodeWithCancellation(() => this.#failCommand(command, stopReason));
     else if (command.isCancelled && this.has('cancellationPersists'))
-      await this.#runCancellationTurn(() => this.#fail(command, workflowCancelled()));
+      await this.#runCodeWithCancellation(() => this.#failCommand(command, workflowCancelledError()));
     // The end of the turn withdraws the step.
-    else if (!acceptsCommands(this.#state, this)) await this.#runTurn();
+    else if (!acceptsCommands(this.#state, this)) await this.#runCodeUntilItWaits();
   }
 
   /** Compensates a late success first, because the method may catch the error and assume that nothing happened. */
-  #fail(command: Command, error: Error): void {
+  #failCommand(command: Command, error: Error): void {
     this.#cancellation.onCommandSettling(command, error);
     const compensate = command.step?.compensate;
     if (command.late === undefined || compensate === undefined) return command.reject(error);
     command.state = 'settled';
-    const step = compensationWork(compensate, fromStoredValue(command.late.value));
+    const step = toCompensationStepSpec(compensate, fromStoredValue(command.late.value));
     const compensation = this.issue(command.name, { command: 'compensate', step, undoes: command.at });
     compensation.scope = command.scope;
     compensation.owesCancellation = command.owesCancellation && !isCancellation(error);
     void compensation.promise.then(() => command.reject(error));
   }
 
-  async #complete(command: Command, entry: Extract<JournalEntry, { kind: 'completed' }>): Promise<void> {
+  async #completeCommand(command: Command, entry: Extract<JournalEntry, { kind: 'completed' }>): Promise<void> {
     command.inDoubt = false;
     const schema = entry.timedOut === true ? undefined : command.resultSchema;
     const checked = await validateStoredValue(schema, entry.value);
@@ -528,34 +533,34 @@ export class Execution {
     const { value } = checked;
     if (entry.shared !== true) this.#compensations.add(command, value);
     this.#cancellation.onCommandSettling(command);
-    return this.#runTurn(() => command.resolve(value));
+    return this.#runCodeUntilItWaits(() => command.resolve(value));
   }
 
   /** Runs the method as far as it can go. It must then have ended or be waiting for an open command. */
-  async #runTurn(act: () => void = () => undefined): Promise<void> {
-    this.#isInTurn = true;
+  async #runCodeUntilItWaits(act: () => void = () => undefined): Promise<void> {
+    this.#isInWorkflowCode = true;
     this.promises.run(act);
-    await this.#host.turn();
-    this.#isInTurn = false;
+    await this.#deps.turn();
+    this.#isInWorkflowCode = false;
     const intercepted = this.#cancellation.takeCommandsToReject();
-    if (intercepted.length > 0) return this.#runTurn(() => intercepted.forEach(rejectAsCancelled));
+    if (intercepted.length > 0) return this.#runCodeUntilItWaits(() => intercepted.forEach(rejectAsCancelled));
     if (this.has('bugBlocksAtOnce') && this.#blockOnProgrammingError(true)) return;
-    const onSettled = this.#onSettled;
-    if (onSettled !== undefined) this.#withdrawOpenCommands();
-    const scopeAction = this.#nextScopeAction();
-    if (scopeAction !== undefined) return this.#runTurn(scopeAction);
+    const onSettled = this.#onAllCommandsSettled;
+    if (onSettled !== undefined) this.#stopWaitingForOpenCommands();
+    const scopeAction = this.#nextCancellationScopeAction();
+    if (scopeAction !== undefined) return this.#runCodeUntilItWaits(scopeAction);
     if (onSettled !== undefined && this.open.length === 0) {
-      this.#onSettled = undefined;
-      return this.#runTurn(onSettled);
+      this.#onAllCommandsSettled = undefined;
+      return this.#runCodeUntilItWaits(onSettled);
     }
     if (this.isOver || this.open.length > 0) return;
-    this.problem = divergedError(
+    this.problem = replayDivergedError(
       `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#describeLastCommand()}; wrap other asynchronous work in flow.step()`,
     );
   }
 
   /** A failed run compensates the steps of all scopes itself. */
-  #nextScopeAction(): (() => void) | undefined {
+  #nextCancellationScopeAction(): (() => void) | undefined {
     if (!this.scopes.wasUsed || isFailure(this.#state.ending) || this.problem !== undefined) return undefined;
     return this.scopes.nextAction();
   }
@@ -567,29 +572,30 @@ export class Execution {
     return bug !== undefined;
   }
 
-  async #runMethod(method: WorkflowMethod<never, unknown>, input: unknown): Promise<void> {
+  async #runWorkflowMethod(method: WorkflowMethod<never, unknown>, input: unknown): Promise<void> {
     try {
       const value = await this.#runWithDeterminismGuard(() => method(createFlow(this), input as never));
-      const { isPending, hasPreventedContinueAsNew } = this.#cancellation;
-      if (hasPreventedContinueAsNew || (isPending && this.has('cancellationPersists'))) throw workflowCancelled();
+      const { isPendingDelivery, hasPreventedContinueAsNew } = this.#cancellation;
+      if (hasPreventedContinueAsNew || (isPendingDelivery && this.has('cancellationPersists')))
+        throw workflowCancelledError();
       // Pending branches may still change the returned object.
-      void this.#close({ kind: 'completed', value: this.has('copiesResultOnReturn') ? snapshot(value) : value });
+      void this.#closeRun({ kind: 'completed', value: this.has('copiesResultOnReturn') ? deepCopyData(value) : value });
     } catch (error) {
-      this.#onFunctionThrew(error);
+      this.#onWorkflowCodeThrew(error);
     }
   }
 
   /** The method or a signal handler threw. */
-  #onFunctionThrew(error: unknown): void {
+  #onWorkflowCodeThrew(error: unknown): void {
     if (isProgrammingError(error)) this.problem ??= workflowMethodError(error);
     if (this.problem !== undefined) return;
     const causes = this.#failureCauses.commandIndexesOf(error);
-    if (isCancellation(error)) void this.#close({ kind: 'cancelled', error: this.#timeoutError ?? error, causes });
-    else void this.#close({ kind: 'failed', error, causes });
+    if (isCancellation(error)) void this.#closeRun({ kind: 'cancelled', error: this.#timeoutError ?? error, causes });
+    else void this.#closeRun({ kind: 'failed', error, causes });
   }
 
   /** The only way out of the `running` phase. The first ending wins. */
-  async #close(ending: RunEnding): Promise<void> {
+  async #closeRun(ending: RunEnding): Promise<void> {
     if (this.#state.phase !== 'running') return;
     this.#state = { phase: 'closing', ending };
     if (ending.kind !== 'completed' && this.has('exitFailsUpdates')) this.updates.close();
@@ -608,19 +614,19 @@ export class Execution {
   /** Resolves once no command is open, so that no step result is lost. */
   async #awaitOpenCommands({ kind }: RunEnding): Promise<void> {
     // After `continueAsNew`, the rest of the turn may still use its waits.
-    if (kind !== 'continued') this.#withdrawOpenCommands();
+    if (kind !== 'continued') this.#stopWaitingForOpenCommands();
     if (kind === 'continued' || this.has('closesAtEndOfTurn') || this.scopes.wasUsed)
-      await new Promise<void>((resolve) => (this.#onSettled = resolve));
+      await new Promise<void>((resolve) => (this.#onAllCommandsSettled = resolve));
     while (this.open.some(({ isAbandoned }) => !isAbandoned))
       await Promise.allSettled(this.open.map(({ promise }) => promise));
   }
 
-  #withdrawOpenCommands(): void {
+  #stopWaitingForOpenCommands(): void {
     const { ending } = this.#state;
     if (ending === undefined) return;
     const keepsDeadlines = this.scopes.wasUsed && !isFailure(ending);
     for (const command of this.open) {
-      const action = keepsDeadlines && command.isDeadline ? 'await' : closingAction(command, ending, this);
+      const action = keepsDeadlines && command.isDeadline ? 'await' : commandActionOnRunClose(command, ending, this);
       if (action === 'await') continue;
       this.#cancelChild(command);
       if (action === 'cancel') continue;
@@ -637,7 +643,7 @@ export class Execution {
   }
 
   /** Stops a command of a cancelled or failed scope. */
-  #stop(command: Command, reason: Error): void {
+  #stopScopedCommand(command: Command, reason: Error): void {
     if (command.stopReason !== undefined) return;
     const { kind, step, inDoubt, isSent } = command;
     command.stopReason = reason;
@@ -645,9 +651,9 @@ export class Execution {
     if (inDoubt) this.stopped.push(command);
     this.#cancelChild(command);
     // A retry or fork waits for each result that the earlier run waited for, so that it issues the same commands.
-    const action = stoppingAction(command, this.reused?.wasRunning(command) === true);
+    const action = commandActionOnScopeStop(command, this.reusedResults?.wasRunning(command) === true);
     if (action === 'abandon') command.abandon(reason);
-    else if (action === 'reject') this.#fail(command, reason);
+    else if (action === 'reject') this.#failCommand(command, reason);
   }
 
   #nextCompensation(scope: CancellationScope): (() => void) | undefined {
@@ -658,14 +664,14 @@ export class Execution {
   }
 
   /** Runs a turn that may deliver the cancellation. */
-  async #runCancellationTurn(act: () => void): Promise<void> {
-    await this.#runTurn(act);
+  async #runCodeWithCancellation(act: () => void): Promise<void> {
+    await this.#runCodeUntilItWaits(act);
     this.#cancellation.onCommandsRejected(this.commands.length, this.open);
   }
 
   /** Rejects pending waits once. A running step is aborted, and its result is recorded first. */
   #cancel(timeoutMs: number | undefined): void {
-    if (timeoutMs !== undefined) this.#timeoutError = timedOut('the workflow', timeoutMs);
+    if (timeoutMs !== undefined) this.#timeoutError = timedOutError('the workflow', timeoutMs);
     this.#cancellation.request(this.commands.length);
     this.scopes.workflowCancelled();
     for (const command of this.open) {
@@ -681,12 +687,12 @@ export class Execution {
         this.#cancellation.deferUntilSettled(command);
         continue;
       }
-      this.#cancellation.isPending = false;
-      this.#fail(command, workflowCancelled());
+      this.#cancellation.isPendingDelivery = false;
+      this.#failCommand(command, workflowCancelledError());
     }
   }
 
-  #resume(): void {
+  #resumeStuckCommands(): void {
     for (const command of this.open)
       if (command.stuck)
         Object.assign(command, { stuck: false, stuckError: undefined, failures: 0, nextMs: -Infinity });
@@ -696,7 +702,7 @@ export class Execution {
     const was = describeCommand({ kind: entry.command, name: entry.name });
     const now =
       this.ending === undefined ? 'the workflow code waits for something else' : 'the workflow code has ended';
-    return divergedError(`the history has ${was}, but ${now} (command ${entry.at})`);
+    return replayDivergedError(`the history has ${was}, but ${now} (command ${entry.at})`);
   }
 
   #describeLastCommand(): string {
@@ -706,7 +712,7 @@ export class Execution {
 }
 
 function rejectAsCancelled(command: Command): void {
-  if (command.state === 'open') command.reject(workflowCancelled());
+  if (command.state === 'open') command.reject(workflowCancelledError());
 }
 
 /** Applies an attempt entry. Only remote attempts get `dueMs`; `StepRun` times out local ones. */
@@ -716,19 +722,21 @@ function applyAttempt(command: Command, entry: Extract<JournalEntry, { kind: 'at
   const dueMs = limitMs === undefined ? undefined : startedMs + limitMs;
   const interruptions = command.inDoubt ? command.interruptions + 1 : 0;
   const nextMs =
-    interruptions === 0 ? -Infinity : startedMs + crashBackoffMs(interruptions, jitterOf(command, attempts, seed));
+    interruptions === 0
+      ? -Infinity
+      : startedMs + crashBackoffMs(interruptions, seededRetryJitter(command, attempts, seed));
   Object.assign(command, { attempts, startedMs, inDoubt: true, interruptions, sent, dueMs, nextMs });
 }
 
 /** Jitter in [0, 1). Stable across replays, but different for each workflow, step and attempt. */
-function jitterOf({ at }: Command, attempt: number, seed: string): number {
-  return new SeededValues(`${seed}/${at}`).next(attempt) / 2 ** 32;
+function seededRetryJitter({ at }: Command, attempt: number, seed: string): number {
+  return new SeededRandomValues(`${seed}/${at}`).next(attempt) / 2 ** 32;
 }
 
 function failureOf(command: Command, { error }: Extract<JournalEntry, { kind: 'failed' }>): Error {
-  if (command.child?.awaits === 'result') return childFailed(command.child.name, error);
-  if (error.code === 'WORKFLOW_CANCELLED') return workflowCancelled();
-  if (command.kind === 'child') return childFailed(command.name, error);
-  if (command.kind !== 'publish') return stepFailed(command.name, error);
+  if (command.child?.awaits === 'result') return childFailedError(command.child.name, error);
+  if (error.code === 'WORKFLOW_CANCELLED') return workflowCancelledError();
+  if (command.kind === 'child') return childFailedError(command.name, error);
+  if (command.kind !== 'publish') return stepFailedError(command.name, error);
   return new WorkflowError('PUBLISH_REFUSED', error.message, { step: command.name, cause: fromJournalError(error) });
 }

@@ -1,14 +1,14 @@
 // Tracks which replay rules apply to a journal. A journal has format 1 up to its first format marker.
 import {
-  JOURNAL_FORMAT,
-  formatMarker,
-  formatOfMarker,
+  JOURNAL_FORMAT_VERSION,
+  createFormatVersionEntry,
+  readFormatVersion,
   type JournalEntry,
 } from '../../core/records/workflow-journal.js';
-import { hasTaggedValue } from '../define/plain-value.js';
+import { containsNonJsonType } from '../define/plain-value.js';
 
 /** Rules that hold for a whole run, with the first format in which a run must have started. */
-const RUN_RULES = {
+const MIN_INITIAL_FORMAT_BY_RULE = {
   /** Idempotency keys and message ids contain the run's seed. */
   seededIds: 2,
   /** Unanswered remote steps and remote children are sent again. */
@@ -32,7 +32,7 @@ const RUN_RULES = {
 } as const;
 
 /** Rules that hold from a marker of this format on. A format 1 journal is upgraded when it needs one of them. */
-const ENTRY_RULES = {
+const MIN_CURRENT_FORMAT_BY_RULE = {
   /** A cancellation stops retries and `continueAsNew`, and a method that has not seen it cannot complete. */
   cancellationPersists: 2,
   copiesResultOnReturn: 2,
@@ -40,28 +40,30 @@ const ENTRY_RULES = {
   closesAtEndOfTurn: 2,
 } as const;
 
-const UPGRADED_FORMAT = 2;
+const UPGRADE_TARGET_FORMAT = 2;
 
-export type ReplayRule = keyof typeof RUN_RULES | keyof typeof ENTRY_RULES;
+export type ReplayRule = keyof typeof MIN_INITIAL_FORMAT_BY_RULE | keyof typeof MIN_CURRENT_FORMAT_BY_RULE;
 
 export class JournalFormat {
   /** The format in which the run started. */
   readonly #initialFormat: number;
   /** The format at the entry that is being applied. */
   #currentFormat: number;
-  #isEmpty: boolean;
+  #isJournalEmpty: boolean;
 
   constructor([first]: readonly JournalEntry[]) {
-    this.#isEmpty = first === undefined;
-    this.#initialFormat = first === undefined ? JOURNAL_FORMAT : (formatOfMarker(first) ?? 1);
+    this.#isJournalEmpty = first === undefined;
+    this.#initialFormat = first === undefined ? JOURNAL_FORMAT_VERSION : (readFormatVersion(first) ?? 1);
     this.#currentFormat = this.#initialFormat;
   }
 
   has(rule: ReplayRule): boolean {
-    return isRunRule(rule) ? this.#initialFormat >= RUN_RULES[rule] : this.#currentFormat >= ENTRY_RULES[rule];
+    return dependsOnInitialFormat(rule)
+      ? this.#initialFormat >= MIN_INITIAL_FORMAT_BY_RULE[rule]
+      : this.#currentFormat >= MIN_CURRENT_FORMAT_BY_RULE[rule];
   }
 
-  applyMarker(format: number): void {
+  applyFormatMarker(format: number): void {
     this.#currentFormat = Math.max(this.#currentFormat, format);
   }
 
@@ -69,22 +71,22 @@ export class JournalFormat {
    * Returns the marker to write before a new entry, if any. An older journal is upgraded only when it needs a newer
    * rule, so that older workers can run it for as long as possible.
    */
-  markersBefore(entry: JournalEntry, isCancelled: boolean): readonly JournalEntry[] {
-    const upgrades = this.#currentFormat < UPGRADED_FORMAT && (isCancelled || needsUpgrade(entry));
-    if (!this.#isEmpty && !upgrades) return [];
-    this.#isEmpty = false;
-    this.applyMarker(UPGRADED_FORMAT);
-    return [formatMarker(this.#currentFormat, entry.atMs)];
+  takeFormatMarkersBefore(entry: JournalEntry, isCancelled: boolean): readonly JournalEntry[] {
+    const upgrades = this.#currentFormat < UPGRADE_TARGET_FORMAT && (isCancelled || needsFormatUpgrade(entry));
+    if (!this.#isJournalEmpty && !upgrades) return [];
+    this.#isJournalEmpty = false;
+    this.applyFormatMarker(UPGRADE_TARGET_FORMAT);
+    return [createFormatVersionEntry(this.#currentFormat, entry.atMs)];
   }
 }
 
-function isRunRule(rule: ReplayRule): rule is keyof typeof RUN_RULES {
-  return rule in RUN_RULES;
+function dependsOnInitialFormat(rule: ReplayRule): rule is keyof typeof MIN_INITIAL_FORMAT_BY_RULE {
+  return rule in MIN_INITIAL_FORMAT_BY_RULE;
 }
 
 /** Format 1 also lacks tagged values, error fields and late results. */
-function needsUpgrade(entry: JournalEntry): boolean {
+function needsFormatUpgrade(entry: JournalEntry): boolean {
   if (entry.kind === 'cancelled' || 'late' in entry) return true;
   if (entry.kind === 'failed') return entry.error.fields !== undefined || entry.error.cause !== undefined;
-  return 'value' in entry && hasTaggedValue(entry.value);
+  return 'value' in entry && containsNonJsonType(entry.value);
 }

@@ -1,10 +1,10 @@
 // Gives a retry or fork the results of its origin, in their original order. Until all are delivered, only a step that
 // was compensated may run, when its turn comes. The method therefore issues its commands in the original order too.
 import {
-  noteEntry,
+  createNoteEntry,
   noteOf,
   type JournalEntry,
-  type EarlierCommand,
+  type PreviousRunCommand,
   type HandledSignal,
   type RunOrigin,
   type UpdateRequest,
@@ -14,16 +14,16 @@ import { describeCommand, type Command } from './command.js';
 export class ReusedResults {
   readonly origin: RunOrigin;
   /** By place. */
-  readonly #commands: Map<number, Command> = new Map();
+  readonly #commandByPosition: Map<number, Command> = new Map();
   /** The places of the commands that the latest result is expected to cause. The next one is last. */
-  #expectedPositions: number[];
+  #expectedCommandPositions: number[];
   /** Undelivered results. The next one is last. */
   #undeliveredResults: RunOrigin['results'][number][];
   #matchesEarlierRun = true;
 
   constructor(origin: RunOrigin) {
     this.origin = origin;
-    this.#expectedPositions = origin.issues.toReversed();
+    this.#expectedCommandPositions = origin.issues.toReversed();
     this.#undeliveredResults = origin.results.toReversed();
   }
 
@@ -41,13 +41,13 @@ export class ReusedResults {
     command.isStartDeferred = this.isActive;
     const { work } = command;
     const hasPlace = work.command === 'compensate' ? work.isScoped === true : work.command !== 'patched';
-    if (hasPlace) command.place = this.#expectedPositions.pop();
-    if (command.place !== undefined) this.#commands.set(command.place, command);
+    if (hasPlace) command.place = this.#expectedCommandPositions.pop();
+    if (command.place !== undefined) this.#commandByPosition.set(command.place, command);
   }
 
   /** Whether the earlier run was still waiting for the command. A stopped scope then waits too, or a race could flip. */
   wasRunning(command: Command): boolean {
-    const isCommand = (earlier: EarlierCommand): boolean => this.#commandFor(earlier) === command;
+    const isCommand = (earlier: PreviousRunCommand): boolean => this.#commandFor(earlier) === command;
     if (this.#undeliveredResults.some((next) => 'place' in next && isCommand(next))) return true;
     return this.isActive && this.origin.running?.some(isCommand) === true;
   }
@@ -59,7 +59,7 @@ export class ReusedResults {
   /** Returns the id of the earlier child that the next command repeats, if any. */
   earlierChild(name: string): string | undefined {
     return this.origin.children.find(
-      (reused) => reused.place === this.#expectedPositions.at(-1) && reused.name === name,
+      (reused) => reused.place === this.#expectedCommandPositions.at(-1) && reused.name === name,
     )?.id;
   }
 
@@ -74,10 +74,10 @@ export class ReusedResults {
     const isCertain =
       this.#matchesEarlierRun && this.origin.results.length - this.#undeliveredResults.length < this.origin.certain;
     // Only the path that followed the failure may have registered the handler of a later update or signal.
-    if (!('place' in next)) return noteEntry(isCertain || hasHandler(next) ? next : { kind: 'new-path' }, atMs);
+    if (!('place' in next)) return createNoteEntry(isCertain || hasHandler(next) ? next : { kind: 'new-path' }, atMs);
     const command = this.current;
     if (command?.state === 'open') return next.entry && { ...next.entry, at: command.at, atMs };
-    if (!isCertain) return noteEntry({ kind: 'new-path' }, atMs);
+    if (!isCertain) return createNoteEntry({ kind: 'new-path' }, atMs);
     const was = describeCommand({ kind: next.command, name: next.name });
     block(
       `the earlier run has a result for ${was}, but the code did not request it; guard the change with flow.patched()`,
@@ -90,7 +90,7 @@ export class ReusedResults {
     const noted = noteOf(entry)?.kind;
     const isCurrent = (entry.kind === 'completed' || entry.kind === 'failed') && entry.at === this.current?.at;
     if (isCurrent || noted === 'update' || noted === 'signal')
-      this.#expectedPositions = this.#undeliveredResults.pop()?.issues.toReversed() ?? [];
+      this.#expectedCommandPositions = this.#undeliveredResults.pop()?.issues.toReversed() ?? [];
     if (isCurrent && entry.kind === 'failed' && entry.keptMs === undefined) this.#markDiverged();
     else if (entry.kind === 'cancelled') this.#markDiverged(() => true);
     else if (noted === 'new-path') this.#markDiverged(() => this.current?.state !== 'open');
@@ -99,13 +99,13 @@ export class ReusedResults {
   /** Branches that did not change still receive their results. */
   #markDiverged(skipsNext: () => boolean = () => false): void {
     this.#matchesEarlierRun = false;
-    this.#expectedPositions = [];
+    this.#expectedCommandPositions = [];
     this.#undeliveredResults = this.#undeliveredResults.filter((reused) => 'place' in reused);
     while (this.isActive && skipsNext()) this.#undeliveredResults.pop();
   }
 
-  #commandFor({ place, command: kind, name }: EarlierCommand): Command | undefined {
-    const command = this.#commands.get(place);
+  #commandFor({ place, command: kind, name }: PreviousRunCommand): Command | undefined {
+    const command = this.#commandByPosition.get(place);
     return command?.kind === kind && command.name === name ? command : undefined;
   }
 }

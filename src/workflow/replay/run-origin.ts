@@ -1,41 +1,41 @@
 // Decides what a retry or fork keeps of a journal. It needs no workflow code, so a client can do it.
 import {
   hasEnded,
-  noteEntry,
+  createNoteEntry,
   noteOf,
-  originOf,
+  readRunOrigin,
   type CommandEntry,
   type HandledSignal,
   type JournalEntry,
   type JournalError,
   type JournalNote,
-  type EarlierCommand,
-  type ReusedResult,
+  type PreviousRunCommand,
+  type PreviousRunResult,
   type UnreadSignal,
   type UpdateRequest,
   type RunOrigin,
 } from '../../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { stepFailed } from '../define/recorded-error.js';
+import { stepFailedError } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
-import { signalWithStart } from '../events/start-requests.js';
+import { createSignalWithStartEvent } from '../events/start-requests.js';
 import { updateAnswersIn } from '../events/update-events.js';
 import { JournalFormat } from './journal-format.js';
 
 type SourceRun = Pick<WorkflowSnapshot, 'record' | 'journal' | 'inbox'>;
-type SettlementEntry = NonNullable<ReusedResult['entry']>;
+type CommandResultEntry = NonNullable<PreviousRunResult['entry']>;
 
 /** Where the new run stops following the journal. */
 interface ResumePoint {
   /** A journal index. Updates, failures and timeouts from here on are not kept. */
-  readonly index: number;
+  readonly journalIndex: number;
   /** The first command that runs again regardless of its result. */
-  readonly fromAt: number;
+  readonly firstRerunCommandIndex: number;
   /** Earlier failures that are retried too. */
-  readonly failures: ReadonlySet<JournalEntry>;
-  /** The ids of the updates that are reused even after `index`, because their callers were told of their effect. */
-  readonly updates: ReadonlySet<string>;
+  readonly failuresToRetry: ReadonlySet<JournalEntry>;
+  /** The ids of the updates that are reused even after `journalIndex`, because their callers were told of their effect. */
+  readonly reusedUpdateIds: ReadonlySet<string>;
 }
 
 export interface NextRunOptions {
@@ -44,7 +44,7 @@ export interface NextRunOptions {
   /** The name or number of the first command to run again. @default the cause of the failure */
   readonly from?: string | number | undefined;
   /** Overrides fields of the new record. */
-  readonly changes: Partial<RestoredWorkflow['record']>;
+  readonly recordOverrides: Partial<RestoredWorkflow['record']>;
 }
 
 /** The value of `flow.run`. */
@@ -52,7 +52,7 @@ export function flowRunNumber({ run, retries = 0, runOffset = 0 }: WorkflowRecor
   return run - (format.has('runCountsRetries') ? runOffset : retries);
 }
 
-export function retriedWorkflow(source: SourceRun, next: NextRunOptions): RestoredWorkflow {
+export function buildRetriedWorkflow(source: SourceRun, next: NextRunOptions): RestoredWorkflow {
   const { run, retries = 0, runOffset, createdMs, parent, parentSeed, context, seed, startId } = source.record;
   const own = {
     run: run + 1,
@@ -64,10 +64,15 @@ export function retriedWorkflow(source: SourceRun, next: NextRunOptions): Restor
     parentSeed,
     context,
   };
-  const journal = [noteEntry(planRunOrigin(source, next.from), next.nowMs)];
+  const journal = [createNoteEntry(planResultReuse(source, next.from), next.nowMs)];
   const unread = next.from === undefined ? unreadSignals(source) : [];
-  const inbox = unread.map((signal) => (signal.start === undefined ? signal : signalWithStart(signal)));
-  const record = { ...newRecord(source, next), ...own, ...(startId !== undefined && { startId }), ...next.changes };
+  const inbox = unread.map((signal) => (signal.start === undefined ? signal : createSignalWithStartEvent(signal)));
+  const record = {
+    ...buildNextRunRecord(source, next),
+    ...own,
+    ...(startId !== undefined && { startId }),
+    ...next.recordOverrides,
+  };
   return { record, journal, inbox, replacesSeed: seed, keepsEventIds: startId !== undefined };
 }
 
@@ -77,15 +82,15 @@ export function unreadSignals({ journal, inbox }: SourceRun): readonly UnreadSig
   return [...noted, ...itemsOfKind(inbox.map(decodeEvent), 'signal')];
 }
 
-export function forkedWorkflow(source: SourceRun, next: NextRunOptions): RestoredWorkflow {
-  const origin = planRunOrigin(source, next.from);
-  const results = origin.results.map((result) => markedAsShared(result, source.record));
-  const journal = [noteEntry({ ...origin, results, children: [] }, next.nowMs)];
-  return { record: { ...newRecord(source, next), ...next.changes }, journal };
+export function buildForkedWorkflow(source: SourceRun, next: NextRunOptions): RestoredWorkflow {
+  const origin = planResultReuse(source, next.from);
+  const results = origin.results.map((result) => markAsSharedWithFork(result, source.record));
+  const journal = [createNoteEntry({ ...origin, results, children: [] }, next.nowMs)];
+  return { record: { ...buildNextRunRecord(source, next), ...next.recordOverrides }, journal };
 }
 
 /** Forks do not know of each other, so only the workflow that ran a step may compensate it. */
-function markedAsShared(result: RunOrigin['results'][number], { id, status }: WorkflowRecord): typeof result {
+function markAsSharedWithFork(result: RunOrigin['results'][number], { id, status }: WorkflowRecord): typeof result {
   if (!('place' in result) || result.entry?.kind !== 'completed') return result;
   if (result.command !== 'step' && result.command !== 'child') return result;
   if (result.entry.shared === true || result.isUndone === true) return result;
@@ -94,51 +99,67 @@ function markedAsShared(result: RunOrigin['results'][number], { id, status }: Wo
   return { ...result, entry: { ...result.entry, shared: true, ...(mayCompensate && { compensableBy: id }) } };
 }
 
-function newRecord({ record, journal }: SourceRun, { seed, nowMs }: NextRunOptions): RestoredWorkflow['record'] {
+function buildNextRunRecord(
+  { record, journal }: SourceRun,
+  { seed, nowMs }: NextRunOptions,
+): RestoredWorkflow['record'] {
   const { name, id, version, input, attributes } = record;
   const run = flowRunNumber(record, new JournalFormat(journal));
   const times = { createdMs: nowMs, runStartedMs: nowMs };
   return { name, id, version, input, attributes, seed, run, status: 'running', waits: [], ...times };
 }
 
-function planRunOrigin(source: SourceRun, from: NextRunOptions['from']): RunOrigin {
+function planResultReuse(source: SourceRun, from: NextRunOptions['from']): RunOrigin {
   const { record, journal } = source;
   const plan = new ReusePlan(
     journal,
     from === undefined ? resumePointAtFailure(source) : resumePointAtCommand(source, from),
   );
-  const { results, published, children, patches, certain, lastReusedCommand, issues, running } = plan;
-  const earlier = originOf(journal);
+  const {
+    results,
+    completedPublishes,
+    childrenWithoutReusedResult,
+    patchNames,
+    certainlyReusableResultCount,
+    lastReusedCommandIndex,
+    initialCommandPositions,
+    runningCommands,
+  } = plan;
+  const earlier = readRunOrigin(journal);
   const nextPlace = (earlier?.nextPlace ?? 0) + journal.length;
   const about = { kind: 'origin', id: record.id, run: record.run, nextPlace } as const;
-  if (earlier !== undefined && from === undefined && wasInterrupted(earlier, plan, journal))
-    return { ...mergedOrigin(earlier, plan), ...about };
+  if (earlier !== undefined && from === undefined && endedBeforeReusingAllResults(earlier, plan, journal))
+    return { ...mergeWithEarlierOrigin(earlier, plan), ...about };
   const seeds = [...(earlier?.seeds ?? []), { upTo: Infinity, seed: record.seed }]
-    .map(({ upTo, seed }) => ({ upTo: Math.min(upTo, lastReusedCommand), seed }))
+    .map(({ upTo, seed }) => ({ upTo: Math.min(upTo, lastReusedCommandIndex), seed }))
     .filter(({ upTo }, index, all) => upTo > (all[index - 1]?.upTo ?? -1));
-  const startedMs = lastReusedCommand < 0 ? undefined : (earlier?.startedMs ?? record.runStartedMs);
+  const startedMs = lastReusedCommandIndex < 0 ? undefined : (earlier?.startedMs ?? record.runStartedMs);
   return {
     ...about,
     startedMs,
-    issues,
+    issues: initialCommandPositions,
     results,
-    certain,
-    published,
-    children,
-    patches,
+    certain: certainlyReusableResultCount,
+    published: completedPublishes,
+    children: childrenWithoutReusedResult,
+    patches: patchNames,
     seeds,
-    ...(running.length > 0 && { running }),
+    ...(runningCommands.length > 0 && { running: runningCommands }),
   };
 }
 
 /** Whether the run ended before it had received all results of its own origin. They remain valid. */
-function wasInterrupted(earlier: RunOrigin, { results }: ReusePlan, journal: SourceRun['journal']): boolean {
+function endedBeforeReusingAllResults(
+  earlier: RunOrigin,
+  { results }: ReusePlan,
+  journal: SourceRun['journal'],
+): boolean {
   const turn = journal.find(
     (entry) => noteOf(entry)?.kind === 'new-path' || (entry.kind === 'failed' && entry.keptMs === undefined),
   );
   if (noteOf(turn) !== undefined) return false;
-  const current = new Map(settledResults(results).map((reused) => [reused.place, reused]));
-  const changed = settledResults(earlier.results).find(
+  const current = new Map(filterCommandResults(results).map((reused) => [reused.place, reused]));
+  const changed = filterCommandResults(earlier.results).find(
     ({ place, entry }) => !current.has(place) || (entry === undefined && current.get(place)?.entry?.kind === 'failed'),
   );
   // If the method handled the new failure, it has taken another path.
@@ -146,157 +167,165 @@ function wasInterrupted(earlier: RunOrigin, { results }: ReusePlan, journal: Sou
 }
 
 /** The earlier results in their order, then the results that other branches added. */
-function mergedOrigin(earlier: RunOrigin, plan: ReusePlan): RunOrigin {
-  const added = new Map(settledResults(plan.results).map((reused) => [reused.place, reused]));
+function mergeWithEarlierOrigin(earlier: RunOrigin, plan: ReusePlan): RunOrigin {
+  const added = new Map(filterCommandResults(plan.results).map((reused) => [reused.place, reused]));
   const results = earlier.results.map((reused) => {
     const current = 'place' in reused ? added.get(reused.place) : undefined;
     if (current === undefined) return reused;
     added.delete(current.place);
     return { ...current, issues: reused.issues };
   });
-  const published = new Map([...earlier.published, ...plan.published].map((reused) => [reused.place, reused]));
+  const published = new Map([...earlier.published, ...plan.completedPublishes].map((reused) => [reused.place, reused]));
   return {
     ...earlier,
     results: [...results, ...added.values()],
     published: [...published.values()],
-    children: [...plan.children, ...earlier.children],
-    certain: plan.certain,
+    children: [...plan.childrenWithoutReusedResult, ...earlier.children],
+    certain: plan.certainlyReusableResultCount,
   };
 }
 
-function settledResults(results: RunOrigin['results']): readonly Extract<RunOrigin['results'][number], ReusedResult>[] {
+function filterCommandResults(
+  results: RunOrigin['results'],
+): readonly Extract<RunOrigin['results'][number], PreviousRunResult>[] {
   return results.filter((reused) => 'place' in reused);
 }
 
 /** A command is caused by the result before it. Commands caused by a result that is not kept are left out. */
 class ReusePlan {
   readonly results: RunOrigin['results'][number][] = [];
-  readonly published: EarlierCommand[] = [];
-  readonly children: RunOrigin['children'][number][] = [];
-  readonly running: EarlierCommand[] = [];
-  readonly patches: string[] = [];
-  readonly issues: number[] = [];
-  certain = 0;
-  lastReusedCommand = -1;
+  readonly completedPublishes: PreviousRunCommand[] = [];
+  readonly childrenWithoutReusedResult: RunOrigin['children'][number][] = [];
+  readonly runningCommands: PreviousRunCommand[] = [];
+  readonly patchNames: string[] = [];
+  readonly initialCommandPositions: number[] = [];
+  certainlyReusableResultCount = 0;
+  lastReusedCommandIndex = -1;
   /** The commands without a result so far. */
-  readonly #openCommands: Map<number, EarlierCommand & { readonly id: string | undefined }> = new Map();
+  readonly #openCommands: Map<number, PreviousRunCommand & { readonly id: string | undefined }> = new Map();
   readonly #compensatedSteps: ReadonlySet<number>;
   /** Where `results` has each compensated step, and the result that the step had. */
-  readonly #undone: Map<number, { readonly index: number; readonly entry: SettlementEntry }> = new Map();
+  readonly #compensatedResultByStep: Map<number, { readonly index: number; readonly entry: CommandResultEntry }> =
+    new Map();
   readonly #commandEntries: readonly CommandEntry[];
-  readonly #firstPosition: number;
+  readonly #firstCommandPosition: number;
   /** The `issues` of the latest result. */
-  #commandsIssuedByLastResult: number[] = this.issues;
-  #isCauseReused = true;
-  #isCertain = true;
+  #commandsIssuedByLastResult: number[] = this.initialCommandPositions;
+  #isPrecedingResultReused = true;
+  #isReuseCertainSoFar = true;
 
   constructor(journal: SourceRun['journal'], point: ResumePoint) {
-    this.#firstPosition = originOf(journal)?.nextPlace ?? 0;
+    this.#firstCommandPosition = readRunOrigin(journal)?.nextPlace ?? 0;
     this.#commandEntries = journal.filter(isCommand);
-    this.#compensatedSteps = compensatedSteps(journal);
+    this.#compensatedSteps = findCompensatedStepIndexes(journal);
     for (const [index, entry] of journal.entries()) {
-      if (index === point.index) this.#noteRunning(journal.slice(0, index));
-      this.#addEntry(entry, index < point.index, point);
+      if (index === point.journalIndex) this.#addRunningCommands(journal.slice(0, index));
+      this.#addEntry(entry, index < point.journalIndex, point);
     }
-    if (point.index >= journal.length) this.#noteRunning(journal);
+    if (point.journalIndex >= journal.length) this.#addRunningCommands(journal);
     this.#addOpenChildren();
   }
 
   #addEntry(entry: JournalEntry, isBeforePoint: boolean, point: ResumePoint): void {
     const note = noteOf(entry);
-    if (isCommand(entry) && entry.at < point.fromAt) this.#addCommand(entry);
-    else if (isSettlement(entry)) this.#addSettlement(entry, isBeforePoint && !point.failures.has(entry));
-    else if (entry.kind === 'cancelled') this.#isCauseReused = false;
-    else if (isHandled(note)) this.#handled(note, entry.atMs, isBeforePoint || outlastsPoint(note, point));
-    this.#isCertain &&= this.#isCauseReused && isBeforePoint;
-    if (this.#isCertain) this.certain = this.results.length;
+    if (isCommand(entry) && entry.at < point.firstRerunCommandIndex) this.#addCommand(entry);
+    else if (isCommandResult(entry)) this.#addCommandResult(entry, isBeforePoint && !point.failuresToRetry.has(entry));
+    else if (entry.kind === 'cancelled') this.#isPrecedingResultReused = false;
+    else if (isUpdateOrSignalNote(note))
+      this.#addUpdateOrSignal(note, entry.atMs, isBeforePoint || isReusedAfterResumePoint(note, point));
+    this.#isReuseCertainSoFar &&= this.#isPrecedingResultReused && isBeforePoint;
+    if (this.#isReuseCertainSoFar) this.certainlyReusableResultCount = this.results.length;
   }
 
-  #noteRunning(entries: SourceRun['journal']): void {
+  #addRunningCommands(entries: SourceRun['journal']): void {
     const latest = new Map(entries.flatMap((entry) => ('at' in entry ? [[entry.at, entry.kind] as const] : [])));
     for (const [at, { id, ...command }] of this.#openCommands)
-      if (id !== undefined || latest.get(at) === 'attempt') this.running.push(command);
+      if (id !== undefined || latest.get(at) === 'attempt') this.runningCommands.push(command);
   }
 
   /** These children were cancelled, or outlived the run. */
   #addOpenChildren(): void {
     for (const { id, ...command } of this.#openCommands.values())
-      if (id !== undefined) this.children.push({ ...command, id });
+      if (id !== undefined) this.childrenWithoutReusedResult.push({ ...command, id });
   }
 
-  #addResult(result: ReusedResult | UpdateRequest | HandledSignal): void {
+  #addResult(result: PreviousRunResult | UpdateRequest | HandledSignal): void {
     this.#commandsIssuedByLastResult = [];
     this.results.push({ ...result, issues: this.#commandsIssuedByLastResult });
   }
 
-  #handled(message: UpdateRequest | HandledSignal, atMs: number, isReused: boolean): void {
-    this.#isCauseReused = isReused;
+  #addUpdateOrSignal(message: UpdateRequest | HandledSignal, atMs: number, isReused: boolean): void {
+    this.#isPrecedingResultReused = isReused;
     if (isReused) this.#addResult({ keptMs: atMs, ...message });
   }
 
-  #addCommand({ at, command, name, child, isScoped, place = this.#firstPosition + at }: CommandEntry): void {
-    if (!this.#isCauseReused || (command === 'compensate' && isScoped !== true)) return;
-    if (command === 'patched') this.patches.push(name);
+  #addCommand({ at, command, name, child, isScoped, place = this.#firstCommandPosition + at }: CommandEntry): void {
+    if (!this.#isPrecedingResultReused || (command === 'compensate' && isScoped !== true)) return;
+    if (command === 'patched') this.patchNames.push(name);
     else {
       this.#openCommands.set(at, { place, command, name, id: child });
       this.#commandsIssuedByLastResult.push(place);
     }
   }
 
-  #addSettlement(entry: SettlementEntry, reusesFailure: boolean): void {
+  #addCommandResult(entry: CommandResultEntry, reusesFailure: boolean): void {
     // A late result is compensated before its failure reaches the method, so the failure remains the cause.
     const issued = this.#commandEntries[entry.at];
     if (issued?.command === 'compensate' && issued.isScoped !== true) return;
     const known = this.#openCommands.get(entry.at);
-    this.#isCauseReused = known !== undefined && (reusesFailure || !isFailure(entry, known));
-    if (this.#isCauseReused && issued?.undoes !== undefined) this.#keepUndone(issued.undoes);
+    this.#isPrecedingResultReused = known !== undefined && (reusesFailure || !isFailure(entry, known));
+    if (this.#isPrecedingResultReused && issued?.undoes !== undefined) this.#keepCompensatedResult(issued.undoes);
     if (known === undefined) return;
     this.#openCommands.delete(entry.at);
     const { id, ...command } = known;
-    if (this.#isCauseReused) this.#reuse(command, entry);
-    else if (id !== undefined) this.children.push({ ...command, id });
+    if (this.#isPrecedingResultReused) this.#reuseResult(command, entry);
+    else if (id !== undefined) this.childrenWithoutReusedResult.push({ ...command, id });
   }
 
   /** The workflow went on after its scope had undone this step, so neither the step nor its compensation runs again. */
-  #keepUndone(at: number): void {
-    const undone = this.#undone.get(at);
+  #keepCompensatedResult(at: number): void {
+    const undone = this.#compensatedResultByStep.get(at);
     const result = undone && this.results[undone.index];
     if (undone === undefined || result === undefined || !('place' in result)) return;
     const { entry, index } = undone;
     this.results[index] = { ...result, entry: { ...entry, keptMs: entry.keptMs ?? entry.atMs }, isUndone: true };
   }
 
-  #reuse(command: EarlierCommand, entry: SettlementEntry): void {
+  #reuseResult(command: PreviousRunCommand, entry: CommandResultEntry): void {
     if (entry.kind === 'completed' && this.#compensatedSteps.has(entry.at)) {
-      this.#undone.set(entry.at, { index: this.results.length, entry });
+      this.#compensatedResultByStep.set(entry.at, { index: this.results.length, entry });
       this.#addResult(command);
-      this.#isCertain = false;
+      this.#isReuseCertainSoFar = false;
       return;
     }
-    this.lastReusedCommand = Math.max(this.lastReusedCommand, entry.at);
+    this.lastReusedCommandIndex = Math.max(this.lastReusedCommandIndex, entry.at);
     const { at, atMs, keptMs = atMs } = entry;
-    const result: SettlementEntry = entry.kind === 'failed' ? { kind: 'failed', at, atMs, error: entry.error } : entry;
+    const result: CommandResultEntry =
+      entry.kind === 'failed' ? { kind: 'failed', at, atMs, error: entry.error } : entry;
     if (command.command !== 'publish') this.#addResult({ ...command, entry: { ...result, keptMs } });
-    else if (entry.kind === 'completed') this.published.push(command);
+    else if (entry.kind === 'completed') this.completedPublishes.push(command);
   }
 }
 
-function isHandled(note: JournalNote | undefined): note is UpdateRequest | HandledSignal {
+function isUpdateOrSignalNote(note: JournalNote | undefined): note is UpdateRequest | HandledSignal {
   return note?.kind === 'update' || note?.kind === 'signal';
 }
 
 /** A plain retry keeps all signals, like those that `flow.signal` received. */
-function outlastsPoint(message: UpdateRequest | HandledSignal, { updates, fromAt }: ResumePoint): boolean {
-  return message.kind === 'update' ? updates.has(message.id) : fromAt === Infinity;
+function isReusedAfterResumePoint(
+  message: UpdateRequest | HandledSignal,
+  { reusedUpdateIds, firstRerunCommandIndex }: ResumePoint,
+): boolean {
+  return message.kind === 'update' ? reusedUpdateIds.has(message.id) : firstRerunCommandIndex === Infinity;
 }
 
 /** A sleep counts, because it is a timeout when it wins a race. A compensation follows from the failure of its scope. */
-function isFailure(entry: SettlementEntry, { command }: EarlierCommand): boolean {
+function isFailure(entry: CommandResultEntry, { command }: PreviousRunCommand): boolean {
   return entry.kind === 'failed' || entry.timedOut === true || command === 'sleep' || command === 'compensate';
 }
 
 /** Returns the numbers of the steps whose compensation has begun. */
-function compensatedSteps(journal: SourceRun['journal']): ReadonlySet<number> {
+function findCompensatedStepIndexes(journal: SourceRun['journal']): ReadonlySet<number> {
   const commands = journal.filter(isCommand);
   const completed = journal.flatMap((entry) => (entry.kind === 'completed' ? (commands[entry.at] ?? []) : []));
   const found = new Set<number>();
@@ -319,46 +348,52 @@ function resumePointAtCommand({ record, journal }: SourceRun, from: string | num
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow: { name: record.name, id: record.id } });
   }
   return {
-    index: Math.min(journal.indexOf(first), cancelIndex(journal)),
-    fromAt: first.at,
-    failures: new Set(),
-    updates: new Set(),
+    journalIndex: Math.min(journal.indexOf(first), indexOfCancelEntry(journal)),
+    firstRerunCommandIndex: first.at,
+    failuresToRetry: new Set(),
+    reusedUpdateIds: new Set(),
   };
 }
 
 /** Cuts at the failure behind the workflow's error, or else at the last result that the method received. */
 function resumePointAtFailure({ record, journal }: SourceRun): ResumePoint {
   const updates = new Set(journal.flatMap(updateAnswersIn).flatMap(({ id, error }) => (error === undefined ? id : [])));
-  const point = { index: cancelIndex(journal), fromAt: Infinity, failures: new Set<JournalEntry>(), updates };
+  const point = {
+    journalIndex: indexOfCancelEntry(journal),
+    firstRerunCommandIndex: Infinity,
+    failuresToRetry: new Set<JournalEntry>(),
+    reusedUpdateIds: updates,
+  };
   const commands = journal.filter(isCommand);
   const settlements = journal
-    .filter(isSettlement)
-    .filter((entry) => commands[entry.at]?.command !== 'compensate' && !wasStopped(entry));
-  const causes = journal.find((entry) => entry.kind === 'ended')?.causes ?? causesByMessage(record.error, journal);
-  const isCause = (entry: JournalEntry): boolean => isSettlement(entry) && causes.includes(entry.at);
+    .filter(isCommandResult)
+    .filter((entry) => commands[entry.at]?.command !== 'compensate' && !wasCancelledByScope(entry));
+  const causes =
+    journal.find((entry) => entry.kind === 'ended')?.causes ?? findCausesByErrorMessage(record.error, journal);
+  const isCause = (entry: JournalEntry): boolean => isCommandResult(entry) && causes.includes(entry.at);
   const cause = settlements.findLast(isCause) ?? settlements.at(-1);
   if (record.status !== 'failed' || cause === undefined) return point;
   const index = journal.indexOf(cause);
   // Parallel steps often fail together. Their failures are kept only if the method reacted to them.
   for (let other = journal.findIndex((entry) => entry === commands[cause.at]); other < index; other++) {
     const [entry, next] = journal.slice(other, other + 2) as [JournalEntry, JournalEntry];
-    if (isCause(entry) || (entry.kind === 'failed' && next.kind !== 'command')) point.failures.add(entry);
+    if (isCause(entry) || (entry.kind === 'failed' && next.kind !== 'command')) point.failuresToRetry.add(entry);
   }
-  return { ...point, index: Math.min(point.index, index) };
+  return { ...point, journalIndex: Math.min(point.journalIndex, index) };
 }
 
-function wasStopped(entry: SettlementEntry): boolean {
+function wasCancelledByScope(entry: CommandResultEntry): boolean {
   return entry.kind === 'failed' && entry.error.code === 'WORKFLOW_SCOPE_CANCELLED';
 }
 
 /** For older histories, and for code that copied a step's message into a new error. A step's name outranks its text. */
-function causesByMessage(thrown: JournalError | undefined, journal: SourceRun['journal']): readonly number[] {
+function findCausesByErrorMessage(thrown: JournalError | undefined, journal: SourceRun['journal']): readonly number[] {
   const commands = journal.filter(isCommand);
   const quoted = journal
     .filter((entry) => entry.kind === 'failed')
     .filter(({ error }) => containsErrorMessage(thrown, error.message));
   const named = quoted.filter(({ at, error }) =>
-    containsErrorMessage(thrown, stepFailed(commands[at]?.name ?? '', error).message),
+    containsErrorMessage(thrown, stepFailedError(commands[at]?.name ?? '', error).message),
   );
   return (named.length > 0 ? named : quoted).map(({ at }) => at);
 }
@@ -367,7 +402,7 @@ function containsErrorMessage(error: JournalError | undefined, message: string):
   return error !== undefined && (error.message.includes(message) || containsErrorMessage(error.cause, message));
 }
 
-function cancelIndex(journal: SourceRun['journal']): number {
+function indexOfCancelEntry(journal: SourceRun['journal']): number {
   const index = journal.findIndex(({ kind }) => kind === 'cancelled');
   return index < 0 ? Infinity : index;
 }
@@ -376,6 +411,6 @@ function isCommand(entry: JournalEntry): entry is CommandEntry {
   return entry.kind === 'command' && entry.format === undefined;
 }
 
-function isSettlement(entry: JournalEntry): entry is SettlementEntry {
+function isCommandResult(entry: JournalEntry): entry is CommandResultEntry {
   return entry.kind === 'completed' || entry.kind === 'failed';
 }

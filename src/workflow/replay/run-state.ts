@@ -1,7 +1,7 @@
 // The life of a run: running -> closing -> (compensating) -> ended. Every way to end takes this path.
 //
 // running       The method has not returned, thrown or called `continueAsNew`.
-// closing       The ending is decided. `closingAction` says what happens to each open command.
+// closing       The ending is decided. `commandActionOnRunClose` says what happens to each open command.
 // compensating  Only after a failure or cancellation. Completed steps are undone, one at a time.
 // ended         The activation writes the ending.
 import type { Command } from './command.js';
@@ -24,7 +24,7 @@ export function isFailure(ending: RunEnding | undefined): boolean {
 }
 
 /** Decides what a closing run does with an open command. `withdraw` also cancels a child, and `cancel` then awaits it. */
-export function closingAction(
+export function commandActionOnRunClose(
   command: Command,
   ending: RunEnding,
   rules: ReplayRules,
@@ -43,7 +43,7 @@ export function closingAction(
  * `abandon` rejects the promise, but keeps the command open until its result is recorded.
  * @param isReused the run that this one retries or forks was waiting for the command
  */
-export function stoppingAction(command: Command, isReused: boolean): 'await' | 'abandon' | 'reject' {
+export function commandActionOnScopeStop(command: Command, isReused: boolean): 'await' | 'abandon' | 'reject' {
   const { kind, inDoubt, isSent, compensate, step } = command;
   const mayNeedUndo = compensate !== undefined || step?.rerunsOnCancel === true;
   if (mayNeedUndo && (inDoubt || isReused || command.hasStartedChild)) return 'await';

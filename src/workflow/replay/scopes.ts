@@ -4,26 +4,26 @@ import { toError } from '../../core/base/errors.js';
 import { deferred } from '../../core/base/waits.js';
 import type { JournalNote } from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/global-guard.js';
-import { isProgrammingError, scopeCancelled, timedOut } from '../define/workflow-errors.js';
+import { isProgrammingError, scopeCancelledError, timedOutError } from '../define/workflow-errors.js';
 import { CancellationScope } from './cancellation-scope.js';
-import type { Command, CommandWork } from './command.js';
+import type { Command, WorkflowCommandSpec } from './command.js';
 
 /** What workflow code inherits from its caller, across `await`. */
-export interface BranchContext {
+export interface WorkflowAsyncContext {
   readonly scope?: CancellationScope | undefined;
   /** The code belongs to a signal or update handler. */
-  readonly isHandler?: boolean | undefined;
+  readonly isInSignalOrUpdateHandler?: boolean | undefined;
 }
 
-export function branchContext(promises: PromiseScope): BranchContext | undefined {
-  return promises.context as BranchContext | undefined;
+export function currentAsyncContext(promises: PromiseScope): WorkflowAsyncContext | undefined {
+  return promises.context as WorkflowAsyncContext | undefined;
 }
 
 /** The part of an execution that scopes use. */
 export interface ScopeHost {
   readonly promises: PromiseScope;
   readonly open: () => readonly Command[];
-  readonly issue: (name: string, work: CommandWork) => Command;
+  readonly issue: (name: string, work: WorkflowCommandSpec) => Command;
   readonly stop: (command: Command, reason: Error) => void;
   /** Returns the action that issues the scope's next compensation, if one is left. */
   readonly nextCompensation: (scope: CancellationScope) => (() => void) | undefined;
@@ -33,13 +33,13 @@ export interface ScopeHost {
   readonly onFailed: (scope: CancellationScope, error: unknown) => void;
 }
 
-export class Scopes {
+export class CancellationScopes {
   wasUsed = false;
   readonly #host: ScopeHost;
   /** Running and failing scopes, oldest first. */
   readonly #openScopes: Set<CancellationScope> = new Set();
-  readonly #notes: JournalNote[] = [];
-  #recordedNotes = 0;
+  readonly #journalNotes: JournalNote[] = [];
+  #recordedNoteCount = 0;
 
   constructor(host: ScopeHost) {
     this.#host = host;
@@ -47,7 +47,7 @@ export class Scopes {
 
   /** The scope of the code that is running. */
   get current(): CancellationScope | undefined {
-    return this.wasUsed ? branchContext(this.#host.promises)?.scope : undefined;
+    return this.wasUsed ? currentAsyncContext(this.#host.promises)?.scope : undefined;
   }
 
   start(name: string, run: () => unknown, timeoutMs: number | undefined): CancellationScope {
@@ -56,7 +56,7 @@ export class Scopes {
     this.wasUsed = true;
     // Nothing starts in a failing scope, so that scope must not wait for this one.
     if (scope.acceptsCommands) this.#openScopes.add(scope);
-    const context: BranchContext = { ...branchContext(promises), scope };
+    const context: WorkflowAsyncContext = { ...currentAsyncContext(promises), scope };
     const body = promises.withContext(context, async () => {
       if (timeoutMs !== undefined) this.#setDeadline(scope, timeoutMs);
       return await run();
@@ -65,7 +65,7 @@ export class Scopes {
       scope.result = deferred();
       body.then(
         (value) => this.#onScopeReturned(scope, value),
-        (error: unknown) => (isProgrammingError(error) ? this.#host.onBug(error) : this.#fail(scope, error)),
+        (error: unknown) => (isProgrammingError(error) ? this.#host.onBug(error) : this.#beginFailing(scope, error)),
       );
       return scope.result.promise;
     });
@@ -73,12 +73,12 @@ export class Scopes {
   }
 
   /** Takes effect at the end of the turn, so that it also reaches the operations that this turn issues. */
-  cancel(scope: CancellationScope, reason: Error = scopeCancelled(scope.name)): void {
+  cancel(scope: CancellationScope, reason: Error = scopeCancelledError(scope.name)): void {
     if (scope.phase !== 'running' || scope.reason !== undefined) return;
     scope.reason = scope.undelivered = reason;
     const hasTimedOut = scope.deadline?.state === 'settled';
-    this.#notes.push({ kind: 'scope', name: scope.name, outcome: hasTimedOut ? 'timed out' : 'cancelled' });
-    withdrawDeadline(scope);
+    this.#journalNotes.push({ kind: 'scope', name: scope.name, outcome: hasTimedOut ? 'timed out' : 'cancelled' });
+    cancelScopeTimeout(scope);
   }
 
   workflowCancelled(): void {
@@ -90,40 +90,40 @@ export class Scopes {
     for (const scope of this.#openScopes)
       if (scope.undelivered !== undefined) return () => this.#deliverCancellation(scope);
     for (const scope of this.#openScopes) {
-      if ((scope.phase === 'running' && scope.reason === undefined) || this.#isBusy(scope)) continue;
+      if ((scope.phase === 'running' && scope.reason === undefined) || this.#hasOpenScopesOrCommands(scope)) continue;
       // A function that is still running waits for something outside the scope, and the cancellation cannot reject that.
       scope.phase = 'failing';
-      return this.#host.nextCompensation(scope) ?? (() => this.#reject(scope));
+      return this.#host.nextCompensation(scope) ?? (() => this.#rejectScopePromise(scope));
     }
     return undefined;
   }
 
   /** After the method has returned, a deadline stays only while it limits work that the run waits for. */
   withdrawIdleDeadlines(): void {
-    for (const scope of this.#openScopes) if (!this.#hasPendingWork(scope)) withdrawDeadline(scope);
+    for (const scope of this.#openScopes) if (!this.#hasOpenCommands(scope)) cancelScopeTimeout(scope);
   }
 
   noteRecorded(): void {
-    this.#recordedNotes += 1;
+    this.#recordedNoteCount += 1;
   }
 
   /** The notes for the timeline that are not in the journal yet. */
   get newNotes(): readonly JournalNote[] {
-    return this.#notes.slice(this.#recordedNotes);
+    return this.#journalNotes.slice(this.#recordedNoteCount);
   }
 
-  #isBusy(scope: CancellationScope): boolean {
+  #hasOpenScopesOrCommands(scope: CancellationScope): boolean {
     for (const other of this.#openScopes) if (scope.contains(other.parent)) return true;
-    return this.#hasPendingWork(scope);
+    return this.#hasOpenCommands(scope);
   }
 
-  #hasPendingWork(scope: CancellationScope): boolean {
+  #hasOpenCommands(scope: CancellationScope): boolean {
     return this.#host.open().some((each) => scope.contains(each.scope) && !each.isDeadline && !each.isAbandoned);
   }
 
   #setDeadline(scope: CancellationScope, timeoutMs: number): void {
     const expire = (deadline: Command): void => {
-      const error = timedOut(`scope ${JSON.stringify(scope.name)}`, timeoutMs);
+      const error = timedOutError(`scope ${JSON.stringify(scope.name)}`, timeoutMs);
       this.#host.onDeadline(error, deadline);
       this.cancel(scope, error);
     };
@@ -131,19 +131,19 @@ export class Scopes {
   }
 
   #onScopeReturned(scope: CancellationScope, value: unknown): void {
-    if (scope.reason !== undefined) return this.#fail(scope, scope.reason);
+    if (scope.reason !== undefined) return this.#beginFailing(scope, scope.reason);
     scope.phase = 'completed';
-    withdrawDeadline(scope);
+    cancelScopeTimeout(scope);
     this.#openScopes.delete(scope);
     scope.result.resolve(value);
   }
 
-  #fail(scope: CancellationScope, error: unknown): void {
+  #beginFailing(scope: CancellationScope, error: unknown): void {
     if (scope.phase !== 'running') return;
     scope.phase = 'failing';
     scope.thrown = error;
-    scope.undelivered = scope.reason ?? scopeCancelled(scope.name);
-    withdrawDeadline(scope);
+    scope.undelivered = scope.reason ?? scopeCancelledError(scope.name);
+    cancelScopeTimeout(scope);
   }
 
   #deliverCancellation(scope: CancellationScope): void {
@@ -153,13 +153,13 @@ export class Scopes {
       if (!scope.contains(nested.parent)) continue;
       nested.reason = reason;
       nested.undelivered = undefined;
-      withdrawDeadline(nested);
+      cancelScopeTimeout(nested);
     }
     for (const command of this.#host.open())
       if (scope.contains(command.scope) && command.kind !== 'compensate') this.#host.stop(command, reason);
   }
 
-  #reject(scope: CancellationScope): void {
+  #rejectScopePromise(scope: CancellationScope): void {
     const error = scope.reason ?? scope.thrown;
     scope.phase = 'failed';
     this.#openScopes.delete(scope);
@@ -168,6 +168,6 @@ export class Scopes {
   }
 }
 
-function withdrawDeadline({ deadline }: CancellationScope): void {
+function cancelScopeTimeout({ deadline }: CancellationScope): void {
   if (deadline?.state === 'open') deadline.state = 'withdrawn';
 }

@@ -2,30 +2,30 @@
 // later code does not affect earlier values.
 import type { RunOrigin } from '../../core/records/workflow-journal.js';
 
-export class SeededValues {
+export class SeededRandomValues {
   /** A retry or fork repeats the values that its kept steps may have used. */
   inherited: RunOrigin['seeds'] = [];
   readonly #seed: string;
   #commandCount = 0;
-  #drawCount = 0;
+  #generatedValueCount = 0;
 
   constructor(seed: string) {
     this.#seed = seed;
   }
 
-  /** @param place the number of commands so far @returns an integer from 0 to 2^32 - 1 */
+  /** @param commandCount the number of commands so far @returns an integer from 0 to 2^32 - 1 */
   next(commandCount: number): number {
     if (commandCount !== this.#commandCount) {
       this.#commandCount = commandCount;
-      this.#drawCount = 0;
+      this.#generatedValueCount = 0;
     }
     const seed = this.inherited.find(({ upTo }) => commandCount <= upTo)?.seed ?? this.#seed;
-    return hash32(`${seed}/${commandCount}/${this.#drawCount++}`);
+    return hash32(`${seed}/${commandCount}/${this.#generatedValueCount++}`);
   }
 }
 
 /** Builds a version 4 UUID (RFC 9562) from four 32-bit numbers. */
-export function uuidOf(next: () => number): string {
+export function generateUuid(next: () => number): string {
   const hex = Array.from({ length: 4 }, () => next().toString(16).padStart(8, '0')).join('');
   const variant = ((Number.parseInt(hex[16] ?? '0', 16) & 0x3) | 0x8).toString(16);
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20)}`;

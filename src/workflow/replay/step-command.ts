@@ -5,9 +5,9 @@ import type { MessageOptions } from '../../core/message/message.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { checkRedeliveryPolicy, resolveRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import { isTopic, topic as topicNamed, type Topic } from '../../core/message/topic.js';
-import type { ResolvedCompensation, ResolvedStepPolicy, RemoteWork, StepWork } from './command.js';
+import type { ResolvedCompensation, ResolvedStepPolicy, RemoteStepSpec, StepSpec } from './command.js';
 import type { RunningStep, StepOptions, StepPolicy } from '../define/definition.js';
-import { snapshot } from '../define/plain-value.js';
+import { deepCopyData } from '../define/plain-value.js';
 
 interface RemoteStepArgument {
   readonly topic: Topic<never> | string;
@@ -28,7 +28,7 @@ export type StepArgument = ((context: RunningStep) => unknown) | RemoteStepArgum
 export type CompensationArgument = NonNullable<StepOptions<never>['compensate']> | RemoteCompensationArgument;
 
 /** @throws ConfigurationError listing every problem */
-export function createStepWork(name: string, work: StepArgument, options: StepOptions<never>): StepWork {
+export function createStepSpec(name: string, work: StepArgument, options: StepOptions<never>): StepSpec {
   const check = new OptionChecker(`step ${JSON.stringify(name)}`);
   if (typeof work !== 'function') checkRemoteStep(work, check);
   check.options(options, ['redelivery', 'timeoutMs', 'heartbeatTimeoutMs', 'compensate', 'onCancel']);
@@ -39,8 +39,8 @@ export function createStepWork(name: string, work: StepArgument, options: StepOp
   const { compensate } = options;
   if (compensate !== undefined) checkCompensation(compensate, check);
   check.throwIfAny();
-  const input = typeof work === 'function' ? undefined : snapshot(work.input);
-  const done = typeof work === 'function' ? { run: work } : { remote: remoteWork(work, () => input) };
+  const input = typeof work === 'function' ? undefined : deepCopyData(work.input);
+  const done = typeof work === 'function' ? { run: work } : { remote: createRemoteStepSpec(work, () => input) };
   return {
     ...done,
     rerunsOnCancel: options.onCancel === 'rerun',
@@ -96,14 +96,20 @@ function resolveStepPolicy({ redelivery, timeoutMs, heartbeatTimeoutMs }: StepPo
 export function resolveCompensation(compensate: CompensationArgument): ResolvedCompensation {
   if (typeof compensate === 'function') return { run: compensate, ...resolveStepPolicy({}) };
   if (!('topic' in compensate)) return { run: compensate.run, ...resolveStepPolicy(compensate) };
-  const remote = (done: never): RemoteWork => remoteWork(compensate, () => compensate.input(snapshot(done)));
+  const remote = (done: never): RemoteStepSpec =>
+    createRemoteStepSpec(compensate, () => compensate.input(deepCopyData(done)));
   return { remote, ...resolveStepPolicy(compensate) };
 }
 
-function remoteWork(
+function createRemoteStepSpec(
   { topic, message, ...rest }: RemoteStepArgument | RemoteCompensationArgument,
   input: () => unknown,
-): RemoteWork {
+): RemoteStepSpec {
   const result = 'result' in rest ? rest.result : undefined;
-  return { topic: typeof topic === 'string' ? topicNamed(topic) : topic, input, message: snapshot(message), result };
+  return {
+    topic: typeof topic === 'string' ? topicNamed(topic) : topic,
+    input,
+    message: deepCopyData(message),
+    result,
+  };
 }

@@ -8,7 +8,7 @@ import { findOutageCause } from '../../runtime/base/publish-failure.js';
 import { describeCommand, type Command } from './command.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { toJournalError } from '../define/recorded-error.js';
-import { workflowCancelled } from '../define/workflow-errors.js';
+import { workflowCancelledError } from '../define/workflow-errors.js';
 
 /** `interrupted` means that the attempt was aborted and returned no result, so its effects are unknown. */
 export type AttemptEnd =
@@ -23,7 +23,7 @@ const MAX_OUTAGE_BACKOFF_MS = seconds(60);
 /** Cap on the exponential backoff after interrupted attempts, which keeps a step from crashing all workers at once. */
 const MAX_CRASH_BACKOFF_MS = minutes(10);
 
-export interface StepEnvironment {
+export interface TimeAndRandom {
   readonly nowMs: number;
   readonly random: () => number;
 }
@@ -32,41 +32,41 @@ export interface StepEnvironment {
  * Returns the attempt's journal entry, or undefined if the attempt stays in doubt.
  * @throws WorkflowError WORKFLOW_VALUE_INVALID if the result cannot be stored
  */
-export function attemptEndEntry(
+export function buildAttemptEndEntry(
   command: Command,
   end: AttemptEnd,
-  environment: StepEnvironment,
+  environment: TimeAndRandom,
 ): JournalEntry | undefined {
   const { nowMs: atMs } = environment;
   switch (end.kind) {
     case 'interrupted':
       return command.isCancelled
-        ? permanentFailureEntry(command, command.stopReason ?? workflowCancelled(), atMs)
+        ? permanentFailureEntry(command, command.stopReason ?? workflowCancelledError(), atMs)
         : undefined;
     case 'timed-out': {
       const { late } = end;
       const needsUndo = late !== undefined && !isOutcome(late.value) && command.step?.compensate !== undefined;
       return {
         ...attemptFailedEntry(command, end.error, environment, undefined),
-        ...(needsUndo && { late: storedResult(command, late.value) }),
+        ...(needsUndo && { late: toStoredResult(command, late.value) }),
       };
     }
     case 'threw':
       if (findOutageCause(end.error) !== undefined)
-        return outcomeEntry(command, dependencyDown('broker', { reason: toError(end.error) }), environment);
+        return toOutcomeEntry(command, dependencyDown('broker', { reason: toError(end.error) }), environment);
       return attemptFailedEntry(command, end.error, environment, undefined);
     case 'returned':
-      if (isOutcome(end.value)) return outcomeEntry(command, end.value, environment);
-      return { kind: 'completed', at: command.at, atMs, ...storedResult(command, end.value) };
+      if (isOutcome(end.value)) return toOutcomeEntry(command, end.value, environment);
+      return { kind: 'completed', at: command.at, atMs, ...toStoredResult(command, end.value) };
   }
 }
 
-function storedResult(command: Command, value: unknown): { readonly value?: unknown } {
+function toStoredResult(command: Command, value: unknown): { readonly value?: unknown } {
   if (value === undefined || command.kind === 'compensate') return {};
   return { value: toStoredValue(value, `the result of ${describeCommand(command)}`) };
 }
 
-function outcomeEntry(command: Command, outcome: Outcome, environment: StepEnvironment): JournalEntry {
+function toOutcomeEntry(command: Command, outcome: Outcome, environment: TimeAndRandom): JournalEntry {
   const problem = outcomeProblem(outcome);
   if (problem !== undefined)
     return permanentFailureEntry(command, new PulseworkError('WORKFLOW_VALUE_INVALID', problem), environment.nowMs);
@@ -79,7 +79,7 @@ function outcomeEntry(command: Command, outcome: Outcome, environment: StepEnvir
       return permanentFailureEntry(command, failureOf(outcome), environment.nowMs);
     case 'defer': {
       const { until } = outcome;
-      return uncountedRetryEntry(
+      return buildUncountedRetryEntry(
         command,
         failureOf(outcome),
         environment,
@@ -89,7 +89,7 @@ function outcomeEntry(command: Command, outcome: Outcome, environment: StepEnvir
     case 'dependency-down': {
       const waitMs = (outcome.retryAfterMs ?? seconds(1)) * 2 ** command.uncountedFailures;
       const longest = Math.max(MAX_OUTAGE_BACKOFF_MS, outcome.retryAfterMs ?? 0);
-      return uncountedRetryEntry(
+      return buildUncountedRetryEntry(
         command,
         failureOf(outcome),
         environment,
@@ -113,7 +113,7 @@ function failureOf({ failure }: Exclude<Outcome, { kind: 'success' }>): Error {
 export function attemptFailedEntry(
   command: Command,
   error: unknown,
-  { nowMs, random }: StepEnvironment,
+  { nowMs, random }: TimeAndRandom,
   delayMs: number | undefined,
   backoff = command.step?.policy.backoff,
 ): JournalEntry {
@@ -142,7 +142,12 @@ export function crashBackoffMs(interruptions: number, spread: number): number {
 }
 
 /** Schedules a retry that does not count as an attempt, because the step was not at fault. */
-function uncountedRetryEntry(command: Command, error: Error, { nowMs }: StepEnvironment, nextMs: number): JournalEntry {
+function buildUncountedRetryEntry(
+  command: Command,
+  error: Error,
+  { nowMs }: TimeAndRandom,
+  nextMs: number,
+): JournalEntry {
   const { at, attempts: attempt } = command;
   return {
     kind: 'attempt-failed',

@@ -1,7 +1,7 @@
 // Remembers the runs in which a step returned a value that cannot be stored. Only new code can fix that, so a worker
 // does not repeat the step, and its side effects, each time it retries the blocked workflow.
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import type { RunnableWorkflow } from '../define/planned-workflow.js';
 
 /** Per definition. Beyond this limit a step is repeated, with the same idempotency key. */
 const MAX_TRACKED_RUNS = 10_000;
@@ -12,14 +12,18 @@ interface UnstorableResult {
   readonly problem: string;
 }
 
-const unstorableResultsByWorkflow = new WeakMap<PlannedWorkflow, Map<string, UnstorableResult>>();
+const unstorableResultsByWorkflow = new WeakMap<RunnableWorkflow, Map<string, UnstorableResult>>();
 
-export function rememberUnstorable(workflow: PlannedWorkflow, record: WorkflowRecord, problem: UnstorableResult): void {
+export function rememberUnstorableResult(
+  workflow: RunnableWorkflow,
+  record: WorkflowRecord,
+  problem: UnstorableResult,
+): void {
   const runs = unstorableResultsByWorkflow.get(workflow) ?? new Map<string, UnstorableResult>();
   if (runs.size < MAX_TRACKED_RUNS) unstorableResultsByWorkflow.set(workflow, runs.set(runKey(record), problem));
 }
 
-export function unstorableProblem(workflow: PlannedWorkflow, record: WorkflowRecord): UnstorableResult | undefined {
+export function findUnstorableResult(workflow: RunnableWorkflow, record: WorkflowRecord): UnstorableResult | undefined {
   return unstorableResultsByWorkflow.get(workflow)?.get(runKey(record));
 }
 

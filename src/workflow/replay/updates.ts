@@ -4,7 +4,7 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import type { JournalNote, UpdateAnswer, UpdateRequest } from '../../core/records/workflow-journal.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { toJournalError } from '../define/recorded-error.js';
-import { divergedError, isProgrammingError, workflowMethodError } from '../define/workflow-errors.js';
+import { replayDivergedError, isProgrammingError, workflowMethodError } from '../define/workflow-errors.js';
 
 export interface UpdateHandler {
   readonly handle: (input: unknown) => unknown;
@@ -45,7 +45,9 @@ export class Updates {
     const handler = this.handlers.get(name);
     if (handler === undefined) {
       this.#blockWorkflow(
-        divergedError(`the history has update ${JSON.stringify(name)}, but the code registered no handler for it`),
+        replayDivergedError(
+          `the history has update ${JSON.stringify(name)}, but the code registered no handler for it`,
+        ),
       );
       return;
     }

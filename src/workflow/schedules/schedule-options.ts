@@ -1,9 +1,9 @@
 // The options of a schedule, and their validation.
-import { exceededAttributesLimit } from '../events/event-limits.js';
+import { describeAttributesLimitViolation } from '../events/event-limits.js';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import { isStringMap } from '../events/event-message.js';
-import { tickFunction } from './ticks.js';
+import { createNextTickFunction } from './ticks.js';
 
 export const OVERLAP_POLICIES = ['allow', 'skip', 'queue', 'replace'] as const;
 export const CATCH_UP_POLICIES = ['latest', 'all', 'none'] as const;
@@ -43,7 +43,7 @@ export function checkScheduleOptions(id: string, options: ScheduleOptions, nowMs
   check.oneOf('catchUp', options.catchUp, CATCH_UP_POLICIES);
   if (attributes !== undefined && !isStringMap(attributes))
     check.problem('"attributes" must be an object with string values');
-  const tooLarge = isStringMap(attributes) ? exceededAttributesLimit(attributes) : undefined;
+  const tooLarge = isStringMap(attributes) ? describeAttributesLimitViolation(attributes) : undefined;
   if (tooLarge !== undefined) check.problem(tooLarge);
   if (timeZone !== undefined && !isTimeZone(timeZone))
     check.problem(`"timeZone" must be an IANA time zone such as "Europe/Berlin", got ${describeValue(timeZone)}`);
@@ -53,7 +53,7 @@ export function checkScheduleOptions(id: string, options: ScheduleOptions, nowMs
 
 function checkCron(cron: string, nowMs: number, check: OptionChecker): void {
   try {
-    if (tickFunction({ cron })(nowMs) === undefined)
+    if (createNextTickFunction({ cron })(nowMs) === undefined)
       check.problem(`"cron" matches no future time: ${JSON.stringify(cron)}`);
   } catch (error) {
     check.problem(`"cron" is invalid: ${toError(error).message}`);

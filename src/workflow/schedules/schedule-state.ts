@@ -1,11 +1,11 @@
 // The stored state of a schedule, and the pure functions that advance it.
 import type { ScheduleOptions } from './schedule-options.js';
-import { lastTick, tickFunction, type NextTick, type ScheduleTiming } from './ticks.js';
+import { findLastTickUpTo, createNextTickFunction, type NextTick, type ScheduleTiming } from './ticks.js';
 
 /** Followed by the workflow name. */
-export const SCHEDULE_PREFIX = 'pulsework/schedule/';
+export const SCHEDULE_RECORD_PREFIX = 'pulsework/schedule/';
 /** The search attribute that holds the id of the schedule that started a workflow. */
-export const SCHEDULE_ATTRIBUTE = 'pulsework.schedule';
+export const SCHEDULE_ID_SEARCH_ATTRIBUTE = 'pulsework.schedule';
 /** Further ticks stay due until there is room, and are then subject to the catch-up policy. */
 export const MAX_QUEUED_TICKS = 100;
 
@@ -41,7 +41,7 @@ export type ScheduleCommand = ScheduleAction & { readonly atMs: number };
 
 export const EMPTY_SCHEDULE_STATE: ScheduleState = { paused: false, queued: [], starting: [] };
 
-export function tickId(scheduleId: string, tickMs: number): string {
+export function workflowIdForTick(scheduleId: string, tickMs: number): string {
   return `${scheduleId}@${new Date(tickMs).toISOString()}`;
 }
 
@@ -64,16 +64,19 @@ export function applyCommand(state: ScheduleState, command: ScheduleCommand): Sc
     if (paused || (['cron', 'timeZone', 'everyMs'] as const).every((name) => options?.[name] === command.options[name]))
       return changed;
     if (options === undefined || (state.nextMs ?? Infinity) > command.atMs)
-      return { ...changed, earlier: undefined, nextMs: tickFunction(command.options)(command.atMs) };
+      return { ...changed, earlier: undefined, nextMs: createNextTickFunction(command.options)(command.atMs) };
     const { cron, timeZone, everyMs } = options;
-    return { ...changed, earlier: [...pendingTimings(state), { cron, timeZone, everyMs, untilMs: command.atMs }] };
+    return {
+      ...changed,
+      earlier: [...replacedTimingsWithTicksLeft(state), { cron, timeZone, everyMs, untilMs: command.atMs }],
+    };
   }
   if (options === undefined) return state;
   switch (command.kind) {
     case 'pause':
       return { ...state, paused: true, nextMs: undefined, earlier: undefined, queued: [] };
     case 'resume':
-      return paused ? { ...state, paused: false, nextMs: tickFunction(options)(command.atMs) } : state;
+      return paused ? { ...state, paused: false, nextMs: createNextTickFunction(options)(command.atMs) } : state;
     case 'trigger':
       return withScheduledStarts(state, [command.workflowId]);
     case 'delete':
@@ -81,14 +84,17 @@ export function applyCommand(state: ScheduleState, command: ScheduleCommand): Sc
   }
 }
 
-function pendingTimings({ earlier = [], nextMs = Infinity }: ScheduleState): NonNullable<ScheduleState['earlier']> {
+function replacedTimingsWithTicksLeft({
+  earlier = [],
+  nextMs = Infinity,
+}: ScheduleState): NonNullable<ScheduleState['earlier']> {
   return earlier.filter(({ untilMs }) => untilMs >= nextMs);
 }
 
 /** Each replaced timing provides the ticks up to the time of its replacement. */
-function ticksAcrossChanges(state: ScheduleState, options: ScheduleOptions): NextTick {
-  const timings = [...pendingTimings(state), { ...options, untilMs: Infinity }];
-  const periods = timings.map((timing) => ({ next: tickFunction(timing), untilMs: timing.untilMs }));
+function nextTickAcrossTimingChanges(state: ScheduleState, options: ScheduleOptions): NextTick {
+  const timings = [...replacedTimingsWithTicksLeft(state), { ...options, untilMs: Infinity }];
+  const periods = timings.map((timing) => ({ next: createNextTickFunction(timing), untilMs: timing.untilMs }));
   return (afterMs) => {
     let fromMs = afterMs;
     for (const { next, untilMs } of periods) {
@@ -111,14 +117,14 @@ export function firstTickAfterCatchUp(state: ScheduleState, missedUntilMs: numbe
   const { options, nextMs } = state;
   if (options === undefined || nextMs === undefined || nextMs > missedUntilMs || options.catchUp === 'all')
     return nextMs;
-  const next = ticksAcrossChanges(state, options);
-  return options.catchUp === 'none' ? next(missedUntilMs) : lastTick(next, nextMs, nowMs);
+  const next = nextTickAcrossTimingChanges(state, options);
+  return options.catchUp === 'none' ? next(missedUntilMs) : findLastTickUpTo(next, nextMs, nowMs);
 }
 
 export function queueDueTicks(state: ScheduleState, nowMs: number): ScheduleState {
   let { nextMs } = state;
   if (state.options === undefined || nextMs === undefined || nextMs > nowMs) return state;
-  const next = ticksAcrossChanges(state, state.options);
+  const next = nextTickAcrossTimingChanges(state, state.options);
   const queued = [...state.queued];
   for (; nextMs !== undefined && nextMs <= nowMs && queued.length < MAX_QUEUED_TICKS; nextMs = next(nextMs))
     queued.push(nextMs);

@@ -2,17 +2,17 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
-import { createRecord, sendCommand } from '../events/controller-record.js';
-import { referencedName, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
+import { createRecordIfAbsent, sendCommand } from '../events/controller-record.js';
+import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
 import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
 import { validateValue } from '../define/planned-workflow.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkScheduleOptions, type ScheduleOptions } from './schedule-options.js';
 import {
   EMPTY_SCHEDULE_STATE,
-  SCHEDULE_PREFIX,
+  SCHEDULE_RECORD_PREFIX,
   applyCommand,
-  tickId,
+  workflowIdForTick,
   type ScheduleAction,
   type ScheduleCommand,
   type ScheduleState,
@@ -21,7 +21,7 @@ import {
 const SCHEDULE_RECORD_ATTRIBUTES = { 'pulsework.controller': 'schedule' };
 const PAGE_SIZE = 100;
 /** The input is stored once for each start in a turn. */
-const MAX_OPTIONS_LENGTH = 64 * 1024;
+const MAX_OPTIONS_JSON_LENGTH = 64 * 1024;
 
 export interface ScheduleDescription extends ScheduleOptions {
   readonly workflow: string;
@@ -36,7 +36,7 @@ export interface ScheduleDescription extends ScheduleOptions {
   readonly error?: string | undefined;
 }
 
-export interface SchedulesHost {
+export interface SchedulesDependencies {
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
   now(): number;
   /** Returns random letters and digits. */
@@ -49,10 +49,10 @@ export interface SchedulesHost {
 
 /** Starts workflows at set times. A schedule is identified by its workflow and an id. Use `workflows.schedules`. */
 export class Schedules {
-  readonly #host: SchedulesHost;
+  readonly #deps: SchedulesDependencies;
 
-  constructor(host: SchedulesHost) {
-    this.#host = host;
+  constructor(host: SchedulesDependencies) {
+    this.#deps = host;
   }
 
   /**
@@ -67,30 +67,30 @@ export class Schedules {
     options: ScheduleOptions<WorkflowInput<W>>,
   ): Promise<void> {
     const key = scheduleKey(workflow, id);
-    const nowMs = this.#host.now();
+    const nowMs = this.#deps.now();
     checkScheduleOptions(id, options, nowMs);
     const what = `the input of ${describeSchedule(key)}`;
-    const checked = await validateValue(this.#host.inputSchema(workflow, id), options.input);
+    const checked = await validateValue(this.#deps.inputSchema(workflow, id), options.input);
     if ('problem' in checked)
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} does not match the schema: ${checked.problem}`);
     const { overlap = 'allow', catchUp = 'latest' } = options;
     const stored = { ...options, overlap, catchUp, input: toStoredValue(options.input, what) };
-    if (JSON.stringify(stored).length > MAX_OPTIONS_LENGTH)
+    if (JSON.stringify(stored).length > MAX_OPTIONS_JSON_LENGTH)
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; pass a reference to the data`);
-    await this.#host.store('creating a schedule', (store) =>
-      createRecord(store, key, EMPTY_SCHEDULE_STATE, nowMs, SCHEDULE_RECORD_ATTRIBUTES),
+    await this.#deps.store('creating a schedule', (store) =>
+      createRecordIfAbsent(store, key, EMPTY_SCHEDULE_STATE, nowMs, SCHEDULE_RECORD_ATTRIBUTES),
     );
     await this.#sendCommand(key, { kind: 'set', options: stored });
   }
 
   /** Stops future ticks and drops queued ones. Running workflows continue. @throws WorkflowError WORKFLOW_NOT_FOUND */
   async pause(workflow: WorkflowReference, id: string): Promise<void> {
-    await this.#changeExisting(scheduleKey(workflow, id), { kind: 'pause' });
+    await this.#sendCommandIfExists(scheduleKey(workflow, id), { kind: 'pause' });
   }
 
   /** Continues with the next tick from now. @throws WorkflowError WORKFLOW_NOT_FOUND */
   async resume(workflow: WorkflowReference, id: string): Promise<void> {
-    await this.#changeExisting(scheduleKey(workflow, id), { kind: 'resume' });
+    await this.#sendCommandIfExists(scheduleKey(workflow, id), { kind: 'resume' });
   }
 
   /**
@@ -99,8 +99,8 @@ export class Schedules {
    * @throws WorkflowError WORKFLOW_NOT_FOUND
    */
   async trigger(workflow: WorkflowReference, id: string): Promise<string> {
-    const workflowId = `${tickId(id, this.#host.now())}-manual-${this.#host.newId()}`;
-    await this.#changeExisting(scheduleKey(workflow, id), { kind: 'trigger', workflowId });
+    const workflowId = `${workflowIdForTick(id, this.#deps.now())}-manual-${this.#deps.newId()}`;
+    await this.#sendCommandIfExists(scheduleKey(workflow, id), { kind: 'trigger', workflowId });
     return workflowId;
   }
 
@@ -124,7 +124,7 @@ export class Schedules {
     let after: WorkflowRecord | undefined;
     do {
       const filter = { name, attributes: SCHEDULE_RECORD_ATTRIBUTES, after, limit: PAGE_SIZE };
-      const page = await this.#host.store('listing schedules', (store) => store.list(filter));
+      const page = await this.#deps.store('listing schedules', (store) => store.list(filter));
       found.push(...(await Promise.all(page.map((record) => this.#read({ name: record.name, id: record.id })))));
       after = page[PAGE_SIZE - 1];
     } while (after !== undefined);
@@ -132,41 +132,41 @@ export class Schedules {
   }
 
   async #read(key: WorkflowKey): Promise<ScheduleDescription | undefined> {
-    const snapshot = await this.#host.store('reading a schedule', (store) => store.read(key));
+    const snapshot = await this.#deps.store('reading a schedule', (store) => store.read(key));
     if (snapshot === undefined) return undefined;
     const { options, paused, nextMs, queued, lastId, error } = snapshot.inbox
       .map(({ payload }) => payload as ScheduleCommand)
       .reduce(applyCommand, snapshot.record.input as ScheduleState);
     if (options === undefined) return undefined;
-    const workflow = key.name.slice(SCHEDULE_PREFIX.length);
+    const workflow = key.name.slice(SCHEDULE_RECORD_PREFIX.length);
     const status = { paused, nextMs, queued: queued.length, lastWorkflowId: lastId, error };
     return { workflow, id: key.id, ...options, input: fromStoredValue(options.input), ...status };
   }
 
-  async #changeExisting(key: WorkflowKey, action: ScheduleAction): Promise<void> {
+  async #sendCommandIfExists(key: WorkflowKey, action: ScheduleAction): Promise<void> {
     if ((await this.#read(key)) === undefined)
       throw new WorkflowError('WORKFLOW_NOT_FOUND', `${describeSchedule(key)} was not found`);
     await this.#sendCommand(key, action);
   }
 
   async #sendCommand(key: WorkflowKey, action: ScheduleAction): Promise<void> {
-    const command: ScheduleCommand = { ...action, atMs: this.#host.now() };
-    const eventId = `${command.atMs}/${this.#host.newId()}`;
-    await this.#host.store('changing a schedule', (store) => sendCommand(store, key, eventId, command, command.atMs));
-    this.#host.wake(key);
+    const command: ScheduleCommand = { ...action, atMs: this.#deps.now() };
+    const eventId = `${command.atMs}/${this.#deps.newId()}`;
+    await this.#deps.store('changing a schedule', (store) => sendCommand(store, key, eventId, command, command.atMs));
+    this.#deps.wake(key);
   }
 }
 
 function scheduleKey(workflow: WorkflowReference, id: string): WorkflowKey {
-  const name = referencedName(workflow);
+  const name = workflowNameOf(workflow);
   const check = new OptionChecker('schedule');
   check.required({ id }, { id: 'a string' });
   check.nonEmptyString('id', id);
   if (name === undefined) check.problem('expected a workflow name, definition or class');
   check.throwIfAny();
-  return { name: `${SCHEDULE_PREFIX}${name}`, id };
+  return { name: `${SCHEDULE_RECORD_PREFIX}${name}`, id };
 }
 
 function describeSchedule({ name, id }: WorkflowKey): string {
-  return `schedule ${JSON.stringify(id)} of workflow ${JSON.stringify(name.slice(SCHEDULE_PREFIX.length))}`;
+  return `schedule ${JSON.stringify(id)} of workflow ${JSON.stringify(name.slice(SCHEDULE_RECORD_PREFIX.length))}`;
 }

@@ -15,7 +15,7 @@ export interface ScheduleTiming {
 export type NextTick = (afterMs: number) => number | undefined;
 
 /** @throws if the cron expression is invalid */
-export function tickFunction({ cron = '', timeZone, everyMs }: ScheduleTiming): NextTick {
+export function createNextTickFunction({ cron = '', timeZone, everyMs }: ScheduleTiming): NextTick {
   if (everyMs !== undefined) return (afterMs) => (Math.floor(afterMs / everyMs) + 1) * everyMs;
   const pattern = new Cron(cron, timeZone === undefined ? { utcOffset: 0 } : { timezone: timeZone });
   const next: NextTick = (afterMs) => pattern.nextRun(new Date(afterMs))?.getTime();
@@ -31,7 +31,7 @@ export function tickFunction({ cron = '', timeZone, everyMs }: ScheduleTiming): 
 }
 
 /** Returns the last tick up to `untilMs`. Bisects, because an outage may span millions of ticks. */
-export function lastTick(next: NextTick, firstTickMs: number, untilMs: number): number {
+export function findLastTickUpTo(next: NextTick, firstTickMs: number, untilMs: number): number {
   let tickMs = firstTickMs;
   for (let highMs = Math.floor(untilMs); tickMs < highMs;) {
     const middleMs = Math.floor((tickMs + highMs) / 2);

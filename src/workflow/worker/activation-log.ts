@@ -30,7 +30,7 @@ export class ActivationLog {
   }
 
   /** Warns if a result that a retry or fork reuses may depend on a compensated step. */
-  warnIfReusingCompensated(command: Command, entry: JournalEntry, commands: readonly Command[]): void {
+  warnIfReusingCompensatedResult(command: Command, entry: JournalEntry, commands: readonly Command[]): void {
     if (entry.kind !== 'completed' || command.isWait || command.kind === 'compensate') return;
     const step = describeCommand(command);
     if (entry.compensableBy !== undefined && command.compensate !== undefined) {
@@ -63,7 +63,7 @@ export class ActivationLog {
     );
   }
 
-  logPostponed(version: number): void {
+  logVersionNotRegistered(version: number): void {
     this.#write('warn', 'workflow postponed: its version is not registered on this worker', { version });
   }
 
@@ -88,13 +88,13 @@ export class ActivationLog {
     });
   }
 
-  unfinishedHandlers(signals: readonly string[]): void {
+  logUnfinishedHandlers(signals: readonly string[]): void {
     if (signals.length === 0) return;
     const what = 'workflow run ended while signal handlers were running; await flow.handlersFinished() first';
     this.#write('warn', what, { signals: [...new Set(signals)], count: signals.length });
   }
 
-  timedOut(timeoutMs: number | undefined): void {
+  logTimeout(timeoutMs: number | undefined): void {
     this.#write('warn', 'workflow timed out and is cancelled', { timeoutMs });
   }
 

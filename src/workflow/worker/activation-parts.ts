@@ -9,16 +9,16 @@ import type {
   WorkflowStore,
 } from '../../ports/workflow-store.js';
 import type { Command } from '../replay/command.js';
-import type { ExecutionHost } from '../replay/execution.js';
+import type { ExecutionDependencies } from '../replay/execution.js';
 import type { RunningStep } from '../define/definition.js';
 import type { ExecutionCache } from './execution-cache.js';
-import type { OutgoingRowsOptions } from './outgoing-rows.js';
-import type { PlannedWorkflow } from '../define/planned-workflow.js';
+import type { OutboxRowBuilderOptions } from './outgoing-rows.js';
+import type { RunnableWorkflow } from '../define/planned-workflow.js';
 import type { ProgressFeed } from './progress-feed.js';
 import type { AroundStep } from './step-plugins.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
 
-export interface ActivationDependencies extends ExecutionHost {
+export interface ActivationDependencies extends ExecutionDependencies {
   /** Calls the store with a timeout. */
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
   /** Like `store`, for calls that progress does not depend on: a failure is not reported as a stall. */
@@ -37,10 +37,10 @@ export interface ActivationDependencies extends ExecutionHost {
   readonly executions: ExecutionCache;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
-  readonly outgoing: OutgoingRowsOptions;
-  workflowFor(record: Pick<WorkflowRecord, 'name' | 'version'>): PlannedWorkflow | undefined;
+  readonly outgoing: OutboxRowBuilderOptions;
+  workflowFor(record: Pick<WorkflowRecord, 'name' | 'version'>): RunnableWorkflow | undefined;
   /** Returns the highest registered version, which new runs use. */
-  newest(name: string): PlannedWorkflow | undefined;
+  newest(name: string): RunnableWorkflow | undefined;
   newSeed(): string;
   /** Returns the test stub for a step, if any. */
   stubFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined;

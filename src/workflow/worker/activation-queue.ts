@@ -2,11 +2,11 @@
 // so that slow steps of one type cannot stall the others.
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
-const RESERVED_SLOT_RATIO = 0.1;
+const CONCURRENCY_SHARE_RESERVED_PER_TYPE = 0.1;
 /** Shorter activations are not worth the broker round trip that passes them to another worker. */
-const SHORT_ACTIVATION_MS = 1_000;
-/** The weight of the latest activation in `typicalMs`. */
-const DURATION_SMOOTHING = 0.1;
+const SHORT_ACTIVATION_THRESHOLD_MS = 1_000;
+/** The weight of the latest activation in `averageDurationMs`. */
+const DURATION_EWMA_WEIGHT = 0.1;
 /** Terminations run no user code and have their own queue. No workflow can have this name. */
 const TERMINATION_QUEUE_NAME = '';
 
@@ -15,7 +15,7 @@ interface WorkflowTypeQueue {
   readonly waitingKeys: Map<string, WorkflowKey>;
   activeCount: number;
   /** A moving average of how long an activation takes. */
-  typicalMs?: number;
+  averageDurationMs?: number;
 }
 
 export interface ActivationSlot {
@@ -28,20 +28,22 @@ export interface ActivationSlot {
 
 export class ActivationQueue {
   readonly #concurrency: number;
-  readonly #reservedSlots: number;
-  readonly #queues: Map<string, WorkflowTypeQueue> = new Map();
+  readonly #reservedSlotsPerType: number;
+  readonly #queueByWorkflowType: Map<string, WorkflowTypeQueue> = new Map();
   #activeCount = 0;
 
   constructor(concurrency: number) {
     this.#concurrency = concurrency;
-    this.#reservedSlots = Math.ceil(concurrency * RESERVED_SLOT_RATIO);
+    this.#reservedSlotsPerType = Math.ceil(concurrency * CONCURRENCY_SHARE_RESERVED_PER_TYPE);
   }
 
   /** Whether to offer new work to other workers. A quick type first uses all free slots, a slow one only its reserve. */
-  isBusy(name: string): boolean {
+  shouldOfferToOtherWorkers(name: string): boolean {
     const queue = this.#queueOf(name);
-    const isQuick = (queue.typicalMs ?? Infinity) < SHORT_ACTIVATION_MS;
-    return queue.waitingKeys.size >= (isQuick ? this.#freeSlots(queue) : this.#reservedSlots - queue.activeCount);
+    const isQuick = (queue.averageDurationMs ?? Infinity) < SHORT_ACTIVATION_THRESHOLD_MS;
+    return (
+      queue.waitingKeys.size >= (isQuick ? this.#countFreeSlots(queue) : this.#reservedSlotsPerType - queue.activeCount)
+    );
   }
 
   add(text: string, key: WorkflowKey, terminates: boolean): void {
@@ -53,8 +55,8 @@ export class ActivationQueue {
 
   /** Takes the oldest workflow of the type that has the fewest active ones. Returns undefined if none may run. */
   take(): ActivationSlot | undefined {
-    const [next] = [...this.#queues]
-      .filter(([, queue]) => queue.waitingKeys.size > 0 && this.#freeSlots(queue) > 0)
+    const [next] = [...this.#queueByWorkflowType]
+      .filter(([, queue]) => queue.waitingKeys.size > 0 && this.#countFreeSlots(queue) > 0)
       .toSorted(([, a], [, b]) => a.activeCount - b.activeCount);
     if (next === undefined) return undefined;
     const [name, queue] = next;
@@ -64,7 +66,8 @@ export class ActivationQueue {
     this.#activeCount += 1;
     const release = (tookMs: number | undefined): void => {
       if (tookMs !== undefined)
-        queue.typicalMs = DURATION_SMOOTHING * tookMs + (1 - DURATION_SMOOTHING) * (queue.typicalMs ?? tookMs);
+        queue.averageDurationMs =
+          DURATION_EWMA_WEIGHT * tookMs + (1 - DURATION_EWMA_WEIGHT) * (queue.averageDurationMs ?? tookMs);
       queue.activeCount -= 1;
       this.#activeCount -= 1;
     };
@@ -72,16 +75,16 @@ export class ActivationQueue {
   }
 
   clear(): void {
-    for (const { waitingKeys } of this.#queues.values()) waitingKeys.clear();
+    for (const { waitingKeys } of this.#queueByWorkflowType.values()) waitingKeys.clear();
   }
 
-  #freeSlots({ activeCount }: WorkflowTypeQueue): number {
-    return Math.max(this.#concurrency - this.#activeCount, this.#reservedSlots - activeCount);
+  #countFreeSlots({ activeCount }: WorkflowTypeQueue): number {
+    return Math.max(this.#concurrency - this.#activeCount, this.#reservedSlotsPerType - activeCount);
   }
 
   #queueOf(name: string): WorkflowTypeQueue {
-    const queue: WorkflowTypeQueue = this.#queues.get(name) ?? { waitingKeys: new Map(), activeCount: 0 };
-    this.#queues.set(name, queue);
+    const queue: WorkflowTypeQueue = this.#queueByWorkflowType.get(name) ?? { waitingKeys: new Map(), activeCount: 0 };
+    this.#queueByWorkflowType.set(name, queue);
     return queue;
   }
 }

@@ -17,7 +17,7 @@ export class ActivationReporter {
   #record: WorkflowRecord | undefined;
   #observer: ActivationObserver | undefined;
   readonly #stepObservers = new Map<Command, StepObserver>();
-  #activationEnd: ActivationEnd = { status: 'lost' };
+  #activationOutcome: ActivationEnd = { status: 'lost' };
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
@@ -32,7 +32,7 @@ export class ActivationReporter {
   }
 
   /** Adds the entries that no step span shows to the trace. */
-  trace(entry: JournalEntry, command: Command | undefined): void {
+  traceJournalEntry(entry: JournalEntry, command: Command | undefined): void {
     const observer = this.#observer;
     if (observer?.event === undefined) return;
     const note = noteOf(entry);
@@ -55,7 +55,8 @@ export class ActivationReporter {
     wakeMs: number | undefined,
     persisted: readonly WorkflowProgress[],
   ): void {
-    if (released) this.#activationEnd = { status: change.status, ...('error' in change && { error: change.error }) };
+    if (released)
+      this.#activationOutcome = { status: change.status, ...('error' in change && { error: change.error }) };
     for (const progress of persisted) this.#deps.feed.emit(progress);
     if (!released || !this.#deps.feed.hasListeners || this.#record === undefined) return;
     const about = this.#workflowIdentity(this.#record);
@@ -87,7 +88,7 @@ export class ActivationReporter {
     return (context) => step.within(() => work(context));
   }
 
-  heartbeat(command: Command): void {
+  onStepHeartbeat(command: Command): void {
     this.#stepObservers.get(command)?.heartbeat?.();
   }
 
@@ -96,14 +97,14 @@ export class ActivationReporter {
     const step = this.#stepObservers.get(command);
     if (step === undefined) return;
     this.#stepObservers.delete(command);
-    step.ended(stepEnd(entry));
+    step.ended(toStepEnd(entry));
   }
 
   /** Ends all open observers. */
   close(): void {
     for (const step of this.#stepObservers.values()) step.ended({ outcome: 'cut' });
     this.#stepObservers.clear();
-    this.#observer?.ended(this.#activationEnd);
+    this.#observer?.ended(this.#activationOutcome);
     this.#observer = undefined;
   }
 
@@ -116,7 +117,7 @@ export class ActivationReporter {
   }
 }
 
-function stepEnd(entry: JournalEntry | undefined): StepEnd {
+function toStepEnd(entry: JournalEntry | undefined): StepEnd {
   if (entry?.kind === 'completed') return { outcome: 'completed' };
   if (entry?.kind === 'attempt-failed') return { outcome: 'retry', error: entry.error };
   if (entry?.kind === 'failed' || entry?.kind === 'stuck') return { outcome: entry.kind, error: entry.error };

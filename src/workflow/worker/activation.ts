@@ -2,7 +2,12 @@
 // runs steps. Each change is persisted before anything depends on it.
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
-import { journalError, noteEntry, type JournalEntry, type WorkflowWait } from '../../core/records/workflow-journal.js';
+import {
+  toRedactedJournalError,
+  createNoteEntry,
+  type JournalEntry,
+  type WorkflowWait,
+} from '../../core/records/workflow-journal.js';
 import { isCacheCurrent } from '../../ports/workflow-state.js';
 import type {
   AcquiredWorkflow,
@@ -11,43 +16,43 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
-import type { PlannedWorkflow } from '../define/planned-workflow.js';
-import { WorkflowError, describeKey, workflowCancelled } from '../define/workflow-errors.js';
+import type { RunnableWorkflow } from '../define/planned-workflow.js';
+import { WorkflowError, describeKey, workflowCancelledError } from '../define/workflow-errors.js';
 import { decodeEvent, itemsOfKind, type InboxItem } from '../events/inbox-item.js';
-import { carriedAnswersEvent } from '../events/update-events.js';
+import { createAnswerCarryOverEvent } from '../events/update-events.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
 import type { Command } from '../replay/command.js';
 import { Execution } from '../replay/execution.js';
 import type { RunEnding } from '../replay/run-state.js';
-import type { AttemptEnd, StepEnvironment } from '../replay/step-end.js';
+import type { AttemptEnd, TimeAndRandom } from '../replay/step-end.js';
 import { ActivationLog } from './activation-log.js';
 import type { ActivationDependencies } from './activation-parts.js';
 import { ActivationReporter } from './activation-reporter.js';
-import { Admission } from './admission.js';
-import { passesSignalsOn, startsNextRun } from './id-reuse.js';
+import { LimiterClient } from './admission.js';
+import { carriesSignalsToNextRun, startsNextRun } from './id-reuse.js';
 import { Inbox } from './inbox.js';
-import { InboxFreshness } from './inbox-freshness.js';
+import { InboxReadTracker } from './inbox-freshness.js';
 import { Lease } from './lease.js';
 import {
   buildChildStart,
-  childStartMs,
+  childStartResendAtMs,
   describeWaits,
   expiredWaitEntry,
   handlersFinishedEntry,
-  newEntries,
+  buildNewCommandEntries,
   nextWakeMs,
   immediateResultEntry,
   stepInCrashBackoff,
-  timeoutDueMs,
+  workflowTimeoutAtMs,
 } from './new-commands.js';
-import { OutgoingRows } from './outgoing-rows.js';
+import { OutboxRowBuilder } from './outgoing-rows.js';
 import { PendingWrite } from './pending-write.js';
-import { nextAttemptMs, remoteAttempt } from './remote-steps.js';
+import { nextAttemptAtMs, buildRemoteStepAttempt } from './remote-steps.js';
 import { StepHeartbeats } from './step-heartbeats.js';
 import { withPlugins } from './step-plugins.js';
 import { StepRun } from './step-run.js';
 import { TimeoutBarrier } from './timeout-barrier.js';
-import { forcedEnd, buildRunEnd, type WorkflowEnd } from './workflow-end.js';
+import { buildEndWithoutRunningCode, buildRunEnd, type WorkflowEndWrite } from './workflow-end.js';
 import { timeoutEntry, workflowDeadlineMs } from './workflow-timeout.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
@@ -64,7 +69,7 @@ type ActivationPhase =
   /** Waits for the permits of the workflow's limits, and then replays the journal. */
   | {
       readonly kind: 'admitting';
-      readonly workflow: PlannedWorkflow | undefined;
+      readonly workflow: RunnableWorkflow | undefined;
       readonly journal: readonly JournalEntry[];
     }
   /** Restarts the steps that the previous activation left in doubt. */
@@ -72,20 +77,20 @@ type ActivationPhase =
   | { readonly kind: 'running' }
   /** Releases a workflow that cannot run on this worker for now. */
   | { readonly kind: 'parking'; readonly change: WorkflowChange; readonly wakeMs: number }
-  | { readonly kind: 'ending'; readonly end: WorkflowEnd; readonly rejections: number }
+  | { readonly kind: 'ending'; readonly end: WorkflowEndWrite; readonly rejectedWriteCount: number }
   | { readonly kind: 'released'; readonly wakeMs: number | undefined };
 
-const RECOVERING: ActivationPhase = { kind: 'recovering' };
-const RUNNING: ActivationPhase = { kind: 'running' };
+const RECOVERING_PHASE: ActivationPhase = { kind: 'recovering' };
+const RUNNING_PHASE: ActivationPhase = { kind: 'running' };
 
 export class Activation {
   readonly key: WorkflowKey;
   readonly #deps: ActivationDependencies;
   readonly #lease: Lease;
-  readonly #inboxFreshness: InboxFreshness;
+  readonly #inboxReadTracker: InboxReadTracker;
   readonly #reporter: ActivationReporter;
   readonly #log: ActivationLog;
-  readonly #outgoingRows: OutgoingRows;
+  readonly #outboxRowBuilder: OutboxRowBuilder;
   readonly #timeoutBarrier: TimeoutBarrier;
   #pendingWrite = new PendingWrite();
   /** Entries in the batch that the execution has not received yet. */
@@ -93,24 +98,26 @@ export class Activation {
   readonly #runningSteps = new Map<Command, StepRun>();
   readonly #finishedAttempts: { readonly run: StepRun; readonly end: AttemptEnd }[] = [];
   readonly #heartbeats = new StepHeartbeats();
-  #admission: Admission | undefined;
+  #limiterClient: LimiterClient | undefined;
   #execution!: Execution;
   #inbox!: Inbox;
   #draining = false;
   #wasAcquired = false;
-  #hasLoggedBlock = false;
-  #isAwake = false;
-  #wakeUp: (() => void) | undefined;
+  #hasLoggedBlockedWorkflow = false;
+  #wasWoken = false;
+  #resolveWaitForWork: (() => void) | undefined;
 
   constructor(key: WorkflowKey, deps: ActivationDependencies) {
     this.key = key;
     this.#deps = deps;
     this.#lease = new Lease(key, deps, () => this.wake());
-    this.#inboxFreshness = new InboxFreshness(deps.clock);
+    this.#inboxReadTracker = new InboxReadTracker(deps.clock);
     this.#timeoutBarrier = new TimeoutBarrier((nowMs) => deps.sendMarker(key, nowMs));
     this.#reporter = new ActivationReporter(deps);
     this.#log = new ActivationLog(key, deps.logger);
-    this.#outgoingRows = new OutgoingRows(deps.outgoing, (properties) => this.#reporter.withTraceContext(properties));
+    this.#outboxRowBuilder = new OutboxRowBuilder(deps.outgoing, (properties) =>
+      this.#reporter.withTraceContext(properties),
+    );
   }
 
   /**
@@ -141,13 +148,13 @@ export class Activation {
 
   /** Makes the activation check for new events and results. */
   wake(): void {
-    this.#inboxFreshness.expectEvent();
-    this.#resume();
+    this.#inboxReadTracker.forceNextRead();
+    this.#signalWorkAvailable();
   }
 
-  #resume(): void {
-    this.#isAwake = true;
-    this.#wakeUp?.();
+  #signalWorkAvailable(): void {
+    this.#wasWoken = true;
+    this.#resolveWaitForWork?.();
   }
 
   /** Whether the lease was acquired. */
@@ -157,7 +164,7 @@ export class Activation {
 
   /** Whether a wake-up is still unprocessed. */
   get wasWoken(): boolean {
-    return this.#isAwake;
+    return this.#wasWoken;
   }
 
   /** Starts no new steps, and ends once running steps finish. */
@@ -181,10 +188,10 @@ export class Activation {
     const workflow = this.#deps.workflowFor(record);
     this.#inbox = new Inbox(inbox);
     this.#heartbeats.restore(record.waits);
-    this.#admission = Admission.createIfLimited(record, this.#inbox.items, workflow, this.#lease, this.#deps);
+    this.#limiterClient = LimiterClient.createIfLimited(record, this.#inbox.items, workflow, this.#lease, this.#deps);
     if (cached !== undefined) {
       this.#execution = cached;
-      return RECOVERING;
+      return RECOVERING_PHASE;
     }
     return { kind: 'admitting', workflow, journal };
   }
@@ -199,11 +206,11 @@ export class Activation {
         if (this.#pendingWrite.entries.length >= MAX_ENTRIES_PER_WRITE) return this.#flush().then(() => phase);
         if (this.#unappliedEntries.length > 0)
           return this.#applyEntry(this.#unappliedEntries.shift()).then(() => phase);
-        return phase.kind === 'running' ? this.#advance() : this.#recover();
+        return phase.kind === 'running' ? this.#processOrWaitForWork() : this.#recoverInterruptedSteps();
       case 'parking':
         return this.#releaseLease(phase.change, phase.wakeMs, phase);
       case 'ending':
-        return this.#end(phase.end, phase.rejections);
+        return this.#writeRunEnd(phase.end, phase.rejectedWriteCount);
     }
   }
 
@@ -211,7 +218,7 @@ export class Activation {
     const { workflow, journal } = phase;
     const { record } = this.#lease;
     if (workflow === undefined) {
-      this.#log.logPostponed(record.version);
+      this.#log.logVersionNotRegistered(record.version);
       return {
         kind: 'parking',
         change: { status: 'running', waits: record.waits },
@@ -219,27 +226,29 @@ export class Activation {
       };
     }
     // A cancelled workflow needs no permit to compensate.
-    const needsPermits = this.#admission !== undefined && !journal.some(({ kind }) => kind === 'cancelled');
-    const wait = needsPermits ? await this.#admission?.requestPermit(workflow, this.#inbox.items) : undefined;
+    const needsPermits = this.#limiterClient !== undefined && !journal.some(({ kind }) => kind === 'cancelled');
+    const wait = needsPermits ? await this.#limiterClient?.requestPermit(workflow, this.#inbox.items) : undefined;
     const timeout = timeoutEntry({ workflow, record }, this.#nowMs);
     if (wait !== undefined && !this.#inbox.has('cancel') && timeout === undefined) {
-      if (wait instanceof Error) return this.#block(wait);
+      if (wait instanceof Error) return this.#blockWorkflow(wait);
       return this.#releaseLease(
-        { status: 'running', waits: [wait, ...this.#heartbeats.waits] },
+        { status: 'running', waits: [wait, ...this.#heartbeats.waitsWithHeartbeat] },
         workflowDeadlineMs({ workflow, record }),
         phase,
       );
     }
     if (journal.length > 0) return this.#replay(workflow, journal);
-    if (timeout !== undefined) this.#log.timedOut(timeout.timeoutMs);
+    if (timeout !== undefined) this.#log.logTimeout(timeout.timeoutMs);
     if (wait !== undefined)
-      return this.#end(forcedEnd('cancelled', record, this.#outgoingRows, this.#nowMs, timeout?.timeoutMs));
+      return this.#writeRunEnd(
+        buildEndWithoutRunningCode('cancelled', record, this.#outboxRowBuilder, this.#nowMs, timeout?.timeoutMs),
+      );
     return this.#replay(workflow, journal, timeout);
   }
 
   /** @param timeout set if the workflow has timed out before the run begins */
   async #replay(
-    workflow: PlannedWorkflow,
+    workflow: RunnableWorkflow,
     journal: readonly JournalEntry[],
     timeout?: JournalEntry,
   ): Promise<ActivationPhase> {
@@ -251,18 +260,18 @@ export class Activation {
     else if (timeout !== undefined) this.#addToPendingWrite(timeout);
     await this.#execution.replay(journal.length === 0 ? [...this.#pendingWrite.entries] : journal);
     await this.#applyEntry(undefined);
-    return RECOVERING;
+    return RECOVERING_PHASE;
   }
 
-  async #recover(): Promise<ActivationPhase> {
-    if (this.#execution.problem !== undefined) return RUNNING;
-    if (this.#inbox.has('answers') && (await this.#consumeEvent('answers'))) return RECOVERING;
+  async #recoverInterruptedSteps(): Promise<ActivationPhase> {
+    if (this.#execution.problem !== undefined) return RUNNING_PHASE;
+    if (this.#inbox.has('answers') && (await this.#consumeEvent('answers'))) return RECOVERING_PHASE;
     const crashed = stepInCrashBackoff(this.#execution, this.#nowMs);
     if (crashed === undefined) {
       await this.#startSteps(({ inDoubt }) => inDoubt);
-      return RUNNING;
+      return RUNNING_PHASE;
     }
-    if ((await this.#consumeEvent('cancel')) || (await this.#timeOut())) return RECOVERING;
+    if ((await this.#consumeEvent('cancel')) || (await this.#cancelIfTimedOut())) return RECOVERING_PHASE;
     // This step may have crashed earlier workers. Delay it to protect other workflows.
     const { name, nextMs } = crashed;
     // Log once per backoff: a step that was already logged is first in `waits`.
@@ -272,36 +281,36 @@ export class Activation {
     return {
       kind: 'parking',
       change: { status: 'running', waits: this.#describeWaits([], open) },
-      wakeMs: Math.min(nextMs, timeoutDueMs(this.#execution)),
+      wakeMs: Math.min(nextMs, workflowTimeoutAtMs(this.#execution)),
     };
   }
 
   /** Processes one finished attempt, event or timer. If there is none, starts steps and waits. */
-  async #advance(): Promise<ActivationPhase> {
+  async #processOrWaitForWork(): Promise<ActivationPhase> {
     const execution = this.#execution;
     const finished = this.#finishedAttempts.shift();
     if (finished !== undefined)
-      return this.#applyEntry(this.#recordAttemptEnd(finished.run, finished.end)).then(() => RUNNING);
+      return this.#applyEntry(this.#recordAttemptEnd(finished.run, finished.end)).then(() => RUNNING_PHASE);
     const { problem, ending } = execution;
-    if (problem !== undefined && this.#runningSteps.size === 0) return this.#block(problem);
-    if (ending !== undefined) return this.#finish(ending);
-    if (problem === undefined && (await this.#processNext())) return RUNNING;
+    if (problem !== undefined && this.#runningSteps.size === 0) return this.#blockWorkflow(problem);
+    if (ending !== undefined) return this.#endRunWithOutcome(ending);
+    if (problem === undefined && (await this.#tryProcessReadyWork())) return RUNNING_PHASE;
     await this.#startSteps(() => true);
-    if (this.#unappliedEntries.length > 0) return RUNNING;
+    if (this.#unappliedEntries.length > 0) return RUNNING_PHASE;
     if (this.#runningSteps.size > 0) await this.#waitForWork();
     // A remote step that could not be sent may have ended the workflow without running.
     else if (!execution.isOver) return this.#suspend();
     await this.#fetchInbox();
-    return RUNNING;
+    return RUNNING_PHASE;
   }
 
   #recordAttemptEnd({ command }: StepRun, end: AttemptEnd): JournalEntry | undefined {
     this.#runningSteps.delete(command);
-    const entry = this.#execution.attemptEntry(command, end, this.#environment);
+    const entry = this.#execution.attemptEntry(command, end, this.#timeAndRandom);
     this.#reporter.onStepEnded(command, entry);
     if (entry !== undefined) this.#addToPendingWrite(entry);
     // Undoing an earlier timer would now discard the result of a step.
-    this.#pendingWrite.timerCheckpoint = undefined;
+    this.#pendingWrite.stateBeforeTimerFired = undefined;
     return entry;
   }
 
@@ -309,33 +318,33 @@ export class Activation {
     return this.#deps.clock.now();
   }
 
-  get #environment(): StepEnvironment {
+  get #timeAndRandom(): TimeAndRandom {
     return { nowMs: this.#nowMs, random: this.#deps.random };
   }
 
   /** Records a ready result, consumes an event, starts a child or fires a timer. @returns false if none is possible */
-  async #processNext(): Promise<boolean> {
+  async #tryProcessReadyWork(): Promise<boolean> {
     const execution = this.#execution;
-    if (execution.workflow.options.timeoutMs !== undefined && (await this.#timeOut())) return true;
+    if (execution.workflow.options.timeoutMs !== undefined && (await this.#cancelIfTimedOut())) return true;
     const ready = immediateResultEntry(execution, this.#nowMs);
     if (ready !== undefined) await this.#recordEntry(ready);
     if (ready !== undefined || execution.isOver || (await this.#consumeEvent())) return true;
     for (const signal of this.#inbox.newlyBufferedSignals(execution)) this.#log.logSignalBuffered(signal);
-    const environment = this.#environment;
-    const child = execution.runnable.find((command) => childStartMs(command, execution) <= environment.nowMs);
+    const environment = this.#timeAndRandom;
+    const child = execution.runnable.find((command) => childStartResendAtMs(command, execution) <= environment.nowMs);
     if (child !== undefined) return this.#startChild(child).then(() => true);
     const { handlers } = execution.signalHandlers;
     const finished = handlersFinishedEntry(execution, environment.nowMs);
     if (
       finished === undefined &&
-      this.#timeoutBarrier.delaysTimer(execution.runnable, handlers.size > 0, environment.nowMs)
+      this.#timeoutBarrier.shouldDelayExpiredTimer(execution.runnable, handlers.size > 0, environment.nowMs)
     )
       return false;
     const due = finished ?? expiredWaitEntry(execution, environment);
     if (due === undefined) return false;
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
     const receivable = [...awaited].filter((name) => execution.signalWait(name) !== undefined);
-    this.#pendingWrite.checkpointBeforeTimer(
+    this.#pendingWrite.saveStateBeforeTimer(
       execution.acceptsUpdates ? [...receivable, ...handlers.keys()] : receivable,
     );
     await this.#recordEntry(due);
@@ -343,35 +352,35 @@ export class Activation {
   }
 
   /** Cancels the workflow if its timeout has expired. @returns whether it did */
-  async #timeOut(): Promise<boolean> {
+  async #cancelIfTimedOut(): Promise<boolean> {
     const entry = this.#execution.acceptsCancellation ? timeoutEntry(this.#execution, this.#nowMs) : undefined;
     if (entry === undefined) return false;
-    this.#log.timedOut(entry.timeoutMs);
+    this.#log.logTimeout(entry.timeoutMs);
     await this.#recordEntry(entry);
-    this.#abortForCancellation();
+    this.#abortStepsOnCancellation();
     return true;
   }
 
-  #abortForCancellation(): void {
-    for (const [command, run] of this.#runningSteps) if (command.kind === 'step') run.abort(workflowCancelled());
+  #abortStepsOnCancellation(): void {
+    for (const [command, run] of this.#runningSteps) if (command.kind === 'step') run.abort(workflowCancelledError());
   }
 
   /** @param kind @default any kind @returns false if no event can be applied */
   async #consumeEvent(kind?: InboxItem['kind']): Promise<boolean> {
-    const applied = await this.#inbox.takeNextApplicable(this.#execution, this.#environment, kind);
+    const applied = await this.#inbox.takeNextApplicable(this.#execution, this.#timeAndRandom, kind);
     if (applied === undefined) return false;
-    const { item, seq, entry, dropped, resends = [], isRetained } = applied;
-    if (isRetained !== true) this.#pendingWrite.consumedSeqs.push(seq);
-    if (item.kind === 'marker') this.#timeoutBarrier.onMarkerReceived(item.sentMs);
-    if (item.kind === 'signal' && dropped !== undefined) this.#log.logSignalDropped(item, dropped);
-    for (const child of resends) await this.#startChild(child);
+    const { item, seq, entry, dropReason, commandsToResend = [], isKeptForNextRun } = applied;
+    if (isKeptForNextRun !== true) this.#pendingWrite.consumedInboxSeqs.push(seq);
+    if (item.kind === 'marker') this.#timeoutBarrier.onBarrierMarkerReceived(item.sentMs);
+    if (item.kind === 'signal' && dropReason !== undefined) this.#log.logSignalDropped(item, dropReason);
+    for (const child of commandsToResend) await this.#startChild(child);
     if (entry !== undefined) await this.#recordEntry(entry);
-    if (entry?.kind === 'cancelled') this.#abortForCancellation();
+    if (entry?.kind === 'cancelled') this.#abortStepsOnCancellation();
     return true;
   }
 
   async #startChild(child: Command): Promise<void> {
-    const { entry, outgoing } = await buildChildStart(this.#execution, child, this.#outgoingRows, this.#deps);
+    const { entry, outgoing } = await buildChildStart(this.#execution, child, this.#outboxRowBuilder, this.#deps);
     this.#pendingWrite.outgoing.push(...outgoing);
     await this.#recordEntry(entry);
   }
@@ -388,29 +397,33 @@ export class Activation {
     if (execution.problem !== undefined) return;
     for (const command of execution.stopped.splice(0))
       this.#runningSteps.get(command)?.abort(toError(command.stopReason));
-    const { commands, outgoing, settledEntries } = await newEntries(execution, this.#outgoingRows, this.#deps);
-    this.#pendingWrite.outgoing.push(...outgoing);
+    const { commands, outboxRows, immediateResultEntries } = await buildNewCommandEntries(
+      execution,
+      this.#outboxRowBuilder,
+      this.#deps,
+    );
+    this.#pendingWrite.outgoing.push(...outboxRows);
     for (const command of commands) {
       this.#addToPendingWrite(command);
       await execution.apply(command);
     }
-    for (const result of settledEntries) this.#addToPendingWrite(result);
-    this.#unappliedEntries.push(...settledEntries);
+    for (const result of immediateResultEntries) this.#addToPendingWrite(result);
+    this.#unappliedEntries.push(...immediateResultEntries);
   }
 
   #addToPendingWrite(entry: JournalEntry): void {
     const command = 'at' in entry ? this.#execution.commands[entry.at] : undefined;
     if (command !== undefined && 'keptMs' in entry)
-      this.#log.warnIfReusingCompensated(command, entry, this.#execution.commands);
+      this.#log.warnIfReusingCompensatedResult(command, entry, this.#execution.commands);
     else if (command?.step !== undefined) this.#log.logStepFailure(command, entry);
-    this.#reporter.trace(entry, command);
-    this.#pendingWrite.entries.push(...this.#markersBefore(entry));
+    this.#reporter.traceJournalEntry(entry, command);
+    this.#pendingWrite.entries.push(...this.#takeFormatMarkersBefore(entry));
     this.#pendingWrite.add(entry, this.#reporter.progressFor(entry, command));
   }
 
-  #markersBefore(entry: JournalEntry): readonly JournalEntry[] {
+  #takeFormatMarkersBefore(entry: JournalEntry): readonly JournalEntry[] {
     const markers = this.#execution.markersBefore(entry);
-    return this.#admission?.markAdmitted(markers) ?? markers;
+    return this.#limiterClient?.flagEntriesAsAdmitted(markers) ?? markers;
   }
 
   async #startSteps(which: (command: Command) => boolean): Promise<void> {
@@ -419,7 +432,7 @@ export class Activation {
     const nowMs = this.#nowMs;
     const isDue = (command: Command): boolean =>
       !command.stuck &&
-      nextAttemptMs(command, execution) <= nowMs &&
+      nextAttemptAtMs(command, execution) <= nowMs &&
       !this.#runningSteps.has(command) &&
       which(command);
     const starting: Command[] = [];
@@ -433,7 +446,13 @@ export class Activation {
         await this.#recordEntry({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
         continue;
       }
-      const { entry, outgoing } = await remoteAttempt(execution, command, step.remote, this.#outgoingRows, this.#nowMs);
+      const { entry, outgoing } = await buildRemoteStepAttempt(
+        execution,
+        command,
+        step.remote,
+        this.#outboxRowBuilder,
+        this.#nowMs,
+      );
       this.#pendingWrite.outgoing.push(...outgoing);
       await this.#recordEntry(entry);
     }
@@ -447,7 +466,7 @@ export class Activation {
     const { record } = this.#execution;
     const run = new StepRun(command, this.#deps.clock, (finished, end) => {
       this.#finishedAttempts.push({ run: finished, end });
-      this.#resume();
+      this.#signalWorkAvailable();
     });
     this.#runningSteps.set(command, run);
     const work = this.#deps.stubFor(record, command) ?? command.step?.run ?? (() => undefined);
@@ -457,7 +476,7 @@ export class Activation {
       key,
       this.#heartbeats,
       () => {
-        this.#reporter.heartbeat(command);
+        this.#reporter.onStepHeartbeat(command);
         this.wake();
       },
     );
@@ -465,26 +484,26 @@ export class Activation {
 
   /** Waits for a wake-up or the next due time. */
   async #waitForWork(): Promise<void> {
-    const isNewlyBlocked = this.#execution.problem !== undefined && !this.#hasLoggedBlock;
-    if (!this.#pendingWrite.isEmpty || this.#heartbeats.needsWrite || isNewlyBlocked)
+    const isNewlyBlocked = this.#execution.problem !== undefined && !this.#hasLoggedBlockedWorkflow;
+    if (!this.#pendingWrite.isEmpty || this.#heartbeats.hasUnsavedHeartbeat || isNewlyBlocked)
       await this.#write(this.#currentStatus());
     // Work that cannot start now must not set the timer, or this loop would spin.
     const mayStart = (command: Command): boolean => !this.#draining && !this.#runningSteps.has(command);
     const wakeMs = this.#execution.isOver
       ? undefined
-      : nextWakeMs(this.#execution, this.#timeoutBarrier.delayedUntilMs, mayStart);
+      : nextWakeMs(this.#execution, this.#timeoutBarrier.timersDelayedUntilMs, mayStart);
     const delayMs = (wakeMs ?? Infinity) - this.#nowMs;
     const timer = delayMs === Infinity ? undefined : this.#deps.clock.setTimer(Math.max(0, delayMs), () => this.wake());
-    if (!this.#isAwake) await new Promise<void>((resolve) => (this.#wakeUp = resolve));
-    this.#isAwake = false;
-    this.#wakeUp = undefined;
+    if (!this.#wasWoken) await new Promise<void>((resolve) => (this.#resolveWaitForWork = resolve));
+    this.#wasWoken = false;
+    this.#resolveWaitForWork = undefined;
     timer?.cancel();
     this.#lease.assertHeld();
   }
 
   /** Releases a workflow that can only wait. */
   async #suspend(): Promise<ActivationPhase> {
-    const wakeMs = nextWakeMs(this.#execution, this.#timeoutBarrier.delayedUntilMs);
+    const wakeMs = nextWakeMs(this.#execution, this.#timeoutBarrier.timersDelayedUntilMs);
     // More work became due in the meantime. Keep the lease unless the worker is shutting down.
     if (this.#draining || wakeMs === undefined || wakeMs > this.#nowMs) {
       const stuck = this.#execution.open.find((command) => command.stuck);
@@ -500,7 +519,7 @@ export class Activation {
       if (released) return { kind: 'released', wakeMs };
     }
     await this.#fetchInbox();
-    return RUNNING;
+    return RUNNING_PHASE;
   }
 
   /** @param otherwise the next phase if an event has arrived, so that the lease is still held */
@@ -515,15 +534,15 @@ export class Activation {
     return otherwise;
   }
 
-  #block(problem: Error): ActivationPhase {
-    const change = this.#blockedStatus(problem, this.#heartbeats.waits);
+  #blockWorkflow(problem: Error): ActivationPhase {
+    const change = this.#blockedStatus(problem, this.#heartbeats.waitsWithHeartbeat);
     return { kind: 'parking', change, wakeMs: this.#nowMs + BLOCKED_RETRY_MS };
   }
 
   #blockedStatus(problem: Error, waits: readonly WorkflowWait[]): WorkflowChange {
-    if (!this.#hasLoggedBlock) this.#log.logBlocked(problem);
-    this.#hasLoggedBlock = true;
-    return { status: 'blocked', waits, error: journalError(problem, this.#deps.redact) };
+    if (!this.#hasLoggedBlockedWorkflow) this.#log.logBlocked(problem);
+    this.#hasLoggedBlockedWorkflow = true;
+    return { status: 'blocked', waits, error: toRedactedJournalError(problem, this.#deps.redact) };
   }
 
   /** @param starting steps that start as soon as the status is written */
@@ -534,74 +553,76 @@ export class Activation {
   }
 
   /** Ends the run with the outcome of its method. */
-  async #finish(ending: RunEnding): Promise<ActivationPhase> {
-    const end = await buildRunEnd(this.#execution, ending, this.#outgoingRows, this.#deps);
-    if ('problem' in end) return this.#block(end.problem);
-    this.#log.unfinishedHandlers(this.#execution.signalHandlers.unfinished);
-    const entries = end.entries.flatMap((entry) => [...this.#markersBefore(entry), entry]);
-    return this.#end({ ...end, entries });
+  async #endRunWithOutcome(ending: RunEnding): Promise<ActivationPhase> {
+    const end = await buildRunEnd(this.#execution, ending, this.#outboxRowBuilder, this.#deps);
+    if ('problem' in end) return this.#blockWorkflow(end.problem);
+    this.#log.logUnfinishedHandlers(this.#execution.signalHandlers.unfinished);
+    const entries = end.entries.flatMap((entry) => [...this.#takeFormatMarkersBefore(entry), entry]);
+    return this.#writeRunEnd({ ...end, entries });
   }
 
   #terminate(): Promise<ActivationPhase> {
     // The results of finished steps belong in the history, but the method must not advance.
     for (const { run, end } of this.#finishedAttempts.splice(0)) this.#recordAttemptEnd(run, end);
-    this.#pendingWrite.timerCheckpoint = undefined;
-    return this.#end(forcedEnd('terminated', this.#lease.record, this.#outgoingRows, this.#nowMs));
+    this.#pendingWrite.stateBeforeTimerFired = undefined;
+    return this.#writeRunEnd(
+      buildEndWithoutRunningCode('terminated', this.#lease.record, this.#outboxRowBuilder, this.#nowMs),
+    );
   }
 
   /** The only way in which a run ends. @param rejections how often new events have rejected this write */
-  async #end(end: WorkflowEnd, rejections = 0): Promise<ActivationPhase> {
+  async #writeRunEnd(end: WorkflowEndWrite, rejections = 0): Promise<ActivationPhase> {
     const { change } = end;
     if (change.status === 'continued') {
       await this.#carryOverUpdateAnswers();
-      return this.#restart(change);
+      return this.#releaseForNextRun(change);
     }
-    await this.#admission?.beforeWorkflowEnd();
-    const { lastSeenSeq, items, seqs } = this.#inbox;
+    await this.#limiterClient?.beforeWorkflowEnd();
+    const { lastSeenSeq, items, itemSeqs } = this.#inbox;
     const signals = itemsOfKind(items, 'signal');
     const last = this.#pendingWrite.copy();
-    if (signals.length > 0) last.add(noteEntry({ kind: 'unread', signals }, this.#nowMs));
+    if (signals.length > 0) last.add(createNoteEntry({ kind: 'unread', signals }, this.#nowMs));
     for (const entry of end.entries) last.add(entry, this.#reporter.progressFor(entry, undefined));
     last.outgoing.push(...end.outgoing);
     const { record } = this.#lease;
-    const restarts = passesSignalsOn(this.#deps.newest(record.name)?.options.idReuse, change.status);
-    if (restarts) last.outgoing.push(this.#outgoingRows.restart(record));
-    last.consumedSeqs = last.consumedSeqs.concat(seqs);
-    const { timerCheckpoint } = this.#pendingWrite;
-    const unlessNewEvent = timerCheckpoint !== undefined && rejections < MAX_FINAL_WRITE_RETRIES;
+    const restarts = carriesSignalsToNextRun(this.#deps.newest(record.name)?.options.idReuse, change.status);
+    if (restarts) last.outgoing.push(this.#outboxRowBuilder.buildRestartEventRow(record));
+    last.consumedInboxSeqs = last.consumedInboxSeqs.concat(itemSeqs);
+    const { stateBeforeTimerFired } = this.#pendingWrite;
+    const unlessNewEvent = stateBeforeTimerFired !== undefined && rejections < MAX_FINAL_WRITE_RETRIES;
     const answer = await this.#write(
       change,
       { release: { seen: lastSeenSeq }, keepsInbox: true, unlessNewEvent },
       last,
     );
-    if (!answer.released && timerCheckpoint !== undefined) {
+    if (!answer.released && stateBeforeTimerFired !== undefined) {
       this.#inbox.add(await this.#lease.readInbox(lastSeenSeq));
-      if (!itemsOfKind(this.#inbox.items, 'signal').some(({ name }) => timerCheckpoint.signals.has(name)))
-        return { kind: 'ending', end, rejections: rejections + 1 };
+      if (!itemsOfKind(this.#inbox.items, 'signal').some(({ name }) => stateBeforeTimerFired.signals.has(name)))
+        return { kind: 'ending', end, rejectedWriteCount: rejections + 1 };
       // The signal was accepted before its timeout was stored, so the signal wins. A replay undoes the timeout.
-      this.#pendingWrite = timerCheckpoint.before;
-      return this.#restart({ status: 'running', waits: this.#lease.record.waits });
+      this.#pendingWrite = stateBeforeTimerFired.before;
+      return this.#releaseForNextRun({ status: 'running', waits: this.#lease.record.waits });
     }
-    const late = (answer.inboxSeq ?? 0) > lastSeenSeq ? await this.#readLateEvents(lastSeenSeq) : [];
+    const late = (answer.inboxSeq ?? 0) > lastSeenSeq ? await this.#readEventsAfterFinalWrite(lastSeenSeq) : [];
     const unread = [...signals, ...itemsOfKind(late, 'signal')];
     this.#log.logUnreadSignals(
       unread.filter((signal) => !restarts || !startsNextRun(signal, record)),
       change.status,
     );
     this.#deps.onEnded(this.key);
-    await this.#admission?.afterWorkflowEnd(late);
+    await this.#limiterClient?.afterWorkflowEnd(late);
     return { kind: 'released', wakeMs: undefined };
   }
 
   /** Releases the workflow for a new activation, which starts immediately and receives all unconsumed events. */
-  async #restart(change: WorkflowChange): Promise<ActivationPhase> {
+  async #releaseForNextRun(change: WorkflowChange): Promise<ActivationPhase> {
     const wakeMs = this.#nowMs;
     await this.#write(change, { release: { seen: Number.MAX_SAFE_INTEGER, wakeMs } });
     return { kind: 'released', wakeMs };
   }
 
   /** Reads the events that arrived during the last write. They stay in the store for a retry. */
-  async #readLateEvents(seen: number): Promise<readonly InboxItem[]> {
+  async #readEventsAfterFinalWrite(seen: number): Promise<readonly InboxItem[]> {
     try {
       const events = await this.#deps.storeOnce('reading workflow events', (store) => store.inbox(this.key, seen));
       return events.map(decodeEvent);
@@ -614,7 +635,7 @@ export class Activation {
   async #carryOverUpdateAnswers(): Promise<void> {
     const { updates, record } = this.#execution;
     const nowMs = this.#nowMs;
-    const event = carriedAnswersEvent([...updates.answers.values()], record.run, nowMs);
+    const event = createAnswerCarryOverEvent([...updates.answers.values()], record.run, nowMs);
     if (event === undefined) return;
     // Callers can read the event, so its answers must be durable first.
     await this.#write({ status: 'running', waits: [] });
@@ -627,7 +648,7 @@ export class Activation {
   }
 
   async #fetchInbox(): Promise<void> {
-    if (this.#inboxFreshness.beginRead(this.#inbox.lastSeenSeq))
+    if (this.#inboxReadTracker.beginReadIfNeeded(this.#inbox.lastSeenSeq))
       this.#inbox.add(await this.#lease.readInbox(this.#inbox.lastSeenSeq));
   }
 
@@ -640,7 +661,7 @@ export class Activation {
       const answer = await this.#lease.write({ change, reportsInbox: true, ...batch.contents, ...options });
       if (options.unlessNewEvent === true && !answer.released) return answer;
       this.#pendingWrite = new PendingWrite();
-      if (!answer.released) this.#inboxFreshness.onWritten(answer.inboxSeq);
+      if (!answer.released) this.#inboxReadTracker.onWritten(answer.inboxSeq);
       this.#reporter.onWritten(change, answer.released, options.release?.wakeMs, batch.progress);
       return answer;
     } finally {

@@ -10,12 +10,12 @@ import { ActivationQueue, type ActivationSlot } from './activation-queue.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 
 /** Maximum workflows per scan. A full page brings the next scan forward. */
-const SCAN_LIMIT = 1_000;
-const PURGE_LIMIT = 1_000;
+const MAX_DUE_WORKFLOWS_PER_SCAN = 1_000;
+const PURGE_BATCH_SIZE = 1_000;
 /** Minimum delay between scans after a full page. */
 const MIN_SCAN_INTERVAL_MS = 100;
 /** How long other workers have to pick up a workflow before the worker that offered it tries itself. */
-const HANDOVER_GRACE_MS = seconds(1);
+const OTHER_WORKER_PICKUP_TIMEOUT_MS = seconds(1);
 /** Delay after a failed scan. */
 const SCAN_RETRY_MS = seconds(5);
 /** Finished workflows may outlive `retentionMs` by this much. */
@@ -27,19 +27,19 @@ export type ActivationTask = Pick<
   'run' | 'wake' | 'wasAcquired' | 'wasWoken' | 'drain' | 'interrupt' | 'abandon'
 >;
 
-export interface ActivationsOptions {
-  readonly parts: ActivationDependencies;
+export interface ActivationSchedulerOptions {
+  readonly deps: ActivationDependencies;
   readonly concurrency: number;
   readonly scanIntervalMs: number;
   readonly retentionMs: number;
   /** Called with each scan. */
   readonly onScan: () => void;
   /** Returns undefined if the key is that of a workflow. */
-  readonly controllerFor?: (key: WorkflowKey) => ActivationTask | undefined;
+  readonly createControllerTask?: (key: WorkflowKey) => ActivationTask | undefined;
 }
 
-export class Activations {
-  readonly #options: ActivationsOptions;
+export class ActivationScheduler {
+  readonly #options: ActivationSchedulerOptions;
   readonly #activeTasks = new Map<string, ActivationTask>();
   readonly #queue: ActivationQueue;
   /** Active workflows that received a terminate event, which their activation may miss. */
@@ -51,14 +51,14 @@ export class Activations {
   #isOpen = true;
   #onIdle: (() => void) | undefined;
 
-  constructor(options: ActivationsOptions) {
+  constructor(options: ActivationSchedulerOptions) {
     this.#options = options;
     this.#queue = new ActivationQueue(options.concurrency);
     void this.#runDispatchLoop();
   }
 
   start(): void {
-    void this.#scanNow();
+    void this.#scanForDueWorkflows();
   }
 
   /** Activates a workflow that is due or has a new event. */
@@ -76,9 +76,10 @@ export class Activations {
 
   /** Like `wake`, unless this worker is busy or shutting down. @returns false if other workers should be told */
   wakeUnlessBusy(key: WorkflowKey, terminates: boolean): boolean {
-    const runsLocally = terminates || this.#activeTasks.has(workflowKeyString(key)) || !this.#queue.isBusy(key.name);
+    const runsLocally =
+      terminates || this.#activeTasks.has(workflowKeyString(key)) || !this.#queue.shouldOfferToOtherWorkers(key.name);
     if (runsLocally) this.wake(key, terminates);
-    else this.#wakeAt(key, this.#options.parts.clock.now() + HANDOVER_GRACE_MS);
+    else this.#wakeAt(key, this.#options.deps.clock.now() + OTHER_WORKER_PICKUP_TIMEOUT_MS);
     return runsLocally && this.#isOpen;
   }
 
@@ -117,9 +118,9 @@ export class Activations {
 
   async #run(slot: ActivationSlot): Promise<void> {
     const { keyString, key } = slot;
-    const activation = this.#options.controllerFor?.(key) ?? new Activation(key, this.#options.parts);
+    const activation = this.#options.createControllerTask?.(key) ?? new Activation(key, this.#options.deps);
     this.#activeTasks.set(keyString, activation);
-    const { clock } = this.#options.parts;
+    const { clock } = this.#options.deps;
     const startedMs = clock.elapsedMs();
     let wakeMs: number | undefined;
     let hasFailed = false;
@@ -128,14 +129,14 @@ export class Activations {
     } catch (error) {
       // Any worker can resume the workflow once the lease expires.
       const isLost = error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST';
-      const { logger } = this.#options.parts;
+      const { logger } = this.#options.deps;
       const about = { workflow: key.name, id: key.id, error: toError(error) };
       if (isLost) logger.info('workflow lease lost; another worker may take over', about);
       else logger.warn('the worker could not run a workflow and will try again', about);
       hasFailed = true;
       // A failed acquire may still have taken the lease, so wait for it to expire. An earlier timer would hide this one.
       this.#cancelWakeTimer(keyString);
-      wakeMs = clock.now() + this.#options.parts.leaseMs;
+      wakeMs = clock.now() + this.#options.deps.leaseMs;
     }
     this.#activeTasks.delete(keyString);
     slot.release(activation.wasAcquired ? clock.elapsedMs() - startedMs : undefined);
@@ -143,14 +144,14 @@ export class Activations {
     if (this.#isOpen) {
       // The activation may have missed a wake-up just before it ended.
       if (activation.wasWoken && !hasFailed) this.wake(key, terminates);
-      else this.#wakeLater(key, activation, wakeMs);
+      else this.#updateWakeTimer(key, activation, wakeMs);
       this.#requestDispatch();
     }
     if (this.#activeTasks.size === 0) this.#onIdle?.();
   }
 
   /** Keeps the existing timer if the lease was not acquired, because its holder may be dead. */
-  #wakeLater(key: WorkflowKey, { wasAcquired }: ActivationTask, wakeMs: number | undefined): void {
+  #updateWakeTimer(key: WorkflowKey, { wasAcquired }: ActivationTask, wakeMs: number | undefined): void {
     if (wasAcquired) this.#cancelWakeTimer(workflowKeyString(key));
     if (wakeMs !== undefined) this.#wakeAt(key, wakeMs);
   }
@@ -162,7 +163,7 @@ export class Activations {
 
   /** Sets a timer if the workflow is due before the next scan. */
   #wakeAt(key: WorkflowKey, wakeMs: number): void {
-    const delayMs = wakeMs - this.#options.parts.clock.now();
+    const delayMs = wakeMs - this.#options.deps.clock.now();
     const text = workflowKeyString(key);
     if (!this.#isOpen || delayMs > this.#options.scanIntervalMs || this.#activeTasks.has(text)) return;
     if ((this.#wakeTimers.get(text)?.wakeMs ?? Infinity) <= wakeMs) return;
@@ -171,48 +172,53 @@ export class Activations {
       this.#wakeTimers.delete(text);
       this.wake(key);
     };
-    this.#wakeTimers.set(text, { wakeMs, timer: this.#options.parts.clock.setTimer(Math.max(0, delayMs), run) });
+    this.#wakeTimers.set(text, { wakeMs, timer: this.#options.deps.clock.setTimer(Math.max(0, delayMs), run) });
   }
 
-  async #scanNow(): Promise<void> {
-    const { parts, scanIntervalMs } = this.#options;
+  async #scanForDueWorkflows(): Promise<void> {
+    const { deps, scanIntervalMs } = this.#options;
     let nextMs: number;
     try {
-      const nowMs = parts.clock.now();
-      nextMs = await this.#wakeDue([...new Set(parts.registered.map(({ name }) => name))], nowMs);
-      await this.#purge(nowMs);
+      const nowMs = deps.clock.now();
+      nextMs = await this.#wakeDueWorkflows([...new Set(deps.registered.map(({ name }) => name))], nowMs);
+      await this.#purgeExpiredWorkflows(nowMs);
     } catch (error) {
-      parts.logger.warn('the scan for due workflows failed', { error: toError(error) });
+      deps.logger.warn('the scan for due workflows failed', { error: toError(error) });
       nextMs = Math.min(SCAN_RETRY_MS, scanIntervalMs);
     }
     if (!this.#isOpen) return;
     this.#options.onScan();
-    this.#scanTimer = parts.clock.setTimer(nextMs, () => void this.#scanNow());
+    this.#scanTimer = deps.clock.setTimer(nextMs, () => void this.#scanForDueWorkflows());
   }
 
   /** @returns the delay until the next scan */
-  async #wakeDue(names: readonly string[], nowMs: number): Promise<number> {
-    const { parts, scanIntervalMs } = this.#options;
-    const question = { names, versions: parts.registered, beforeMs: nowMs + scanIntervalMs, limit: SCAN_LIMIT };
-    const due = await parts.store('scanning for due workflows', (store) => store.due(question));
+  async #wakeDueWorkflows(names: readonly string[], nowMs: number): Promise<number> {
+    const { deps, scanIntervalMs } = this.#options;
+    const question = {
+      names,
+      versions: deps.registered,
+      beforeMs: nowMs + scanIntervalMs,
+      limit: MAX_DUE_WORKFLOWS_PER_SCAN,
+    };
+    const due = await deps.store('scanning for due workflows', (store) => store.due(question));
     for (const { name, id, wakeMs } of due) {
       if (wakeMs > nowMs) this.#wakeAt({ name, id }, wakeMs);
       else if (!this.#activeTasks.has(workflowKeyString({ name, id }))) this.wake({ name, id });
     }
     // A full page means that more workflows may be due after the last one.
-    const last = due.length === SCAN_LIMIT ? due.at(-1) : undefined;
+    const last = due.length === MAX_DUE_WORKFLOWS_PER_SCAN ? due.at(-1) : undefined;
     if (last === undefined) return scanIntervalMs;
     // The backlog of one type must not hide the others.
     const others = names.filter((name) => name !== last.name);
-    const othersMs = others.length === 0 ? scanIntervalMs : await this.#wakeDue(others, nowMs);
+    const othersMs = others.length === 0 ? scanIntervalMs : await this.#wakeDueWorkflows(others, nowMs);
     return Math.min(othersMs, Math.max(MIN_SCAN_INTERVAL_MS, last.wakeMs - nowMs));
   }
 
-  async #purge(nowMs: number): Promise<void> {
-    const { parts, retentionMs } = this.#options;
+  async #purgeExpiredWorkflows(nowMs: number): Promise<void> {
+    const { deps, retentionMs } = this.#options;
     if (nowMs - this.#lastPurgeMs < PURGE_INTERVAL_MS) return;
-    const times = { nowMs, endedBeforeMs: nowMs - retentionMs, limit: PURGE_LIMIT };
-    const purged = await parts.storeOnce('purging finished workflows', (store) => store.purge(times));
-    if (purged < PURGE_LIMIT) this.#lastPurgeMs = nowMs;
+    const times = { nowMs, endedBeforeMs: nowMs - retentionMs, limit: PURGE_BATCH_SIZE };
+    const purged = await deps.storeOnce('purging finished workflows', (store) => store.purge(times));
+    if (purged < PURGE_BATCH_SIZE) this.#lastPurgeMs = nowMs;
   }
 }

@@ -1,15 +1,15 @@
 // Stores events without sending them through the broker, which could drop them.
 import { toError } from '../../core/base/errors.js';
 import type { MessageProperties } from '../../core/message/properties.js';
-import { eventPayload, type WorkflowCodec } from '../../core/records/workflow-codec.js';
+import { encodeEventPayload, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { PublishRequest } from '../../ports/plugin.js';
 import type { PublishFailure } from '../../runtime/base/publish-failure.js';
 import type { Publishers } from '../../runtime/publish/publishers.js';
-import { publishError } from '../../runtime/publish/topic-publisher.js';
+import { toPublishError } from '../../runtime/publish/topic-publisher.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import { decodeRow, isEncodedRow } from '../events/encoded-rows.js';
-import { EVENT_SUBSCRIPTION, eventTopicName, parsedEvent, type EventMessage } from '../events/event-message.js';
-import { operationOf } from '../events/update-events.js';
+import { EVENT_SUBSCRIPTION, eventTopicName, tryParseEvent, type EventMessage } from '../events/event-message.js';
+import { traceOperationNameOf } from '../events/update-events.js';
 import type { ActivationDependencies } from './activation-parts.js';
 import { isStoreDown, storeEvent, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
 
@@ -21,11 +21,11 @@ interface AddressedEvent {
 }
 
 /** Version 0.0.0 sets `version` without validating the input, and never sets `parentSeed`. */
-function isValidatedByParent({ version, parentSeed }: Extract<EventMessage, { kind: 'start' }>): boolean {
+function wasInputValidatedByParent({ version, parentSeed }: Extract<EventMessage, { kind: 'start' }>): boolean {
   return version !== undefined && parentSeed !== undefined;
 }
 
-export class DirectEvents {
+export class DirectEventWriter {
   readonly #deps: Dependencies;
   readonly #publishers: Publishers;
   readonly #codec: WorkflowCodec | undefined;
@@ -64,16 +64,19 @@ export class DirectEvents {
   ): Promise<void> {
     const { outgoing, telemetry } = this.#deps;
     const topic = outgoing.fullName(eventTopicName(name));
-    const message = { payload: eventPayload(original, this.#codec), key: original.id, properties: {} };
+    const message = { payload: encodeEventPayload(original, this.#codec), key: original.id, properties: {} };
     const pending: PendingPublish = { kind: 'message', topic, message, receipt: undefined };
     const failure = await this.#publishers.deliverOrPublish(pending, async (request) => {
-      const event = request.topic === topic ? parsedEvent(request.message.payload, this.#codec) : undefined;
+      const event = request.topic === topic ? tryParseEvent(request.message.payload, this.#codec) : undefined;
       if (event === undefined) return false;
       // Keep the caller's trace when a plugin adds unrelated properties.
       const properties = { ...telemetry.contextOf({}), ...request.message.properties };
-      return store(event, telemetry.contextOf(properties, { workflow: name, id: event.id, kind: operationOf(event) }));
+      return store(
+        event,
+        telemetry.contextOf(properties, { workflow: name, id: event.id, kind: traceOperationNameOf(event) }),
+      );
     });
-    if (failure !== undefined) throw publishError(topic, failure);
+    if (failure !== undefined) throw toPublishError(topic, failure);
   }
 
   /** Stores an outgoing message if it is an event between workflows, and publishes it otherwise. */
@@ -84,20 +87,20 @@ export class DirectEvents {
     } catch (error) {
       return Promise.resolve({ kind: 'user-code', topic: stored.topic, error: toError(error) });
     }
-    const original = this.#parentOrChildEvent(pending);
+    const original = this.#parseParentOrChildEvent(pending);
     if (original === undefined) return this.#publishers.publishAll([pending], undefined);
     return this.#publishers.deliverOrPublish(
       { ...pending, initialSubscription: EVENT_SUBSCRIPTION },
       async (request) => {
-        const addressed = this.hasPlugins ? this.#parentOrChildEvent(request) : original;
-        return addressed !== undefined && this.#storeRelayed(addressed, request.message.properties);
+        const addressed = this.hasPlugins ? this.#parseParentOrChildEvent(request) : original;
+        return addressed !== undefined && this.#storeOutboxEvent(addressed, request.message.properties);
       },
     );
   }
 
-  #parentOrChildEvent({ topic, message }: PublishRequest): AddressedEvent | undefined {
+  #parseParentOrChildEvent({ topic, message }: PublishRequest): AddressedEvent | undefined {
     const prefix = this.#deps.outgoing.fullName(eventTopicName(''));
-    const event = topic.startsWith(prefix) ? parsedEvent(message.payload, this.#codec) : undefined;
+    const event = topic.startsWith(prefix) ? tryParseEvent(message.payload, this.#codec) : undefined;
     if (event === undefined) return undefined;
     const name = topic.slice(prefix.length);
     // A workflow that this worker does not register may belong to a service with another store.
@@ -105,10 +108,10 @@ export class DirectEvents {
     return isLocal || event.parent !== undefined || event.kind === 'child-ended' ? { name, event } : undefined;
   }
 
-  async #storeRelayed({ name, event }: AddressedEvent, properties: MessageProperties): Promise<boolean> {
+  async #storeOutboxEvent({ name, event }: AddressedEvent, properties: MessageProperties): Promise<boolean> {
     const { names, telemetry } = this.#deps;
     // A child that neither this worker nor the parent's worker registers may belong to a service with another store.
-    if (event.kind === 'start' && !names.includes(name) && !isValidatedByParent(event)) return false;
+    if (event.kind === 'start' && !names.includes(name) && !wasInputValidatedByParent(event)) return false;
     const context = telemetry.contextOf(properties, { workflow: name, id: event.id, kind: event.kind });
     try {
       return await this.store(name, event, context);

@@ -8,13 +8,13 @@ import { defer, dependencyDown, poison, retry, success, type Outcome } from '../
 import type { WorkflowCodec } from '../../core/records/workflow-codec.js';
 import {
   EVENT_SUBSCRIPTION,
-  decodedEventTopic,
+  eventTopicWithCodec,
   eventTopic,
   eventTopicName,
   isNewerFormat,
   type EventMessage,
 } from '../events/event-message.js';
-import { WAKE_ONLY_MARKER_TIME, markerTime } from '../events/marker-event.js';
+import { WAKE_ONLY_MARKER_TIME, barrierMarkerSentMs } from '../events/marker-event.js';
 import { deadLetterReason, isStoreDown, storeEvent, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
 import { messageIdentityOf } from './trigger-handlers.js';
 
@@ -22,7 +22,7 @@ const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */
 const NEWER_FORMAT_MAX_WAIT_MS = hours(24);
 
-export function eventHandler(
+export function createEventHandler(
   name: string,
   parts: () => IntakeDependencies,
   redact: Redact | undefined,
@@ -31,7 +31,7 @@ export function eventHandler(
   const decodedEvents = new WeakSet<object>();
   return defineHandler({
     name: eventTopicName(name),
-    source: decodedEventTopic(name, codec, (event) => decodedEvents.add(event)),
+    source: eventTopicWithCodec(name, codec, (event) => decodedEvents.add(event)),
     subscription: EVENT_SUBSCRIPTION,
     // Preserve the order of events for each workflow id.
     type: 'key-shared',
@@ -39,7 +39,7 @@ export function eventHandler(
     redact,
     handle: (delivery) => {
       const { payload, publishTimeMs } = delivery;
-      if (isNewerFormat(payload)) return deferUntilUpgrade(name, delivery, parts());
+      if (isNewerFormat(payload)) return deferUntilWorkerUpgrade(name, delivery, parts());
       if (!decodedEvents.has(payload)) parts().plainDataWarning?.checkTopicEvent(name, payload, publishTimeMs);
       return handle(name, delivery, parts(), { redact, hasCodec: codec !== undefined });
     },
@@ -47,12 +47,12 @@ export function eventHandler(
 }
 
 /** A start needs an id, so that its redelivery cannot begin another run. */
-function identifiedEvent(delivery: Delivery<EventMessage>): EventMessage {
+function ensureEventId(delivery: Delivery<EventMessage>): EventMessage {
   const { payload } = delivery;
   return payload.eventId === undefined ? { ...payload, eventId: messageIdentityOf(delivery) } : payload;
 }
 
-function deferUntilUpgrade(
+function deferUntilWorkerUpgrade(
   name: string,
   { payload, publishTimeMs }: Delivery<EventMessage>,
   parts: IntakeDependencies,
@@ -76,8 +76,8 @@ async function handle(
   const { payload, properties } = delivery;
   const { id, kind } = payload;
   try {
-    if (markerTime(payload) !== WAKE_ONLY_MARKER_TIME) {
-      const result = await storeEvent(name, identifiedEvent(delivery), parts.telemetry.contextOf(properties), parts);
+    if (barrierMarkerSentMs(payload) !== WAKE_ONLY_MARKER_TIME) {
+      const result = await storeEvent(name, ensureEventId(delivery), parts.telemetry.contextOf(properties), parts);
       // Like `signalWithStart`, a start that carries a signal is rejected if the workflow has ended.
       const reason =
         kind === 'start' || result.kind === 'invalid' ? deadLetterReason(name, payload, result) : undefined;

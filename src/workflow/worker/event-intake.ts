@@ -2,8 +2,8 @@
 import { PulseworkError, isPermanentError, toError, type ErrorCode } from '../../core/base/errors.js';
 import { hours } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
-import type { StepDone } from '../../core/records/step-address.js';
-import { hasEnded, journalError } from '../../core/records/workflow-journal.js';
+import type { StepDonePayload } from '../../core/records/step-address.js';
+import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type {
   NewWorkflow,
   WorkflowEvent,
@@ -14,17 +14,17 @@ import type {
 } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from './activation-parts.js';
 import type { ChildResult, EventMessage } from '../events/event-message.js';
-import { allowsReuse, restartForSignals, startNextRun } from './id-reuse.js';
+import { allowsReuse, restartIfSignalsUnread, startNextRun } from './id-reuse.js';
 import type { PlainDataWarning } from './plain-data-warning.js';
 import type { IdReusePolicy } from '../define/definition.js';
-import { reusesIds, signalWithStart, startRequest } from '../events/start-requests.js';
-import { exceededLimit } from '../events/event-limits.js';
-import { updateName } from '../events/update-events.js';
+import { permitsIdReuse, createSignalWithStartEvent, createStartRequestEvent } from '../events/start-requests.js';
+import { describeLimitViolation } from '../events/event-limits.js';
+import { updateNameOf } from '../events/update-events.js';
 import { messageIdOf } from '../events/workflow-ids.js';
-import { retriedWorkflow } from '../replay/run-origin.js';
+import { buildRetriedWorkflow } from '../replay/run-origin.js';
 import { decodeEvent } from '../events/inbox-item.js';
 import { validateStoredValue, type DeclaredWorkflow } from '../define/planned-workflow.js';
-import { WorkflowError, describeKey, notFound, wrongStateError } from '../define/workflow-errors.js';
+import { WorkflowError, describeKey, workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
 
 /** How long a signal is kept if it arrives before its workflow starts. */
 const EARLY_SIGNAL_RETENTION_MS = hours(24);
@@ -50,14 +50,14 @@ export interface IntakeDependencies extends Pick<
 
 /** `stored` includes duplicates and events that come too late. `unknown` means that the workflow does not exist. */
 export type IntakeResult =
-  | { readonly kind: 'stored' | 'unknown'; readonly ignored?: 'exists' | 'ended' }
+  | { readonly kind: 'stored' | 'unknown'; readonly ignoreReason?: 'exists' | 'ended' }
   | { readonly kind: 'invalid'; readonly error: Error }
   | { readonly kind: 'reply'; readonly parent: string; readonly reply: EventMessage };
 
-const STORED: IntakeResult = { kind: 'stored' };
+const STORED_RESULT: IntakeResult = { kind: 'stored' };
 
 /** How many workflows of each name a worker or client has started in its latest millisecond. */
-const LATEST_START_COUNTS = new WeakMap<
+const START_COUNTS_IN_LATEST_MILLISECOND = new WeakMap<
   IntakeDependencies,
   { readonly atMs: number; readonly counts: Map<string, number> }
 >();
@@ -74,7 +74,7 @@ export async function storeEvent(
 ): Promise<IntakeResult> {
   const key = { name, id: event.id };
   try {
-    const problem = exceededLimit(event) ?? (await validationProblem(key, event, parts));
+    const problem = describeLimitViolation(event) ?? (await findValidationProblem(key, event, parts));
     if (problem !== undefined) {
       const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(key)}: ${problem}`);
       const failure = toFailureEvent(event, error);
@@ -82,22 +82,22 @@ export async function storeEvent(
       return rejectEvent(key, event, error, parts);
     }
     if (event.kind === 'result') return await answerResultRequest(key, event, parts);
-    if (event.kind === 'restart') return await restart(key, context, parts);
+    if (event.kind === 'restart') return await handleRestartEvent(key, context, parts);
     if (event.kind !== 'start') return await appendEvent(key, event, context, parts);
-    const result = await (reusesIds(policyOf(key, event, parts)) ? startReusable : startOnce)(
+    const result = await (permitsIdReuse(idReusePolicyOf(key, event, parts)) ? startWithIdReuse : startWithoutIdReuse)(
       key,
       event,
       context,
       parts,
     );
-    return result === STORED ? started(event) : result;
+    return result === STORED_RESULT ? confirmStartIfDetached(event) : result;
   } catch (error) {
     if (isPermanentError(error)) return rejectEvent(key, event, toError(error), parts);
     throw error;
   }
 }
 
-async function startOnce(
+async function startWithoutIdReuse(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
@@ -106,36 +106,37 @@ async function startOnce(
   // The store buffers an early signal, so the workflow never runs without it.
   const signal = signalOfStartEvent(event);
   const sent = signal && (await appendEvent(key, signal, context, parts));
-  if (sent?.kind === 'stored' && sent.ignored === 'ended') return sent;
-  return (await createWorkflow(key, newWorkflow(key, event, context, parts), parts))
-    ? STORED
+  if (sent?.kind === 'stored' && sent.ignoreReason === 'ended') return sent;
+  return (await createWorkflow(key, buildNewWorkflow(key, event, context, parts), parts))
+    ? STORED_RESULT
     : handleDuplicateStart(key, event, parts);
 }
 
-async function startReusable(
+async function startWithIdReuse(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
   parts: IntakeDependencies,
 ): Promise<IntakeResult> {
-  const policy = policyOf(key, event, parts);
-  const request = { ...requestOf(key, event, parts), ...(context !== undefined && { context }) };
-  const workflow = { ...newWorkflow(key, event, context, parts), startId: request.eventId };
+  const policy = idReusePolicyOf(key, event, parts);
+  const request = { ...toStartRequestEvent(key, event, parts), ...(context !== undefined && { context }) };
+  const workflow = { ...buildNewWorkflow(key, event, context, parts), startId: request.eventId };
   const times = { nowMs: parts.clock.now(), keepMs: EARLY_SIGNAL_RETENTION_MS };
   // `previous` is read before the append that finds the request new, so two copies of a request cannot begin two runs.
   let previous: WorkflowSnapshot | undefined;
   while ((await parts.store('storing a workflow event', (store) => store.append(key, request, times))) === 'ended') {
     if (previous !== undefined && hasEnded(previous.record.status)) {
       const isRetriedChild = event.parent !== undefined && isChildOfEarlierRun(previous.record, event.parent, event);
-      if (isRetriedChild || !allowsReuse(policy, previous.record.status)) return startOnce(key, event, context, parts);
-      if (await startNextRun(previous, policy, workflow, request, parts)) return STORED;
+      if (isRetriedChild || !allowsReuse(policy, previous.record.status))
+        return startWithoutIdReuse(key, event, context, parts);
+      if (await startNextRun(previous, policy, workflow, request, parts)) return STORED_RESULT;
     }
     previous = await parts.store('reading a workflow', (store) => store.read(key));
   }
-  return (await createWorkflow(key, workflow, parts)) ? STORED : handleDuplicateStart(key, event, parts);
+  return (await createWorkflow(key, workflow, parts)) ? STORED_RESULT : handleDuplicateStart(key, event, parts);
 }
 
-function policyOf(
+function idReusePolicyOf(
   { name }: WorkflowKey,
   event: StartEvent | undefined,
   parts: IntakeDependencies,
@@ -144,23 +145,25 @@ function policyOf(
   return newest === undefined ? event?.idReuse : newest.options.idReuse;
 }
 
-function requestOf(key: WorkflowKey, event: StartEvent, parts: IntakeDependencies): WorkflowEvent {
+function toStartRequestEvent(key: WorkflowKey, event: StartEvent, parts: IntakeDependencies): WorkflowEvent {
   const { signal, parent, parentSeed, input, attributes = {} } = event;
-  if (parent !== undefined) return startRequest(messageIdOf({ record: parent, idSeed: parentSeed }, parent.at));
-  if (signal === undefined) return startRequest(event.eventId ?? parts.newSeed());
+  if (parent !== undefined)
+    return createStartRequestEvent(messageIdOf({ record: parent, idSeed: parentSeed }, parent.at));
+  if (signal === undefined) return createStartRequestEvent(event.eventId ?? parts.newSeed());
   const { name, payload } = signal;
-  const start = { version: startVersion(key, event, parts), input, attributes };
-  return signalWithStart({ kind: 'signal', eventId: `${name}/${signal.eventId}`, name, payload, start });
+  const start = { version: resolveStartVersionNumber(key, event, parts), input, attributes };
+  return createSignalWithStartEvent({ kind: 'signal', eventId: `${name}/${signal.eventId}`, name, payload, start });
 }
 
-async function restart(
+async function handleRestartEvent(
   key: WorkflowKey,
   context: MessageProperties | undefined,
   parts: IntakeDependencies,
 ): Promise<IntakeResult> {
   const previous = await parts.store('reading a workflow', (store) => store.read(key));
-  if (previous !== undefined) await restartForSignals(previous, policyOf(key, undefined, parts), context, parts);
-  return STORED;
+  if (previous !== undefined)
+    await restartIfSignalsUnread(previous, idReusePolicyOf(key, undefined, parts), context, parts);
+  return STORED_RESULT;
 }
 
 /** Whether the event may have given its workflow something to do. */
@@ -169,12 +172,12 @@ export function wakesWorkflow(event: EventMessage, result: IntakeResult): boolea
 }
 
 /** Confirms the start of a detached child to its parent. */
-function started({ parent, parentSeed, detached }: StartEvent): IntakeResult {
-  if (detached !== true || parent === undefined) return STORED;
-  return replyTo(parent, `started/${parent.run}/${parent.at}@${parentSeed}`, {});
+function confirmStartIfDetached({ parent, parentSeed, detached }: StartEvent): IntakeResult {
+  if (detached !== true || parent === undefined) return STORED_RESULT;
+  return buildReplyToParent(parent, `started/${parent.run}/${parent.at}@${parentSeed}`, {});
 }
 
-function replyTo(
+function buildReplyToParent(
   { name, id, run, at }: WorkflowParent,
   eventId: string,
   end: Pick<ChildResult, 'value' | 'error'>,
@@ -191,10 +194,12 @@ async function answerResultRequest(
   const record = await parts.store('reading a workflow', (store) => store.get(key));
   // A workflow that this worker does not register may belong to a service with another store.
   if (record === undefined && parts.versions(key.name).length === 0) return { kind: 'unknown' };
-  if (record !== undefined && !hasEnded(record.status)) return STORED;
+  if (record !== undefined && !hasEnded(record.status)) return STORED_RESULT;
   const end =
-    record === undefined ? { error: journalError(notFound(key)) } : { value: record.result, error: record.error };
-  return replyTo(parent, `result/${eventId}`, end);
+    record === undefined
+      ? { error: toRedactedJournalError(workflowNotFoundError(key)) }
+      : { value: record.result, error: record.error };
+  return buildReplyToParent(parent, `result/${eventId}`, end);
 }
 
 function signalOfStartEvent({ id, signal }: StartEvent): InboxMessage | undefined {
@@ -204,7 +209,7 @@ function signalOfStartEvent({ id, signal }: StartEvent): InboxMessage | undefine
 /** Returns why a message must be dead-lettered, if it must. A dead letter is the only way to tell its sender. */
 export function deadLetterReason(name: string, { id }: EventMessage, result: IntakeResult): Error | undefined {
   if (result.kind === 'invalid') return result.error;
-  if (result.kind !== 'stored' || result.ignored !== 'ended') return undefined;
+  if (result.kind !== 'stored' || result.ignoreReason !== 'ended') return undefined;
   const remedy = 'a redrive delivers it only if the workflow is retried or deleted first';
   return wrongStateError({ name, id }, `has ended, so the signal was not delivered; ${remedy}`);
 }
@@ -227,12 +232,12 @@ export async function isStoreDown(error: unknown, parts: IntakeDependencies): Pr
 /** Replaces the unacceptable result of a child or remote step with a failure, because the workflow is waiting for it. */
 function toFailureEvent(event: EventMessage, error: Error): InboxMessage | undefined {
   if (event.kind !== 'child-ended' && event.kind !== 'step-done') return undefined;
-  const { run, at, attempt, isReply } = event.payload as StepDone & ChildResult;
+  const { run, at, attempt, isReply } = event.payload as StepDonePayload & ChildResult;
   const payload = {
     run,
     at,
     isReply,
-    error: journalError(error),
+    error: toRedactedJournalError(error),
     ...(event.kind === 'step-done' && { attempt, retry: false }),
   };
   return { v: 1, id: event.id, kind: event.kind, eventId: `invalid/${run}/${at}/${payload.attempt ?? 0}`, payload };
@@ -254,7 +259,7 @@ function rejectEvent(
     error,
   });
   const eventId = `workflow/${key.name}/${key.id}/refused/${name}/${id}/${run}/${at}`;
-  return replyTo(event.parent, eventId, { error: journalError(error, redact) });
+  return buildReplyToParent(event.parent, eventId, { error: toRedactedJournalError(error, redact) });
 }
 
 /** Usually a duplicate start. If this parent did not start the workflow, fail the child: it would never report back. */
@@ -264,18 +269,18 @@ async function handleDuplicateStart(
   parts: IntakeDependencies,
 ): Promise<IntakeResult> {
   const { parent } = event;
-  if (parent === undefined) return { kind: 'stored', ignored: 'exists' };
+  if (parent === undefined) return { kind: 'stored', ignoreReason: 'exists' };
   const existing = await parts.store('reading a workflow', (store) => store.get(key));
-  if (existing === undefined) return STORED;
+  if (existing === undefined) return STORED_RESULT;
   const isSameSeed = existing.parentSeed === undefined || existing.parentSeed === event.parentSeed;
   if (isStartedBy(parent, existing) && isSameSeed)
-    return hasEnded(existing.status) && event.detached !== true ? resendChildResult(existing, parent) : STORED;
-  if (isStaleChild(existing, parent, event) && (await restartChild(key, event, parts))) return STORED;
+    return hasEnded(existing.status) && event.detached !== true ? resendChildResult(existing, parent) : STORED_RESULT;
+  if (isStaleChild(existing, parent, event) && (await restartChild(key, event, parts))) return STORED_RESULT;
   if (!hasEnded(existing.status) && isChildOfEarlierRun(existing, parent, event)) {
     // The child's end makes the parent send the start again.
     const about = { workflow: key.name, id: key.id, parent: describeKey(parent) };
     parts.logger.warn('child workflow starts again once its run from before the retry has ended', about);
-    return { kind: 'stored', ignored: 'exists' };
+    return { kind: 'stored', ignoreReason: 'exists' };
   }
   const rule = `workflow ${describeKey(key)} already exists and was not started by this parent; use a different child id`;
   return rejectEvent(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), parts);
@@ -304,7 +309,7 @@ function isChildOfEarlierRun({ parent: own }: WorkflowRecord, parent: WorkflowPa
 /** Runs a left-over child again. @returns false if the store cannot do that */
 async function restartChild(key: WorkflowKey, event: StartEvent, parts: IntakeDependencies): Promise<boolean> {
   const source = await parts.store('reading a workflow', (store) => store.read(key));
-  if (source === undefined) return createWorkflow(key, newWorkflow(key, event, undefined, parts), parts);
+  if (source === undefined) return createWorkflow(key, buildNewWorkflow(key, event, undefined, parts), parts);
   const { input, attributes = {}, parent, parentSeed } = event;
   const { record } = source;
   if (record.parentSeed === parentSeed) return true;
@@ -312,22 +317,22 @@ async function restartChild(key: WorkflowKey, event: StartEvent, parts: IntakeDe
   const fresh = {
     input,
     attributes,
-    version: startVersion(key, event, parts),
+    version: resolveStartVersionNumber(key, event, parts),
     retries: record.run,
     runOffset: record.run,
   };
   const next = {
     seed: parts.newSeed(),
     nowMs: parts.clock.now(),
-    changes: { parent, parentSeed, ...(!reusesResults && fresh) },
+    recordOverrides: { parent, parentSeed, ...(!reusesResults && fresh) },
   };
-  const workflow = retriedWorkflow(reusesResults ? source : { record, journal: [], inbox: [] }, next);
+  const workflow = buildRetriedWorkflow(reusesResults ? source : { record, journal: [], inbox: [] }, next);
   // If the store returns false, a duplicate of this event was faster.
   return (await parts.store('starting a workflow', async (store) => store.restore?.(workflow))) !== undefined;
 }
 
-function startVersion({ name }: WorkflowKey, event: StartEvent, parts: IntakeDependencies): number {
-  return versionToStart(event, parts.versions(name))?.options.version ?? event.version ?? 0;
+function resolveStartVersionNumber({ name }: WorkflowKey, event: StartEvent, parts: IntakeDependencies): number {
+  return selectDefinitionToStart(event, parts.versions(name))?.options.version ?? event.version ?? 0;
 }
 
 /** Also true if the workflow does not exist. */
@@ -341,14 +346,14 @@ function isStartedBy(parent: WorkflowParent, existing: WorkflowRecord): boolean 
   return name === parent.name && id === parent.id && run === parent.run && at === parent.at;
 }
 
-function newWorkflow(
+function buildNewWorkflow(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
   parts: IntakeDependencies,
 ): NewWorkflow {
   const { input, attributes = {}, parent, parentSeed } = event;
-  const version = startVersion(key, event, parts);
+  const version = resolveStartVersionNumber(key, event, parts);
   const traceContext = context === undefined ? {} : { context };
   return {
     version,
@@ -365,7 +370,7 @@ function newWorkflow(
 async function createWorkflow(key: WorkflowKey, workflow: NewWorkflow, parts: IntakeDependencies): Promise<boolean> {
   const { version } = workflow;
   const atMs = parts.clock.now();
-  const startRank = nextStartRank(key.name, atMs, parts);
+  const startRank = nextStartOrderTiebreaker(key.name, atMs, parts);
   const ranked = startRank > 0 ? { ...workflow, startRank } : workflow;
   const isNew = await parts.store('starting a workflow', (store) => store.start(key, ranked, atMs));
   if (!isNew || !parts.feed.hasListeners) return isNew;
@@ -375,11 +380,11 @@ async function createWorkflow(key: WorkflowKey, workflow: NewWorkflow, parts: In
 }
 
 /** Limits admit workflows in the order of their starts, which the time alone does not settle. */
-function nextStartRank(name: string, atMs: number, parts: IntakeDependencies): number {
-  const latest = LATEST_START_COUNTS.get(parts);
+function nextStartOrderTiebreaker(name: string, atMs: number, parts: IntakeDependencies): number {
+  const latest = START_COUNTS_IN_LATEST_MILLISECOND.get(parts);
   const counts = latest?.atMs === atMs ? latest.counts : new Map<string, number>();
   const rank = counts.get(name) ?? 0;
-  LATEST_START_COUNTS.set(parts, { atMs, counts: counts.set(name, rank + 1) });
+  START_COUNTS_IN_LATEST_MILLISECOND.set(parts, { atMs, counts: counts.set(name, rank + 1) });
   return rank;
 }
 
@@ -403,25 +408,25 @@ async function appendEvent(
   if (item?.kind === 'signal')
     parts.logger.warn('workflow signal not delivered: the workflow has ended', { ...about, eventId });
   else if (item !== undefined && item.kind !== 'marker') parts.logger.info('workflow event ignored', about);
-  return answer === 'ended' ? { kind: 'stored', ignored: 'ended' } : STORED;
+  return answer === 'ended' ? { kind: 'stored', ignoreReason: 'ended' } : STORED_RESULT;
 }
 
 /** Returns the reason if the event is permanently invalid. */
-async function validationProblem(
+async function findValidationProblem(
   key: WorkflowKey,
   event: EventMessage,
   parts: IntakeDependencies,
 ): Promise<string | undefined> {
   const versions = parts.versions(key.name);
   if (event.kind === 'start') {
-    const checked = await validateStoredValue(versionToStart(event, versions)?.options.input, event.input);
+    const checked = await validateStoredValue(selectDefinitionToStart(event, versions)?.options.input, event.input);
     if ('problem' in checked) return `its input does not match the schema: ${checked.problem}`;
     const signal = signalOfStartEvent(event);
-    return signal && validationProblem(key, signal, parts);
+    return signal && findValidationProblem(key, signal, parts);
   }
   // The workflow validates an update, because its caller waits for the answer.
-  if (event.kind !== 'signal' || updateName(event) !== undefined) return undefined;
-  const problems = await Promise.all(versions.map(({ options }) => signalProblem(event, options.signals)));
+  if (event.kind !== 'signal' || updateNameOf(event) !== undefined) return undefined;
+  const problems = await Promise.all(versions.map(({ options }) => findSignalProblem(event, options.signals)));
   // An older version may accept a signal that the newest version rejects.
   if (problems.includes(undefined)) return undefined;
   const existing = await parts.store('reading a workflow', (store) => store.get(key));
@@ -434,14 +439,17 @@ async function validationProblem(
  * Selects the version that validated the input, or the newest version if that one was removed.
  * @returns undefined if the requested version is newer than any on this worker; the worker that runs it validates the input
  */
-function versionToStart({ version }: StartEvent, versions: readonly DeclaredWorkflow[]): DeclaredWorkflow | undefined {
+function selectDefinitionToStart(
+  { version }: StartEvent,
+  versions: readonly DeclaredWorkflow[],
+): DeclaredWorkflow | undefined {
   const [newest] = versions;
   if (version === undefined) return newest;
   const own = versions.find(({ options }) => options.version === version);
   return own ?? (version > (newest?.options.version ?? 0) ? undefined : newest);
 }
 
-async function signalProblem(
+async function findSignalProblem(
   { name = '', payload }: WorkflowEvent,
   signals: DeclaredWorkflow['options']['signals'],
 ): Promise<string | undefined> {

@@ -5,7 +5,7 @@ import type { Execution } from '../replay/execution.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 
 /** Shorter journals are cheap to replay. */
-const MIN_JOURNAL_ENTRIES = 100;
+const MIN_JOURNAL_ENTRIES_TO_CACHE = 100;
 /** Memory budget for the whole cache. */
 const MAX_BYTES = 32 * 2 ** 20;
 
@@ -20,7 +20,7 @@ export class ExecutionCache {
   readonly #minJournalEntries: number;
   #bytes = 0;
 
-  constructor(minJournalEntries = MIN_JOURNAL_ENTRIES) {
+  constructor(minJournalEntries = MIN_JOURNAL_ENTRIES_TO_CACHE) {
     this.#minJournalEntries = minJournalEntries;
   }
 

@@ -3,15 +3,15 @@
 import type { Clock } from '../../ports/clock.js';
 
 /** A report expires with the turn of the event loop, or after this time if a step blocks the loop. */
-const FRESHNESS_TTL_MS = 10;
+const SKIP_READ_AFTER_WRITE_MS = 10;
 
-export class InboxFreshness {
+export class InboxReadTracker {
   readonly #clock: Clock;
-  #reportedSeq = 0;
+  #inboxSeqAtLastWrite = 0;
   /** Events up to this one were read or had been consumed before. */
-  #readSeq = 0;
-  #freshUntilMs = -Infinity;
-  #expectsEvent = false;
+  #lastReadSeq = 0;
+  #skipReadsUntilMs = -Infinity;
+  #isNextReadForced = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -20,21 +20,21 @@ export class InboxFreshness {
   /** @param inboxSeq undefined if the store does not report it */
   onWritten(inboxSeq: number | undefined): void {
     if (inboxSeq === undefined) return;
-    this.#reportedSeq = inboxSeq;
-    this.#freshUntilMs = this.#clock.elapsedMs() + FRESHNESS_TTL_MS;
-    this.#clock.nextTurn(() => (this.#freshUntilMs = -Infinity));
+    this.#inboxSeqAtLastWrite = inboxSeq;
+    this.#skipReadsUntilMs = this.#clock.elapsedMs() + SKIP_READ_AFTER_WRITE_MS;
+    this.#clock.nextTurn(() => (this.#skipReadsUntilMs = -Infinity));
   }
 
   /** Forces the next read, because the event may be newer than a write that is still in progress. */
-  expectEvent(): void {
-    this.#expectsEvent = true;
+  forceNextRead(): void {
+    this.#isNextReadForced = true;
   }
 
   /** @returns whether the caller must now read the events after `seenSeq` */
-  beginRead(seenSeq: number): boolean {
-    const hasNews = this.#expectsEvent || this.#reportedSeq > Math.max(seenSeq, this.#readSeq);
-    this.#expectsEvent = false;
-    this.#readSeq = this.#reportedSeq;
-    return hasNews || this.#clock.elapsedMs() > this.#freshUntilMs;
+  beginReadIfNeeded(seenSeq: number): boolean {
+    const hasNews = this.#isNextReadForced || this.#inboxSeqAtLastWrite > Math.max(seenSeq, this.#lastReadSeq);
+    this.#isNextReadForced = false;
+    this.#lastReadSeq = this.#inboxSeqAtLastWrite;
+    return hasNews || this.#clock.elapsedMs() > this.#skipReadsUntilMs;
   }
 }

@@ -1,6 +1,6 @@
 // Holds a workflow's unconsumed events and selects the next one that can be applied.
 import {
-  noteEntry,
+  createNoteEntry,
   type JournalEntry,
   type UnreadSignal,
   type UpdateRequest,
@@ -12,18 +12,18 @@ import { decodeEvent, itemsOfKind, type InboxItem } from '../events/inbox-item.j
 import { messageIdPrefix } from '../events/workflow-ids.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
-import type { StepEnvironment } from '../replay/step-end.js';
-import { replyEntry } from './remote-steps.js';
+import type { TimeAndRandom } from '../replay/step-end.js';
+import { replyToJournalEntry } from './remote-steps.js';
 
 /** An item without any of these fields is consumed and has no effect. */
 interface InboxEffect {
   readonly entry?: JournalEntry | undefined;
   /** Why a signal was dropped. */
-  readonly dropped?: string | undefined;
+  readonly dropReason?: string | undefined;
   /** The start or result request of these commands must be sent again. */
-  readonly resends?: readonly Command[] | undefined;
+  readonly commandsToResend?: readonly Command[] | undefined;
   /** The item stays in the inbox for the next run. */
-  readonly isRetained?: boolean | undefined;
+  readonly isKeptForNextRun?: boolean | undefined;
 }
 
 export interface AppliedItem extends InboxEffect {
@@ -33,9 +33,9 @@ export interface AppliedItem extends InboxEffect {
 
 export class Inbox {
   /** Each item with its `seq`, in arrival order. */
-  readonly #items = new Map<InboxItem, number>();
+  readonly #seqByItem = new Map<InboxItem, number>();
   #lastSeenSeq = 0;
-  readonly #reportedSignals = new Set<string>();
+  readonly #reportedBufferedSignalNames = new Set<string>();
 
   constructor(events: readonly InboxEvent[]) {
     this.add(events);
@@ -47,20 +47,20 @@ export class Inbox {
   }
 
   get items(): readonly InboxItem[] {
-    return [...this.#items.keys()];
+    return [...this.#seqByItem.keys()];
   }
 
-  get seqs(): readonly number[] {
-    return [...this.#items.values()];
+  get itemSeqs(): readonly number[] {
+    return [...this.#seqByItem.values()];
   }
 
   has(kind: InboxItem['kind']): boolean {
-    for (const item of this.#items.keys()) if (item.kind === kind) return true;
+    for (const item of this.#seqByItem.keys()) if (item.kind === kind) return true;
     return false;
   }
 
   add(events: readonly InboxEvent[]): void {
-    for (const event of events) this.#items.set(decodeEvent(event), event.seq);
+    for (const event of events) this.#seqByItem.set(decodeEvent(event), event.seq);
     this.#lastSeenSeq = events.at(-1)?.seq ?? this.#lastSeenSeq;
   }
 
@@ -70,14 +70,14 @@ export class Inbox {
    */
   async takeNextApplicable(
     execution: Execution,
-    environment: StepEnvironment,
+    environment: TimeAndRandom,
     kind?: InboxItem['kind'],
   ): Promise<AppliedItem | undefined> {
-    for (const [item, seq] of this.#items) {
+    for (const [item, seq] of this.#seqByItem) {
       if (kind !== undefined && item.kind !== kind) continue;
       const effect = await effectOf(item, execution, environment);
       if (effect === undefined) continue;
-      if (effect.isRetained !== true) this.#items.delete(item);
+      if (effect.isKeptForNextRun !== true) this.#seqByItem.delete(item);
       return { item, seq, ...effect };
     }
     return undefined;
@@ -85,11 +85,11 @@ export class Inbox {
 
   /** Once `takeNextApplicable` finds nothing, an open wait for a buffered signal has lost a race. Returns each such name once. */
   newlyBufferedSignals(execution: Execution): readonly string[] {
-    if (!this.has('signal') || execution.reused?.isActive === true) return [];
+    if (!this.has('signal') || execution.reusedResults?.isActive === true) return [];
     const buffered = new Set(itemsOfKind(this.items, 'signal').map(({ name }) => name));
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
-    const names = [...awaited].filter((name) => buffered.has(name) && !this.#reportedSignals.has(name));
-    for (const name of names) this.#reportedSignals.add(name);
+    const names = [...awaited].filter((name) => buffered.has(name) && !this.#reportedBufferedSignalNames.has(name));
+    for (const name of names) this.#reportedBufferedSignalNames.add(name);
     return names;
   }
 }
@@ -98,25 +98,25 @@ export class Inbox {
 function effectOf(
   item: InboxItem,
   execution: Execution,
-  environment: StepEnvironment,
+  environment: TimeAndRandom,
 ): InboxEffect | undefined | Promise<InboxEffect | undefined> {
   const { nowMs: atMs } = environment;
   switch (item.kind) {
     case 'signal':
-      return signalEffect(item, execution, atMs);
+      return effectOfSignal(item, execution, atMs);
     case 'update':
-      return updateEffect(item, execution, atMs);
+      return effectOfUpdate(item, execution, atMs);
     case 'answers':
       if (item.run >= execution.record.run) return undefined;
-      return { entry: noteEntry({ kind: 'answers', answers: item.answers, isCarried: true }, atMs) };
+      return { entry: createNoteEntry({ kind: 'answers', answers: item.answers, isCarried: true }, atMs) };
     case 'cancel':
-      return cancelEffect(execution, atMs);
+      return effectOfCancel(execution, atMs);
     case 'resume':
       return execution.open.some(({ stuck }) => stuck) ? { entry: { kind: 'resumed', atMs } } : {};
     case 'child-ended':
-      return childEffect(item, execution, atMs);
+      return effectOfChildResult(item, execution, atMs);
     case 'step-done':
-      return replyEntry(item.reply, execution, environment).then((entry) => ({ entry }));
+      return replyToJournalEntry(item.reply, execution, environment).then((entry) => ({ entry }));
     case 'marker':
     case 'start':
       return {};
@@ -127,49 +127,49 @@ function effectOf(
 }
 
 /** After `continueAsNew`, a cancellation stops the pending work of this run, and then the method of the next run. */
-function cancelEffect({ acceptsCancellation, continues }: Execution, atMs: number): InboxEffect | undefined {
-  if (acceptsCancellation) return { entry: { kind: 'cancelled', atMs }, isRetained: continues };
+function effectOfCancel({ acceptsCancellation, continues }: Execution, atMs: number): InboxEffect | undefined {
+  if (acceptsCancellation) return { entry: { kind: 'cancelled', atMs }, isKeptForNextRun: continues };
   return continues ? undefined : {};
 }
 
-async function signalEffect(
+async function effectOfSignal(
   { name, payload }: UnreadSignal,
   execution: Execution,
   atMs: number,
 ): Promise<InboxEffect | undefined> {
-  if (execution.reused?.isActive === true) return undefined;
+  if (execution.reusedResults?.isActive === true) return undefined;
   const waiting = execution.signalWait(name);
   if (waiting === undefined && !(execution.signalHandlers.handlers.has(name) && execution.acceptsUpdates))
     return undefined;
   const schema = waiting === undefined ? execution.workflow.options.signals?.[name] : waiting.resultSchema;
   const checked = await validateStoredValue(schema, payload);
-  if ('problem' in checked) return { dropped: checked.problem };
+  if ('problem' in checked) return { dropReason: checked.problem };
   const value = payload === undefined ? {} : { value: payload };
-  if (waiting === undefined) return { entry: noteEntry({ kind: 'signal', name, ...value }, atMs) };
+  if (waiting === undefined) return { entry: createNoteEntry({ kind: 'signal', name, ...value }, atMs) };
   return { entry: { kind: 'completed', at: waiting.at, atMs, ...value } };
 }
 
 /** An update stays in the inbox until the method registers its handler. */
-async function updateEffect(
+async function effectOfUpdate(
   update: UpdateRequest,
   execution: Execution,
   atMs: number,
 ): Promise<InboxEffect | undefined> {
   const { id, name, value } = update;
   if (execution.updates.has(id)) return {};
-  if (!execution.acceptsUpdates || execution.reused?.isActive === true) return undefined;
+  if (!execution.acceptsUpdates || execution.reusedResults?.isActive === true) return undefined;
   const { updates = {}, version } = execution.workflow.options;
   const checked = Object.hasOwn(updates, name)
     ? await validateStoredValue(updates[name]?.input, value)
     : { problem: `version ${version} of the workflow does not declare it` };
   if ('problem' in checked) {
     const error = { name: 'Error', message: checked.problem };
-    return { entry: noteEntry({ kind: 'answers', answers: [{ id, name, atMs, error, rejected: true }] }, atMs) };
+    return { entry: createNoteEntry({ kind: 'answers', answers: [{ id, name, atMs, error, rejected: true }] }, atMs) };
   }
-  return execution.updates.handlers.has(name) ? { entry: noteEntry(update, atMs) } : undefined;
+  return execution.updates.handlers.has(name) ? { entry: createNoteEntry(update, atMs) } : undefined;
 }
 
-function childEffect(
+function effectOfChildResult(
   { eventId, end }: Extract<InboxItem, { kind: 'child-ended' }>,
   execution: Execution,
   atMs: number,
@@ -185,10 +185,13 @@ function childEffect(
       end.isReply !== true &&
       eventId.startsWith(messageIdPrefix(child)),
   );
-  return { resends, entry: isThisRun ? childEntry(execution.commands[end.at], end, atMs) : undefined };
+  return {
+    commandsToResend: resends,
+    entry: isThisRun ? toChildResultEntry(execution.commands[end.at], end, atMs) : undefined,
+  };
 }
 
-function childEntry(command: Command | undefined, end: ChildResult, atMs: number): JournalEntry | undefined {
+function toChildResultEntry(command: Command | undefined, end: ChildResult, atMs: number): JournalEntry | undefined {
   if (command?.child === undefined || command.state !== 'open') return undefined;
   const { id, awaits } = command.child;
   // The end of a detached child may overtake the confirmation of its start.

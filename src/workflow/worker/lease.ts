@@ -18,7 +18,7 @@ import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 /** Delay before retrying a write with an unknown result. */
 const WRITE_RETRY_MS = seconds(1);
 /** How soon an active workflow notices an event that another worker stored. */
-const INBOX_POLL_MS = 250;
+const INBOX_POLL_INTERVAL_MS = 250;
 
 export class Lease {
   readonly #key: WorkflowKey;
@@ -29,7 +29,7 @@ export class Lease {
   #expiresAtMs = -Infinity;
   #inboxSeq = 0;
   #renewalTimer: Timer | undefined;
-  #unwatch: (() => void) | undefined;
+  #stopWatchingInbox: (() => void) | undefined;
   #isLost = false;
   /** Interrupts the retry delay. */
   #onLost: (() => void) | undefined;
@@ -64,7 +64,7 @@ export class Lease {
     this.#inboxSeq = acquired.inbox.at(-1)?.seq ?? 0;
     this.#expiresAtMs = nowMs + leaseMs;
     this.#scheduleRenewal();
-    this.#unwatch = this.#deps.changes?.watch(this.#key, INBOX_POLL_MS, ({ inboxSeq }) =>
+    this.#stopWatchingInbox = this.#deps.changes?.watch(this.#key, INBOX_POLL_INTERVAL_MS, ({ inboxSeq }) =>
       clock.nextTurn(() => this.#onInboxSeq(inboxSeq)),
     );
     return acquired;
@@ -106,7 +106,7 @@ export class Lease {
 
   /** Stops renewing the lease. */
   stopRenewing(): void {
-    this.#unwatch?.();
+    this.#stopWatchingInbox?.();
     this.#renewalTimer?.cancel();
     this.#renewalTimer = undefined;
   }

@@ -6,22 +6,22 @@ import { OperationStalls } from '../../runtime/base/operation-stalls.js';
 import type { ExtensionContext } from '../../runtime/extension.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import { eventTopicName } from '../events/event-message.js';
-import { markerEvent } from '../events/marker-event.js';
+import { createBarrierMarkerEvent } from '../events/marker-event.js';
 
 /** Bounds memory while the broker is unreachable. Further markers are dropped. */
-const MAX_PENDING = 10_000;
+const MAX_PENDING_PUBLISHES = 10_000;
 
-export class MarkerPublisher {
+export class BarrierMarkerPublisher {
   readonly #context: ExtensionContext;
-  readonly #owner: string;
+  readonly #senderId: string;
   readonly #stalls: OperationStalls;
   #sentCount = 0;
   #pendingCount = 0;
 
-  constructor(context: ExtensionContext, owner: string) {
+  constructor(context: ExtensionContext, senderId: string) {
     const { options, stalls } = context;
     this.#context = context;
-    this.#owner = owner;
+    this.#senderId = senderId;
     this.#stalls = new OperationStalls({
       clock: options.clock,
       stalls,
@@ -31,9 +31,9 @@ export class MarkerPublisher {
   }
 
   async send({ name, id }: WorkflowKey, sentMs: number): Promise<void> {
-    if (this.#pendingCount >= MAX_PENDING) return;
+    if (this.#pendingCount >= MAX_PENDING_PUBLISHES) return;
     const topic = this.#context.fullName(eventTopicName(name));
-    const payload = jsonCodec.encode(markerEvent(id, sentMs, `${this.#owner}/${++this.#sentCount}`));
+    const payload = jsonCodec.encode(createBarrierMarkerEvent(id, sentMs, `${this.#senderId}/${++this.#sentCount}`));
     const message = { payload, key: id, properties: {} };
     const publish: PendingPublish = { kind: 'message', topic, message, isRelayed: true, receipt: undefined };
     this.#pendingCount += 1;

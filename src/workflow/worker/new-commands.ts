@@ -2,8 +2,8 @@
 import { toError } from '../../core/base/errors.js';
 import { hours, minutes } from '../../core/base/options.js';
 import {
-  journalError,
-  noteEntry,
+  toRedactedJournalError,
+  createNoteEntry,
   type CommandEntry,
   type JournalEntry,
   type WorkflowWait,
@@ -14,9 +14,9 @@ import { validateStoredValue } from '../define/planned-workflow.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 import type { ReusedResults } from '../replay/reused-results.js';
-import type { OutgoingRows } from './outgoing-rows.js';
-import { nextAttemptMs, replyTimeoutEntry } from './remote-steps.js';
-import type { StepEnvironment } from '../replay/step-end.js';
+import type { OutboxRowBuilder } from './outgoing-rows.js';
+import { nextAttemptAtMs, replyTimeoutEntry } from './remote-steps.js';
+import type { TimeAndRandom } from '../replay/step-end.js';
 import { workflowDeadlineMs } from './workflow-timeout.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 
@@ -26,18 +26,22 @@ type Dependencies = Pick<ActivationDependencies, 'clock' | 'newest' | 'onChild'>
 export const MAX_REPORTED_WAITS = 100;
 
 /** The broker may drop the start or the result of a remote child. The start is repeated at doubling intervals. */
-const MIN_RESEND_MS = minutes(1);
-const MAX_RESEND_MS = hours(24);
+const MIN_CHILD_START_RESEND_MS = minutes(1);
+const MAX_CHILD_START_RESEND_MS = hours(24);
 
-export interface NewEntries {
+export interface NewCommandEntries {
   readonly commands: readonly CommandEntry[];
-  readonly outgoing: readonly OutgoingRow[];
+  readonly outboxRows: readonly OutgoingRow[];
   /** Results of commands that settle as soon as they are recorded. */
-  readonly settledEntries: readonly JournalEntry[];
+  readonly immediateResultEntries: readonly JournalEntry[];
 }
 
 /** Builds entries for unrecorded commands, and cancel events for abandoned children. */
-export async function newEntries(execution: Execution, rows: OutgoingRows, parts: Dependencies): Promise<NewEntries> {
+export async function buildNewCommandEntries(
+  execution: Execution,
+  rows: OutboxRowBuilder,
+  parts: Dependencies,
+): Promise<NewCommandEntries> {
   const unrecorded = execution.commands.filter(({ recorded }) => !recorded);
   const nowMs = parts.clock.now();
   const outgoing: OutgoingRow[] = [];
@@ -47,25 +51,25 @@ export async function newEntries(execution: Execution, rows: OutgoingRows, parts
     const { at, work } = command;
     if (work.command === 'child' && !command.isWait) parts.onChild(work.child.name);
     if (work.command === 'child' && command.isStartDeferred) continue;
-    if (execution.reused?.wasPublished(command) === true) {
+    if (execution.reusedResults?.wasPublished(command) === true) {
       settled.push({ kind: 'completed', at, atMs: nowMs, keptMs: execution.nowMs });
       continue;
     }
     try {
-      outgoing.push(await outgoingMessage(execution, command, rows, parts));
+      outgoing.push(await buildOutboxRow(execution, command, rows, parts));
       if (command.kind === 'publish') settled.push({ kind: 'completed', at, atMs: nowMs });
     } catch (error) {
-      settled.push({ kind: 'failed', at, atMs: nowMs, error: journalError(toError(error), command.redact) });
+      settled.push({ kind: 'failed', at, atMs: nowMs, error: toRedactedJournalError(toError(error), command.redact) });
     }
   }
   for (const command of execution.abandoned.splice(0)) outgoing.push(...childCancelRows(execution, command, rows));
   return {
     commands: [
-      ...unrecorded.map((command) => commandEntry(command, nowMs)),
+      ...unrecorded.map((command) => toCommandEntry(command, nowMs)),
       ...unrecordedNoteEntries(execution, nowMs),
     ],
-    outgoing,
-    settledEntries: settled,
+    outboxRows: outgoing,
+    immediateResultEntries: settled,
   };
 }
 
@@ -74,14 +78,16 @@ function unrecordedNoteEntries(
   nowMs: number,
 ): readonly CommandEntry[] {
   const notes = [...scopes.newNotes, attributes.takeNote(), updates.newNote(nowMs, ending !== undefined)];
-  return notes.flatMap((note) => (note === undefined ? [] : noteEntry(note, nowMs)));
+  return notes.flatMap((note) => (note === undefined ? [] : createNoteEntry(note, nowMs)));
 }
 
 /** Returns an entry that needs no event or timer: a reused result, or the end of a `flow.condition`. */
 export function immediateResultEntry(execution: Execution, atMs: number): JournalEntry | undefined {
-  const { reused } = execution;
-  const entry = reused && (reusedEntry(execution, reused, atMs) ?? skippedEntry(execution, atMs));
-  if (entry !== undefined || reused?.isActive === true) return entry;
+  const { reusedResults } = execution;
+  const entry =
+    reusedResults &&
+    (buildReusedResultEntry(execution, reusedResults, atMs) ?? buildSkippedCommandEntry(execution, atMs));
+  if (entry !== undefined || reusedResults?.isActive === true) return entry;
   try {
     const met = execution.open.find(({ work }) => work.command === 'signal' && !work.drainsInbox && work.condition?.());
     return met && { kind: 'completed', at: met.at, atMs, value: true };
@@ -91,7 +97,7 @@ export function immediateResultEntry(execution: Execution, atMs: number): Journa
   }
 }
 
-function reusedEntry(execution: Execution, reused: ReusedResults, atMs: number): JournalEntry | undefined {
+function buildReusedResultEntry(execution: Execution, reused: ReusedResults, atMs: number): JournalEntry | undefined {
   return reused.nextEntry(
     atMs,
     (problem) => execution.block(problem),
@@ -100,12 +106,20 @@ function reusedEntry(execution: Execution, reused: ReusedResults, atMs: number):
 }
 
 /** A retry or fork does not start a step or child whose scope has already stopped it. */
-function skippedEntry({ runnable, nowMs }: Execution, atMs: number): JournalEntry | undefined {
+function buildSkippedCommandEntry({ runnable, nowMs }: Execution, atMs: number): JournalEntry | undefined {
   const skipped = runnable.find(
     ({ stopReason, kind, attempts, hasStartedChild }) =>
       stopReason !== undefined && kind !== 'publish' && attempts === 0 && !hasStartedChild,
   );
-  return skipped && { kind: 'failed', at: skipped.at, atMs, keptMs: nowMs, error: journalError(skipped.stopReason) };
+  return (
+    skipped && {
+      kind: 'failed',
+      at: skipped.at,
+      atMs,
+      keptMs: nowMs,
+      error: toRedactedJournalError(skipped.stopReason),
+    }
+  );
 }
 
 /** Returns the end of a `flow.handlersFinished` call. Call it once no event in the inbox can be applied. */
@@ -117,38 +131,41 @@ export function handlersFinishedEntry(execution: Execution, atMs: number): Journ
 }
 
 /** Returns when the start of a child, or the request for a result, must be sent, apart from the first time. */
-export function childStartMs(command: Command, execution: Execution): number {
+export function childStartResendAtMs(command: Command, execution: Execution): number {
   const { kind, isStartDeferred, attempts, issuedMs, resentMs = issuedMs } = command;
   if (kind !== 'child' || !execution.has('repeatsRequests')) return Infinity;
   if (isStartDeferred && attempts === 0) return 0;
   // A workflow reports its end only to its parent, so a result is polled.
   return execution.isRemoteChild(command) || command.isWait
-    ? resentMs + Math.min(MAX_RESEND_MS, MIN_RESEND_MS * 2 ** attempts)
+    ? resentMs + Math.min(MAX_CHILD_START_RESEND_MS, MIN_CHILD_START_RESEND_MS * 2 ** attempts)
     : Infinity;
 }
 
 export async function buildChildStart(
   execution: Execution,
   command: Command,
-  rows: OutgoingRows,
+  rows: OutboxRowBuilder,
   parts: Dependencies,
 ): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
   const { at, attempts, isStartDeferred } = command;
   const atMs = parts.clock.now();
   const attempt = Math.max(attempts, isStartDeferred ? 0 : 1) + 1;
   try {
-    const row = await outgoingMessage(execution, command, rows, parts);
+    const row = await buildOutboxRow(execution, command, rows, parts);
     // The store drops a row whose id it still holds, although the earlier row may already have had its effect.
     const outgoing = [
       { ...row, messageId: execution.isRemoteChild(command) ? row.messageId : `${row.messageId}/${attempt}` },
     ];
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing };
   } catch (error) {
-    return { entry: { kind: 'failed', at, atMs, error: journalError(toError(error), command.redact) }, outgoing: [] };
+    return {
+      entry: { kind: 'failed', at, atMs, error: toRedactedJournalError(toError(error), command.redact) },
+      outgoing: [],
+    };
   }
 }
 
-function commandEntry({ at, name, work, place }: Command, atMs: number): CommandEntry {
+function toCommandEntry({ at, name, work, place }: Command, atMs: number): CommandEntry {
   const entry = {
     kind: 'command',
     at,
@@ -176,29 +193,37 @@ function commandEntry({ at, name, work, place }: Command, atMs: number): Command
 }
 
 /** Builds the message for a publish or child start. @throws PulseworkError PUBLISH_REFUSED if it can never be sent */
-async function outgoingMessage(
+async function buildOutboxRow(
   execution: Execution,
   { at, work }: Command,
-  rows: OutgoingRows,
+  rows: OutboxRowBuilder,
   parts: Pick<Dependencies, 'newest'>,
 ): Promise<OutgoingRow> {
   const messageId = messageIdOf(execution, at);
   if (work.command === 'publish') {
     const { publish } = work;
-    if ('topic' in publish) return rows.messageRow(publish, messageId);
-    return rows.eventRow(publish.workflow, { v: 1, id: publish.id, eventId: messageId, ...publish.event }, messageId);
+    if ('topic' in publish) return rows.buildMessageRow(publish, messageId);
+    return rows.buildEventRow(
+      publish.workflow,
+      { v: 1, id: publish.id, eventId: messageId, ...publish.event },
+      messageId,
+    );
   }
   const { child } = work as Extract<Command['work'], { command: 'child' }>;
   const { input, attributes } = child;
   const parent = parentReference(execution, at);
   if (child.awaits === 'result')
-    return rows.eventRow(child.name, { v: 1, id: child.id, kind: 'result', eventId: messageId, parent }, messageId);
+    return rows.buildEventRow(
+      child.name,
+      { v: 1, id: child.id, kind: 'result', eventId: messageId, parent },
+      messageId,
+    );
   const local = parts.newest(child.name)?.options;
   // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
   const version = local && 'value' in (await validateStoredValue(local.input, input)) ? local.version : undefined;
   const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, parent } as const;
   const retry = execution.record.retries === undefined ? undefined : child.resumes ? 'resume' : 'restart';
-  return rows.eventRow(
+  return rows.buildEventRow(
     child.name,
     { ...start, parentSeed: execution.idSeed, retry, idReuse: local?.idReuse, ...(child.awaits && { detached: true }) },
     messageId,
@@ -206,12 +231,12 @@ async function outgoingMessage(
 }
 
 /** Returns no row if the event cannot be sent. In that case the child could not have been started either. */
-function childCancelRows(execution: Execution, { at, work }: Command, rows: OutgoingRows): OutgoingRow[] {
+function childCancelRows(execution: Execution, { at, work }: Command, rows: OutboxRowBuilder): OutgoingRow[] {
   const { child } = work as Extract<Command['work'], { command: 'child' }>;
   const eventId = messageIdOf(execution, `${at}/cancel`);
   const parent = parentReference(execution, at);
   try {
-    return [rows.eventRow(child.name, { v: 1, id: child.id, kind: 'cancel', eventId, parent }, eventId)];
+    return [rows.buildEventRow(child.name, { v: 1, id: child.id, kind: 'cancel', eventId, parent }, eventId)];
   } catch {
     return [];
   }
@@ -223,7 +248,7 @@ function parentReference({ record: { name, id, run } }: Execution, at: number): 
 }
 
 /** Returns the entry for the earliest expired wait. */
-export function expiredWaitEntry(execution: Execution, facts: StepEnvironment): JournalEntry | undefined {
+export function expiredWaitEntry(execution: Execution, facts: TimeAndRandom): JournalEntry | undefined {
   const { nowMs } = facts;
   const due = execution.runnable.filter(({ dueMs = Infinity }) => dueMs <= nowMs);
   const first = due.reduce<Command | undefined>(
@@ -248,16 +273,16 @@ export function nextWakeMs(
 ): number | undefined {
   const times = execution.runnable.flatMap((command) => {
     const { step, isSent, dueMs, stuck } = command;
-    if (command.kind === 'child') return [childStartMs(command, execution)].filter(Number.isFinite);
+    if (command.kind === 'child') return [childStartResendAtMs(command, execution)].filter(Number.isFinite);
     if ((step === undefined || isSent) && dueMs !== undefined) return Math.max(dueMs, delayedUntilMs);
-    return step === undefined || stuck || !which(command) ? [] : nextAttemptMs(command, execution);
+    return step === undefined || stuck || !which(command) ? [] : nextAttemptAtMs(command, execution);
   });
-  if (timeoutDueMs(execution) < Infinity) times.push(timeoutDueMs(execution));
+  if (workflowTimeoutAtMs(execution) < Infinity) times.push(workflowTimeoutAtMs(execution));
   return times.length === 0 ? undefined : Math.max(0, Math.min(...times));
 }
 
 /** Returns when the workflow's timeout cancels it, or Infinity. */
-export function timeoutDueMs(execution: Execution): number {
+export function workflowTimeoutAtMs(execution: Execution): number {
   const deadlineMs = workflowDeadlineMs(execution);
   return deadlineMs !== undefined && execution.acceptsCancellation ? deadlineMs : Infinity;
 }

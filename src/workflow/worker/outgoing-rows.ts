@@ -1,18 +1,18 @@
 // Builds outgoing rows for the relay. Rejects messages that the broker would never accept, while the error can still
 // reach the workflow.
-import { eventPayload } from '../../core/records/workflow-codec.js';
+import { encodeEventPayload } from '../../core/records/workflow-codec.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import { messageBytes } from '../../core/message/message-bytes.js';
+import { estimateMessageBytes } from '../../core/message/message-bytes.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
-import { PreparedMessage, recordedMessage } from '../../core/records/recorded-outcome.js';
+import { PreEncodedMessage, toRecordedMessage } from '../../core/records/recorded-outcome.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { truncateToBytes } from '../../core/base/text.js';
-import { journalError, type JournalError } from '../../core/records/workflow-journal.js';
+import { toRedactedJournalError, type JournalError } from '../../core/records/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import type { OutgoingRow, WorkflowRecord } from '../../ports/workflow-store.js';
 import { encodeMessage } from '../../runtime/base/message-encoder.js';
-import type { PublishWork } from '../replay/command.js';
+import type { PublishSpec } from '../replay/command.js';
 import { eventTopicName, type ChildResult, type EventMessage } from '../events/event-message.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 import type { EncodingContext } from '../../runtime/base/payload-encoder.js';
@@ -20,7 +20,7 @@ import type { EncodingContext } from '../../runtime/base/payload-encoder.js';
 /** Length to which an error message is truncated if the event is too large. */
 const MAX_ERROR_BYTES = 4 * 1024;
 
-export interface OutgoingRowsOptions {
+export interface OutboxRowBuilderOptions {
   readonly clock: Clock;
   readonly audience?: EncodingContext | undefined;
   /** Resolves a full topic name. Throws if the name is invalid. */
@@ -29,20 +29,23 @@ export interface OutgoingRowsOptions {
   readonly maxMessageBytes: () => number;
 }
 
-export class OutgoingRows {
-  readonly #options: OutgoingRowsOptions;
+export class OutboxRowBuilder {
+  readonly #options: OutboxRowBuilderOptions;
   readonly #withTraceContext: (properties: MessageProperties) => MessageProperties;
 
-  /** @param carried adds the trace context to message properties */
-  constructor(options: OutgoingRowsOptions, withTraceContext: (properties: MessageProperties) => MessageProperties) {
+  /** @param withTraceContext adds the trace context to message properties */
+  constructor(
+    options: OutboxRowBuilderOptions,
+    withTraceContext: (properties: MessageProperties) => MessageProperties,
+  ) {
     this.#options = options;
     this.#withTraceContext = withTraceContext;
   }
 
   /** Builds the row for `flow.publish` or a remote step. @throws PulseworkError PUBLISH_REFUSED */
-  async messageRow({ topic, payload, options = {} }: PublishWork, messageId: string): Promise<OutgoingRow> {
+  async buildMessageRow({ topic, payload, options = {} }: PublishSpec, messageId: string): Promise<OutgoingRow> {
     const message = await this.#encodeMessage({ topic, payload, options }, messageId);
-    return this.#row(this.#fullName(topic.name), message, messageId);
+    return this.#buildRow(this.#resolveTopicName(topic.name), message, messageId);
   }
 
   /** Treats a throwing schema as a rejected publish, so that the workflow keeps its earlier progress. */
@@ -58,56 +61,67 @@ export class OutgoingRows {
 
   /** Returns the full name of a workflow's event topic. @throws PulseworkError PUBLISH_REFUSED */
   replyTopicOf(name: string): string {
-    return this.#fullName(eventTopicName(name));
+    return this.#resolveTopicName(eventTopicName(name));
   }
 
   /** An event for the workflow `name`. @throws PulseworkError PUBLISH_REFUSED */
-  eventRow(name: string, event: EventMessage, messageId: string): OutgoingRow {
+  buildEventRow(name: string, event: EventMessage, messageId: string): OutgoingRow {
     const properties = { 'pulsework-message-id': messageId };
-    const message = { payload: eventPayload(event, this.#options.audience?.workflowCodec), key: event.id, properties };
-    return this.#row(this.replyTopicOf(name), message, messageId);
+    const message = {
+      payload: encodeEventPayload(event, this.#options.audience?.workflowCodec),
+      key: event.id,
+      properties,
+    };
+    return this.#buildRow(this.replyTopicOf(name), message, messageId);
   }
 
   /**
    * Reports a child's end to its parent, if any. An oversized result becomes a failure; an oversized error is
    * truncated.
    */
-  parentResultRows(
+  buildParentResultRows(
     { name, id, run, seed, parent }: WorkflowRecord,
     end: Pick<ChildResult, 'value' | 'error'>,
   ): OutgoingRow[] {
     if (parent === undefined) return [];
     const messageId = messageIdOf({ record: { name, id, run }, idSeed: seed }, 'ended');
     const row = (payload: ChildResult): OutgoingRow =>
-      this.eventRow(parent.name, { v: 1, id: parent.id, kind: 'child-ended', eventId: messageId, payload }, messageId);
+      this.buildEventRow(
+        parent.name,
+        { v: 1, id: parent.id, kind: 'child-ended', eventId: messageId, payload },
+        messageId,
+      );
     const { run: parentRun, at } = parent;
     try {
       return [row({ run: parentRun, at, ...end })];
     } catch (error) {
-      return [row({ run: parentRun, at, error: truncateError(end.error) ?? journalError(toError(error)) })];
+      return [row({ run: parentRun, at, error: truncateError(end.error) ?? toRedactedJournalError(toError(error)) })];
     }
   }
 
   /** Asks for a new run, in case the workflow ends with unread signals that came with a start. */
-  restart({ name, id, run, seed }: WorkflowRecord): OutgoingRow {
+  buildRestartEventRow({ name, id, run, seed }: WorkflowRecord): OutgoingRow {
     const eventId = messageIdOf({ record: { name, id, run }, idSeed: seed }, 'restart');
-    return this.eventRow(name, { v: 1, id, kind: 'restart', eventId }, eventId);
+    return this.buildEventRow(name, { v: 1, id, kind: 'restart', eventId }, eventId);
   }
 
-  #row(topic: string, message: EncodedMessage, messageId: string): OutgoingRow {
+  #buildRow(topic: string, message: EncodedMessage, messageId: string): OutgoingRow {
     const maxBytes = this.#options.maxMessageBytes();
-    const row = (sent: EncodedMessage) => ({ messageId, message: recordedMessage(new PreparedMessage(topic, sent)) });
+    const row = (sent: EncodedMessage) => ({
+      messageId,
+      message: toRecordedMessage(new PreEncodedMessage(topic, sent)),
+    });
     const observed = { ...message, properties: this.#withTraceContext(message.properties) };
-    if (messageBytes(observed) <= maxBytes) return row(observed);
+    if (estimateMessageBytes(observed) <= maxBytes) return row(observed);
     // Drop the trace context rather than reject the message because of it.
-    const bytes = messageBytes(message);
+    const bytes = estimateMessageBytes(message);
     if (bytes <= maxBytes) return row(message);
     const rule = `a message of ${bytes} bytes, including metadata, is larger than the ${maxBytes} bytes that the broker allows`;
     throw new PulseworkError('PUBLISH_REFUSED', `${rule}: topic ${JSON.stringify(topic)}`);
   }
 
   /** An invalid topic name is a permanent publish failure, like an oversized payload. */
-  #fullName(name: string): string {
+  #resolveTopicName(name: string): string {
     try {
       return this.#options.fullName(name);
     } catch (error) {

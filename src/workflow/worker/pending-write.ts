@@ -5,21 +5,21 @@ import type { OutgoingRow, WorkflowWrite } from '../../ports/workflow-store.js';
 
 export class PendingWrite {
   entries: JournalEntry[] = [];
-  consumedSeqs: number[] = [];
+  consumedInboxSeqs: number[] = [];
   outgoing: OutgoingRow[] = [];
   /** Reported to listeners after the write. */
   progress: WorkflowProgress[] = [];
   /** Set once a timer has fired while the workflow waited for `signals`. `before` lacks the timer and all that followed. */
-  timerCheckpoint: { readonly before: PendingWrite; readonly signals: Set<string> } | undefined;
+  stateBeforeTimerFired: { readonly before: PendingWrite; readonly signals: Set<string> } | undefined;
 
   get isEmpty(): boolean {
-    return this.entries.length + this.consumedSeqs.length + this.outgoing.length === 0;
+    return this.entries.length + this.consumedInboxSeqs.length + this.outgoing.length === 0;
   }
 
   get contents(): Pick<WorkflowWrite, 'entries' | 'consumed' | 'outgoing' | 'attributes'> {
-    const { entries, consumedSeqs, outgoing } = this;
+    const { entries, consumedInboxSeqs, outgoing } = this;
     const note = entries.map(noteOf).findLast((each) => each?.kind === 'attributes');
-    return { entries, consumed: consumedSeqs, outgoing, ...(note && { attributes: note.attributes }) };
+    return { entries, consumed: consumedInboxSeqs, outgoing, ...(note && { attributes: note.attributes }) };
   }
 
   add(entry: JournalEntry, progress?: WorkflowProgress): void {
@@ -30,16 +30,16 @@ export class PendingWrite {
   copy(): PendingWrite {
     const copy = new PendingWrite();
     copy.entries = [...this.entries];
-    copy.consumedSeqs = [...this.consumedSeqs];
+    copy.consumedInboxSeqs = [...this.consumedInboxSeqs];
     copy.outgoing = [...this.outgoing];
     copy.progress = [...this.progress];
     return copy;
   }
 
   /** Call before adding the entry of a timer. @param signals the signals that the workflow could receive instead */
-  checkpointBeforeTimer(signals: readonly string[]): void {
+  saveStateBeforeTimer(signals: readonly string[]): void {
     if (signals.length === 0) return;
-    this.timerCheckpoint ??= { before: this.copy(), signals: new Set() };
-    for (const name of signals) this.timerCheckpoint.signals.add(name);
+    this.stateBeforeTimerFired ??= { before: this.copy(), signals: new Set() };
+    for (const name of signals) this.stateBeforeTimerFired.signals.add(name);
   }
 }

@@ -15,7 +15,7 @@ export interface ProgressOptions {
   readonly buffer?: number | undefined;
 }
 
-export const DEFAULT_PROGRESS_BUFFER = 1_000;
+export const DEFAULT_PROGRESS_BUFFER_SIZE = 1_000;
 
 /** Workflow progress, or a `missed` event that counts events dropped because the listener was too slow. */
 export type ProgressEvent = WorkflowProgress | { readonly kind: 'missed'; readonly count: number };
@@ -83,7 +83,7 @@ class Listener implements AsyncIterableIterator<ProgressEvent> {
   }
 
   push(progress: WorkflowProgress): void {
-    const { name, id, buffer = DEFAULT_PROGRESS_BUFFER } = this.#options;
+    const { name, id, buffer = DEFAULT_PROGRESS_BUFFER_SIZE } = this.#options;
     if ((name !== undefined && progress.workflow !== name) || (id !== undefined && progress.id !== id)) return;
     const reader = this.#pendingReads.shift();
     if (reader !== undefined) {

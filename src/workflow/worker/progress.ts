@@ -19,7 +19,7 @@ export interface CommandDetails {
 export type ProgressRecord = Pick<WorkflowRecord, 'name' | 'id' | 'run' | 'createdMs'>;
 
 /**
- * @param facts the command's state before the entry; not needed for `command` entries
+ * @param details the command's state before the entry; not needed for `command` entries
  * @returns undefined for a format marker, or if the entry's command is unknown
  */
 export function progressOf(
@@ -46,13 +46,13 @@ export function progressOf(
     case 'completed':
     case 'failed':
     case 'stuck':
-      return details && { ...about, ...commandProgress(entry, details) };
+      return details && { ...about, ...toCommandProgress(entry, details) };
   }
 }
 
 type CommandEvent = Extract<JournalEntry, { kind: 'attempt' | 'attempt-failed' | 'completed' | 'failed' | 'stuck' }>;
 
-function commandProgress(entry: CommandEvent, details: CommandDetails) {
+function toCommandProgress(entry: CommandEvent, details: CommandDetails) {
   const command = { at: details.at, command: details.kind, name: details.name };
   const durationMs = entry.atMs - (details.startedMs ?? details.issuedMs);
   const attempt = details.attempts > 0 && details.kind !== 'child' && { attempt: details.attempts };
@@ -84,30 +84,30 @@ function commandProgress(entry: CommandEvent, details: CommandDetails) {
 }
 
 /** Derives progress from a journal without running the workflow method. */
-export class JournalProgress {
-  readonly #byCommand = new Map<number, CommandDetails>();
+export class JournalProgressMapper {
+  readonly #detailsByCommandIndex = new Map<number, CommandDetails>();
 
   /** Returns the progress events for the next entries. */
-  advance(record: ProgressRecord, entries: readonly JournalEntry[]): readonly WorkflowProgress[] {
+  toProgressEvents(record: ProgressRecord, entries: readonly JournalEntry[]): readonly WorkflowProgress[] {
     return entries.flatMap((entry) => {
       const progress = progressOf(record, entry, this.#detailsFor(entry));
-      this.#track(entry);
+      this.#updateCommandDetails(entry);
       return progress ?? [];
     });
   }
 
   /** Returns the state of the entry's command. */
   #detailsFor(entry: JournalEntry): CommandDetails | undefined {
-    return 'at' in entry ? this.#byCommand.get(entry.at) : undefined;
+    return 'at' in entry ? this.#detailsByCommandIndex.get(entry.at) : undefined;
   }
 
-  #track(entry: JournalEntry): void {
+  #updateCommandDetails(entry: JournalEntry): void {
     if (entry.kind === 'command') {
       const { at, command: kind, name, atMs: issuedMs, dueMs } = entry;
-      this.#byCommand.set(at, { at, kind, name, issuedMs, startedMs: undefined, dueMs, attempts: 0 });
+      this.#detailsByCommandIndex.set(at, { at, kind, name, issuedMs, startedMs: undefined, dueMs, attempts: 0 });
     }
     const known = this.#detailsFor(entry);
     if (entry.kind === 'attempt' && known !== undefined && known.kind !== 'child')
-      this.#byCommand.set(entry.at, { ...known, startedMs: entry.atMs, attempts: entry.attempt });
+      this.#detailsByCommandIndex.set(entry.at, { ...known, startedMs: entry.atMs, attempts: entry.attempt });
   }
 }

@@ -2,7 +2,7 @@
 // bounded: a workflow whose next message fails is skipped until the next retry.
 import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
-import { preparedMessage } from '../../core/records/recorded-outcome.js';
+import { fromRecordedMessage } from '../../core/records/recorded-outcome.js';
 import type { Timer } from '../../ports/clock.js';
 import type { StallReporter } from '../../ports/stall-slot.js';
 import type { TakenOutgoing, WorkflowKey } from '../../ports/workflow-store.js';
@@ -13,14 +13,14 @@ import type { ActivationDependencies } from './activation-parts.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 
 /** Rows claimed per round. */
-const CLAIM_LIMIT = 100;
+const MAX_ROWS_PER_CLAIM = 100;
 /** Stop claiming until the next retry once this many workflows are skipped or this many rows are waiting. */
-const MAX_DEFERRED = 1_000;
+const MAX_BLOCKED_WORKFLOWS_OR_ROWS = 1_000;
 /** Delay before retrying failed messages. */
-const RETRY_MS = seconds(5);
+const PUBLISH_RETRY_DELAY_MS = seconds(5);
 
 export interface RelayOptions {
-  readonly parts: Pick<ActivationDependencies, 'store' | 'clock' | 'logger' | 'owner' | 'leaseMs'>;
+  readonly deps: Pick<ActivationDependencies, 'store' | 'clock' | 'logger' | 'owner' | 'leaseMs'>;
   readonly stalls?: StallReporter;
   readonly publish: (pending: PendingPublish) => Promise<PublishFailure | undefined>;
 }
@@ -31,22 +31,22 @@ interface PublishResult {
   /** Number of leading rows that were published. */
   readonly sentCount: number;
   /** Why the next row failed. Undefined if all were published or the lease expired. */
-  readonly stop?: 'topic-unavailable' | PublishFailure['kind'] | undefined;
+  readonly stopReason?: 'topic-unavailable' | PublishFailure['kind'] | undefined;
 }
 
-export class Relay {
+export class WorkflowOutboxRelay {
   readonly #options: RelayOptions;
   /** Ids of messages that are published but still in the store. */
-  readonly #publishedIds: Set<string> = new Set();
+  readonly #publishedUndeletedIds: Set<string> = new Set();
   /** By workflow. */
   readonly #stalls: TopicStalls<string>;
   /** Workflows whose next message has failed since the last retry, by `workflowKeyString`. */
-  readonly #skippedWorkflows = new Map<string, WorkflowKey>();
+  readonly #workflowsAwaitingRetry = new Map<string, WorkflowKey>();
   /** Topics that have accepted no messages since the last retry. */
   readonly #unavailableTopics = new Set<string>();
-  #waitingRows = 0;
-  #isRetry = false;
-  #runLoop: Promise<void> | undefined;
+  #rowsAwaitingRetryCount = 0;
+  #isRetryDue = false;
+  #loopPromise: Promise<void> | undefined;
   #hasWork = false;
   #isOpen = true;
   #retryTimer: Timer | undefined;
@@ -59,29 +59,30 @@ export class Relay {
   /** Checks for messages to publish. */
   wake(): void {
     this.#hasWork = true;
-    this.#runLoop ??= this.#runUntilIdle().finally(() => (this.#runLoop = undefined));
+    this.#loopPromise ??= this.#runUntilIdle().finally(() => (this.#loopPromise = undefined));
   }
 
   /** Tries all pending messages. Resolves once they are published or have failed. */
   async drain(): Promise<void> {
     this.#retryAllNow();
-    await this.#runLoop;
+    await this.#loopPromise;
   }
 
   close(): void {
     this.#isOpen = false;
-    this.#stalls.retain(() => false);
+    this.#stalls.keepWaitersWhere(() => false);
     this.#retryTimer?.cancel();
   }
 
   #retryLater(): void {
-    if (this.#isOpen) this.#retryTimer ??= this.#options.parts.clock.setTimer(RETRY_MS, () => this.#retryAllNow());
+    if (this.#isOpen)
+      this.#retryTimer ??= this.#options.deps.clock.setTimer(PUBLISH_RETRY_DELAY_MS, () => this.#retryAllNow());
   }
 
   #retryAllNow(): void {
     this.#retryTimer?.cancel();
     this.#retryTimer = undefined;
-    this.#isRetry = true;
+    this.#isRetryDue = true;
     this.wake();
   }
 
@@ -92,7 +93,7 @@ export class Relay {
         await this.#relayBatch();
       }
     } catch (error) {
-      this.#options.parts.logger.warn('workflow messages could not be published and will be retried', {
+      this.#options.deps.logger.warn('workflow messages could not be published and will be retried', {
         error: toError(error),
       });
       this.#retryLater();
@@ -100,37 +101,47 @@ export class Relay {
   }
 
   async #relayBatch(): Promise<void> {
-    if (this.#isRetry) this.#resetFailures();
-    if (this.#skippedWorkflows.size >= MAX_DEFERRED || this.#waitingRows >= MAX_DEFERRED) return;
-    const { parts } = this.#options;
-    const lease = { owner: parts.owner, nowMs: parts.clock.now(), leaseMs: parts.leaseMs };
-    const request = { ...lease, limit: CLAIM_LIMIT, exceptWorkflows: [...this.#skippedWorkflows.values()] };
-    const claimed = await parts.store('claiming outgoing workflow messages', (store) => store.takeOutgoing(request));
+    if (this.#isRetryDue) this.#resetFailures();
+    if (
+      this.#workflowsAwaitingRetry.size >= MAX_BLOCKED_WORKFLOWS_OR_ROWS ||
+      this.#rowsAwaitingRetryCount >= MAX_BLOCKED_WORKFLOWS_OR_ROWS
+    )
+      return;
+    const { deps } = this.#options;
+    const lease = { owner: deps.owner, nowMs: deps.clock.now(), leaseMs: deps.leaseMs };
+    const request = {
+      ...lease,
+      limit: MAX_ROWS_PER_CLAIM,
+      exceptWorkflows: [...this.#workflowsAwaitingRetry.values()],
+    };
+    const claimed = await deps.store('claiming outgoing workflow messages', (store) => store.takeOutgoing(request));
     const untilMs = lease.nowMs + lease.leaseMs;
     const results = await Promise.all(
       [...groupByWorkflow(claimed)].map(([text, rows]) => this.#send(text, rows, untilMs)),
     );
     const sent = results.flatMap((result) => result.rows.slice(0, result.sentCount)).map(({ messageId }) => messageId);
-    if (sent.length > 0) await parts.store('deleting published workflow messages', (store) => store.sent(sent));
-    for (const id of sent) this.#publishedIds.delete(id);
+    if (sent.length > 0) await deps.store('deleting published workflow messages', (store) => store.sent(sent));
+    for (const id of sent) this.#publishedUndeletedIds.delete(id);
     this.#trackUnavailableTopics(results);
-    if (this.#skippedWorkflows.size > 0) this.#retryLater();
-    const isLate = results.some(({ rows, sentCount: count, stop }) => count < rows.length && stop === undefined);
-    if (claimed.length === CLAIM_LIMIT || isLate) this.#hasWork = true;
+    if (this.#workflowsAwaitingRetry.size > 0) this.#retryLater();
+    const isLate = results.some(
+      ({ rows, sentCount: count, stopReason }) => count < rows.length && stopReason === undefined,
+    );
+    if (claimed.length === MAX_ROWS_PER_CLAIM || isLate) this.#hasWork = true;
     else this.#clearResolvedStalls();
   }
 
   /** Every row was visited, so a workflow that did not fail is finished or belongs to another worker. */
   #clearResolvedStalls(): void {
-    this.#publishedIds.clear();
-    this.#stalls.retain((workflow) => this.#skippedWorkflows.has(workflow));
+    this.#publishedUndeletedIds.clear();
+    this.#stalls.keepWaitersWhere((workflow) => this.#workflowsAwaitingRetry.has(workflow));
   }
 
   #resetFailures(): void {
-    this.#isRetry = false;
-    this.#skippedWorkflows.clear();
+    this.#isRetryDue = false;
+    this.#workflowsAwaitingRetry.clear();
     this.#unavailableTopics.clear();
-    this.#waitingRows = 0;
+    this.#rowsAwaitingRetryCount = 0;
   }
 
   /** Marks topics that accepted nothing as unavailable, so that they are not tried for every workflow. */
@@ -139,9 +150,9 @@ export class Relay {
       rows.slice(from, to).map(({ message }) => message.topic);
     const available = new Set(results.flatMap((result) => topics(result, 0, result.sentCount)));
     for (const result of results) {
-      const { rows, sentCount, stop } = result;
-      if (stop !== 'transient' && stop !== 'topic-rejected' && stop !== 'topic-unavailable') continue;
-      this.#waitingRows += rows.length - sentCount;
+      const { rows, sentCount, stopReason } = result;
+      if (stopReason !== 'transient' && stopReason !== 'topic-rejected' && stopReason !== 'topic-unavailable') continue;
+      this.#rowsAwaitingRetryCount += rows.length - sentCount;
       for (const topic of topics(result, sentCount, sentCount + 1))
         if (!available.has(topic)) this.#unavailableTopics.add(topic);
     }
@@ -150,31 +161,31 @@ export class Relay {
   /** Publishes until a row fails or the lease expires, after which another worker may claim the rows. */
   async #send(workflow: string, rows: readonly TakenOutgoing[], untilMs: number): Promise<PublishResult> {
     for (const [sent, row] of rows.entries()) {
-      if (this.#options.parts.clock.now() >= untilMs) return { rows, sentCount: sent };
+      if (this.#options.deps.clock.now() >= untilMs) return { rows, sentCount: sent };
       const stop = this.#unavailableTopics.has(row.message.topic)
         ? 'topic-unavailable'
         : await this.#publish(workflow, row);
       if (stop === undefined) continue;
-      this.#skippedWorkflows.set(workflow, row.key);
-      return { rows, sentCount: sent, stop };
+      this.#workflowsAwaitingRetry.set(workflow, row.key);
+      return { rows, sentCount: sent, stopReason: stop };
     }
     return { rows, sentCount: rows.length };
   }
 
   async #publish(workflow: string, row: TakenOutgoing): Promise<PublishFailure['kind'] | undefined> {
-    if (this.#publishedIds.has(row.messageId)) return undefined;
+    if (this.#publishedUndeletedIds.has(row.messageId)) return undefined;
     const failure = await this.#options.publish(toPendingPublish(row));
-    if (failure === undefined) this.#publishedIds.add(row.messageId);
+    if (failure === undefined) this.#publishedUndeletedIds.add(row.messageId);
     else this.#reportFailure(row, failure);
-    if (failure !== undefined && isOutage(failure)) this.#stalls.set(workflow, failure);
-    else this.#stalls.delete(workflow);
+    if (failure !== undefined && isOutage(failure)) this.#stalls.addWaiter(workflow, failure);
+    else this.#stalls.removeWaiter(workflow);
     return failure?.kind;
   }
 
   #reportFailure({ key, messageId, message }: TakenOutgoing, failure: PublishFailure): void {
     const { error } = failure;
     const about = { workflow: key.name, id: key.id, topic: message.topic, messageId, error };
-    const { logger } = this.#options.parts;
+    const { logger } = this.#options.deps;
     if (isOutage(failure)) logger.warn('workflow message could not be published and will be retried', about);
     else
       logger.error(
@@ -185,7 +196,7 @@ export class Relay {
 }
 
 function toPendingPublish({ message }: TakenOutgoing): PendingPublish {
-  const prepared = preparedMessage(message);
+  const prepared = fromRecordedMessage(message);
   return {
     kind: 'message',
     topic: message.topic,

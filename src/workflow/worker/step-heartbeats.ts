@@ -4,9 +4,9 @@ import type { StepHeartbeat, WorkflowWait } from '../../core/records/workflow-jo
 import type { Command } from '../replay/command.js';
 
 export class StepHeartbeats {
-  #byCommand: Map<number, WorkflowWait> | undefined;
+  #waitByCommandIndex: Map<number, WorkflowWait> | undefined;
   /** Whether a heartbeat is waiting for a write. */
-  needsWrite = false;
+  hasUnsavedHeartbeat = false;
 
   restore(waits: readonly WorkflowWait[]): void {
     for (const { command: kind, name, heartbeat } of waits)
@@ -14,28 +14,28 @@ export class StepHeartbeats {
   }
 
   get({ at }: Command): StepHeartbeat | undefined {
-    return this.#byCommand?.get(at)?.heartbeat;
+    return this.#waitByCommandIndex?.get(at)?.heartbeat;
   }
 
   set({ kind, name }: Pick<Command, 'kind' | 'name'>, heartbeat: StepHeartbeat): void {
-    (this.#byCommand ??= new Map()).set(heartbeat.at, { command: kind, name, heartbeat });
+    (this.#waitByCommandIndex ??= new Map()).set(heartbeat.at, { command: kind, name, heartbeat });
   }
 
   /** The waits that a workflow must keep while it cannot run. */
-  get waits(): readonly WorkflowWait[] {
-    return [...(this.#byCommand?.values() ?? [])];
+  get waitsWithHeartbeat(): readonly WorkflowWait[] {
+    return [...(this.#waitByCommandIndex?.values() ?? [])];
   }
 
   /** Adds the heartbeats to `waits`, which describe the first commands of `open`. Forgets those of settled steps. */
   attachToWaits(waits: readonly WorkflowWait[], open: readonly Command[]): readonly WorkflowWait[] {
-    const known = this.#byCommand;
-    this.needsWrite = false;
+    const known = this.#waitByCommandIndex;
+    this.hasUnsavedHeartbeat = false;
     if (known === undefined) return waits;
     const all = open.flatMap(({ at }, i) => {
       const own = known.get(at);
       return own === undefined ? (waits[i] ?? []) : { ...waits[i], ...own };
     });
-    this.#byCommand = undefined;
+    this.#waitByCommandIndex = undefined;
     this.restore(all);
     return all;
   }

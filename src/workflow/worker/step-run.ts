@@ -1,26 +1,26 @@
 // Runs one step attempt with an abort signal, timeouts and heartbeats, and reports its end once.
-import { durationText } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/duration-text.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { describeCommand, type Command } from '../replay/command.js';
 import type { RunningStep } from '../define/definition.js';
 import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
 import type { StepHeartbeats } from './step-heartbeats.js';
 import type { AttemptEnd } from '../replay/step-end.js';
-import { WorkflowError, workflowCancelled } from '../define/workflow-errors.js';
+import { WorkflowError, workflowCancelledError } from '../define/workflow-errors.js';
 
 /** The minimum time between two writes for the heartbeats of one attempt. */
 const HEARTBEAT_WRITE_INTERVAL_MS = 1_000;
 /** Progress is part of every write while the step is open. */
-const MAX_PROGRESS_LENGTH = 64 * 1024;
+const MAX_PROGRESS_JSON_LENGTH = 64 * 1024;
 
 export class StepRun {
   readonly command: Command;
-  readonly #controller = new AbortController();
+  readonly #abortController = new AbortController();
   readonly #clock: Clock;
-  #timer: Timer | undefined;
+  #timeoutTimer: Timer | undefined;
   #heartbeatTimeoutTimer: Timer | undefined;
-  #writeTimer: Timer | undefined;
-  #lastWriteMs = -Infinity;
+  #heartbeatWriteTimer: Timer | undefined;
+  #lastHeartbeatWriteMs = -Infinity;
   #timeoutError: Error | undefined;
   #onAttemptEnd: ((end: AttemptEnd) => void) | undefined;
 
@@ -30,9 +30,9 @@ export class StepRun {
     this.#clock = clock;
     this.#onAttemptEnd = (end) => {
       this.#onAttemptEnd = undefined;
-      this.#timer?.cancel();
+      this.#timeoutTimer?.cancel();
       this.#heartbeatTimeoutTimer?.cancel();
-      this.#writeTimer?.cancel();
+      this.#heartbeatWriteTimer?.cancel();
       onEnd(this, end);
     };
   }
@@ -50,21 +50,21 @@ export class StepRun {
     const context: RunningStep = {
       idempotencyKey,
       attempt: this.command.attempts,
-      signal: this.#controller.signal,
+      signal: this.#abortController.signal,
       progress: fromStoredValue(heartbeats.get(this.command)?.progress),
-      heartbeat: (progress) => this.#heartbeat(progress, heartbeats, onHeartbeat),
+      heartbeat: (progress) => this.#recordHeartbeat(progress, heartbeats, onHeartbeat),
     };
     this.#resetHeartbeatTimeout();
     const timeoutMs = this.command.step?.timeoutMs;
     if (timeoutMs !== undefined)
-      this.#timer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs, 'timed out after'));
+      this.#timeoutTimer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs, 'timed out after'));
     // The cancelled attempt was lost in a crash. Run the step again, so that it can still report a result.
-    if (this.command.isCancelled) this.abort(this.command.stopReason ?? workflowCancelled());
+    if (this.command.isCancelled) this.abort(this.command.stopReason ?? workflowCancelledError());
     void this.#runAttempt(run, context);
   }
 
   abort(reason: Error): void {
-    this.#controller.abort(reason);
+    this.#abortController.abort(reason);
   }
 
   async #runAttempt(run: (context: RunningStep) => unknown, context: RunningStep): Promise<void> {
@@ -74,7 +74,7 @@ export class StepRun {
       end = { kind: 'returned', value };
     } catch (error) {
       // An error after an abort means only that the step was interrupted.
-      end = this.#controller.signal.aborted ? { kind: 'interrupted' } : { kind: 'threw', error };
+      end = this.#abortController.signal.aborted ? { kind: 'interrupted' } : { kind: 'threw', error };
     }
     const late = end.kind === 'returned' ? end : undefined;
     // As with handlers, an attempt that timed out fails regardless of its result.
@@ -83,20 +83,20 @@ export class StepRun {
     );
   }
 
-  #heartbeat(given: unknown, heartbeats: StepHeartbeats, onHeartbeat: () => void): void {
+  #recordHeartbeat(given: unknown, heartbeats: StepHeartbeats, onHeartbeat: () => void): void {
     // An abandoned attempt must not overwrite the progress of its successor.
     if (this.#onAttemptEnd === undefined) return;
     const { command } = this;
     const atMs = this.#clock.now();
-    const progress = given === undefined ? heartbeats.get(command)?.progress : storedProgress(given, command);
+    const progress = given === undefined ? heartbeats.get(command)?.progress : toStoredProgress(given, command);
     heartbeats.set(command, { at: command.at, atMs, progress });
     this.#resetHeartbeatTimeout();
-    this.#writeTimer ??= this.#clock.setTimer(
-      Math.max(0, this.#lastWriteMs + HEARTBEAT_WRITE_INTERVAL_MS - atMs),
+    this.#heartbeatWriteTimer ??= this.#clock.setTimer(
+      Math.max(0, this.#lastHeartbeatWriteMs + HEARTBEAT_WRITE_INTERVAL_MS - atMs),
       () => {
-        this.#writeTimer = undefined;
-        this.#lastWriteMs = this.#clock.now();
-        heartbeats.needsWrite = true;
+        this.#heartbeatWriteTimer = undefined;
+        this.#lastHeartbeatWriteMs = this.#clock.now();
+        heartbeats.hasUnsavedHeartbeat = true;
         onHeartbeat();
       },
     );
@@ -112,21 +112,21 @@ export class StepRun {
   }
 
   #timeOut(timeoutMs: number, what: string): void {
-    this.#timer?.cancel();
+    this.#timeoutTimer?.cancel();
     this.#heartbeatTimeoutTimer?.cancel();
     const { name } = this.command;
-    const message = `${describeCommand(this.command)} ${what} ${durationText(timeoutMs)}`;
+    const message = `${describeCommand(this.command)} ${what} ${formatDuration(timeoutMs)}`;
     this.#timeoutError = new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: name });
-    this.#controller.abort(this.#timeoutError);
+    this.#abortController.abort(this.#timeoutError);
     const end: AttemptEnd = { kind: 'timed-out', error: this.#timeoutError };
     // Abandon the attempt if it is still running after a second timeout.
-    this.#timer = this.#clock.setTimer(timeoutMs, () => this.#onAttemptEnd?.(end));
+    this.#timeoutTimer = this.#clock.setTimer(timeoutMs, () => this.#onAttemptEnd?.(end));
   }
 }
 
-function storedProgress(given: unknown, command: Command): unknown {
+function toStoredProgress(given: unknown, command: Command): unknown {
   const what = `the progress of ${describeCommand(command)}`;
   const progress = toStoredValue(given, what);
-  if (JSON.stringify(progress).length <= MAX_PROGRESS_LENGTH) return progress;
+  if (JSON.stringify(progress).length <= MAX_PROGRESS_JSON_LENGTH) return progress;
   throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; report a position, not the data`);
 }

@@ -7,20 +7,20 @@ import type { ActivationDependencies } from './activation-parts.js';
 
 const PAGE_SIZE = 100;
 /** A workflow that stays due for this long probably has no worker. */
-const OVERDUE_MS = minutes(1);
+const OVERDUE_THRESHOLD_MS = minutes(1);
 /** The errors with which older releases block a newer journal. Version 0.0.0 quotes the format marker. */
 const NEWER_JOURNAL_ERROR_PATTERN =
   /which older Pulsework workers cannot run|a newer version of Pulsework wrote this history; upgrade this worker$/;
 
 type WakeWorkflow = (key: WorkflowKey, terminates: boolean) => void;
 
-export class StrandedWorkflows {
+export class StrandedWorkflowMonitor {
   readonly #deps: ActivationDependencies;
   readonly #wake: WakeWorkflow;
   #isFirstCheck = true;
   #isChecking = false;
   /** Keeps the average cost at one page of blocked workflows per scan. */
-  #scansToSkip = 0;
+  #checksToSkipCount = 0;
   #nextOverdueCheckMs = -Infinity;
 
   constructor(deps: ActivationDependencies, wake: WakeWorkflow) {
@@ -33,7 +33,7 @@ export class StrandedWorkflows {
     if (this.#isChecking) return;
     this.#isChecking = true;
     try {
-      if (this.#scansToSkip > 0) this.#scansToSkip -= 1;
+      if (this.#checksToSkipCount > 0) this.#checksToSkipCount -= 1;
       else await this.#retryBlocked();
       if (this.#deps.clock.now() >= this.#nextOverdueCheckMs) await this.#reportOverdue();
     } catch (error) {
@@ -55,7 +55,7 @@ export class StrandedWorkflows {
         if (mayRun && this.#deps.workflowFor({ name, version }) !== undefined) this.#wake({ name, id }, false);
       }
       after = page.length === PAGE_SIZE ? page.at(-1) : undefined;
-      if (after !== undefined) this.#scansToSkip += 1;
+      if (after !== undefined) this.#checksToSkipCount += 1;
     } while (after !== undefined);
     this.#isFirstCheck = false;
   }
@@ -63,8 +63,8 @@ export class StrandedWorkflows {
   async #reportOverdue(): Promise<void> {
     const parts = this.#deps;
     const nowMs = parts.clock.now();
-    this.#nextOverdueCheckMs = nowMs + OVERDUE_MS;
-    const question = { names: parts.names, beforeMs: nowMs - OVERDUE_MS, limit: PAGE_SIZE };
+    this.#nextOverdueCheckMs = nowMs + OVERDUE_THRESHOLD_MS;
+    const question = { names: parts.names, beforeMs: nowMs - OVERDUE_THRESHOLD_MS, limit: PAGE_SIZE };
     for (const { name, id } of await parts.storeOnce('listing overdue workflows', (store) => store.due(question))) {
       const record = await parts.storeOnce('reading a workflow', (store) => store.get({ name, id }));
       if (record === undefined || parts.workflowFor(record) !== undefined) continue;

@@ -4,42 +4,43 @@ import { minutes, seconds } from '../../core/base/options.js';
 import type { Command } from '../replay/command.js';
 
 /** A marker may be lost, so it is repeated. The interval grows with the delay of the timer. */
-const MIN_RESEND_MS = seconds(5);
-const MAX_RESEND_MS = minutes(1);
+const MIN_BARRIER_RESEND_DELAY_MS = seconds(5);
+const MAX_BARRIER_RESEND_DELAY_MS = minutes(1);
 
-function awaitsEvent({ kind, isSent }: Command): boolean {
+function awaitsSignalOrReply({ kind, isSent }: Command): boolean {
   return kind === 'signal' || isSent;
 }
 
 export class TimeoutBarrier {
-  readonly #sendMarker: (nowMs: number) => void;
-  #readUpToMs = -Infinity;
-  #nextResendMs = -Infinity;
+  readonly #publishBarrierMarker: (nowMs: number) => void;
+  #eventsReadUpToMs = -Infinity;
+  #nextBarrierResendAtMs = -Infinity;
 
-  constructor(sendMarker: (nowMs: number) => void) {
-    this.#sendMarker = sendMarker;
+  constructor(publishBarrierMarker: (nowMs: number) => void) {
+    this.#publishBarrierMarker = publishBarrierMarker;
   }
 
   /** Timers need no attention before this time, unless an event arrives. */
-  get delayedUntilMs(): number {
-    return this.#nextResendMs;
+  get timersDelayedUntilMs(): number {
+    return this.#nextBarrierResendAtMs;
   }
 
-  onMarkerReceived(sentMs: number): void {
-    this.#readUpToMs = Math.max(this.#readUpToMs, sentMs);
-    this.#nextResendMs = -Infinity;
+  onBarrierMarkerReceived(sentMs: number): void {
+    this.#eventsReadUpToMs = Math.max(this.#eventsReadUpToMs, sentMs);
+    this.#nextBarrierResendAtMs = -Infinity;
   }
 
   /** Whether the earliest expired timer has to wait. Sends a marker if one is needed. */
-  delaysTimer(open: readonly Command[], hasSignalHandlers: boolean, nowMs: number): boolean {
+  shouldDelayExpiredTimer(open: readonly Command[], hasSignalHandlers: boolean, nowMs: number): boolean {
     const dueMs = open.reduce((earliest, command) => Math.min(earliest, command.dueMs ?? Infinity), Infinity);
-    if (dueMs > nowMs || dueMs <= this.#readUpToMs || !(hasSignalHandlers || open.some(awaitsEvent))) {
-      this.#nextResendMs = -Infinity;
+    if (dueMs > nowMs || dueMs <= this.#eventsReadUpToMs || !(hasSignalHandlers || open.some(awaitsSignalOrReply))) {
+      this.#nextBarrierResendAtMs = -Infinity;
       return false;
     }
-    if (nowMs >= this.#nextResendMs) {
-      this.#nextResendMs = nowMs + Math.min(MAX_RESEND_MS, Math.max(MIN_RESEND_MS, nowMs - dueMs));
-      this.#sendMarker(nowMs);
+    if (nowMs >= this.#nextBarrierResendAtMs) {
+      this.#nextBarrierResendAtMs =
+        nowMs + Math.min(MAX_BARRIER_RESEND_DELAY_MS, Math.max(MIN_BARRIER_RESEND_DELAY_MS, nowMs - dueMs));
+      this.#publishBarrierMarker(nowMs);
     }
     return true;
   }

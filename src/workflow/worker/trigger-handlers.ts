@@ -5,19 +5,19 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
 import { dependencyDown, poison, retry, skip, success, type Outcome } from '../../core/outcome/outcome.js';
 import { toStoredValue } from '../define/plain-value.js';
-import { TRIGGER_ATTRIBUTE, sharesSubscription, type WorkflowTrigger } from '../define/triggers.js';
+import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, sharesSubscription, type WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, isStringMap, type EventMessage } from '../events/event-message.js';
 import { deadLetterReason, isStoreDown, storeEvent, type IntakeDependencies } from './event-intake.js';
-import { reusesIds } from '../events/start-requests.js';
-import type { TriggerLag } from './trigger-lag.js';
+import { permitsIdReuse } from '../events/start-requests.js';
+import type { TriggerLagTracker } from './trigger-lag.js';
 
 /** Returns one handler for each subscription in the triggers. */
-export function triggerHandlers(
+export function createTriggerHandlers(
   name: string,
   triggers: readonly WorkflowTrigger[],
   parts: () => IntakeDependencies,
   redact: Redact | undefined,
-  lag?: TriggerLag,
+  lag?: TriggerLagTracker,
 ): HandlerDefinition[] {
   return triggers.flatMap((trigger, i) => {
     if (triggers.findIndex((other) => sharesSubscription(trigger, other)) < i) return [];
@@ -54,7 +54,7 @@ async function handle(
     // The functions depend only on the message, so a retry would fail again.
     return poison(toError(error));
   }
-  if (reusesIds(parts.versions(name)[0]?.options.idReuse)) events = withSignalsOnStarts(events);
+  if (permitsIdReuse(parts.versions(name)[0]?.options.idReuse)) events = mergeIntoSignalWithStart(events);
   if (events.length === 0) return skip('no trigger returned a workflow id');
   const stored = new Set<string>();
   try {
@@ -75,7 +75,7 @@ async function handle(
 }
 
 /** A run could end between a start and its signal. As one event, the signal then begins the next run. */
-function withSignalsOnStarts(events: readonly EventMessage[]): EventMessage[] {
+function mergeIntoSignalWithStart(events: readonly EventMessage[]): EventMessage[] {
   return events.flatMap((event): EventMessage[] => {
     const siblings = events.filter(({ id }) => id === event.id);
     if (event.kind === 'start') return siblings.some(({ kind }) => kind === 'signal') ? [] : [event];
@@ -106,7 +106,7 @@ function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | un
     kind: 'start',
     eventId: messageIdentityOf(message),
     input,
-    attributes: { ...attributes, [TRIGGER_ATTRIBUTE]: message.topic },
+    attributes: { ...attributes, [TRIGGER_TOPIC_SEARCH_ATTRIBUTE]: message.topic },
   };
 }
 

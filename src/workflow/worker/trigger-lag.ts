@@ -7,23 +7,23 @@ import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.
 import type { Clock, Timer } from '../../ports/clock.js';
 
 /** A backlog counts as read once no late message has arrived for this long. */
-const CAUGHT_UP_AFTER_MS = seconds(2);
-const LATE_MESSAGE_AGE_MS = seconds(1);
+const QUIET_TIME_UNTIL_CAUGHT_UP_MS = seconds(2);
+const LATE_MESSAGE_THRESHOLD_MS = seconds(1);
 /** Longer than the pause of a subscription between two probes of a store that is down. */
 const RETRYING_MESSAGE_TTL_MS = minutes(2);
 
 /** Holds back the timeouts after `publishedMs`. It expires, because the messages may move to another worker. */
-interface PendingMessage {
+interface LaggingMessage {
   readonly publishedMs: number;
   readonly expiresAtMs: number;
 }
 
-export class TriggerLag {
+export class TriggerLagTracker {
   readonly #clock: Clock;
   /** The latest late message of each partition. */
-  readonly #lateMessageByPartition: Map<string, PendingMessage> = new Map();
+  readonly #lateMessageByPartition: Map<string, LaggingMessage> = new Map();
   /** The messages that wait for a retry. */
-  readonly #retryingMessages: Map<string, PendingMessage> = new Map();
+  readonly #retryingMessages: Map<string, LaggingMessage> = new Map();
   readonly #timers: Set<Timer> = new Set();
   #startupGraceUntilMs = Infinity;
 
@@ -33,7 +33,7 @@ export class TriggerLag {
 
   /** Call once the subscriptions are open. */
   start(): void {
-    this.#startupGraceUntilMs = this.#clock.now() + CAUGHT_UP_AFTER_MS;
+    this.#startupGraceUntilMs = this.#clock.now() + QUIET_TIME_UNTIL_CAUGHT_UP_MS;
   }
 
   onMessageHandled(
@@ -50,16 +50,16 @@ export class TriggerLag {
         publishedMs,
         expiresAtMs: nowMs + backoff(attempt - 1, () => 1) + RETRYING_MESSAGE_TTL_MS,
       });
-    } else if (wasRetrying || nowMs - publishedMs >= LATE_MESSAGE_AGE_MS)
-      this.#lateMessageByPartition.set(id.topic, { publishedMs, expiresAtMs: nowMs + CAUGHT_UP_AFTER_MS });
+    } else if (wasRetrying || nowMs - publishedMs >= LATE_MESSAGE_THRESHOLD_MS)
+      this.#lateMessageByPartition.set(id.topic, { publishedMs, expiresAtMs: nowMs + QUIET_TIME_UNTIL_CAUGHT_UP_MS });
   }
 
   /** Calls `send` with the time up to which the topics are read. If that is before `wantedMs`, it waits a little first. */
   reportWatermark(wantedMs: number, send: (readUpToMs: number) => void): void {
-    if (this.#readUpToMs() >= wantedMs) return send(wantedMs);
-    const timer = this.#clock.setTimer(CAUGHT_UP_AFTER_MS, () => {
+    if (this.#computeWatermarkMs() >= wantedMs) return send(wantedMs);
+    const timer = this.#clock.setTimer(QUIET_TIME_UNTIL_CAUGHT_UP_MS, () => {
       this.#timers.delete(timer);
-      send(Math.min(wantedMs, this.#readUpToMs()));
+      send(Math.min(wantedMs, this.#computeWatermarkMs()));
     });
     this.#timers.add(timer);
   }
@@ -68,7 +68,7 @@ export class TriggerLag {
     for (const timer of this.#timers) timer.cancel();
   }
 
-  #readUpToMs(): number {
+  #computeWatermarkMs(): number {
     const nowMs = this.#clock.now();
     if (nowMs < this.#startupGraceUntilMs) return 0;
     let oldestMs = Infinity;

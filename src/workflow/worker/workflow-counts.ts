@@ -4,23 +4,23 @@ import { seconds } from '../../core/base/options.js';
 import type { ActivationDependencies } from './activation-parts.js';
 
 /** Often enough for a gauge: metrics are collected every 15 to 60 seconds. */
-const INTERVAL_MS = seconds(15);
+const REFRESH_INTERVAL_MS = seconds(15);
 /** Polls a slow store less often, so that counting uses at most 1% of its time. */
 const INTERVAL_TO_QUERY_TIME_RATIO = 100;
 
-export interface WorkflowCountsDependencies extends Pick<
+export interface WorkflowCountPollerDependencies extends Pick<
   ActivationDependencies,
   'store' | 'clock' | 'logger' | 'telemetry'
 > {
   readonly names: readonly string[];
 }
 
-export class WorkflowCounts {
-  readonly #deps: WorkflowCountsDependencies;
+export class WorkflowCountPoller {
+  readonly #deps: WorkflowCountPollerDependencies;
   #nextRefreshMs = -Infinity;
   #isOpen = true;
 
-  constructor(deps: WorkflowCountsDependencies) {
+  constructor(deps: WorkflowCountPollerDependencies) {
     this.#deps = deps;
   }
 
@@ -29,8 +29,8 @@ export class WorkflowCounts {
     const { clock, telemetry } = this.#deps;
     const nowMs = clock.now();
     if (!telemetry.wantsCounts || nowMs < this.#nextRefreshMs) return;
-    this.#nextRefreshMs = nowMs + INTERVAL_MS;
-    void this.#count(nowMs);
+    this.#nextRefreshMs = nowMs + REFRESH_INTERVAL_MS;
+    void this.#refreshCounts(nowMs);
   }
 
   /** Stops reporting counts. */
@@ -39,7 +39,7 @@ export class WorkflowCounts {
     if (this.#deps.telemetry.wantsCounts) this.#deps.telemetry.count([]);
   }
 
-  async #count(startedMs: number): Promise<void> {
+  async #refreshCounts(startedMs: number): Promise<void> {
     const { clock, logger, telemetry, names } = this.#deps;
     try {
       const counts = await this.#deps.store('counting workflows', (store) => store.count(names));

@@ -5,44 +5,46 @@ import type { OutgoingRow, WorkflowChange, WorkflowRecord } from '../../ports/wo
 import type { ActivationDependencies } from './activation-parts.js';
 import type { Execution } from '../replay/execution.js';
 import type { RunEnding } from '../replay/run-state.js';
-import type { OutgoingRows } from './outgoing-rows.js';
+import type { OutboxRowBuilder } from './outgoing-rows.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { toJournalError } from '../define/recorded-error.js';
 import { validateStoredValue, validateValue } from '../define/planned-workflow.js';
-import { divergedError, timedOut } from '../define/workflow-errors.js';
+import { replayDivergedError, timedOutError } from '../define/workflow-errors.js';
 
 type Dependencies = Pick<ActivationDependencies, 'clock' | 'newSeed' | 'newest' | 'redact'>;
 
-export interface WorkflowEnd {
+export interface WorkflowEndWrite {
   readonly change: WorkflowChange;
   readonly entries: readonly JournalEntry[];
   readonly outgoing: readonly OutgoingRow[];
 }
 
-type EndOrProblem = WorkflowEnd | { readonly problem: Error };
+type EndWriteOrProblem = WorkflowEndWrite | { readonly problem: Error };
 
 /** Ends a workflow without running its code. @param timeoutMs set if the workflow's timeout ends it */
-export function forcedEnd(
+export function buildEndWithoutRunningCode(
   status: 'terminated' | 'cancelled',
   record: WorkflowRecord,
-  rows: OutgoingRows,
+  rows: OutboxRowBuilder,
   atMs: number,
   timeoutMs?: number,
-): WorkflowEnd {
+): WorkflowEndWrite {
   const code = status === 'terminated' ? 'WORKFLOW_TERMINATED' : 'WORKFLOW_CANCELLED';
   const cause =
-    timeoutMs === undefined ? { code, message: `the workflow was ${status}` } : timedOut('the workflow', timeoutMs);
+    timeoutMs === undefined
+      ? { code, message: `the workflow was ${status}` }
+      : timedOutError('the workflow', timeoutMs);
   const error = { name: 'WorkflowError', code: cause.code, message: cause.message };
-  const outgoing = rows.parentResultRows(record, { error });
+  const outgoing = rows.buildParentResultRows(record, { error });
   return { change: { status, error }, entries: [{ kind: 'ended', atMs, status, error }], outgoing };
 }
 
 export async function buildRunEnd(
   execution: Execution,
   ending: RunEnding,
-  rows: OutgoingRows,
+  rows: OutboxRowBuilder,
   parts: Dependencies,
-): Promise<EndOrProblem> {
+): Promise<EndWriteOrProblem> {
   const atMs = parts.clock.now();
   switch (ending.kind) {
     case 'completed':
@@ -56,7 +58,7 @@ export async function buildRunEnd(
     case 'cancelled': {
       const { kind: status, causes } = ending;
       const error = toJournalError(toError(ending.error), parts.redact);
-      const outgoing = rows.parentResultRows(execution.record, { error });
+      const outgoing = rows.buildParentResultRows(execution.record, { error });
       const entry = { kind: 'ended', atMs, status, error, ...(causes.length > 0 && { causes }) } as const;
       return { change: { status, error }, entries: [entry], outgoing };
     }
@@ -79,12 +81,14 @@ export async function validateResult(
   const checked = await validateValue(workflow.options.result, value);
   if ('problem' in checked)
     return {
-      problem: divergedError(`the return value of the workflow does not match the "result" schema: ${checked.problem}`),
+      problem: replayDivergedError(
+        `the return value of the workflow does not match the "result" schema: ${checked.problem}`,
+      ),
     };
   try {
     return { plain: toStoredValue(value, 'the result of the workflow') };
   } catch (error) {
-    return { problem: divergedError(toError(error).message) };
+    return { problem: replayDivergedError(toError(error).message) };
   }
 }
 
@@ -92,13 +96,13 @@ async function buildCompletedEnd(
   execution: Execution,
   value: unknown,
   atMs: number,
-  rows: OutgoingRows,
-): Promise<EndOrProblem> {
+  rows: OutboxRowBuilder,
+): Promise<EndWriteOrProblem> {
   const end = await validateResult(execution, value);
   if ('problem' in end) return end;
   const { plain } = end;
   const result = plain === undefined ? {} : { value: plain };
   const entry: JournalEntry = { kind: 'ended', atMs, status: 'completed', ...result };
-  const outgoing = rows.parentResultRows(execution.record, result);
+  const outgoing = rows.buildParentResultRows(execution.record, result);
   return { change: { status: 'completed', result: plain }, entries: [entry], outgoing };
 }

@@ -13,7 +13,7 @@ import type {
 import type { TelemetryHost } from '../../runtime/hooks/telemetry-host.js';
 
 /** By runtime, then by `Workflows` instance. */
-const LATEST_COUNTS = new WeakMap<TelemetryHost, Map<object, readonly WorkflowCount[]>>();
+const LATEST_WORKFLOW_COUNTS_BY_HOST = new WeakMap<TelemetryHost, Map<object, readonly WorkflowCount[]>>();
 
 export class WorkflowTelemetry {
   readonly #host: TelemetryHost;
@@ -54,8 +54,8 @@ export class WorkflowTelemetry {
 
   /** Replaces this instance's counts. The hook gets those of the whole runtime, since it treats a missing name as 0. */
   count(counts: readonly WorkflowCount[]): void {
-    const latest = LATEST_COUNTS.get(this.#host) ?? new Map<object, readonly WorkflowCount[]>();
-    LATEST_COUNTS.set(this.#host, latest);
+    const latest = LATEST_WORKFLOW_COUNTS_BY_HOST.get(this.#host) ?? new Map<object, readonly WorkflowCount[]>();
+    LATEST_WORKFLOW_COUNTS_BY_HOST.set(this.#host, latest);
     if (counts.length === 0) latest.delete(this);
     else latest.set(this, counts);
     const hooks = this.#host.workflowHooks;

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { deadLetterMessage } from '../../../src/core/outcome/dead-letter.js';
+import { buildDeadLetterMessage } from '../../../src/core/outcome/dead-letter.js';
 import type { EncodedMessage } from '../../../src/core/message/message.js';
 import { parseMessageId } from '../../../src/core/message/message-id.js';
 import { DeadLetters, type RedriveOptions } from '../../../src/operations.js';
@@ -105,7 +105,7 @@ export class Incident {
   #template(): EncodedMessage {
     const originId = '1:1:-1';
     const received = { id: parseMessageId(originId), publishTimeMs: 0, redeliveryCount: 0, connection: 1 };
-    return deadLetterMessage(
+    return buildDeadLetterMessage(
       { ...received, payload: null, properties: {} },
       {
         originTopic: this.source,

@@ -23,7 +23,7 @@ import type { BlockedKey } from '../../../src/ports/runtime-view.js';
 import { embedded, type EmbeddedBroker, type EmbeddedTransport } from '../../../src/embedded.js';
 import { FaultyTransport, type Fault, type FaultPlan } from '../../../src/testing.js';
 import { CrashableClock } from '../../../src/testing/faults/crashable-clock.js';
-import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { numberIn, type Observer } from './observer.js';
 import type { Ending, Setting } from './program.js';
@@ -77,12 +77,12 @@ export class ModelProcess {
 
   /** It takes messages: it has not ended, and does not leave. */
   get isThere(): boolean {
-    return !this.#clock.ended && !this.#leaving;
+    return !this.#clock.hasCrashed && !this.#leaving;
   }
 
   /** It is there, or has not left yet. */
   get isConnected(): boolean {
-    return !this.#clock.ended && this.#runtime?.state !== 'closed';
+    return !this.#clock.hasCrashed && this.#runtime?.state !== 'closed';
   }
 
   get blockedKeys(): readonly BlockedKey[] {
@@ -117,7 +117,7 @@ export class ModelProcess {
 
   /** Its connection ends and its memory is gone. */
   crash(): void {
-    this.#clock.end();
+    this.#clock.crash();
     this.#facts.observer.processGone(this.number);
     void this.#inner.close();
   }
@@ -154,7 +154,7 @@ export class ModelProcess {
 
   /** Writes down over which connection each message came last. */
   #watched(inner: Subscription): Subscription {
-    return subscriptionWith(inner, {
+    return overrideSubscription(inner, {
       receive: (signal) => {
         // Beside the answer: a step in between would put off arrivals, and so hide what comes of early ones.
         const received = inner.receive(signal);
@@ -174,7 +174,7 @@ export class ModelProcess {
 
   async #handled({ payload, attempt }: Delivery): Promise<Outcome> {
     // The last thing that a process does which is gone reaches nobody.
-    if (this.#clock.ended) return new Promise(() => undefined);
+    if (this.#clock.hasCrashed) return new Promise(() => undefined);
     const { observer, allSucceed } = this.#facts;
     const number = payload as number;
     const epoch = this.#epochs.get(number) ?? 0;

@@ -1,7 +1,7 @@
 // Runs the recurring operations of the PostgreSQL stores on large tables. The server's auto_explain module reports how
 // many rows each statement read.
 import pg from 'pg';
-import { MAX_WAITING_COUNTED } from '../../../src/core/records/outbox-record.js';
+import { PENDING_ROW_COUNT_LIMIT } from '../../../src/core/records/outbox-record.js';
 import { postgresOutbox } from '../../../src/postgres.js';
 import type { Workload } from './workloads.js';
 
@@ -81,7 +81,7 @@ function scansOf(notice: string): string[] {
 
 /** Two counts read more by design. The outbox caps its count, and `maxRecords` caps the attempt table. */
 function allowedRows(text: string): number {
-  if (text.includes('AS waiting')) return MAX_WAITING_COUNTED + MAX_ROWS_READ;
+  if (text.includes('AS waiting')) return PENDING_ROW_COUNT_LIMIT + MAX_ROWS_READ;
   return /count\(\*\).* FROM \S+\.attempt\b/.test(text) ? Infinity : MAX_ROWS_READ;
 }
 

@@ -9,10 +9,10 @@ import { IdempotencyStatements, type RunStatement } from '../../../src/stores/po
 import {
   SIGNAL_RETENTION,
   LEASE_REQUEST,
-  startAndAcquire,
-  entry,
-  signal,
-  writeOf,
+  startAndAcquireLease,
+  createStepJournalEntry,
+  createSignalEvent,
+  createWorkflowWrite,
 } from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
 
 export interface Workload {
@@ -28,9 +28,9 @@ const idempotency: Workload = {
     const statements = new IdempotencyStatements(schema);
     const run: RunStatement = (_, text, values) => pool.query(text, values);
     for (const owner of ['me', 'other']) await statements.claim(run, key, owner, 600_000);
-    await statements.renew(run, key, 'me', 600_000);
-    await statements.record(run, key, 'me', { version: 1, kind: 'success', messages: [] }, 600_000);
-    await statements.release(run, key, 'me');
+    await statements.renewClaim(run, key, 'me', 600_000);
+    await statements.recordOutcome(run, key, 'me', { version: 1, kind: 'success', messages: [] }, 600_000);
+    await statements.releaseClaim(run, key, 'me');
     await statements.purgeExpired(run);
   },
 };
@@ -84,17 +84,27 @@ const workflows: Workload = {
     const store = postgresWorkflowStore(options);
     const key = { name: 'fulfil', id };
     await store.open();
-    await store.append(key, signal('early'), SIGNAL_RETENTION);
-    const lease = await startAndAcquire(store, key);
-    for (const eventId of ['early', 'late']) await store.append(key, signal(eventId), SIGNAL_RETENTION);
+    await store.append(key, createSignalEvent('early'), SIGNAL_RETENTION);
+    const lease = await startAndAcquireLease(store, key);
+    for (const eventId of ['early', 'late']) await store.append(key, createSignalEvent(eventId), SIGNAL_RETENTION);
     await store.renew(key, lease.epoch, LEASE_REQUEST);
     await store.inbox(key, 0);
-    await store.write(key, writeOf(lease, { entries: [entry(0)], consumed: [1], release: { seen: 1, wakeMs: 5 } }));
+    await store.write(
+      key,
+      createWorkflowWrite(lease, {
+        entries: [createStepJournalEntry(0)],
+        consumed: [1],
+        release: { seen: 1, wakeMs: 5 },
+      }),
+    );
     await store.due({ names: [key.name], beforeMs: 10_000, limit: 100 });
     await store.count([key.name]);
     await store.write(
       key,
-      writeOf(lease, { expectedVersion: lease.writeVersion + 1, change: { status: 'completed', result: 1 } }),
+      createWorkflowWrite(lease, {
+        expectedVersion: lease.writeVersion + 1,
+        change: { status: 'completed', result: 1 },
+      }),
     );
     await store.get(key);
     await store.read(key);

@@ -3,9 +3,9 @@
 import { SharedDispatcher } from '../../../src/broker/dispatch/shared-dispatcher.js';
 import { TopicLog } from '../../../src/broker/log/topic-log.js';
 import { TopicSubscription } from '../../../src/broker/topics/topic-subscription.js';
-import { BufferRecords } from '../../../src/broker/transactions/buffer-records.js';
+import { TransactionBufferRecords } from '../../../src/broker/transactions/buffer-records.js';
 import { PendingAcks } from '../../../src/broker/transactions/pending-acks.js';
-import { PendingState } from '../../../src/broker/transactions/pending-state.js';
+import { PendingAckTracker } from '../../../src/broker/transactions/pending-state.js';
 import { TransactionBuffer } from '../../../src/broker/transactions/transaction-buffer.js';
 import { TxnMetadataStore } from '../../../src/broker/transactions/txn-metadata-store.js';
 import type { Rule } from './observer.js';
@@ -130,10 +130,10 @@ export const BREAKAGES: readonly Breakage[] = [
     from: 17,
     rules: ['conflict'],
     make: replaced(
-      PendingState.prototype,
-      'reserve',
+      PendingAckTracker.prototype,
+      'reserveAcks',
       (reserve) =>
-        function (this: PendingState, transaction, parts) {
+        function (this: PendingAckTracker, transaction, parts) {
           try {
             reserve.call(this, transaction, parts);
           } catch {
@@ -146,7 +146,7 @@ export const BREAKAGES: readonly Breakage[] = [
     what: 'messages acknowledged in an open transaction are delivered to other consumers',
     from: 19,
     rules: ['withheld'],
-    make: replaced(PendingAcks.prototype, 'withholds', () => () => false),
+    make: replaced(PendingAcks.prototype, 'shouldSkipDispatch', () => () => false),
   },
   {
     what: 'a finished transaction can end again with another outcome',
@@ -167,10 +167,10 @@ export const BREAKAGES: readonly Breakage[] = [
     from: 4,
     rules: ['isolated', 'durable', 'atomic'],
     make: replaced(
-      BufferRecords.prototype,
-      'write',
+      TransactionBufferRecords.prototype,
+      'persistEndedTransactions',
       () =>
-        async function (this: BufferRecords) {
+        async function (this: TransactionBufferRecords) {
           await this.removeAll();
         },
     ),

@@ -21,7 +21,7 @@ import { decodeValue } from '../../../src/core/records/workflow-codec.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Transport } from '../../../src/ports/transport.js';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
-import { encodedStore } from '../../../src/workflow/encoded-store.js';
+import { withPayloadCodec } from '../../../src/workflow/encoded-store.js';
 import type { LimiterCommand } from '../../../src/workflow/limits/limiter-state.js';
 import { scattered } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';
@@ -107,7 +107,7 @@ class Coordination implements WorkerPlace {
     let isAnswered = false;
     void Promise.all(queries).then(() => (isAnswered = true));
     await this.clock.advanceUntil(() => isAnswered, { stepMs: minutes(1), maxMs: minutes(70) });
-    const records = await encodedStore(this.store, this.#codec).list({ name: 'job', limit: 100 });
+    const records = await withPayloadCodec(this.store, this.#codec).list({ name: 'job', limit: 100 });
     const ends = records.map(({ id, status, result }) => `${id} ${status} ${String(result)}`).toSorted();
     if (
       !isDeepStrictEqual(

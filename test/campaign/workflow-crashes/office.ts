@@ -7,18 +7,18 @@ import type { WorkflowKey, WorkflowSnapshot, WorkflowStore } from '../../../src/
 import { memoryWorkflowStore } from '../../../src/stores/memory/memory-workflow-store.js';
 import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
-import { StepLedger } from '../../../src/testing/workflow/step-ledger.js';
+import { StepRunTracker } from '../../../src/testing/workflow/step-ledger.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../../src/workflow/events/event-message.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
 import type { RunningStep } from '../../../src/workflow/define/definition.js';
 import {
-  MIN_CACHED_ENTRIES,
-  STEP_STUBS,
+  MIN_CACHED_ENTRIES_TEST_HOOK,
+  STEP_STUBS_TEST_HOOK,
   type StepStubs,
   type WorkflowsOptions,
 } from '../../../src/workflow/workflows-options.js';
 import { Workflows } from '../../../src/workflow/workflows.js';
-import { encodedStore } from '../../../src/workflow/encoded-store.js';
+import { withPayloadCodec } from '../../../src/workflow/encoded-store.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 import { scattered } from '../../support/seeded.js';
 import { Ledger, type Effect } from './ledger.js';
@@ -61,7 +61,7 @@ export class Office implements WorkerPlace {
   readonly #program: CrashProgram;
   readonly #mistake: Mistake | undefined;
   readonly #kept = memoryWorkflowStore();
-  readonly #steps = new StepLedger();
+  readonly #steps = new StepRunTracker();
   readonly #watch = new StoreWatch();
   readonly #ledger = new Ledger();
   readonly #chance: () => number;
@@ -113,7 +113,7 @@ export class Office implements WorkerPlace {
     const given = this.#story.definitions(this.#ledger, this.#mistake);
     const stubs: StepStubs = (key, command) => (context) => this.#attempt(key, command, context, clock);
     const minCachedEntries = this.#program.setting.keeps ? 1 : Infinity;
-    const forTests = { [STEP_STUBS]: stubs, [MIN_CACHED_ENTRIES]: minCachedEntries };
+    const forTests = { [STEP_STUBS_TEST_HOOK]: stubs, [MIN_CACHED_ENTRIES_TEST_HOOK]: minCachedEntries };
     const own = { runtime, store, scanIntervalMs: SCAN_MS, retentionMs: days(365), ...forTests };
     const options: WorkflowsOptions = { ...own, ...given };
     await Workflows.start(options);
@@ -193,14 +193,14 @@ export class Office implements WorkerPlace {
   async #look(): Promise<Seen> {
     const { topic } = this.#story;
     const records = await this.#kept.list({ limit: 1_000 });
-    const workflows = await Promise.all(records.map((key) => encodedStore(this.#kept, this.#codec).read(key)));
+    const workflows = await Promise.all(records.map((key) => withPayloadCodec(this.#kept, this.#codec).read(key)));
     const isThere = (name: string): boolean => this.broker.topics().includes(this.broker.fullName(name));
     const messages =
       topic !== undefined && isThere(topic) ? await readTopic(this.broker, this.clock, topic, 'end') : [];
     return {
       workflows: workflows.filter((each) => each !== undefined),
       effects: this.#ledger.effects,
-      violations: [...this.#steps.violations, ...this.#watch.violations],
+      violations: [...this.#steps.invariantViolations, ...this.#watch.violations],
       messageIds: [...new Set(messages.map(({ properties }) => properties['pulsework-message-id'] ?? ''))],
       deadLetters: this.#story.names.filter((name) => isThere(`${eventTopicName(name)}-${EVENT_SUBSCRIPTION}-DLQ`))
         .length,

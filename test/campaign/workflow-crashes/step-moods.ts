@@ -4,7 +4,7 @@ import { dependencyDown, poison, retryAfter, seconds } from '../../../src/index.
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
 import type { RunningStep } from '../../../src/workflow/define/definition.js';
-import { SeededValues } from '../../../src/workflow/replay/seeded-values.js';
+import { SeededRandomValues } from '../../../src/workflow/replay/seeded-values.js';
 import type { Ledger } from './ledger.js';
 import type { Setting } from './program.js';
 
@@ -38,7 +38,7 @@ export async function attemptOf(command: Command, context: RunningStep, parts: A
   const run = command.step?.run ?? (() => undefined);
   const work = (): unknown => ledger.within(key, () => run(context));
   if (command.kind === 'compensate' ? parts.isBroken : parts.isRefused) return poison('refused');
-  const chance = new SeededValues(`${setting.seed}/${key}/${attempt}`);
+  const chance = new SeededRandomValues(`${setting.seed}/${key}/${attempt}`);
   const next = (): number => chance.next(0) / 2 ** 32;
   if (setting.mood === 'calm' || attempt > MAX_MOODY_ATTEMPTS || next() > SHARE_OF_MOODS) return work();
   const longMs = Math.ceil(next() * LONGEST_MS);

@@ -11,8 +11,12 @@ import { sqliteStore, sqliteWorkflowStore } from '../../../src/sqlite.js';
 import { wire } from '../../../src/wire.js';
 import { Workflows, type RunningStep, type WorkflowStore } from '../../../src/workflow.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
-import { SeededValues } from '../../../src/workflow/replay/seeded-values.js';
-import { STEP_STUBS, type StepStubs, type WorkflowsOptions } from '../../../src/workflow/workflows-options.js';
+import { SeededRandomValues } from '../../../src/workflow/replay/seeded-values.js';
+import {
+  STEP_STUBS_TEST_HOOK,
+  type StepStubs,
+  type WorkflowsOptions,
+} from '../../../src/workflow/workflows-options.js';
 import { Ledger } from './ledger.js';
 import { plannedWorkflows, type KillsSettings, type PlannedWorkflow } from './kills-plan.js';
 import { killsDefinitions, killsHandlers } from './kills-workflows.js';
@@ -37,7 +41,7 @@ function tell(line: string): void {
 }
 
 function chanceOf(key: string): () => number {
-  const values = new SeededValues(`${seed}/${key}`);
+  const values = new SeededRandomValues(`${seed}/${key}`);
   return () => values.next(0) / 2 ** 32;
 }
 
@@ -110,7 +114,7 @@ const workFor: StepStubs = (_, command) =>
 const store = mistake === 'writes-late' ? writingLate(newStore()) : newStore();
 const definitions = killsDefinitions(ledger, mistake);
 const options: WorkflowsOptions = { runtime, store, definitions, ...PACE };
-const workflows = await Workflows.start({ ...options, [STEP_STUBS]: workFor } as WorkflowsOptions);
+const workflows = await Workflows.start({ ...options, [STEP_STUBS_TEST_HOOK]: workFor } as WorkflowsOptions);
 const planned = plannedWorkflows(settings.count);
 await Promise.all(planned.map((workflow) => send(workflows, workflow)));
 tell('sent');

@@ -18,9 +18,9 @@ import {
   type RuntimeOptions,
   type Transport,
 } from '../../../src/index.js';
-import { statusSummary } from '../../../src/operations/workers/status-summary.js';
+import { buildStatusSummary } from '../../../src/operations/workers/status-summary.js';
 import { sendCommand } from '../../../src/operations/workers/worker-commands.js';
-import { WorkerWatch } from '../../../src/operations/workers/worker-watch.js';
+import { WorkerStatusWatcher } from '../../../src/operations/workers/worker-watch.js';
 import type { TransportObserver } from '../../../src/ports/transport.js';
 import type { CommandAction } from '../../../src/runtime/status/report-types.js';
 import { testRuntime } from '../../../src/testing.js';
@@ -42,8 +42,8 @@ function cluster() {
     await clock.advanceUntil(() => isDone, { stepMs: 50, maxMs: 60_000 });
     return ended;
   };
-  const newWatch = (): WorkerWatch => {
-    const opened = new WorkerWatch({
+  const newWatch = (): WorkerStatusWatcher => {
+    const opened = new WorkerStatusWatcher({
       transport: embedded({ broker }),
       clock,
       fullName: (name) => broker.fullName(name),
@@ -61,7 +61,7 @@ function cluster() {
       return whenDone(world.start({ handlers: [handler], status: true, random: () => random, ...options }));
     },
     send: (action: CommandAction, identity = CHARGE) => whenDone(sendCommand(watch, { ...identity, ...action })),
-    summary: () => statusSummary(watch, []),
+    summary: () => buildStatusSummary(watch, []),
     warnings: () => world.log.filter(({ level }) => level === 'warn').map(({ message }) => message),
     /** A transport whose status channel the test can break. */
     transportWith: (overrides: (real: Transport) => Partial<Transport>): Transport => {
@@ -137,7 +137,7 @@ it('a worker that stops reporting is missing, also for a new observer, and a dra
   const later = newWatch();
   await world.clock.advanceBy(1_000);
 
-  for (const { workers, handlers } of [summary(), statusSummary(later, [])]) {
+  for (const { workers, handlers } of [summary(), buildStatusSummary(later, [])]) {
     expect(workers).toMatchObject([{ version: 'silent', state: 'missing' }]);
     expect(handlers).toMatchObject([{ handler: 'charge', status: { label: 'No workers' } }]);
   }

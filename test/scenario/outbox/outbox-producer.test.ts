@@ -2,7 +2,7 @@
 import { embedded } from 'pulsework/embedded';
 import { memoryOutbox } from 'pulsework/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { outboxRecord } from '../../../src/core/records/outbox-record.js';
+import { encodeOutboxRecord } from '../../../src/core/records/outbox-record.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 const plain = { payload: Buffer.from('hello'), properties: {} };
@@ -16,7 +16,7 @@ it("the relay opens a producer with the row's stored options, but with its own p
   const outbox = memoryOutbox({ clock: world.clock });
   const tx = outbox.begin();
   const producer = { compression: 'lz4', accessMode: 'exclusive', batching: true, producerName: 'mine' } as const;
-  outbox.store.append(tx, [outboxRecord('mails', { ...plain, schema, producer })]);
+  outbox.store.append(tx, [encodeOutboxRecord('mails', { ...plain, schema, producer })]);
   tx.commit();
   await world.start({ handlers: [], outbox, transport });
   await world.clock.advanceBy(10);
@@ -35,8 +35,8 @@ it('the relay rejects a row with an incompatible schema, and blocks only its key
   await (await transport.publisher(world.broker.fullName('mails'), { schema })).close();
   const outbox = memoryOutbox({ clock: world.clock });
   const tx = outbox.begin();
-  const valid = Array.from({ length: 200 }, (_, n) => outboxRecord('mails', { ...plain, schema, key: `k${n}` }));
-  const invalid = outboxRecord('mails', { ...plain, schema: { type: 'int32', definition: '' }, key: 'k0' });
+  const valid = Array.from({ length: 200 }, (_, n) => encodeOutboxRecord('mails', { ...plain, schema, key: `k${n}` }));
+  const invalid = encodeOutboxRecord('mails', { ...plain, schema: { type: 'int32', definition: '' }, key: 'k0' });
   outbox.store.append(tx, [invalid, ...valid]);
   tx.commit();
   await world.start({ handlers: [], outbox, transport });
@@ -52,6 +52,6 @@ it('the relay rejects a row with an incompatible schema, and blocks only its key
 
 it('an outbox row uses format version 2 only if an older relay would publish it wrongly', () => {
   const messages = [plain, { ...plain, schema }, { ...plain, producer: { encryptWith: ['key'] } }];
-  const headers = messages.map((message): unknown => JSON.parse(outboxRecord('mails', message).headers));
+  const headers = messages.map((message): unknown => JSON.parse(encodeOutboxRecord('mails', message).headers));
   expect(headers).toMatchObject([{ version: 1 }, { version: 2 }, { version: 2 }]);
 });

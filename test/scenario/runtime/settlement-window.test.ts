@@ -17,7 +17,7 @@ import {
   type Transport,
 } from 'pulsework';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
-import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
@@ -89,7 +89,7 @@ class Worker {
       newTransaction: (options) => inner.newTransaction(options),
       subscribe: async (spec) => {
         const subscription = await inner.subscribe(spec);
-        return subscriptionWith(subscription, {
+        return overrideSubscription(subscription, {
           acknowledge: async (ids, where) => {
             this.ackCalls.push(ids);
             await this.wait(RECEIPT_MS);

@@ -18,7 +18,7 @@ import { embedded } from 'pulsework/embedded';
 import { healthEndpoint } from 'pulsework/plugins';
 import { memoryAttemptStore, memoryOutbox } from 'pulsework/testing';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
-import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 
@@ -68,7 +68,7 @@ function customTransport(world: World, change: (inner: Subscription) => Partial<
     observe: () => undefined,
     subscribe: async (spec) => {
       const subscription = await inner.subscribe(spec);
-      return subscriptionWith(subscription, change(subscription));
+      return overrideSubscription(subscription, change(subscription));
     },
   });
 }

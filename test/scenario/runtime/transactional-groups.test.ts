@@ -23,7 +23,7 @@ import {
 import type { Transaction } from '../../../src/ports/transaction.js';
 import type { PublisherRequest } from '../../../src/ports/transport.js';
 import { testRuntime } from '../../../src/testing.js';
-import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
@@ -94,7 +94,7 @@ function faultyTransport(): Transport {
     },
     subscribe: async (spec) => {
       const subscription = await inner.subscribe(spec);
-      return subscriptionWith(subscription, {
+      return overrideSubscription(subscription, {
         acknowledge: async (ids, where) => {
           if (where !== undefined) await faults.acknowledge?.(ids);
           await subscription.acknowledge(ids, where);

@@ -28,7 +28,7 @@ import {
   workflowEvents,
 } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
-import { STEP_PROPERTY } from '../../../src/core/records/step-address.js';
+import { STEP_ADDRESS_PROPERTY } from '../../../src/core/records/step-address.js';
 import { INPUT, Order, START, charger, charges, type Charge } from '../../support/workflow/charging.js';
 
 it('a transactional handler replies to a remote step in the transaction of its acknowledgement', async () => {
@@ -92,7 +92,9 @@ it('a reply to a topic that `publishes` does not list is rejected', async () => 
   await using test = await testRuntime({ handlers: [handler] });
   const events = 'persistent://acme/bank/pulsework-workflow-order';
   for (const replyTo of [events, 'persistent://public/default/payments'])
-    await test.publish(charges, INPUT, { properties: { [STEP_PROPERTY]: JSON.stringify({ ...address, replyTo }) } });
+    await test.publish(charges, INPUT, {
+      properties: { [STEP_ADDRESS_PROPERTY]: JSON.stringify({ ...address, replyTo }) },
+    });
   await test.advanceBy(hours(1));
 
   expect(test.published(events)).toHaveLength(1);

@@ -10,7 +10,7 @@ import {
   type Transport,
 } from '../../../src/index.js';
 import type { InTransaction, Transaction } from '../../../src/ports/transaction.js';
-import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
 import { transportWith } from './transport-with.js';
 
 /** Called in place of a call; `run` makes it. */
@@ -118,7 +118,7 @@ export class ScriptedTransactions {
   #subscription(inner: Subscription, type: string): Subscription {
     const isSingle = type === 'exclusive' || type === 'failover';
     const isPending = (id: MessageId): boolean => [...this.#open].some(({ pending }) => pending.has(textOf(id)));
-    return subscriptionWith(inner, {
+    return overrideSubscription(inner, {
       acknowledge: (ids, where) => {
         const within = playedOf(where);
         return this.#play('acknowledge', `${nameOf(within)}acknowledge ${ids.map(textOf).join()}`, async () => {

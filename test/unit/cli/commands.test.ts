@@ -69,7 +69,7 @@ it.each([
 ])('a confirmation with %j, terminal %s and input %j exits with %d', async (args, tty, stdin, code) => {
   const ask: AddCommand = (program, cli) =>
     void cli
-      .command(program, 'ask', { description: '', examples: [], destructive: true })
+      .addCommand(program, 'ask', { description: '', examples: [], destructive: true })
       .action(() => cli.confirm('Delete?'));
 
   expect((await runCli(['ask', ...args], { commands: [ask], tty, stdin })).code).toBe(code);

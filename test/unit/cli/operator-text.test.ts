@@ -1,14 +1,14 @@
 // Stack traces and JSON errors as an operator reads them.
 import { expect, it } from 'vitest';
-import { jsonProblem } from '../../../src/operations/json-input.js';
-import { userFramesFirst } from '../../../src/operations/stack-trace.js';
+import { describeJsonSyntaxError } from '../../../src/operations/json-input.js';
+import { moveUserFramesFirst } from '../../../src/operations/stack-trace.js';
 
 const OURS = '    at publish (/app/node_modules/pulsework/dist/publishers.js:1:1)';
 const NODE = '    at process.processTicksAndRejections (node:internal/process/task_queues:95:5)';
 const USERS = '    at async charge (/app/src/billing.ts:42:11)';
 
 it("userFramesFirst lists the application's frames before those of libraries", () => {
-  expect(userFramesFirst(['Error: no', 'second line', OURS, NODE, USERS].join('\n')).split('\n')).toEqual([
+  expect(moveUserFramesFirst(['Error: no', 'second line', OURS, NODE, USERS].join('\n')).split('\n')).toEqual([
     'Error: no',
     'second line',
     USERS,
@@ -19,7 +19,7 @@ it("userFramesFirst lists the application's frames before those of libraries", (
 });
 
 it.each([[['Error: no', USERS, OURS]], [['Error: no', OURS]], [['no frames']]])('userFramesFirst keeps %j', (lines) => {
-  expect(userFramesFirst(lines.join('\n'))).toBe(lines.join('\n'));
+  expect(moveUserFramesFirst(lines.join('\n'))).toBe(lines.join('\n'));
 });
 
 it.each([
@@ -28,5 +28,5 @@ it.each([
   ['{"n": 7', 'line 1, column 8'],
   ['', 'line 1, column 1'],
 ])('jsonProblem places the mistake in %j at %s', (text, place) => {
-  expect(jsonProblem(text)).toContain(`${place}: `);
+  expect(describeJsonSyntaxError(text)).toContain(`${place}: `);
 });

@@ -1,5 +1,5 @@
 // What a plugin gets of a runtime, without a runtime: a clock that stands still, a log that is kept, health as told.
-import { sortablePosition } from '../../../src/core/message/message-id.js';
+import { formatSortablePosition } from '../../../src/core/message/message-id.js';
 import type {
   Delivery,
   LogFields,
@@ -95,7 +95,7 @@ export function delivery(fields: Partial<Delivery> = {}): Delivery {
     payload: 1,
     id: ID,
     topic: ID.topic,
-    position: sortablePosition(ID),
+    position: formatSortablePosition(ID),
     originId: '1:2:-1',
     subscription: 's',
     handler: 'billing',

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { DueHeap } from '../../../src/redelivery/due-heap.js';
+import { DueTimeMinHeap } from '../../../src/redelivery/due-heap.js';
 
 it('DueHeap returns slots in due time order after random updates and removals', () => {
   const changes = fc.array(
@@ -9,7 +9,7 @@ it('DueHeap returns slots in due time order after random updates and removals', 
   );
   fc.assert(
     fc.property(changes, (program) => {
-      const heap = new DueHeap();
+      const heap = new DueTimeMinHeap();
       const model = new Map<number, number>();
       heap.reserve(5);
       heap.reserve(21);
@@ -29,7 +29,7 @@ it('DueHeap returns slots in due time order after random updates and removals', 
 });
 
 it('DueHeap stays ordered when a removal moves an earlier slot under a later parent', () => {
-  const heap = new DueHeap();
+  const heap = new DueTimeMinHeap();
   heap.reserve(7);
   [0, 10, 1, 20, 21, 2, 3].forEach((dueMs, slot) => heap.add(slot, dueMs));
   heap.remove(3);
@@ -37,13 +37,13 @@ it('DueHeap stays ordered when a removal moves an earlier slot under a later par
 });
 
 it('an empty DueHeap has no first slot', () => {
-  const heap = new DueHeap();
-  expect([heap.first, heap.firstDueMs, heap.has(0), heap.size]).toEqual([undefined, undefined, false, 0]);
+  const heap = new DueTimeMinHeap();
+  expect([heap.earliestSlot, heap.earliestDueMs, heap.has(0), heap.size]).toEqual([undefined, undefined, false, 0]);
 });
 
-function drained(heap: DueHeap): number[] {
+function drained(heap: DueTimeMinHeap): number[] {
   const dueTimes: number[] = [];
-  for (let slot = heap.first; slot !== undefined; slot = heap.first) {
+  for (let slot = heap.earliestSlot; slot !== undefined; slot = heap.earliestSlot) {
     dueTimes.push(heap.dueMs(slot));
     heap.remove(slot);
   }

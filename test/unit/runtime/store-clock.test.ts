@@ -3,7 +3,7 @@ import { consoleLogger } from 'pulsework';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import type { Clock } from '../../../src/ports/clock.js';
-import { StoreClock, followStoreTime } from '../../../src/runtime/base/store-clock.js';
+import { StoreClock, createStoreSyncedClock } from '../../../src/runtime/base/store-clock.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 
 const MINUTE = 60_000;
@@ -83,12 +83,14 @@ it("the time never decreases if the store's clock is set back, and then agrees w
 it("a configured clock overrides the store's clock, and the system clock is used if the store has none", async () => {
   const [virtual, logger] = [new FakeClock(), consoleLogger()];
 
-  expect(await followStoreTime({ name: 'db', now: async () => 0 }, virtual, logger)).toBe(virtual);
-  expect(await followStoreTime({ name: 'own' }, systemClock, logger)).toBe(systemClock);
+  expect(await createStoreSyncedClock({ name: 'db', now: async () => 0 }, virtual, logger)).toBe(virtual);
+  expect(await createStoreSyncedClock({ name: 'own' }, systemClock, logger)).toBe(systemClock);
 });
 
 it('a store whose time is not a number fails to open', async () => {
   const store = { name: 'own', now: async () => new Date() as unknown as number };
 
-  await expect(followStoreTime(store, systemClock, consoleLogger())).rejects.toThrow('expected epoch milliseconds');
+  await expect(createStoreSyncedClock(store, systemClock, consoleLogger())).rejects.toThrow(
+    'expected epoch milliseconds',
+  );
 });

@@ -13,7 +13,7 @@ import {
   type SchemaCodec,
 } from '../../../src/schemas.js';
 import { editJson } from '../../../src/schemas/json-edit.js';
-import { storedJsonFormat } from '../../../src/schemas/json-schema-codec.js';
+import { jsonFormatWithoutDefaults } from '../../../src/schemas/json-schema-codec.js';
 import { parseLossless } from '../../../src/schemas/lossless-json-codec.js';
 
 const record = (name: string, fields: Record<string, unknown>) => ({
@@ -83,7 +83,7 @@ it.each(['1e16', '1e+22', '6.02e23', '1.50'])('an edit of Avro accepts the doubl
 
 describe('an edit of JSON', () => {
   const edit = (type: unknown, stored: string, json: string): string =>
-    edited(storedJsonFormat(jsonSchema(type))!, Buffer.from(`{"a":${stored}}`), () =>
+    edited(jsonFormatWithoutDefaults(jsonSchema(type))!, Buffer.from(`{"a":${stored}}`), () =>
       parseLossless(`{"a":${json}}`, true),
     ).toString();
 

@@ -10,7 +10,7 @@ import { Runtime, defineHandler, poison, success, topic, type Topic, type Transp
 import { autoCodec, int32Codec, keyValueCodec, stringCodec } from '../../../src/schemas.js';
 import { sqliteStore } from '../../../src/sqlite.js';
 import { FakeClock, memoryOutbox, testRuntime, testWorkflow } from '../../../src/testing.js';
-import { subscriptionWith } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
 import { defineWorkflow } from '../../../src/workflow.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
@@ -129,7 +129,7 @@ async function withRegistry(lookup: NonNullable<Transport['schemaOf']>) {
     schemaOf: (name, version) => (version === undefined ? inner.schemaOf(name) : lookup(name, version)),
     async subscribe(spec) {
       const subscription = await inner.subscribe(spec);
-      return subscriptionWith(subscription, {
+      return overrideSubscription(subscription, {
         receive: (signal) =>
           subscription
             .receive(signal)

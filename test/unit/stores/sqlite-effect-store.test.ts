@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { success, topic } from 'pulsework';
 import { sqliteEffects, sqliteOutbox, type SqliteDatabase } from 'pulsework/sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { recordedOutcome } from '../../../src/core/records/recorded-outcome.js';
-import { sqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+import { toRecordedOutcome } from '../../../src/core/records/recorded-outcome.js';
+import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 
-const DONE = recordedOutcome(success(), []);
+const DONE = toRecordedOutcome(success(), []);
 const TIMES = { ttlMs: 60_000, waitMs: 5_000 };
 const [OFF, NORMAL, FULL, EXTRA] = [0, 1, 2, 3];
 
@@ -21,7 +21,7 @@ describe.each(Object.entries(sqliteDrivers))('the SQLite effect store (%s)', (dr
     const connect = () => {
       const database = new Database(path);
       open.push(database);
-      const connection = sqliteConnection(database);
+      const connection = toSqliteConnection(database);
       for (const setting of settings) connection.pragma(setting);
       return { database, connection };
     };

@@ -12,7 +12,7 @@ import {
 import { FakeClock } from 'pulsework/testing';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SqliteFile } from '../../../src/stores/sqlite/database/sqlite-file.js';
-import { MIGRATIONS, fileFormat } from '../../../src/stores/sqlite/database/sqlite-format.js';
+import { MIGRATIONS, createFileFormat } from '../../../src/stores/sqlite/database/sqlite-format.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 
@@ -164,12 +164,12 @@ describe('a SQLite metadata file', () => {
   const NEXT = [...MIGRATIONS, 'CREATE TABLE later (x); INSERT INTO later SELECT path FROM metadata_entry'];
   const file = (migrations: readonly string[]): SqliteFile => {
     const opening = new SqliteFile({
-      name: `sqlite ${path}`,
-      place: { path, driver: sqliteDrivers['libsql'] },
+      storeName: `sqlite ${path}`,
+      pathOrDatabase: { path, driver: sqliteDrivers['libsql'] },
       exclusive: false,
       busyTimeoutMs: 50,
       clock: systemClock,
-      format: fileFormat(migrations),
+      format: createFileFormat(migrations),
     });
     stores.push(opening);
     return opening;

@@ -6,7 +6,7 @@ import { topic } from 'pulsework';
 import { sqliteEffects, sqliteOutbox } from 'pulsework/sqlite';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
-import { sqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 
 const TIMES = { ttlMs: 600_000, waitMs: 1_000 };
@@ -25,7 +25,7 @@ it.for([...new Set([...Object.keys(sqliteDrivers), 'better-sqlite3'])])(
       return connection;
     };
     const database = connect();
-    const busyTimeout = () => sqliteConnection(database).pragma('busy_timeout');
+    const busyTimeout = () => toSqliteConnection(database).pragma('busy_timeout');
     const timeoutsAtBegin = new Set<unknown>();
     const exec = database.exec.bind(database);
     database.exec = (sql) => {

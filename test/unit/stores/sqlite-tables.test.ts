@@ -8,10 +8,10 @@ import type { RecordedOutcome } from 'pulsework';
 import { FakeClock } from 'pulsework/testing';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SqliteAttemptStore } from '../../../src/stores/sqlite/application/sqlite-attempt-store.js';
-import { sqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
 import { SqliteFile } from '../../../src/stores/sqlite/database/sqlite-file.js';
 import { resolveSqliteAttemptOptions } from '../../../src/stores/sqlite/application/sqlite-table-options.js';
-import { TABLE_MIGRATIONS, tablesFormat } from '../../../src/stores/sqlite/application/sqlite-tables.js';
+import { TABLE_MIGRATIONS, createSharedTablesFormat } from '../../../src/stores/sqlite/application/sqlite-tables.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { everyKey, raceForClaims } from '../../support/process/claim-race.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
@@ -37,7 +37,7 @@ describe.each(Object.entries(sqliteDrivers))(
       database.exec('PRAGMA user_version = 7; CREATE TABLE receipt (id)');
     });
     afterEach(() => void database.close());
-    const sql = () => sqliteConnection(database);
+    const sql = () => toSqliteConnection(database);
 
     it("leave the user's tables and settings unchanged, and the database open", async () => {
       const settings = [
@@ -99,12 +99,12 @@ describe("Pulsework's SQLite tables", () => {
   ];
   const file = (migrations: readonly string[]): SqliteFile =>
     new SqliteFile({
-      name: 'sqlite',
-      place: { path },
+      storeName: 'sqlite',
+      pathOrDatabase: { path },
       exclusive: false,
       busyTimeoutMs: 5_000,
       clock: systemClock,
-      format: tablesFormat(migrations),
+      format: createSharedTablesFormat(migrations),
     });
 
   it('from an older version are migrated once with their data, even when opened concurrently', async () => {
@@ -183,7 +183,9 @@ describe('idempotency keys in SQLite', () => {
 
     const [driver] = Object.values(sqliteDrivers);
     const database = new (driver as NonNullable<typeof driver>)(path);
-    expect(sqliteConnection(database).prepare('SELECT count(*) AS n FROM pulsework_idempotency').get()?.['n']).toBe(61);
+    expect(toSqliteConnection(database).prepare('SELECT count(*) AS n FROM pulsework_idempotency').get()?.['n']).toBe(
+      61,
+    );
     database.close();
   });
 

@@ -3,12 +3,12 @@ import Database from 'libsql';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { WorkflowFilter } from '../../../src/ports/workflow-store.js';
-import { sqliteConnection, type SqliteStatement } from '../../../src/stores/sqlite/database/sqlite-driver.js';
-import { searchWindow } from '../../../src/stores/sqlite/application/workflow-search.js';
+import { toSqliteConnection, type SqliteStatement } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+import { searchWorkflowPage } from '../../../src/stores/sqlite/application/workflow-search.js';
 import { FIRST_MS, storedRecord } from '../../support/workflow/stored-workflows.js';
 
 const database = new Database(':memory:');
-const connection = sqliteConnection(database);
+const connection = toSqliteConnection(database);
 const store = sqliteWorkflowStore({ database });
 const records = Array.from({ length: 2_300 }, (_, n) =>
   storedRecord('order', 1_000 + n, {
@@ -35,7 +35,7 @@ function planOf(filter: Partial<WorkflowFilter>): string {
       return connection.prepare(sql).all(...values);
     },
   });
-  searchWindow(explained, { ...filter, limit: 51 });
+  searchWorkflowPage(explained, { ...filter, limit: 51 });
   return plan;
 }
 

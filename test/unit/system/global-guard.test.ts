@@ -10,7 +10,7 @@ afterEach(() => release());
 
 async function usesOf(run: () => unknown): Promise<readonly NondeterministicCall[]> {
   const uses: NondeterministicCall[] = [];
-  await systemGlobalGuard.within((use) => uses.push(use), run);
+  await systemGlobalGuard.runWithDetection((use) => uses.push(use), run);
   return uses;
 }
 
@@ -40,8 +40,8 @@ it.each(CALLS)(
 
     const place = expect.stringMatching(/^global-guard\.test\.ts:\d+$/) as string;
     expect(uses).toEqual([
-      { what, instead, place },
-      { what, instead, place },
+      { expression: what, deterministicAlternative: instead, sourceLocation: place },
+      { expression: what, deterministicAlternative: instead, sourceLocation: place },
     ]);
   },
 );

@@ -6,28 +6,34 @@ import type { DeadLettersOptions } from '../types.js';
 const NO_LIFECYCLE_HOOKS = { onStart: undefined, onDrain: undefined, onClose: undefined };
 
 /** The handlers keep the worker's class instances, workflow engine, plugins and telemetry. */
-export function borrowWorker({ options, plans }: Pick<StartPlan, 'options' | 'plans'>): DeadLettersOptions {
+export function optionsFromRunningWorker({ options, plans }: Pick<StartPlan, 'options' | 'plans'>): DeadLettersOptions {
   const { environment, plugins, telemetry, logger, ...others } = options;
   return {
     ...others,
     random: environment.random,
     logger: withoutLifecycleLogs(logger),
-    plugins: plugins.map((plugin) => override(plugin, NO_LIFECYCLE_HOOKS)),
+    plugins: plugins.map((plugin) => withOverriddenMembers(plugin, NO_LIFECYCLE_HOOKS)),
     // Telemetry must have at least one hook.
-    telemetry: telemetry && override(telemetry, { ...NO_LIFECYCLE_HOOKS, onStart: () => undefined }),
+    telemetry: telemetry && withOverriddenMembers(telemetry, { ...NO_LIFECYCLE_HOOKS, onStart: () => undefined }),
     handlers: plans.map(({ definition, plugins: own }) => ({
       ...definition,
-      options: { ...definition.options, plugins: own?.map((plugin) => override(plugin, NO_LIFECYCLE_HOOKS)) },
+      options: {
+        ...definition.options,
+        plugins: own?.map((plugin) => withOverriddenMembers(plugin, NO_LIFECYCLE_HOOKS)),
+      },
     })),
   };
 }
 
 /** Keeps a redrive from closing a workflow store that the caller also uses. */
-export function borrowStore(options: DeadLettersOptions): DeadLettersOptions {
+export function keepWorkflowStoreOpen(options: DeadLettersOptions): DeadLettersOptions {
   const { workflows } = options;
   return {
     ...options,
-    workflows: workflows && { ...workflows, store: override(workflows.store, { close: async () => undefined }) },
+    workflows: workflows && {
+      ...workflows,
+      store: withOverriddenMembers(workflows.store, { close: async () => undefined }),
+    },
   };
 }
 
@@ -36,11 +42,11 @@ function withoutLifecycleLogs(logger: Logger): Logger {
   const info: Logger['info'] = (message, fields) => {
     if (!/^(runtime (started|draining|closed)|handler started)$/.test(message)) logger.info(message, fields);
   };
-  return override(logger, { info });
+  return withOverriddenMembers(logger, { info });
 }
 
 /** The other methods stay bound to `original`, which may be frozen or have private fields. */
-function override<T extends object>(original: T, members: object): T {
+function withOverriddenMembers<T extends object>(original: T, members: object): T {
   return new Proxy({ ...members } as T, {
     has: (own, name) => name in own || name in original,
     get: (own, name) => {

@@ -2,23 +2,26 @@
 import { ConfigurationError, PulseworkError } from '../../../core/base/errors.js';
 import type { RedriveOptions } from '../types.js';
 import type { LetterBrowser } from './letter-browser.js';
-import type { ChangeRequest, LetterChange } from './types.js';
+import type { RedriveOrPurgeRequest, RedriveOrPurgeJob } from './types.js';
 
-interface JobTarget extends Pick<LetterChange, 'topic' | 'topics' | 'handler' | 'reason' | 'cause' | 'fingerprint'> {
+interface JobTarget extends Pick<
+  RedriveOrPurgeJob,
+  'topic' | 'topics' | 'handler' | 'reason' | 'cause' | 'fingerprint'
+> {
   readonly options: RedriveOptions;
 }
 
 /** @throws ConfigurationError, PulseworkError ILLEGAL_STATE */
-export async function targetOf(request: ChangeRequest, browser: LetterBrowser): Promise<JobTarget> {
+export async function resolveJobTarget(request: RedriveOrPurgeRequest, browser: LetterBrowser): Promise<JobTarget> {
   const { id, ids, group, handler, search, payload } = request;
   const hasFilter = [ids, group, handler, search].some((filter) => filter !== undefined);
-  if (id !== undefined && !hasFilter) return letterTarget(id, payload, browser);
+  if (id !== undefined && !hasFilter) return resolveSingleLetterTarget(id, payload, browser);
   if (!hasFilter || id !== undefined || payload !== undefined)
     throw new ConfigurationError([
       'set "group", "handler", "search" or "ids", or else "id" with an optional "payload"',
     ]);
-  const found = group === undefined ? undefined : browser.group(group);
-  const topics = await browser.topicsOf({ ids, group, handler, search });
+  const found = group === undefined ? undefined : browser.findGroup(group);
+  const topics = await browser.findTopicsMatching({ ids, group, handler, search });
   const [topic] = topics;
   if (topic === undefined || (group !== undefined && found === undefined)) throw letterNotListedError();
   const { reason, cause, fingerprint } = found?.group ?? {};
@@ -26,8 +29,12 @@ export async function targetOf(request: ChangeRequest, browser: LetterBrowser): 
   return { topic, topics, handler: found?.group.handler ?? handler, reason, cause, fingerprint, options };
 }
 
-async function letterTarget(id: string, payload: string | undefined, browser: LetterBrowser): Promise<JobTarget> {
-  const opened = await browser.open(id);
+async function resolveSingleLetterTarget(
+  id: string,
+  payload: string | undefined,
+  browser: LetterBrowser,
+): Promise<JobTarget> {
+  const opened = await browser.fetchLetter(id);
   if (opened === undefined) throw letterNotListedError();
   const letter = opened.stored;
   const { queue, handler, reason, cause, redactedFingerprint } = letter;
@@ -35,10 +42,10 @@ async function letterTarget(id: string, payload: string | undefined, browser: Le
     topic: queue.topic,
     topics: [queue.topic],
     handler,
-    reason: reason && letter.summary(reason),
-    cause: letter.summary(cause),
-    fingerprint: letter.summary(redactedFingerprint),
-    options: { ids: [id], ...(payload !== undefined && { payload: await opened.encode(payload) }) },
+    reason: reason && letter.redactAndTruncate(reason),
+    cause: letter.redactAndTruncate(cause),
+    fingerprint: letter.redactAndTruncate(redactedFingerprint),
+    options: { ids: [id], ...(payload !== undefined && { payload: await opened.encodeEditedPayload(payload) }) },
   };
 }
 

@@ -1,7 +1,7 @@
 // Adds up the results of a change that covers several topics.
 import { REDRIVE_ROUTES } from '../query.js';
 import type { DeadLetterProgress, DeadLetterResult } from '../types.js';
-import type { LetterChange } from './types.js';
+import type { RedriveOrPurgeJob } from './types.js';
 
 export function addProgress(a: DeadLetterProgress, b: DeadLetterProgress): DeadLetterProgress {
   return {
@@ -14,7 +14,7 @@ export function addProgress(a: DeadLetterProgress, b: DeadLetterProgress): DeadL
   };
 }
 
-export function combinedCount(results: readonly DeadLetterResult[]): NonNullable<LetterChange['counted']> {
+export function mergeDryRunResults(results: readonly DeadLetterResult[]): NonNullable<RedriveOrPurgeJob['counted']> {
   const sum = (count: (result: DeadLetterResult) => number): number =>
     results.reduce((total, result) => total + count(result), 0);
   const routes = REDRIVE_ROUTES.map((route) => [route, sum((result) => result.routes[route] ?? 0)] as const);

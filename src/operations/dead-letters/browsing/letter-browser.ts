@@ -8,24 +8,24 @@ import type { CursorDependencies } from '../backlog-cursor.js';
 import { TopicDirectory, findQueues } from '../queues.js';
 import { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterQuery } from '../types.js';
-import { readFrom } from './letter-reader.js';
-import { OpenedLetter } from './opened-letter.js';
-import type { GroupPage, IndexStatus, LetterFilter, LetterGroup, LetterRow, Page, QueueCount } from './types.js';
-import { WatchedQueue } from './watched-queue.js';
+import { readTopicFrom } from './letter-reader.js';
+import { LetterPresenter } from './opened-letter.js';
+import type { GroupPage, IndexStatus, LetterFilter, LetterGroup, LetterRow, Page, QueueBacklog } from './types.js';
+import { QueueIndexer } from './watched-queue.js';
 
 const REFRESH_INTERVAL_MS = 1_000;
 /** A call waits this long for a refresh, and then answers with the letters read so far. */
-const RESPONSE_TIMEOUT_MS = 250;
+const MAX_REFRESH_WAIT_MS = 250;
 const NO_PROGRESS_WARNING_MS = 5_000;
-const BUSY_TIMEOUT_MS = 300;
+const CONSUMER_BUSY_TIMEOUT_MS = 300;
 
 export class LetterBrowser {
-  readonly #plan: () => StartPlan;
+  readonly #getStartPlan: () => StartPlan;
   readonly #deps: CursorDependencies;
   readonly #closeController: AbortController = new AbortController();
   /** The topics that this process is changing, with the number of running changes. */
-  readonly #reservationsByTopic: Map<string, number> = new Map();
-  #queues: readonly WatchedQueue[] | undefined;
+  readonly #runningJobCountByTopic: Map<string, number> = new Map();
+  #queues: readonly QueueIndexer[] | undefined;
   #lastError: string | undefined;
   #pendingRefresh: Promise<void> | undefined;
   #refreshStartMs = 0;
@@ -34,32 +34,32 @@ export class LetterBrowser {
   /** @param plan returns the current plan, because workflows add handlers after the start. Its transport must support browsing. */
   constructor(plan: () => StartPlan) {
     const { options, context } = plan();
-    this.#plan = plan;
+    this.#getStartPlan = plan;
     this.#deps = {
       transport: options.transport as BrowsingTransport,
       clock: options.clock,
       signal: this.#closeController.signal,
       consumerName: context.consumerName('dashboard'),
-      busyLimitMs: BUSY_TIMEOUT_MS,
+      consumerBusyTimeoutMs: CONSUMER_BUSY_TIMEOUT_MS,
     };
   }
 
   /** Reads no letters and creates no subscription. A queue that is in use keeps its previous count. */
-  async counts(): Promise<QueueCount[]> {
+  async countLettersByQueue(): Promise<QueueBacklog[]> {
     return Promise.all(
       (await this.#discoverQueues()).map(async (watched) => {
         const { topic, subscription, plans } = watched.queue;
         const exists = plans.some(({ deadLetterSubscription }) => deadLetterSubscription === subscription);
-        if (exists && watched.scan === undefined && !this.#reservationsByTopic.has(topic))
+        if (exists && watched.scanProgress === undefined && !this.#runningJobCountByTopic.has(topic))
           await watched.measureBacklog();
-        return { topic, subscription, count: watched.count };
+        return { topic, subscription, count: watched.backlogEntryCount };
       }),
     );
   }
 
   /** Largest first. */
-  async groups(handler: string | undefined, offset: number, limit: number): Promise<GroupPage> {
-    const all = (await this.#refresh()).flatMap(({ index }) => index.groups());
+  async listGroups(handler: string | undefined, offset: number, limit: number): Promise<GroupPage> {
+    const all = (await this.#refreshIfDue()).flatMap(({ index }) => index.groups());
     const groups = all.filter((group) => handler === undefined || group.handler === handler);
     return {
       items: groups.sort((a, b) => b.count - a.count).slice(offset, offset + limit),
@@ -70,7 +70,7 @@ export class LetterBrowser {
     };
   }
 
-  group(id: string): { readonly group: LetterGroup; readonly query: DeadLetterQuery } | undefined {
+  findGroup(id: string): { readonly group: LetterGroup; readonly query: DeadLetterQuery } | undefined {
     for (const { index } of this.#queues ?? []) {
       const query = index.queryOf(id);
       if (query !== undefined) return { query, group: index.groups().find((group) => group.id === id) as LetterGroup };
@@ -79,8 +79,8 @@ export class LetterBrowser {
   }
 
   /** In the order of their topics, so that new letters do not shift a page. */
-  async letters(filter: LetterFilter, offset: number, limit: number): Promise<Page<LetterRow>> {
-    const indexes = (await this.#refresh()).map(({ index }) => index);
+  async listLetters(filter: LetterFilter, offset: number, limit: number): Promise<Page<LetterRow>> {
+    const indexes = (await this.#refreshIfDue()).map(({ index }) => index);
     const status = this.#status();
     const items: LetterRow[] = [];
     let total = 0;
@@ -93,22 +93,22 @@ export class LetterBrowser {
   }
 
   /** The topics in which the index has matching letters. */
-  async topicsOf(filter: LetterFilter): Promise<string[]> {
+  async findTopicsMatching(filter: LetterFilter): Promise<string[]> {
     const topics = new Set<string>();
-    for (const { index, queue } of await this.#refresh())
+    for (const { index, queue } of await this.#refreshIfDue())
       if ((await index.rows.find(filter, 0, 0, this.#deps.clock)).total > 0) topics.add(queue.topic);
     return [...topics];
   }
 
   /** Fetches an indexed letter by its position, even while another operation holds the queue. */
-  async open(id: string): Promise<OpenedLetter | undefined> {
+  async fetchLetter(id: string): Promise<LetterPresenter | undefined> {
     const { clock, transport } = this.#deps;
     for (const { index, queue } of this.#queues ?? []) {
       const start = (await index.rows.find({ id }, 0, 1, clock)).rows[0]?.position;
       if (start === undefined) continue;
-      for await (const message of readFrom({ topic: start.topic, start, prefetch: 1 }, this.#deps)) {
+      for await (const message of readTopicFrom({ topic: start.topic, start, prefetch: 1 }, this.#deps)) {
         const order = compareMessageIds({ ...message.id, partition: start.partition }, start);
-        if (order === 0) return OpenedLetter.open(new StoredLetter({ ...message, id: start }, queue), transport);
+        if (order === 0) return LetterPresenter.open(new StoredLetter({ ...message, id: start }, queue), transport);
         if (order > 0) break;
       }
     }
@@ -116,14 +116,14 @@ export class LetterBrowser {
   }
 
   /** Leaves a topic to `work`. If `removesLetters`, the next call scans the topic again. */
-  async reserve<T>(topic: string, removesLetters: boolean, work: () => Promise<T>): Promise<T> {
-    this.#reservationsByTopic.set(topic, (this.#reservationsByTopic.get(topic) ?? 0) + 1);
+  async withTopicScansPaused<T>(topic: string, removesLetters: boolean, work: () => Promise<T>): Promise<T> {
+    this.#runningJobCountByTopic.set(topic, (this.#runningJobCountByTopic.get(topic) ?? 0) + 1);
     try {
       return await work();
     } finally {
-      const others = (this.#reservationsByTopic.get(topic) ?? 1) - 1;
-      if (others > 0) this.#reservationsByTopic.set(topic, others);
-      else this.#reservationsByTopic.delete(topic);
+      const others = (this.#runningJobCountByTopic.get(topic) ?? 1) - 1;
+      if (others > 0) this.#runningJobCountByTopic.set(topic, others);
+      else this.#runningJobCountByTopic.delete(topic);
       for (const watched of this.#queues ?? [])
         if (removesLetters && watched.queue.topic === topic) watched.invalidate();
       this.#nextRefreshMs = -Infinity;
@@ -135,41 +135,43 @@ export class LetterBrowser {
     this.#closeController.abort();
   }
 
-  async #refresh(): Promise<readonly WatchedQueue[]> {
+  async #refreshIfDue(): Promise<readonly QueueIndexer[]> {
     const { clock, signal } = this.#deps;
     if (this.#pendingRefresh === undefined && clock.elapsedMs() >= this.#nextRefreshMs && !signal.aborted) {
       this.#refreshStartMs = clock.elapsedMs();
       this.#nextRefreshMs = this.#refreshStartMs + REFRESH_INTERVAL_MS;
-      this.#pendingRefresh = this.#update().finally(() => (this.#pendingRefresh = undefined));
+      this.#pendingRefresh = this.#updateIndexes().finally(() => (this.#pendingRefresh = undefined));
     }
-    const waitMs = this.#refreshStartMs + RESPONSE_TIMEOUT_MS - clock.elapsedMs();
+    const waitMs = this.#refreshStartMs + MAX_REFRESH_WAIT_MS - clock.elapsedMs();
     if (this.#pendingRefresh !== undefined && waitMs > 0) await endsWithin(clock, this.#pendingRefresh, waitMs);
     return this.#queues ?? [];
   }
 
   /** Reads one queue at a time to bound memory, and the small ones first. */
-  async #update(): Promise<void> {
+  async #updateIndexes(): Promise<void> {
     try {
-      const free = (await this.#discoverQueues()).filter(({ queue }) => !this.#reservationsByTopic.has(queue.topic));
+      const free = (await this.#discoverQueues()).filter(({ queue }) => !this.#runningJobCountByTopic.has(queue.topic));
       this.#lastError = undefined;
       const measured = await Promise.all(
         free.map(async (watched) => ({ watched, extents: await watched.measureBacklog() })),
       );
-      for (const { watched, extents } of measured.sort((a, b) => (a.watched.count ?? 0) - (b.watched.count ?? 0)))
-        if (extents !== undefined && !this.#closeController.signal.aborted) await watched.update(extents);
+      for (const { watched, extents } of measured.sort(
+        (a, b) => (a.watched.backlogEntryCount ?? 0) - (b.watched.backlogEntryCount ?? 0),
+      ))
+        if (extents !== undefined && !this.#closeController.signal.aborted) await watched.updateIndex(extents);
     } catch (error) {
       this.#lastError = `Cannot list the dead letter topics: ${toError(error).message}`;
     }
   }
 
-  async #discoverQueues(): Promise<readonly WatchedQueue[]> {
-    const plan = this.#plan();
+  async #discoverQueues(): Promise<readonly QueueIndexer[]> {
+    const plan = this.#getStartPlan();
     const found = plan.plans.length === 0 ? [] : await findQueues(plan, {}, new TopicDirectory(this.#deps.transport));
     return (this.#queues = found.map(
       (queue) =>
         this.#queues?.find(
           (known) => known.queue.topic === queue.topic && known.queue.subscription === queue.subscription,
-        ) ?? new WatchedQueue(queue, plan.plans, this.#deps),
+        ) ?? new QueueIndexer(queue, plan.plans, this.#deps),
     ));
   }
 
@@ -179,28 +181,28 @@ export class LetterBrowser {
     const isSilent =
       this.#pendingRefresh !== undefined && this.#deps.clock.elapsedMs() - lastResponseMs > NO_PROGRESS_WARNING_MS;
     const own = this.#lastError ?? (isSilent ? 'The broker is not responding. Check that it is reachable.' : undefined);
-    const scan = queues.find((watched) => watched.scan !== undefined)?.scan;
+    const scan = queues.find((watched) => watched.scanProgress !== undefined)?.scanProgress;
     return {
-      isComplete: this.#queues !== undefined && queues.every(({ isComplete }) => isComplete),
-      isStale: queues.some(({ isStale, isComplete }) => isStale && isComplete),
+      isComplete: this.#queues !== undefined && queues.every(({ hasCompletedFirstScan }) => hasCompletedFirstScan),
+      isStale: queues.some(({ isStale, hasCompletedFirstScan }) => isStale && hasCompletedFirstScan),
       scan: scan && { ...scan },
-      problems: [own, ...queues.flatMap(problemsOf)].filter((problem) => problem !== undefined),
+      problems: [own, ...queues.flatMap(describeQueueProblems)].filter((problem) => problem !== undefined),
     };
   }
 }
 
-function problemsOf({
-  problem,
+function describeQueueProblems({
+  errorMessage,
   queue: { topic },
   index: { ungroupedCount, rows },
-}: WatchedQueue): (string | undefined)[] {
+}: QueueIndexer): (string | undefined)[] {
   return [
-    problem,
+    errorMessage,
     ungroupedCount > 0
       ? `${topic} has too many groups. Use the search to find its ${ungroupedCount} ungrouped letters.`
       : undefined,
-    rows.omittedCount > 0
-      ? `The newest ${rows.omittedCount} letters of ${topic} are counted but not listed. Use "pulsework dead-letters list".`
+    rows.overLimitRowCount > 0
+      ? `The newest ${rows.overLimitRowCount} letters of ${topic} are counted but not listed. Use "pulsework dead-letters list".`
       : undefined,
   ];
 }

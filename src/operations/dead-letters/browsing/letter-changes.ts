@@ -7,55 +7,55 @@ import type { DeadLetters } from '../dead-letters.js';
 import { checkQuery } from '../query.js';
 import type { DeadLetterResult, RedriveOptions } from '../types.js';
 import type { LetterBrowser } from './letter-browser.js';
-import { addProgress, combinedCount } from './change-totals.js';
-import { targetOf } from './change-target.js';
-import type { ChangeRequest, ChangeSettings, LetterChange } from './types.js';
+import { addProgress, mergeDryRunResults } from './change-totals.js';
+import { resolveJobTarget } from './change-target.js';
+import type { RedriveOrPurgeRequest, RedriveSettings, RedriveOrPurgeJob } from './types.js';
 
 const MAX_JOBS = 50;
 
-export interface LetterChangesDependencies {
+export interface RedriveOrPurgeDependencies {
   readonly browser: LetterBrowser;
-  readonly letters: () => DeadLetters;
+  readonly getDeadLetters: () => DeadLetters;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Whether each redrive starts and closes the application's plugins, so that only one may run handlers at a time. */
-  readonly startsPlugins: boolean;
+  readonly redriveStartsPlugins: boolean;
 }
 
-interface Job {
-  change: LetterChange;
+interface JobEntry {
+  status: RedriveOrPurgeJob;
   /** One call per topic, so that each holds only its own topic and has its own count. */
-  calls: readonly (RedriveOptions & { readonly topic: string })[];
+  optionsPerTopic: readonly (RedriveOptions & { readonly topic: string })[];
   readonly abort: AbortController;
-  running?: Promise<void> | undefined;
+  runPromise?: Promise<void> | undefined;
 }
 
-export class LetterChanges {
-  readonly #deps: LetterChangesDependencies;
-  readonly #jobs: Map<string, Job> = new Map();
+export class RedriveOrPurgeJobs {
+  readonly #deps: RedriveOrPurgeDependencies;
+  readonly #jobs: Map<string, JobEntry> = new Map();
   #isClosed = false;
 
-  constructor(deps: LetterChangesDependencies) {
+  constructor(deps: RedriveOrPurgeDependencies) {
     this.#deps = deps;
   }
 
   /** The confirmed changes, newest first. */
-  list(): LetterChange[] {
+  list(): RedriveOrPurgeJob[] {
     return [...this.#jobs.values()]
-      .flatMap(({ change }) => (change.confirmedAtMs === undefined ? [] : change))
+      .flatMap(({ status }) => (status.confirmedAtMs === undefined ? [] : status))
       .reverse();
   }
 
-  get(id: string): LetterChange {
-    return this.#job(id).change;
+  get(id: string): RedriveOrPurgeJob {
+    return this.#requireJob(id).status;
   }
 
   /** Starts counting, and changes nothing. @throws ConfigurationError, PulseworkError ILLEGAL_STATE */
-  async prepare(request: ChangeRequest): Promise<LetterChange> {
+  async startDryRun(request: RedriveOrPurgeRequest): Promise<RedriveOrPurgeJob> {
     const { action, group, id: letter, ids, search, payload } = request;
-    const { options, ...target } = await targetOf(request, this.#deps.browser);
+    const { options, ...target } = await resolveJobTarget(request, this.#deps.browser);
     checkQuery(action, options);
-    const change: LetterChange = {
+    const change: RedriveOrPurgeJob = {
       id: randomUUID(),
       action,
       group,
@@ -66,69 +66,70 @@ export class LetterChanges {
       isEdited: payload !== undefined,
       state: 'counting',
     };
-    this.#requireIdle(change);
+    this.#assertNoConflictingJob(change);
     this.#evictFinishedJob();
     const calls = change.topics.map((topic) => ({ ...options, topic }));
-    const job: Job = { change, calls, abort: new AbortController() };
+    const job: JobEntry = { status: change, optionsPerTopic: calls, abort: new AbortController() };
     this.#jobs.set(change.id, job);
-    job.running = this.#run(job, true, (results) => {
-      job.calls = calls
+    job.runPromise = this.#run(job, true, (results) => {
+      job.optionsPerTopic = calls
         .map((call, index) => ({ ...call, snapshot: results[index]?.snapshot, limit: results[index]?.selected }))
         .filter(({ limit }) => limit !== 0);
-      return { state: 'counted', counted: combinedCount(results), progress: undefined };
+      return { state: 'counted', counted: mergeDryRunResults(results), progress: undefined };
     });
     return change;
   }
 
   /** Repeating a confirmation has no effect. @throws ConfigurationError, PulseworkError ILLEGAL_STATE */
-  confirm(id: string, settings: ChangeSettings = {}): LetterChange {
-    const job = this.#job(id);
-    const { change } = job;
-    if (change.confirmedAtMs !== undefined) return change;
-    if (change.state !== 'counted' || change.counted?.selected === 0)
-      throw conflict(`no letters were counted for this ${change.action}`);
-    const calls = change.action === 'redrive' ? job.calls.map((call) => ({ ...call, ...settings })) : job.calls;
-    for (const call of calls) checkQuery(change.action, call);
-    this.#requireIdle(change);
-    job.calls = calls;
-    job.change = { ...change, state: 'running', confirmedAtMs: this.#deps.clock.now() };
-    job.running = this.#run(job, false, () => ({ state: 'done' }));
-    return job.change;
+  confirm(id: string, settings: RedriveSettings = {}): RedriveOrPurgeJob {
+    const job = this.#requireJob(id);
+    const { status } = job;
+    if (status.confirmedAtMs !== undefined) return status;
+    if (status.state !== 'counted' || status.counted?.selected === 0)
+      throw conflictError(`no letters were counted for this ${status.action}`);
+    const calls =
+      status.action === 'redrive' ? job.optionsPerTopic.map((call) => ({ ...call, ...settings })) : job.optionsPerTopic;
+    for (const call of calls) checkQuery(status.action, call);
+    this.#assertNoConflictingJob(status);
+    job.optionsPerTopic = calls;
+    job.status = { ...status, state: 'running', confirmedAtMs: this.#deps.clock.now() };
+    job.runPromise = this.#run(job, false, () => ({ state: 'done' }));
+    return job.status;
   }
 
   /** Running handlers finish, and the other letters stay in place. */
-  cancel(id: string): LetterChange {
-    const job = this.#job(id);
+  cancel(id: string): RedriveOrPurgeJob {
+    const job = this.#requireJob(id);
     job.abort.abort();
-    if (job.running !== undefined) job.change = { ...job.change, state: 'cancelling' };
-    else if (job.change.state === 'counted') job.change = { ...job.change, state: 'cancelled' };
-    return job.change;
+    if (job.runPromise !== undefined) job.status = { ...job.status, state: 'cancelling' };
+    else if (job.status.state === 'counted') job.status = { ...job.status, state: 'cancelled' };
+    return job.status;
   }
 
   /** Cancels every change, and waits for those that have begun to process letters. */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const id of this.#jobs.keys()) this.cancel(id);
-    await Promise.all(this.list().map(async ({ id, progress }) => progress && this.#job(id).running));
+    await Promise.all(this.list().map(async ({ id, progress }) => progress && this.#requireJob(id).runPromise));
   }
 
   async #run(
-    job: Job,
+    job: JobEntry,
     dryRun: boolean,
-    finish: (results: readonly DeadLetterResult[]) => Partial<LetterChange>,
+    finish: (results: readonly DeadLetterResult[]) => Partial<RedriveOrPurgeJob>,
   ): Promise<void> {
-    const { browser, letters, logger } = this.#deps;
-    const { action } = job.change;
-    const update = (fields: Partial<LetterChange>): void => void (job.change = { ...job.change, ...fields });
+    const { browser, getDeadLetters, logger } = this.#deps;
+    const { action } = job.status;
+    const update = (fields: Partial<RedriveOrPurgeJob>): void => void (job.status = { ...job.status, ...fields });
     const { signal } = job.abort;
     const results: DeadLetterResult[] = [];
     const onProgress: RedriveOptions['onProgress'] = (current) =>
       update({ progress: results.reduce(addProgress, current) });
     try {
-      for (const call of job.calls) {
+      for (const call of job.optionsPerTopic) {
         if (results.at(-1)?.interrupted === true) break;
         const options = { ...call, dryRun, signal, onProgress };
-        results.push(await browser.reserve(call.topic, !dryRun, () => letters()[action](options)));
+        results.push(await browser.withTopicScansPaused(call.topic, !dryRun, () => getDeadLetters()[action](options)));
       }
       update(results.at(-1)?.interrupted === true ? { state: 'cancelled' } : finish(results));
     } catch (error) {
@@ -137,54 +138,54 @@ export class LetterChanges {
         error: error instanceof ConfigurationError ? error.problems.join('; ') : toError(error).message,
       });
     }
-    job.running = undefined;
-    const { state, progress, error } = job.change;
+    job.runPromise = undefined;
+    const { state, progress, error } = job.status;
     if (!dryRun)
       logger[state === 'failed' ? 'error' : 'info'](`dead letter ${action} ended`, {
-        ...changeLogFields(job.change),
+        ...jobLogFields(job.status),
         state,
         ...progress,
         error,
       });
   }
 
-  #requireIdle(change: LetterChange): void {
-    if (this.#isClosed) throw conflict('the dashboard is shutting down');
-    const startsPlugins = ({ counted }: LetterChange): boolean =>
-      this.#deps.startsPlugins && counted?.routes.handler !== undefined;
-    for (const { change: other, running } of this.#jobs.values()) {
-      if (running === undefined || other.confirmedAtMs === undefined) continue;
+  #assertNoConflictingJob(change: RedriveOrPurgeJob): void {
+    if (this.#isClosed) throw conflictError('the dashboard is shutting down');
+    const startsPlugins = ({ counted }: RedriveOrPurgeJob): boolean =>
+      this.#deps.redriveStartsPlugins && counted?.routes.handler !== undefined;
+    for (const { status: other, runPromise } of this.#jobs.values()) {
+      if (runPromise === undefined || other.confirmedAtMs === undefined) continue;
       if (
         other.topics.some((topic) => change.topics.includes(topic)) ||
         (startsPlugins(other) && startsPlugins(change))
       )
-        throw conflict(`a ${other.action} of ${other.topics.join(', ')} is running; wait for it or cancel it`);
+        throw conflictError(`a ${other.action} of ${other.topics.join(', ')} is running; wait for it or cancel it`);
     }
   }
 
   #evictFinishedJob(): void {
     if (this.#jobs.size < MAX_JOBS) return;
-    const oldest = [...this.#jobs.values()].find(({ running }) => running === undefined);
-    if (oldest === undefined) throw conflict('too many redrives and purges are running; wait for one to finish');
-    this.#jobs.delete(oldest.change.id);
+    const oldest = [...this.#jobs.values()].find(({ runPromise }) => runPromise === undefined);
+    if (oldest === undefined) throw conflictError('too many redrives and purges are running; wait for one to finish');
+    this.#jobs.delete(oldest.status.id);
   }
 
-  #job(id: string): Job {
+  #requireJob(id: string): JobEntry {
     const job = this.#jobs.get(id);
     if (job === undefined)
-      throw conflict('this redrive or purge has expired, or the server has restarted; start it again');
+      throw conflictError('this redrive or purge has expired, or the server has restarted; start it again');
     return job;
   }
 }
 
 /** Says what a change selected. Every text from a letter is redacted. */
-export function changeLogFields(change: LetterChange): LogFields {
+export function jobLogFields(change: RedriveOrPurgeJob): LogFields {
   const { id, action, topics, handler, group, cause, fingerprint, search, letter, ids, isEdited, counted } = change;
   const selection = { topic: topics.join(', '), handler, group, cause, fingerprint, search, letter, ids };
   const reasons = counted?.reasons?.map(({ count, reason }) => `${count}: ${reason}`);
   return { change: id, operation: action, ...selection, isEdited, letters: counted?.selected, reasons };
 }
 
-function conflict(message: string): PulseworkError {
+function conflictError(message: string): PulseworkError {
   return new PulseworkError('ILLEGAL_STATE', message);
 }

@@ -1,49 +1,49 @@
 // The groups and summaries of the letters in one queue.
 import { createHash } from 'node:crypto';
-import { Grouping } from '../grouping.js';
+import { LetterGrouper } from '../grouping.js';
 import { searchedFields } from '../query.js';
 import type { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterGroup, DeadLetterQuery } from '../types.js';
 import { LetterRows } from './letter-rows.js';
 import type { LetterGroup } from './types.js';
 
-const MAX_HANDLER_LENGTH = 300;
+const MAX_HANDLER_NAME_LENGTH = 300;
 
 type GroupLabel = Pick<LetterGroup, 'id' | 'handler' | 'cause' | 'fingerprint' | 'reason'>;
 
 export class LetterIndex {
   readonly rows: LetterRows = new LetterRows();
   ungroupedCount = 0;
-  readonly #grouping: Grouping = new Grouping();
-  readonly #labels: Map<DeadLetterGroup, GroupLabel> = new Map();
+  readonly #grouper: LetterGrouper = new LetterGrouper();
+  readonly #labelByGroup: Map<DeadLetterGroup, GroupLabel> = new Map();
 
   add(letter: StoredLetter): void {
     if (!letter.belongsToQueue) return;
-    const group = this.#grouping.add(letter);
+    const group = this.#grouper.add(letter);
     if (group === undefined) this.ungroupedCount += 1;
     const { handler, failedAtMs, message } = letter;
     this.rows.add({
       ...searchedFields(letter),
       group: group && this.#labelOf(group, letter).id,
-      handler: handler?.slice(0, MAX_HANDLER_LENGTH),
+      handler: handler?.slice(0, MAX_HANDLER_NAME_LENGTH),
       failedAtMs,
       position: message.id,
     });
   }
 
   groups(): LetterGroup[] {
-    return [...this.#labels].map(([{ exampleId, ...group }, label]) => ({ ...group, ...label }));
+    return [...this.#labelByGroup].map(([{ exampleId, ...group }, label]) => ({ ...group, ...label }));
   }
 
   /** The query that selects exactly the letters of a group. */
   queryOf(groupId: string): DeadLetterQuery | undefined {
-    for (const [{ topic, handler = null, cause, fingerprint }, { id }] of this.#labels)
+    for (const [{ topic, handler = null, cause, fingerprint }, { id }] of this.#labelByGroup)
       if (id === groupId) return { topic, handler, cause, fingerprint };
     return undefined;
   }
 
   #labelOf(group: DeadLetterGroup, letter: StoredLetter): GroupLabel {
-    const known = this.#labels.get(group);
+    const known = this.#labelByGroup.get(group);
     if (known !== undefined) return known;
     const { topic, handler, cause, fingerprint } = group;
     const label = {
@@ -51,12 +51,12 @@ export class LetterIndex {
         .update(JSON.stringify([topic, handler, cause, fingerprint]))
         .digest('hex')
         .slice(0, 16),
-      handler: handler?.slice(0, MAX_HANDLER_LENGTH),
-      cause: letter.summary(cause),
-      fingerprint: letter.summary(letter.redactedFingerprint),
-      reason: letter.reason && letter.summary(letter.reason),
+      handler: handler?.slice(0, MAX_HANDLER_NAME_LENGTH),
+      cause: letter.redactAndTruncate(cause),
+      fingerprint: letter.redactAndTruncate(letter.redactedFingerprint),
+      reason: letter.reason && letter.redactAndTruncate(letter.reason),
     };
-    this.#labels.set(group, label);
+    this.#labelByGroup.set(group, label);
     return label;
   }
 }

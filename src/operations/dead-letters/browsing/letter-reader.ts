@@ -32,12 +32,15 @@ interface Reader {
 }
 
 /** Ends when the broker is silent, which happens if it has deleted the messages. */
-export async function* readFrom(request: ReadRequest, services: CursorDependencies): AsyncGenerator<ReceivedMessage> {
+export async function* readTopicFrom(
+  request: ReadRequest,
+  services: CursorDependencies,
+): AsyncGenerator<ReceivedMessage> {
   const { clock, signal } = services;
   const transport = services.transport as Transport as WireTransport | EmbeddedTransport;
   const reader = await ('client' in transport
     ? transport.client.reader({ ...request, startInclusive: true, deliverUnreadable: true })
-    : retryOnTransientError(() => embeddedReader(transport, request), services));
+    : retryOnTransientError(() => openEmbeddedReader(transport, request), services));
   const quiet = new AbortController();
   try {
     while (!signal.aborted) {
@@ -51,7 +54,10 @@ export async function* readFrom(request: ReadRequest, services: CursorDependenci
   }
 }
 
-async function embeddedReader(transport: EmbeddedTransport, { topic, start, prefetch }: ReadRequest): Promise<Reader> {
+async function openEmbeddedReader(
+  transport: EmbeddedTransport,
+  { topic, start, prefetch }: ReadRequest,
+): Promise<Reader> {
   const subscription = await transport.subscribe({
     topics: [topic],
     subscription: TEMPORARY_SUBSCRIPTION,

@@ -17,18 +17,18 @@ export interface IndexedRow extends LetterRow {
 
 export class LetterRows {
   /** The number of letters beyond the limit. */
-  omittedCount = 0;
-  readonly #packedBlocks: Uint8Array[] = [];
-  #unpackedRows: IndexedRow[] = [];
+  overLimitRowCount = 0;
+  readonly #compressedBlocks: Uint8Array[] = [];
+  #uncompressedRows: IndexedRow[] = [];
   /** For each recent filter, the number of matches in each block. */
-  readonly #matchCounts: Map<string, number[]> = new Map();
+  readonly #blockMatchCountsByFilter: Map<string, number[]> = new Map();
 
   add(row: IndexedRow): void {
-    if (this.#packedBlocks.length * ROWS_PER_BLOCK >= MAX_ROWS) this.omittedCount += 1;
-    else if (this.#unpackedRows.push(row) === ROWS_PER_BLOCK) {
+    if (this.#compressedBlocks.length * ROWS_PER_BLOCK >= MAX_ROWS) this.overLimitRowCount += 1;
+    else if (this.#uncompressedRows.push(row) === ROWS_PER_BLOCK) {
       // zlib returns a view of a larger buffer.
-      this.#packedBlocks.push(new Uint8Array(deflateRawSync(JSON.stringify(this.#unpackedRows), { level: 1 })));
-      this.#unpackedRows = [];
+      this.#compressedBlocks.push(new Uint8Array(deflateRawSync(JSON.stringify(this.#uncompressedRows), { level: 1 })));
+      this.#uncompressedRows = [];
     }
   }
 
@@ -39,9 +39,9 @@ export class LetterRows {
     to: number,
     clock: Clock,
   ): Promise<{ rows: IndexedRow[]; total: number }> {
-    const matches = matcher(filter);
-    const counts = this.#countsFor(filter);
-    const [blocks, tail] = [[...this.#packedBlocks], this.#unpackedRows.filter(matches)];
+    const matches = createRowMatcher(filter);
+    const counts = this.#blockMatchCountsFor(filter);
+    const [blocks, tail] = [[...this.#compressedBlocks], this.#uncompressedRows.filter(matches)];
     const rows: IndexedRow[] = [];
     let total = 0;
     const take = (found: readonly IndexedRow[]): number => {
@@ -59,12 +59,12 @@ export class LetterRows {
     return { total: total + take(tail), rows };
   }
 
-  #countsFor({ id, ids, group, handler, search }: LetterFilter): number[] {
+  #blockMatchCountsFor({ id, ids, group, handler, search }: LetterFilter): number[] {
     const key = JSON.stringify([id, ids, group, handler, search]);
-    const counts = this.#matchCounts.get(key) ?? [];
-    this.#matchCounts.delete(key);
-    this.#matchCounts.set(key, counts);
-    evictOldest(this.#matchCounts, MAX_CACHED_FILTERS);
+    const counts = this.#blockMatchCountsByFilter.get(key) ?? [];
+    this.#blockMatchCountsByFilter.delete(key);
+    this.#blockMatchCountsByFilter.set(key, counts);
+    evictOldest(this.#blockMatchCountsByFilter, MAX_CACHED_FILTERS);
     return counts;
   }
 }
@@ -78,7 +78,7 @@ function decodeBlock(block: Uint8Array, { id, group }: LetterFilter): IndexedRow
     : [];
 }
 
-function matcher(filter: LetterFilter): (row: LetterRow) => boolean {
+function createRowMatcher(filter: LetterFilter): (row: LetterRow) => boolean {
   const exact = (['id', 'group', 'handler'] as const).filter((field) => filter[field] !== undefined);
   const { search } = filter;
   const ids = filter.ids && new Set(filter.ids);

@@ -45,7 +45,7 @@ export interface GroupPage extends Page<LetterGroup> {
   readonly handlers: readonly string[];
 }
 
-export interface QueueCount {
+export interface QueueBacklog {
   readonly topic: string;
   readonly subscription: string;
   /** In entries. Undefined if the broker has not reported it yet. */
@@ -67,21 +67,21 @@ export interface LetterDetail extends Omit<DeadLetter, HiddenLetterField> {
 }
 
 /** Selects one letter by `id`, or the letters that match all other filters. */
-export interface ChangeRequest extends LetterFilter {
+export interface RedriveOrPurgeRequest extends LetterFilter {
   readonly action: 'redrive' | 'purge';
   /** The letter's `editing.text`, with changes. */
   readonly payload?: string | undefined;
 }
 
-export interface ChangeSettings {
+export interface RedriveSettings {
   readonly ratePerSecond?: number | undefined;
   readonly maxDeliveries?: number | undefined;
 }
 
 /** A redrive or purge. It counts its letters, waits for confirmation, and then runs. */
-export interface LetterChange {
+export interface RedriveOrPurgeJob {
   readonly id: string;
-  readonly action: ChangeRequest['action'];
+  readonly action: RedriveOrPurgeRequest['action'];
   /** The first of `topics`. */
   readonly topic: string;
   readonly topics: readonly string[];

@@ -10,69 +10,71 @@ import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
 import {
   BacklogCursor,
-  minEntryCount,
+  minEntriesOccupiedBy,
   measureBacklog,
   type CursorDependencies,
-  type BacklogExtents,
+  type BacklogExtentByPartition,
 } from '../backlog-cursor.js';
 import type { DeadLetterQueue } from '../queues.js';
-import { ENTRIES_PER_TICK } from '../scan.js';
+import { ENTRIES_PER_EVENT_LOOP_TURN } from '../scan.js';
 import { StoredLetter } from '../stored-letter.js';
 import { LetterIndex } from './letter-index.js';
-import { readFrom } from './letter-reader.js';
+import { readTopicFrom } from './letter-reader.js';
 
 /** Repeated scans hold the queue for about 5% of the time. */
 const PAUSE_TO_SCAN_TIME_RATIO = 20;
-const MAX_PAUSE_MS = 60_000;
+const MAX_PAUSE_BETWEEN_SCANS_MS = 60_000;
 /** Other dashboards hold the queue briefly, which is not worth a message. */
-const BUSY_WARNING_MS = 3_000;
+const CONSUMER_BUSY_WARNING_MS = 3_000;
 const READ_AHEAD_MESSAGES = 200;
 const READ_AHEAD_BYTES = 16 * 1024 * 1024;
 
 interface PartitionIndexState {
   lastMessageId: MessageId | undefined;
   /** A lower bound of the indexed entries up to `last`. */
-  entries: number;
+  indexedEntryCount: number;
   /** The broker's count when it reported `last`. It may include later entries. */
   reportedBacklog: number | undefined;
 }
 
-export class WatchedQueue {
+export class QueueIndexer {
   readonly queue: DeadLetterQueue;
   index: LetterIndex = new LetterIndex();
-  isComplete = false;
+  hasCompletedFirstScan = false;
   isStale = false;
-  scan: { scanned: number; readonly total: number } | undefined;
-  problem: string | undefined;
+  scanProgress: { scanned: number; readonly total: number } | undefined;
+  errorMessage: string | undefined;
   /** The broker's latest count, in entries. */
-  count: number | undefined;
+  backlogEntryCount: number | undefined;
   /** When the last letter was read, on the monotonic clock. */
   lastProgressMs: number = -Infinity;
   readonly #deps: CursorDependencies;
-  readonly #consumer: string | undefined;
+  readonly #consumingHandlerName: string | undefined;
   #partitions: Map<string, PartitionIndexState> = new Map();
   #nextScanMs: number = -Infinity;
   #busySinceMs: number | undefined;
-  #largestBytes = 0;
+  #largestPayloadBytes = 0;
   #readCount = 0;
 
   constructor(queue: DeadLetterQueue, plans: readonly HandlerPlan[], deps: CursorDependencies) {
     this.queue = queue;
     this.#deps = deps;
     const { topic, subscription } = queue;
-    this.#consumer = plans.find(({ spec }) => spec.subscription === subscription && subscribesTo(spec, topic))?.name;
+    this.#consumingHandlerName = plans.find(
+      ({ spec }) => spec.subscription === subscription && subscribesTo(spec, topic),
+    )?.name;
   }
 
   /** Returns undefined if the queue is not available. Never rejects. */
-  async measureBacklog(): Promise<BacklogExtents | undefined> {
+  async measureBacklog(): Promise<BacklogExtentByPartition | undefined> {
     try {
-      if (this.#consumer !== undefined)
+      if (this.#consumingHandlerName !== undefined)
         throw new Error(
-          `handler "${this.#consumer}" consumes its subscription; set "deadLetterSubscription" to another name`,
+          `handler "${this.#consumingHandlerName}" consumes its subscription; set "deadLetterSubscription" to another name`,
         );
       const extents = await measureBacklog(this.queue, this.#deps);
       const count = [...extents.values()].reduce((sum, { entries = NaN }) => sum + entries, 0);
-      this.count = Number.isNaN(count) ? undefined : count;
+      this.backlogEntryCount = Number.isNaN(count) ? undefined : count;
       return extents;
     } catch (error) {
       this.#recordError(error);
@@ -81,15 +83,15 @@ export class WatchedQueue {
   }
 
   /** Never rejects. Do not call concurrently. */
-  async update(extents: BacklogExtents): Promise<void> {
+  async updateIndex(extents: BacklogExtentByPartition): Promise<void> {
     try {
-      if (this.isComplete)
+      if (this.hasCompletedFirstScan)
         for (const [topic, extent] of extents) this.isStale ||= !(await this.#indexNewLetters(topic, extent));
-      if (!this.isComplete || this.isStale) {
-        if (this.count !== 0 && this.#deps.clock.elapsedMs() < this.#nextScanMs) return;
+      if (!this.hasCompletedFirstScan || this.isStale) {
+        if (this.backlogEntryCount !== 0 && this.#deps.clock.elapsedMs() < this.#nextScanMs) return;
         await this.#rebuildIndex();
       }
-      this.problem = this.#busySinceMs = undefined;
+      this.errorMessage = this.#busySinceMs = undefined;
     } catch (error) {
       this.isStale = true;
       this.#recordError(error);
@@ -100,7 +102,7 @@ export class WatchedQueue {
   invalidate(): void {
     this.isStale = true;
     this.#nextScanMs = -Infinity;
-    this.problem = this.#busySinceMs = undefined;
+    this.errorMessage = this.#busySinceMs = undefined;
   }
 
   async #rebuildIndex(): Promise<void> {
@@ -109,27 +111,28 @@ export class WatchedQueue {
     const startMs = clock.elapsedMs();
     const index = new LetterIndex();
     const partitions = new Map<string, PartitionIndexState>();
-    for (const [topic, { last, entries }] of cursor.extents)
-      partitions.set(topic, { lastMessageId: last, entries: 0, reportedBacklog: entries });
-    if (!this.isComplete) this.index = index;
-    this.problem = undefined;
-    this.scan = { scanned: 0, total: cursor.totalEntries };
+    for (const [topic, { last, entries }] of cursor.initialBacklogByPartition)
+      partitions.set(topic, { lastMessageId: last, indexedEntryCount: 0, reportedBacklog: entries });
+    if (!this.hasCompletedFirstScan) this.index = index;
+    this.errorMessage = undefined;
+    this.scanProgress = { scanned: 0, total: cursor.totalEntries };
     try {
       for (let entry = await cursor.next(); entry !== undefined; entry = await cursor.next()) {
-        const entries = minEntryCount(entry[0], transport);
-        (partitions.get(entry[0].id.topic) as PartitionIndexState).entries += entries;
-        this.scan.scanned += entries;
-        for (const message of entry) await this.#add(index, new StoredLetter(message, this.queue));
+        const entries = minEntriesOccupiedBy(entry[0], transport);
+        (partitions.get(entry[0].id.topic) as PartitionIndexState).indexedEntryCount += entries;
+        this.scanProgress.scanned += entries;
+        for (const message of entry) await this.#addToIndex(index, new StoredLetter(message, this.queue));
       }
       signal.throwIfAborted();
       this.index = index;
       this.#partitions = partitions;
-      this.isComplete = true;
+      this.hasCompletedFirstScan = true;
       this.isStale = false;
     } finally {
-      this.scan = undefined;
-      const pauseMs = (clock.elapsedMs() - startMs) * (this.isComplete && !this.isStale ? PAUSE_TO_SCAN_TIME_RATIO : 1);
-      this.#nextScanMs = clock.elapsedMs() + Math.min(pauseMs, MAX_PAUSE_MS);
+      this.scanProgress = undefined;
+      const pauseMs =
+        (clock.elapsedMs() - startMs) * (this.hasCompletedFirstScan && !this.isStale ? PAUSE_TO_SCAN_TIME_RATIO : 1);
+      this.#nextScanMs = clock.elapsedMs() + Math.min(pauseMs, MAX_PAUSE_BETWEEN_SCANS_MS);
       await cursor.close();
     }
   }
@@ -139,19 +142,28 @@ export class WatchedQueue {
     const indexed = this.#partitions.get(topic);
     if (indexed === undefined) return false;
     const entries = reported ?? Infinity;
-    if (last === undefined) return indexed.entries === 0;
+    if (last === undefined) return indexed.indexedEntryCount === 0;
     const order = indexed.lastMessageId === undefined ? 1 : comparePositions(last, indexed.lastMessageId);
     // Nothing has arrived since the previous count, so that count was exact.
-    if (order === 0) indexed.entries = indexed.reportedBacklog ?? indexed.entries;
-    else if (order < 0 || entries <= indexed.entries || !(await this.#append(topic, indexed, last, entries)))
+    if (order === 0) indexed.indexedEntryCount = indexed.reportedBacklog ?? indexed.indexedEntryCount;
+    else if (
+      order < 0 ||
+      entries <= indexed.indexedEntryCount ||
+      !(await this.#tryIndexUpTo(topic, indexed, last, entries))
+    )
       return false;
     indexed.lastMessageId = last;
     indexed.reportedBacklog = reported;
-    return entries >= indexed.entries;
+    return entries >= indexed.indexedEntryCount;
   }
 
-  async #append(topic: string, indexed: PartitionIndexState, last: MessageId, maxEntries: number): Promise<boolean> {
-    const expectedBytes = this.#largestBytes || this.#deps.transport.maxMessageBytes;
+  async #tryIndexUpTo(
+    topic: string,
+    indexed: PartitionIndexState,
+    last: MessageId,
+    maxEntries: number,
+  ): Promise<boolean> {
+    const expectedBytes = this.#largestPayloadBytes || this.#deps.transport.maxMessageBytes;
     const prefetch = Math.min(READ_AHEAD_MESSAGES, Math.ceil(READ_AHEAD_BYTES / expectedBytes));
     // Starting at the previous entry could deliver the last chunk of a letter without the others.
     const start = indexed.lastMessageId && {
@@ -160,32 +172,34 @@ export class WatchedQueue {
       batchIndex: -1,
       firstChunk: undefined,
     };
-    for await (const message of readFrom({ topic, start: start ?? 'earliest', prefetch }, this.#deps)) {
+    for await (const message of readTopicFrom({ topic, start: start ?? 'earliest', prefetch }, this.#deps)) {
       const { id } = message;
       if (indexed.lastMessageId !== undefined && comparePositions(id, indexed.lastMessageId) <= 0) continue;
       const order = comparePositions(id, last);
-      if (id.batchIndex <= 0) indexed.entries += minEntryCount(message, this.#deps.transport);
-      if (order > 0 || indexed.entries > maxEntries) return false;
-      await this.#add(this.index, new StoredLetter(message, this.queue));
+      if (id.batchIndex <= 0) indexed.indexedEntryCount += minEntriesOccupiedBy(message, this.#deps.transport);
+      if (order > 0 || indexed.indexedEntryCount > maxEntries) return false;
+      await this.#addToIndex(this.index, new StoredLetter(message, this.queue));
       if (order === 0 && id.batchIndex + 1 >= id.batchSize) return true;
     }
     return false;
   }
 
-  #add(index: LetterIndex, letter: StoredLetter): Promise<void> | undefined {
+  #addToIndex(index: LetterIndex, letter: StoredLetter): Promise<void> | undefined {
     const { clock } = this.#deps;
     index.add(letter);
     this.lastProgressMs = clock.elapsedMs();
-    this.#largestBytes = Math.max(this.#largestBytes, letter.message.payload?.length ?? 1);
-    return ++this.#readCount % ENTRIES_PER_TICK === 0 ? new Promise((resolve) => clock.nextTurn(resolve)) : undefined;
+    this.#largestPayloadBytes = Math.max(this.#largestPayloadBytes, letter.message.payload?.length ?? 1);
+    return ++this.#readCount % ENTRIES_PER_EVENT_LOOP_TURN === 0
+      ? new Promise((resolve) => clock.nextTurn(resolve))
+      : undefined;
   }
 
   #recordError(error: unknown): void {
     const { topic } = this.queue;
     const nowMs = this.#deps.clock.elapsedMs();
     if (!(error instanceof PulseworkError && error.code === 'CONSUMER_BUSY'))
-      this.problem = `Cannot read ${topic}: ${toError(error).message}`;
-    else if (nowMs - (this.#busySinceMs ??= nowMs) >= BUSY_WARNING_MS)
-      this.problem = `Another command, dashboard or consumer is using ${topic}. Its letters update when that finishes.`;
+      this.errorMessage = `Cannot read ${topic}: ${toError(error).message}`;
+    else if (nowMs - (this.#busySinceMs ??= nowMs) >= CONSUMER_BUSY_WARNING_MS)
+      this.errorMessage = `Another command, dashboard or consumer is using ${topic}. Its letters update when that finishes.`;
   }
 }

@@ -4,15 +4,15 @@ import type { AttemptEnd, AttemptStart } from '../../../core/records/attempt-rec
 import { RefCountedResource } from '../../../core/records/shared-opening.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../../ports/attempt-store.js';
 import type { ProcessTable } from '../../../ports/process-table.js';
-import { SqliteAttemptStatements, type AttemptHolder, type AttemptPut } from './sqlite-attempt-statements.js';
+import { SqliteAttemptStatements, type StoreLockHolder, type AttemptUpsert } from './sqlite-attempt-statements.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 
 /** Check for excess records this many times per `maxRecords` writes. */
-const EVICTION_CHECKS_PER_LIMIT = 100;
+const EVICTION_CHECKS_PER_MAX_RECORDS = 100;
 
 /** Tokens held by this process. The stored PID is not enough, because PIDs are reused. */
 const localLockTokens = new Set<string>();
-let openCounter = 0;
+let lockTokenCounter = 0;
 
 export interface SqliteAttemptSettings extends SqliteFileOptions {
   readonly maxRecords: number;
@@ -23,7 +23,7 @@ export interface SqliteAttemptSettings extends SqliteFileOptions {
 interface OpenStoreState {
   readonly file: SqliteFile;
   readonly statements: SqliteAttemptStatements;
-  readonly holder: AttemptHolder;
+  readonly lockHolder: StoreLockHolder;
 }
 
 export class SqliteAttemptStore implements AttemptStore {
@@ -32,12 +32,12 @@ export class SqliteAttemptStore implements AttemptStore {
   /** Counts the runtimes that have the store open. */
   readonly #openRefCount: RefCountedResource;
   #openState: OpenStoreState | undefined;
-  #summary: AttemptStoreSummary = { records: 0, suspects: 0 };
-  #putsSinceCheck = 0;
+  #summaryAtOpen: AttemptStoreSummary = { records: 0, suspects: 0 };
+  #putsSinceEvictionCheck = 0;
   #evictedCount = 0;
 
   constructor(settings: SqliteAttemptSettings) {
-    this.name = settings.name;
+    this.name = settings.storeName;
     this.#openRefCount = new RefCountedResource(`attempt store "${this.name}"`);
     this.#settings = settings;
   }
@@ -49,7 +49,7 @@ export class SqliteAttemptStore implements AttemptStore {
   open(): Promise<AttemptStoreSummary> {
     return this.#openRefCount.open(
       () => this.#lockAndRecover(),
-      () => this.#summary,
+      () => this.#summaryAtOpen,
     );
   }
 
@@ -59,11 +59,11 @@ export class SqliteAttemptStore implements AttemptStore {
   }
 
   begin(key: string, { attempt, alone }: AttemptStart): Promise<void> {
-    return this.#put(key, { state: alone ? 'alone' : 'open', attempts: attempt - 1, notBeforeMs: undefined });
+    return this.#put(key, { state: alone ? 'alone' : 'open', minAttemptCount: attempt - 1, notBeforeMs: undefined });
   }
 
   end(key: string, { attempts, notBeforeMs }: AttemptEnd): Promise<void> {
-    return this.#put(key, { state: 'closed', attempts, notBeforeMs });
+    return this.#put(key, { state: 'closed', minAttemptCount: attempts, notBeforeMs });
   }
 
   delete(key: string): Promise<void> {
@@ -71,55 +71,59 @@ export class SqliteAttemptStore implements AttemptStore {
   }
 
   close(): Promise<void> {
-    return this.#openRefCount.close(() => this.#release());
+    return this.#openRefCount.close(() => this.#closeAndUnlock());
   }
 
   /** Locks the store and recovers the records of a crashed process. */
   async #lockAndRecover(): Promise<void> {
     const { processes, maxRecords } = this.#settings;
     const file = new SqliteFile(this.#settings);
-    openCounter += 1;
+    lockTokenCounter += 1;
     const { host, processId } = processes;
-    const holder = { host, processId, token: `${host} ${processId} ${this.#settings.clock.now()} ${openCounter}` };
-    localLockTokens.add(holder.token);
+    const holder = {
+      host,
+      processId,
+      lockToken: `${host} ${processId} ${this.#settings.clock.now()} ${lockTokenCounter}`,
+    };
+    localLockTokens.add(holder.lockToken);
     try {
       const statements = new SqliteAttemptStatements(await file.open());
       const [summary, forgotten] = await file.write(() => {
-        this.#checkUnlocked(statements.holder());
-        statements.lock(holder);
+        this.#checkUnlocked(statements.readLockHolder());
+        statements.lockStore(holder);
         statements.markCrashedAttempts();
         return [statements.count(), statements.evictExcess(maxRecords)] as const;
       });
-      this.#summary = { ...summary, records: summary.records - forgotten };
+      this.#summaryAtOpen = { ...summary, records: summary.records - forgotten };
       this.#evictedCount = forgotten;
-      this.#openState = { file, statements, holder };
+      this.#openState = { file, statements, lockHolder: holder };
     } catch (error) {
-      localLockTokens.delete(holder.token);
+      localLockTokens.delete(holder.lockToken);
       await file.close();
       throw error;
     }
   }
 
-  async #release(): Promise<void> {
+  async #closeAndUnlock(): Promise<void> {
     if (this.#openState === undefined) return;
-    const { file, statements, holder } = this.#openState;
+    const { file, statements, lockHolder } = this.#openState;
     this.#openState = undefined;
     try {
       await file.write(() => {
-        statements.closeRunning();
-        statements.unlock(holder.token);
+        statements.closeRunningAttempts();
+        statements.unlockStore(lockHolder.lockToken);
       });
     } finally {
-      localLockTokens.delete(holder.token);
+      localLockTokens.delete(lockHolder.lockToken);
       await file.close();
     }
   }
 
-  async #put(key: string, put: AttemptPut): Promise<void> {
+  async #put(key: string, put: AttemptUpsert): Promise<void> {
     const { maxRecords } = this.#settings;
-    this.#putsSinceCheck += 1;
-    const looks = this.#putsSinceCheck >= maxRecords / EVICTION_CHECKS_PER_LIMIT;
-    if (looks) this.#putsSinceCheck = 0;
+    this.#putsSinceEvictionCheck += 1;
+    const looks = this.#putsSinceEvictionCheck >= maxRecords / EVICTION_CHECKS_PER_MAX_RECORDS;
+    if (looks) this.#putsSinceEvictionCheck = 0;
     this.#evictedCount += await this.#runWrite((statements) => {
       statements.put(key, put);
       return looks ? statements.evictExcess(maxRecords) : 0;
@@ -139,10 +143,10 @@ export class SqliteAttemptStore implements AttemptStore {
   }
 
   /** @throws PulseworkError STORE_LOCKED */
-  #checkUnlocked(holder: AttemptHolder | undefined): void {
+  #checkUnlocked(holder: StoreLockHolder | undefined): void {
     const { processes, takeOverFromOtherHosts } = this.#settings;
     if (holder === undefined) return;
-    const { host, processId, token } = holder;
+    const { host, processId, lockToken } = holder;
     if (host !== processes.host) {
       if (takeOverFromOtherHosts) return;
       throw this.#lockedError(
@@ -150,7 +154,7 @@ export class SqliteAttemptStore implements AttemptStore {
       );
     }
     if (processId === processes.processId) {
-      if (localLockTokens.has(token))
+      if (localLockTokens.has(lockToken))
         throw this.#lockedError('the store is already open in this process; reuse the existing store instance');
       return;
     }

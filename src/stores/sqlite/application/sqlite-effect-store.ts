@@ -5,23 +5,23 @@ import { PulseworkError } from '../../../core/base/errors.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../../ports/effect-store.js';
 import { enableDurableCommits, withBusyTimeout } from '../database/temporary-settings.js';
-import { sqliteConnection, type SqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
-import { isBusy, isDiskFault, ignoreErrors, sqliteError } from '../database/sqlite-errors.js';
+import { toSqliteConnection, type SqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
+import { isBusy, isDiskFault, ignoreErrors, translateSqliteError } from '../database/sqlite-errors.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 import { Mutex } from './mutex.js';
 
 /** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
-const OWNER = 'effects';
+const EFFECT_CLAIM_OWNER = 'effects';
 /** How long SQLite may block the thread on a lock: about one transaction. Longer waits yield to the event loop. */
-const BLOCKING_WAIT_MS = 20;
+const BLOCKING_BUSY_TIMEOUT_MS = 20;
 /** Retry delay while another process holds the write lock. */
-const RETRY_MS = 10;
+const BUSY_RETRY_DELAY_MS = 10;
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
-const COMMITS_PER_PURGE = 100;
+const COMMITS_BETWEEN_PURGES = 100;
 
 export interface SqliteEffectSettings extends SqliteFileOptions {
-  readonly place: SqliteDatabase;
+  readonly pathOrDatabase: SqliteDatabase;
 }
 
 export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
@@ -34,10 +34,10 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   #commitCount = 0;
 
   constructor(settings: SqliteEffectSettings) {
-    this.name = settings.name;
+    this.name = settings.storeName;
     this.#settings = settings;
     this.#file = new SqliteFile(settings);
-    this.#connection = sqliteConnection(settings.place);
+    this.#connection = toSqliteConnection(settings.pathOrDatabase);
     this.#mutex = new Mutex(settings.clock);
   }
 
@@ -53,50 +53,50 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     if (ended === undefined) return busy;
     let restore: () => void;
     try {
-      restore = await this.#retryWhileBusy(untilMs, () => this.#beginNow());
+      restore = await this.#retryWhileBusy(untilMs, () => this.#beginImmediateTransaction());
     } catch (error) {
       ended();
       if (isBusy(error)) return busy;
-      throw sqliteError(this.name, 'beginning a transaction', error);
+      throw translateSqliteError(this.name, 'beginning a transaction', error);
     }
-    const transaction = this.#transaction(key, ttlMs, () => {
+    const transaction = this.#createEffectTransaction(key, ttlMs, () => {
       ignoreErrors(restore);
       this.#file.onLockReleased();
       ended();
     });
     try {
-      const answer = this.#statements.claim(key, OWNER, ttlMs);
+      const answer = this.#statements.claim(key, EFFECT_CLAIM_OWNER, ttlMs);
       if (answer.kind === 'claimed') return { kind: 'begun', transaction };
       await transaction.rollback();
       return answer;
     } catch (error) {
       await transaction.rollback();
-      throw sqliteError(this.name, 'claiming a key', error);
+      throw translateSqliteError(this.name, 'claiming a key', error);
     }
   }
 
-  #transaction(key: string, ttlMs: number, ended: () => void): EffectTransaction<SqliteDatabase> {
-    const { clock, busyTimeoutMs, place } = this.#settings;
+  #createEffectTransaction(key: string, ttlMs: number, ended: () => void): EffectTransaction<SqliteDatabase> {
+    const { clock, busyTimeoutMs, pathOrDatabase } = this.#settings;
     let isOpen = true;
     const end = (): void => {
       if (isOpen) ended();
       isOpen = false;
     };
     return {
-      tx: place,
+      tx: pathOrDatabase,
       commit: async (outcome) => {
         try {
-          this.#record(key, outcome, ttlMs);
+          this.#recordOutcome(key, outcome, ttlMs);
           // Without WAL, readers can block the commit. The transaction stays open, so retry.
           await this.#retryWhileBusy(clock.now() + busyTimeoutMs, () => {
             // If the caller rolled back during the wait, any open transaction belongs to another handler.
             if (!isOpen)
               throw this.#rolledBackError('the transaction was rolled back while its commit was waiting for a lock');
-            this.#file.checkNotMoved();
+            this.#file.checkFileNotMoved();
             this.#connection.exec('COMMIT');
           });
         } catch (error) {
-          throw this.#commitError(error);
+          throw this.#toCommitError(error);
         }
         end();
       },
@@ -109,18 +109,18 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   }
 
   /** After a disk error, only a later read can tell whether the commit succeeded. */
-  #commitError(error: unknown): PulseworkError {
-    const known = sqliteError(this.name, 'committing', error);
+  #toCommitError(error: unknown): PulseworkError {
+    const known = translateSqliteError(this.name, 'committing', error);
     return isDiskFault(error) ? new PulseworkError('STORE_COMMIT_UNKNOWN', known.message, { cause: error }) : known;
   }
 
-  #record(key: string, outcome: RecordedOutcome, ttlMs: number): void {
-    if (!this.#statements.record(key, OWNER, outcome, ttlMs))
+  #recordOutcome(key: string, outcome: RecordedOutcome, ttlMs: number): void {
+    if (!this.#statements.recordOutcome(key, EFFECT_CLAIM_OWNER, outcome, ttlMs))
       throw this.#rolledBackError(
         'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead',
       );
     this.#commitCount += 1;
-    if (this.#commitCount % COMMITS_PER_PURGE === 0) this.#statements.purgeExpired();
+    if (this.#commitCount % COMMITS_BETWEEN_PURGES === 0) this.#statements.purgeExpired();
   }
 
   #rolledBackError(rule: string): PulseworkError {
@@ -128,8 +128,8 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   }
 
   /** @returns a function that restores the connection's settings */
-  #beginNow(): () => void {
-    this.#file.checkNotMoved();
+  #beginImmediateTransaction(): () => void {
+    this.#file.checkFileNotMoved();
     const connection = this.#connection;
     const restore = enableDurableCommits(connection);
     try {
@@ -145,11 +145,11 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     const { clock } = this.#settings;
     for (;;) {
       try {
-        return withBusyTimeout(this.#connection, BLOCKING_WAIT_MS, act);
+        return withBusyTimeout(this.#connection, BLOCKING_BUSY_TIMEOUT_MS, act);
       } catch (error) {
         if (!isBusy(error) || clock.now() >= untilMs) throw error;
       }
-      await sleep(clock, RETRY_MS);
+      await sleep(clock, BUSY_RETRY_DELAY_MS);
     }
   }
 

@@ -5,46 +5,48 @@ import type { ClaimAnswer } from '../../../ports/idempotency-store.js';
 import type { SqliteConnection, SqliteStatement } from '../database/sqlite-driver.js';
 
 /** Epoch milliseconds from the host clock. One process's clock may be paused while others run. */
-const NOW = `CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)`;
+const NOW_MS_SQL = `CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)`;
 /** Expired rows deleted per statement: enough to keep up, but still fast. */
 const PURGE_BATCH_SIZE = 500;
 /** Keep expired claims this long, because the owner may still finish if nobody else claimed the key. */
-const ABANDONED_AFTER_MS = 24 * 3_600_000;
+const EXPIRED_CLAIM_RETENTION_MS = 24 * 3_600_000;
 
 export class SqliteIdempotencyStatements {
-  readonly #select: SqliteStatement;
-  readonly #claim: SqliteStatement;
-  readonly #renew: SqliteStatement;
-  readonly #record: SqliteStatement;
-  readonly #release: SqliteStatement;
+  readonly #selectByKey: SqliteStatement;
+  readonly #upsertClaim: SqliteStatement;
+  readonly #renewClaim: SqliteStatement;
+  readonly #recordOutcome: SqliteStatement;
+  readonly #releaseClaim: SqliteStatement;
   readonly #purgeExpired: SqliteStatement;
 
   /** @param now SQL expression for the current time, for tests */
-  constructor(connection: SqliteConnection, now = NOW) {
+  constructor(connection: SqliteConnection, now = NOW_MS_SQL) {
     const table = 'pulsework_idempotency';
-    this.#select = connection.prepare(`SELECT outcome, until_ms - ${now} AS remaining_ms FROM ${table} WHERE key = ?`);
-    this.#claim = connection.prepare(
+    this.#selectByKey = connection.prepare(
+      `SELECT outcome, until_ms - ${now} AS remaining_ms FROM ${table} WHERE key = ?`,
+    );
+    this.#upsertClaim = connection.prepare(
       `INSERT OR REPLACE INTO ${table} (key, owner, until_ms) VALUES (?, ?, ${now} + ?)`,
     );
-    this.#renew = connection.prepare(
+    this.#renewClaim = connection.prepare(
       `UPDATE ${table} SET until_ms = ${now} + ? WHERE key = ? AND owner = ? AND outcome IS NULL`,
     );
-    this.#record = connection.prepare(
+    this.#recordOutcome = connection.prepare(
       `UPDATE ${table} SET until_ms = CASE WHEN outcome IS NULL THEN ${now} + ? ELSE until_ms END,
        outcome = coalesce(outcome, ?) WHERE key = ? AND owner = ?`,
     );
-    this.#release = connection.prepare(`DELETE FROM ${table} WHERE key = ? AND owner = ? AND outcome IS NULL`);
+    this.#releaseClaim = connection.prepare(`DELETE FROM ${table} WHERE key = ? AND owner = ? AND outcome IS NULL`);
     this.#purgeExpired = connection.prepare(
       `DELETE FROM ${table} WHERE key IN (SELECT key FROM ${table} WHERE until_ms <= ${now}
-       AND (outcome IS NOT NULL OR until_ms <= ${now} - ${ABANDONED_AFTER_MS}) LIMIT ${PURGE_BATCH_SIZE})`,
+       AND (outcome IS NOT NULL OR until_ms <= ${now} - ${EXPIRED_CLAIM_RETENTION_MS}) LIMIT ${PURGE_BATCH_SIZE})`,
     );
   }
 
   claim(key: string, owner: string, leaseMs: number): ClaimAnswer {
-    const row = this.#select.get(toStorableText(key));
+    const row = this.#selectByKey.get(toStorableText(key));
     const remainingMs = Number(row?.['remaining_ms'] ?? 0);
     if (row === undefined || remainingMs <= 0) {
-      this.#claim.run(toStorableText(key), toStorableText(owner), Math.ceil(leaseMs));
+      this.#upsertClaim.run(toStorableText(key), toStorableText(owner), Math.ceil(leaseMs));
       return { kind: 'claimed' };
     }
     const outcome = row['outcome'];
@@ -53,16 +55,18 @@ export class SqliteIdempotencyStatements {
       : { kind: 'busy', remainingMs };
   }
 
-  renew(key: string, owner: string, leaseMs: number): boolean {
-    return this.#renew.run(Math.ceil(leaseMs), toStorableText(key), toStorableText(owner)) > 0;
+  renewClaim(key: string, owner: string, leaseMs: number): boolean {
+    return this.#renewClaim.run(Math.ceil(leaseMs), toStorableText(key), toStorableText(owner)) > 0;
   }
 
-  record(key: string, owner: string, outcome: RecordedOutcome, ttlMs: number): boolean {
-    return this.#record.run(Math.ceil(ttlMs), JSON.stringify(outcome), toStorableText(key), toStorableText(owner)) > 0;
+  recordOutcome(key: string, owner: string, outcome: RecordedOutcome, ttlMs: number): boolean {
+    return (
+      this.#recordOutcome.run(Math.ceil(ttlMs), JSON.stringify(outcome), toStorableText(key), toStorableText(owner)) > 0
+    );
   }
 
-  release(key: string, owner: string): void {
-    this.#release.run(toStorableText(key), toStorableText(owner));
+  releaseClaim(key: string, owner: string): void {
+    this.#releaseClaim.run(toStorableText(key), toStorableText(owner));
   }
 
   /** Deletes one batch of expired rows. */

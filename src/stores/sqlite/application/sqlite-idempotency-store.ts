@@ -5,23 +5,23 @@ import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
-const OUTCOMES_PER_PURGE = 100;
+const OUTCOMES_BETWEEN_PURGES = 100;
 
 export interface SqliteIdempotencyStore extends IdempotencyStore {
   /** Waits for pending calls and releases the file. The store cannot be used afterwards. */
   close(): Promise<void>;
 }
 
-export class SqliteIdempotencyKeys implements SqliteIdempotencyStore {
+export class SqliteIdempotencyStoreImpl implements SqliteIdempotencyStore {
   readonly name: string;
   readonly #file: SqliteFile;
   readonly #nowSql: string | undefined;
   #cachedStatements: SqliteIdempotencyStatements | undefined;
-  #recordedCount = 0;
+  #recordedOutcomeCount = 0;
 
   /** @param now SQL expression for the current time, for tests */
   constructor(options: SqliteFileOptions, now?: string) {
-    this.name = options.name;
+    this.name = options.storeName;
     this.#file = new SqliteFile(options);
     this.#nowSql = now;
   }
@@ -31,21 +31,21 @@ export class SqliteIdempotencyKeys implements SqliteIdempotencyStore {
   }
 
   renew(key: string, owner: string, { leaseMs }: LeaseTimes): Promise<boolean> {
-    return this.#write((statements) => statements.renew(key, owner, leaseMs));
+    return this.#write((statements) => statements.renewClaim(key, owner, leaseMs));
   }
 
   record(key: string, owner: string, outcome: RecordedOutcome, { ttlMs }: RecordTimes): Promise<boolean> {
-    this.#recordedCount += 1;
-    const removes = this.#recordedCount % OUTCOMES_PER_PURGE === 0;
+    this.#recordedOutcomeCount += 1;
+    const removes = this.#recordedOutcomeCount % OUTCOMES_BETWEEN_PURGES === 0;
     return this.#write((statements) => {
-      const isRecorded = statements.record(key, owner, outcome, ttlMs);
+      const isRecorded = statements.recordOutcome(key, owner, outcome, ttlMs);
       if (removes) statements.purgeExpired();
       return isRecorded;
     });
   }
 
   release(key: string, owner: string): Promise<void> {
-    return this.#write((statements) => statements.release(key, owner));
+    return this.#write((statements) => statements.releaseClaim(key, owner));
   }
 
   close(): Promise<void> {

@@ -5,14 +5,14 @@ import type { OutboxRecord } from '../../../core/records/outbox-record.js';
 import { toStorableText } from '../../../core/records/stored-text.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import type { ProcessTable } from '../../../ports/process-table.js';
-import { sqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
+import { toSqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
-import { SqliteOutboxStatements, type SqliteLeader } from './sqlite-outbox-statements.js';
+import { SqliteOutboxStatements, type RelayLeaderLease } from './sqlite-outbox-statements.js';
 
 /** Ten times the relay's polling interval, to tolerate short pauses. */
-const LEASE_MS = 10_000;
+const LEADER_LEASE_MS = 10_000;
 /** Renew only when less than this remains, so that most calls need no write. */
-const RENEW_BELOW_MS = 7_000;
+const LEASE_RENEWAL_THRESHOLD_MS = 7_000;
 
 /** Leader tokens held by this process. The stored PID is not enough, because PIDs are reused. */
 const localLeaderTokens = new Set<string>();
@@ -28,10 +28,10 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
   readonly #statementsByDatabase = new WeakMap<SqliteDatabase, SqliteOutboxStatements>();
   #cachedStatements: SqliteOutboxStatements | undefined;
   #leader: SqliteOutboxLeader | undefined;
-  #notifyScheduled = false;
+  #isLeaderWakeUpScheduled = false;
 
   constructor(settings: SqliteOutboxSettings) {
-    this.name = settings.name;
+    this.name = settings.storeName;
     this.#settings = settings;
     this.#file = new SqliteFile(settings);
   }
@@ -44,62 +44,62 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
   append(tx: SqliteDatabase, records: readonly OutboxRecord[]): void {
     let statements = this.#statementsByDatabase.get(tx);
     if (statements === undefined) {
-      statements = new SqliteOutboxStatements(sqliteConnection(tx));
+      statements = new SqliteOutboxStatements(toSqliteConnection(tx));
       this.#statementsByDatabase.set(tx, statements);
     }
-    this.#file.checkNotMoved();
+    this.#file.checkFileNotMoved();
     statements.append(records);
-    this.#scheduleNotify();
+    this.#scheduleLeaderWakeUp();
   }
 
   async lead(): Promise<OutboxLead | undefined> {
     const { host, processId } = this.#settings.processes;
     // Another process is usually the leader, so check before taking the write lock.
-    if (await this.#read((statements) => this.#isActiveLeader(statements.leader()))) return undefined;
+    if (await this.#read((statements) => this.#isActiveLeader(statements.readLeaderLease()))) return undefined;
     const given = await this.#write((statements) => {
-      const leader = statements.leader();
+      const leader = statements.readLeaderLease();
       if (this.#isActiveLeader(leader)) return undefined;
-      return { outboxId: leader.outboxId, token: statements.acquireLeadership(host, processId, LEASE_MS) };
+      return { outboxId: leader.outboxId, token: statements.acquireLeadership(host, processId, LEADER_LEASE_MS) };
     });
     if (given === undefined) return undefined;
     const { outboxId, token } = given;
     localLeaderTokens.add(token);
     const write = <T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> => this.#write(act);
     const read = <T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> => this.#read(act);
-    this.#leader = new SqliteOutboxLeader(outboxId, token, { name: this.name, write, read });
+    this.#leader = new SqliteOutboxLeader(outboxId, token, { storeName: this.name, write, read });
     return this.#leader;
   }
 
   refused(limit: number): Promise<readonly RefusedRow[]> {
-    return this.#read((statements) => statements.listRefused(limit));
+    return this.#read((statements) => statements.listRejected(limit));
   }
 
   async release(id: number): Promise<boolean> {
-    const released = await this.#write((statements) => statements.release(id));
-    this.#leader?.notify();
+    const released = await this.#write((statements) => statements.requeueRejected(id));
+    this.#leader?.notifyNewRows();
     return released;
   }
 
   async skip(id: number): Promise<boolean> {
-    const skipped = await this.#write((statements) => statements.skip(id));
-    this.#leader?.notify();
+    const skipped = await this.#write((statements) => statements.deleteRejected(id));
+    this.#leader?.notifyNewRows();
     return skipped;
   }
 
-  #isActiveLeader({ token, host, processId, remainingMs }: SqliteLeader): boolean {
-    if (token === undefined || remainingMs <= 0) return false;
+  #isActiveLeader({ leaderToken, host, processId, leaseRemainingMs }: RelayLeaderLease): boolean {
+    if (leaderToken === undefined || leaseRemainingMs <= 0) return false;
     const { processes } = this.#settings;
     if (host !== processes.host) return true;
-    return processId === processes.processId ? localLeaderTokens.has(token) : processes.isAlive(processId);
+    return processId === processes.processId ? localLeaderTokens.has(leaderToken) : processes.isAlive(processId);
   }
 
   /** Wakes the relay next turn, when most user transactions have ended. Polling finds the rest. */
-  #scheduleNotify(): void {
-    if (this.#notifyScheduled) return;
-    this.#notifyScheduled = true;
+  #scheduleLeaderWakeUp(): void {
+    if (this.#isLeaderWakeUpScheduled) return;
+    this.#isLeaderWakeUpScheduled = true;
     this.#settings.clock.nextTurn(() => {
-      this.#notifyScheduled = false;
-      this.#leader?.notify();
+      this.#isLeaderWakeUpScheduled = false;
+      this.#leader?.notifyNewRows();
     });
   }
 
@@ -113,24 +113,24 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
 }
 
 interface LeaderDependencies {
-  readonly name: string;
+  readonly storeName: string;
   readonly write: <T>(act: (statements: SqliteOutboxStatements) => T) => Promise<T>;
   readonly read: <T>(act: (statements: SqliteOutboxStatements) => T) => Promise<T>;
 }
 
 class SqliteOutboxLeader implements OutboxLead {
   readonly outboxId: string;
-  readonly #token: string;
+  readonly #leaderToken: string;
   readonly #deps: LeaderDependencies;
   #onNewRows: () => void = () => undefined;
 
-  constructor(outboxId: string, token: string, deps: LeaderDependencies) {
+  constructor(outboxId: string, leaderToken: string, deps: LeaderDependencies) {
     this.outboxId = outboxId;
-    this.#token = token;
+    this.#leaderToken = leaderToken;
     this.#deps = deps;
   }
 
-  notify(): void {
+  notifyNewRows(): void {
     this.#onNewRows();
   }
 
@@ -140,8 +140,8 @@ class SqliteOutboxLeader implements OutboxLead {
 
   async claim(options: Parameters<OutboxLead['claim']>[0]): Promise<readonly ClaimedRow[]> {
     const mayHaveSome = await this.#deps.read((statements) => {
-      this.#checkLeadership(statements);
-      return statements.hasWaiting();
+      this.#requireLeaseRemainingMs(statements);
+      return statements.hasUnclaimedRows();
     });
     return mayHaveSome ? this.#writeAsLeader((statements) => statements.claim(options)) : [];
   }
@@ -151,15 +151,15 @@ class SqliteOutboxLeader implements OutboxLead {
   }
 
   refuse(id: number, { reason }: { readonly reason: string }): Promise<void> {
-    return this.#writeAsLeader((statements) => statements.refuse(id, toStorableText(reason)));
+    return this.#writeAsLeader((statements) => statements.markRejected(id, toStorableText(reason)));
   }
 
   async summary(): Promise<OutboxSummary> {
     const { summary, remainingMs } = await this.#deps.read((statements) => ({
-      summary: statements.summary(),
-      remainingMs: this.#checkLeadership(statements),
+      summary: statements.readSummary(),
+      remainingMs: this.#requireLeaseRemainingMs(statements),
     }));
-    if (remainingMs < RENEW_BELOW_MS) await this.#writeAsLeader(() => undefined);
+    if (remainingMs < LEASE_RENEWAL_THRESHOLD_MS) await this.#writeAsLeader(() => undefined);
     return summary;
   }
 
@@ -169,25 +169,26 @@ class SqliteOutboxLeader implements OutboxLead {
 
   async end(): Promise<void> {
     this.#onNewRows = () => undefined;
-    localLeaderTokens.delete(this.#token);
+    localLeaderTokens.delete(this.#leaderToken);
     // If this write fails, the lease expires by itself.
-    await this.#deps.write((statements) => statements.releaseLeadership(this.#token)).catch(() => undefined);
+    await this.#deps.write((statements) => statements.releaseLeadership(this.#leaderToken)).catch(() => undefined);
   }
 
   #writeAsLeader<T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> {
     return this.#deps.write((statements) => {
-      if (this.#checkLeadership(statements) < RENEW_BELOW_MS) statements.renew(LEASE_MS);
+      if (this.#requireLeaseRemainingMs(statements) < LEASE_RENEWAL_THRESHOLD_MS)
+        statements.renewLeaderLease(LEADER_LEASE_MS);
       return act(statements);
     });
   }
 
   /** Verifies leadership. An expired lease is valid until another process takes it. @returns the milliseconds left */
-  #checkLeadership(statements: SqliteOutboxStatements): number {
-    const { token, remainingMs } = statements.leader();
-    if (token === this.#token) return remainingMs;
+  #requireLeaseRemainingMs(statements: SqliteOutboxStatements): number {
+    const { leaderToken, leaseRemainingMs } = statements.readLeaderLease();
+    if (leaderToken === this.#leaderToken) return leaseRemainingMs;
     throw new PulseworkError(
       'OUTBOX_LEAD_LOST',
-      `outbox "${this.#deps.name}": another process has taken over as relay leader`,
+      `outbox "${this.#deps.storeName}": another process has taken over as relay leader`,
     );
   }
 }

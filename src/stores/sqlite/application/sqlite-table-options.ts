@@ -5,8 +5,8 @@ import type { ProcessTable } from '../../../ports/process-table.js';
 import type { SqliteAttemptSettings } from './sqlite-attempt-store.js';
 import type { SqliteDatabase, SqliteDatabaseClass } from '../database/sqlite-driver.js';
 import type { SqliteFileOptions } from '../database/sqlite-file.js';
-import { checkCommonOptions, DEFAULT_BUSY_TIMEOUT_MS, pathHint } from '../database/sqlite-options.js';
-import { tablesFormat } from './sqlite-tables.js';
+import { checkCommonOptions, DEFAULT_BUSY_TIMEOUT_MS, formatPathOptionHint } from '../database/sqlite-options.js';
+import { createSharedTablesFormat } from './sqlite-tables.js';
 
 /** Set either `path` or `database`. The store creates tables with the prefix `pulsework_`. */
 export interface SqliteTableOptions {
@@ -65,7 +65,7 @@ export interface SqliteUserDatabaseOptions {
 }
 
 const OPTION_NAMES = ['path', 'driver', 'database', 'busyTimeoutMs', 'clock'];
-const DEFAULT_MAX_RECORDS = 100_000;
+const DEFAULT_MAX_ATTEMPT_RECORDS = 100_000;
 
 /** @throws ConfigurationError listing every problem */
 export function resolveSqliteTableOptions(
@@ -74,12 +74,12 @@ export function resolveSqliteTableOptions(
   systemClock: Clock,
 ): SqliteFileOptions {
   const check = new OptionChecker(subject);
-  if (check.object('options', options, pathHint(options))) {
+  if (check.object('options', options, formatPathOptionHint(options))) {
     check.unknownOptions(options, OPTION_NAMES);
     checkCommonOptions(check, options);
   }
   check.throwIfAny();
-  return fileOptions(options, systemClock);
+  return toSqliteFileOptions(options, systemClock);
 }
 
 /** @throws ConfigurationError listing every problem */
@@ -96,7 +96,7 @@ export function resolveSqliteUserDatabaseOptions(
   }
   check.throwIfAny();
   // Commits must be durable, because an acknowledgement or a publish follows them.
-  return { ...fileOptions(options, systemClock), forcesFsync: true };
+  return { ...toSqliteFileOptions(options, systemClock), forcesFsync: true };
 }
 
 /** @throws ConfigurationError listing every problem */
@@ -106,12 +106,12 @@ export function resolveSqliteAttemptOptions(
   systemClock: Clock,
 ): SqliteAttemptSettings {
   const check = new OptionChecker('sqliteAttemptStore');
-  if (check.object('options', options, pathHint(options))) checkAttemptOptions(check, options);
+  if (check.object('options', options, formatPathOptionHint(options))) checkAttemptOptions(check, options);
   check.throwIfAny();
   return {
-    ...fileOptions(options, systemClock),
-    survives: 'process',
-    maxRecords: options.maxRecords ?? DEFAULT_MAX_RECORDS,
+    ...toSqliteFileOptions(options, systemClock),
+    survivesCrashOf: 'process',
+    maxRecords: options.maxRecords ?? DEFAULT_MAX_ATTEMPT_RECORDS,
     takeOverFromOtherHosts: options.takeOverFromOtherHosts ?? false,
     processes,
   };
@@ -124,15 +124,15 @@ function checkAttemptOptions(check: OptionChecker, options: SqliteAttemptOptions
   check.boolean('takeOverFromOtherHosts', options.takeOverFromOtherHosts);
 }
 
-function fileOptions(options: SqliteTableOptions, systemClock: Clock): SqliteFileOptions {
+function toSqliteFileOptions(options: SqliteTableOptions, systemClock: Clock): SqliteFileOptions {
   const { path, database, driver, clock = systemClock } = options;
   return {
-    name: path === undefined ? 'sqlite' : `sqlite ${path}`,
-    place: database ?? { path: path ?? '', driver },
+    storeName: path === undefined ? 'sqlite' : `sqlite ${path}`,
+    pathOrDatabase: database ?? { path: path ?? '', driver },
     exclusive: false,
     busyTimeoutMs: options.busyTimeoutMs ?? DEFAULT_BUSY_TIMEOUT_MS,
     clock,
-    format: tablesFormat(),
-    keepsSettings: database !== undefined,
+    format: createSharedTablesFormat(),
+    keepsUserPragmas: database !== undefined,
   };
 }

@@ -121,14 +121,14 @@ const ADDITIVE_TABLE_MIGRATIONS: AdditiveMigrations = {
 };
 
 /** Leaves all other tables untouched. */
-export function tablesFormat(
+export function createSharedTablesFormat(
   migrations: readonly string[] = TABLE_MIGRATIONS,
   additions: AdditiveMigrations = ADDITIVE_TABLE_MIGRATIONS,
 ): SqliteFormat {
   return {
-    check: (connection, name) => void readSchemaVersion(connection, name, migrations.length),
+    check: (connection, name) => void readSupportedSchemaVersion(connection, name, migrations.length),
     migrate: (connection, name) => {
-      const version = readSchemaVersion(connection, name, migrations.length);
+      const version = readSupportedSchemaVersion(connection, name, migrations.length);
       if (version < migrations.length) {
         if (version === 0) connection.exec('CREATE TABLE pulsework_format (version INTEGER NOT NULL)');
         for (const migration of migrations.slice(version)) connection.exec(migration);
@@ -140,15 +140,15 @@ export function tablesFormat(
 }
 
 /** Returns 0 if the tables do not exist. @throws PulseworkError STORE_FORMAT_UNKNOWN */
-function readSchemaVersion(connection: SqliteConnection, name: string, newest: number): number {
-  const version = versionOf(connection);
+function readSupportedSchemaVersion(connection: SqliteConnection, name: string, newest: number): number {
+  const version = readStoredSchemaVersion(connection);
   if (version <= newest) return version;
   const rule = `its tables have format version ${version}, but this Pulsework release supports up to version ${newest}`;
   const remedy = 'upgrade Pulsework on this worker';
   throw new PulseworkError('STORE_FORMAT_UNKNOWN', `store "${name}": ${rule}; ${remedy}`);
 }
 
-function versionOf(connection: SqliteConnection): number {
+function readStoredSchemaVersion(connection: SqliteConnection): number {
   const table = connection.prepare(`SELECT 1 FROM sqlite_schema WHERE name = 'pulsework_format'`).get();
   if (table === undefined) return 0;
   return Number(connection.prepare('SELECT version FROM pulsework_format').get()?.['version']);

@@ -3,13 +3,13 @@
 import { hasEnded } from '../../../core/records/workflow-journal.js';
 import {
   MAX_CONSUMED_EVENT_IDS,
-  changedState,
-  endsLease,
-  hasVersion,
-  isWriteRejected,
+  applyStateChange,
+  writeEndsLease,
+  matchesVersionFilter,
+  isRejectedByNewEvent,
   isCacheCurrent,
   mayRestore,
-  newState,
+  createInitialState,
 } from '../../../ports/workflow-state.js';
 import type {
   AcquireRequest,
@@ -35,8 +35,8 @@ import type {
 import { PolledWorkflowChanges } from '../../../ports/workflow-changes.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
-import { WorkflowStatements, recordOf, type WorkflowRow } from './workflow-statements.js';
-import { leaseLost } from '../../../core/records/lease-lost.js';
+import { WorkflowStatements, toWorkflowRecord, type WorkflowRow } from './workflow-statements.js';
+import { workflowLeaseLostError } from '../../../core/records/lease-lost.js';
 
 export class SqliteWorkflowStore implements WorkflowStore {
   readonly name: string;
@@ -53,11 +53,11 @@ export class SqliteWorkflowStore implements WorkflowStore {
   #openCount = 0;
 
   constructor(options: SqliteFileOptions) {
-    this.name = options.name;
+    this.name = options.storeName;
     this.#clock = options.clock;
     this.#file = new SqliteFile(options);
     this.changes = new PolledWorkflowChanges(options.clock, (keys) =>
-      this.#read((statements) => keys.map((key) => statements.readUpdates(key))),
+      this.#read((statements) => keys.map((key) => statements.readEndedAndInboxSeq(key))),
     );
   }
 
@@ -75,8 +75,8 @@ export class SqliteWorkflowStore implements WorkflowStore {
   start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean> {
     return this.#write((statements) => {
       if (statements.find(key) !== undefined) return false;
-      const number = statements.insert(newState(key, workflow, nowMs), nowMs);
-      for (const event of statements.takeSignals(key, nowMs)) statements.addEvent(number, event);
+      const number = statements.insert(createInitialState(key, workflow, nowMs), nowMs);
+      for (const event of statements.takeBufferedSignals(key, nowMs)) statements.addEvent(number, event);
       return true;
     });
   }
@@ -96,7 +96,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
       if (statements.hasEvent(row.number, event.eventId)) return 'known';
       if (hasEnded(row.state.status)) return 'ended';
       statements.addEvent(row.number, arrived);
-      statements.wake(row.number, Math.max(nowMs, row.untilMs));
+      statements.setWakeTime(row.number, Math.max(nowMs, row.untilMs));
       return 'added';
     });
   }
@@ -108,12 +108,12 @@ export class SqliteWorkflowStore implements WorkflowStore {
     return this.#write((statements) => {
       const row = statements.find(key);
       if (row === undefined || hasEnded(row.state.status) || row.untilMs > nowMs) return undefined;
-      if (!hasVersion(row.state, versions)) return undefined;
+      if (!matchesVersionFilter(row.state, versions)) return undefined;
       const held = { ...row, epoch: row.epoch + 1, wakeMs: nowMs + leaseMs };
       statements.setLease(row.number, held.epoch, owner, held.wakeMs);
       const { epoch, writeVersion } = held;
       const isKnown = isCacheCurrent(known, { ...row.state, writeVersion });
-      return { ...snapshotOf(statements, held, !isKnown), epoch, writeVersion };
+      return { ...readWorkflowSnapshot(statements, held, !isKnown), epoch, writeVersion };
     });
   }
 
@@ -126,58 +126,58 @@ export class SqliteWorkflowStore implements WorkflowStore {
       const row = statements.find(key);
       if (row === undefined || row.epoch !== epoch || row.owner === undefined) return undefined;
       statements.setLease(row.number, epoch, undefined, nowMs + leaseMs);
-      return { inboxSeq: statements.newestEvent(row.number) };
+      return { inboxSeq: statements.readNewestInboxSeq(row.number) };
     });
   }
 
   inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]> {
     return this.#read((statements) => {
       const row = statements.find(key);
-      return row === undefined ? [] : statements.events(row.number, afterSeq);
+      return row === undefined ? [] : statements.readInboxEvents(row.number, afterSeq);
     });
   }
 
   write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
     return this.#write((statements) => {
       const row = statements.find(key);
-      if (row === undefined || row.epoch !== write.epoch) throw leaseLost(key);
-      const newestSeq = (): number => statements.newestEvent(row.number);
+      if (row === undefined || row.epoch !== write.epoch) throw workflowLeaseLostError(key);
+      const newestSeq = (): number => statements.readNewestInboxSeq(row.number);
       const report = (answer: WriteAnswer): WriteAnswer =>
         write.keepsInbox === true ? { ...answer, inboxSeq: newestSeq() } : answer;
       // Writes within an epoch are sequential, so a match can only be a retry of the last write.
       if (row.writeVersion === write.expectedVersion + 1 && row.lastEpoch === write.epoch)
         return report({ writeVersion: row.writeVersion, released: row.wasReleased });
-      if (row.writeVersion !== write.expectedVersion || hasEnded(row.state.status)) throw leaseLost(key);
-      if (isWriteRejected(write, newestSeq)) return { writeVersion: row.writeVersion, released: false };
+      if (row.writeVersion !== write.expectedVersion || hasEnded(row.state.status)) throw workflowLeaseLostError(key);
+      if (isRejectedByNewEvent(write, newestSeq)) return { writeVersion: row.writeVersion, released: false };
       return report(applyWrite(statements, row, key, write));
     });
   }
 
   due(question: DueQuestion): Promise<readonly DueWorkflow[]> {
-    return this.#read((statements) => statements.listDue(question));
+    return this.#read((statements) => statements.listDueWorkflows(question));
   }
 
   async takeOutgoing(request: OutgoingRequest): Promise<readonly TakenOutgoing[]> {
     // The table is usually empty, so check before taking the write lock.
-    if (!(await this.#read((statements) => statements.hasOutgoing()))) return [];
-    return this.#write((statements) => statements.takeOutgoing(request));
+    if (!(await this.#read((statements) => statements.hasOutgoingMessages()))) return [];
+    return this.#write((statements) => statements.leaseOutgoingMessages(request));
   }
 
   sent(messageIds: readonly string[]): Promise<void> {
-    return this.#write((statements) => statements.removeOutgoing(messageIds));
+    return this.#write((statements) => statements.removeOutgoingMessages(messageIds));
   }
 
   get(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
     return this.#read((statements) => {
       const row = statements.find(key);
-      return row && recordOf(row);
+      return row && toWorkflowRecord(row);
     });
   }
 
   read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined> {
     return this.#read((statements) => {
       const row = statements.find(key);
-      return row && snapshotOf(statements, row);
+      return row && readWorkflowSnapshot(statements, row);
     });
   }
 
@@ -186,20 +186,20 @@ export class SqliteWorkflowStore implements WorkflowStore {
     let found: readonly WorkflowRecord[] = [];
     for (let { after } = filter; ;) {
       const rest = { ...filter, after, limit: filter.limit - found.length };
-      const { rows, next } = await this.#read((statements) => statements.list(rest));
+      const { rows, nextCursor } = await this.#read((statements) => statements.list(rest));
       found = found.concat(rows);
-      if (next === undefined) return found;
-      after = next;
+      if (nextCursor === undefined) return found;
+      after = nextCursor;
       await new Promise<void>((resolve) => this.#clock.nextTurn(resolve));
     }
   }
 
   count(names: readonly string[]): Promise<readonly WorkflowCount[]> {
-    return this.#read((statements) => statements.count(names));
+    return this.#read((statements) => statements.countUnfinished(names));
   }
 
   purge(times: { readonly nowMs: number; readonly endedBeforeMs: number; readonly limit: number }): Promise<number> {
-    return this.#write((statements) => statements.purge(times.nowMs, times.endedBeforeMs, times.limit));
+    return this.#write((statements) => statements.purgeEndedWorkflows(times.nowMs, times.endedBeforeMs, times.limit));
   }
 
   restore({ record, journal, inbox = [], replacesSeed, keepsEventIds }: RestoredWorkflow): Promise<boolean> {
@@ -216,12 +216,12 @@ export class SqliteWorkflowStore implements WorkflowStore {
           lastEpoch: 0,
         });
         statements.replaceAttributes(row.number, record.attributes);
-        statements.removeEntries(row.number);
-        if (keepsEventIds === true) statements.keepEventIds(row.number, MAX_CONSUMED_EVENT_IDS, inbox);
+        statements.removeJournalEntries(row.number);
+        if (keepsEventIds === true) statements.clearInboxKeepingEventIds(row.number, MAX_CONSUMED_EVENT_IDS, inbox);
         else statements.removeEvents(row.number);
       }
       const number = row?.number ?? statements.insert(record, wakeMs);
-      statements.addEntries(number, journal);
+      statements.addJournalEntries(number, journal);
       for (const event of inbox) statements.addEvent(number, { ...event, atMs: wakeMs });
       return true;
     });
@@ -245,10 +245,10 @@ export class SqliteWorkflowStore implements WorkflowStore {
   }
 }
 
-function snapshotOf(statements: WorkflowStatements, row: WorkflowRow, withJournal = true): WorkflowSnapshot {
+function readWorkflowSnapshot(statements: WorkflowStatements, row: WorkflowRow, withJournal = true): WorkflowSnapshot {
   const { number } = row;
-  const journal = withJournal ? statements.journal(number) : [];
-  return { record: recordOf(row), journal, inbox: statements.events(number, 0) };
+  const journal = withJournal ? statements.readJournal(number) : [];
+  return { record: toWorkflowRecord(row), journal, inbox: statements.readInboxEvents(number, 0) };
 }
 
 /** Applies an accepted write. */
@@ -260,17 +260,17 @@ function applyWrite(
 ): WriteAnswer {
   const { number } = row;
   const { change, release, epoch, attributes } = write;
-  const state = { ...changedState(row.state, change, write.nowMs), ...(attributes && { attributes }) };
+  const state = { ...applyStateChange(row.state, change, write.nowMs), ...(attributes && { attributes }) };
   if (attributes !== undefined) statements.replaceAttributes(number, attributes);
   const isOver = hasEnded(state.status);
-  statements.consume(number, write.consumed);
+  statements.markEventsConsumed(number, write.consumed);
   if (change.status === 'continued') {
-    statements.removeEntries(number);
+    statements.removeJournalEntries(number);
     statements.trimConsumedEventIds(number, MAX_CONSUMED_EVENT_IDS);
-  } else statements.addEntries(number, write.entries);
+  } else statements.addJournalEntries(number, write.entries);
   if (isOver && write.keepsInbox !== true) statements.removeEvents(number);
-  statements.addOutgoing(key, write.outgoing);
-  const released = endsLease(state, release, (seen) => statements.newestEvent(number) > seen);
+  statements.addOutgoingMessages(key, write.outgoing);
+  const released = writeEndsLease(state, release, (seen) => statements.readNewestInboxSeq(number) > seen);
   const writeVersion = row.writeVersion + 1;
   const lease = released
     ? { owner: undefined, untilMs: 0, wakeMs: isOver ? undefined : release?.wakeMs }

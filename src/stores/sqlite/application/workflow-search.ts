@@ -4,19 +4,22 @@ import type { WorkflowFilter } from '../../../ports/workflow-store.js';
 import type { SqliteRow, SqliteStatement, SqliteValue } from '../database/sqlite-driver.js';
 
 /** The most workflows that one query checks for attributes. */
-const SEARCH_WINDOW_SIZE = 1_000;
-const WITH_ATTRIBUTE = 'SELECT workflow FROM pulsework_workflow_attribute WHERE key = ? AND value = ?';
+const MAX_WORKFLOWS_SCANNED_PER_QUERY = 1_000;
+const WORKFLOWS_WITH_ATTRIBUTE_SQL = 'SELECT workflow FROM pulsework_workflow_attribute WHERE key = ? AND value = ?';
 
 type Condition = readonly [sql: string, ...values: SqliteValue[]];
 type ListCursor = NonNullable<WorkflowFilter['after']>;
 
-export interface SearchWindow<Row> {
+export interface SearchPage<Row> {
   readonly rows: readonly Row[];
   /** Where the search continues. Undefined if it is complete. */
-  readonly next?: ListCursor | undefined;
+  readonly nextCursor?: ListCursor | undefined;
 }
 
-export function searchWindow(sql: (text: string) => SqliteStatement, filter: WorkflowFilter): SearchWindow<SqliteRow> {
+export function searchWorkflowPage(
+  sql: (text: string) => SqliteStatement,
+  filter: WorkflowFilter,
+): SearchPage<SqliteRow> {
   const [direction, upTo] = filter.order === 'newest' ? ['DESC', '>='] : ['ASC', '<='];
   const select = (index: string, where: readonly Condition[], limit = filter.limit, offset = 0): readonly SqliteRow[] =>
     sql(
@@ -25,30 +28,45 @@ export function searchWindow(sql: (text: string) => SqliteStatement, filter: Wor
          ORDER BY created_ms ${direction}, name ${direction}, id ${direction} LIMIT ? OFFSET ?)
        ORDER BY +created_ms ${direction}, name ${direction}, id ${direction}`,
     ).all(...where.flatMap(([, ...values]) => values), limit, offset);
-  const index = `INDEXED BY pulsework_workflow_${indexOf(filter)}`;
+  const index = `INDEXED BY pulsework_workflow_${indexNameSuffixFor(filter)}`;
   const attributes = Object.entries(filter.attributes ?? {}).map((pair) => pair.map(toStorableText));
-  if (attributes.length === 0) return { rows: select(index, rangeOf(filter)) };
+  if (attributes.length === 0) return { rows: select(index, indexRangeConditions(filter)) };
 
-  const checks = attributes.map((pair): Condition => [`EXISTS (${WITH_ATTRIBUTE} AND workflow = number)`, ...pair]);
+  const checks = attributes.map((pair): Condition => [
+    `EXISTS (${WORKFLOWS_WITH_ATTRIBUTE_SQL} AND workflow = number)`,
+    ...pair,
+  ]);
   const rare = attributes.find(
-    (pair) => sql(`${WITH_ATTRIBUTE} LIMIT 1 OFFSET ${SEARCH_WINDOW_SIZE}`).get(...pair) === undefined,
+    (pair) =>
+      sql(`${WORKFLOWS_WITH_ATTRIBUTE_SQL} LIMIT 1 OFFSET ${MAX_WORKFLOWS_SCANNED_PER_QUERY}`).get(...pair) ===
+      undefined,
   );
   if (rare !== undefined)
-    return { rows: select('NOT INDEXED', [[`number IN (${WITH_ATTRIBUTE})`, ...rare], ...rangeOf(filter), ...checks]) };
+    return {
+      rows: select('NOT INDEXED', [
+        [`number IN (${WORKFLOWS_WITH_ATTRIBUTE_SQL})`, ...rare],
+        ...indexRangeConditions(filter),
+        ...checks,
+      ]),
+    };
 
-  const [last] = select(index, rangeOf(filter), 1, SEARCH_WINDOW_SIZE - 1);
+  const [last] = select(index, indexRangeConditions(filter), 1, MAX_WORKFLOWS_SCANNED_PER_QUERY - 1);
   const end = last && (JSON.parse(String(last['state'])) as ListCursor);
-  const rows = select(index, [...rangeOf(filter, end), ...(end ? [cursorCondition(upTo, end)] : []), ...checks]);
-  return { rows, next: rows.length < filter.limit ? end : undefined };
+  const rows = select(index, [
+    ...indexRangeConditions(filter, end),
+    ...(end ? [cursorCondition(upTo, end)] : []),
+    ...checks,
+  ]);
+  return { rows, nextCursor: rows.length < filter.limit ? end : undefined };
 }
 
-function indexOf({ name, status }: WorkflowFilter): string {
+function indexNameSuffixFor({ name, status }: WorkflowFilter): string {
   if (name === undefined) return status === undefined ? 'created' : 'status';
   return status === undefined ? 'name' : 'status_name';
 }
 
 /** SQLite seeks by only one bound on each side, so the time limits are merged and the others are hidden with `+`. */
-function rangeOf(filter: WorkflowFilter, end?: ListCursor): Condition[] {
+function indexRangeConditions(filter: WorkflowFilter, end?: ListCursor): Condition[] {
   const { name, status, createdFromMs, createdBeforeMs, after, order } = filter;
   const [oldest, newest] = order === 'newest' ? [end, after] : [after, end];
   const fromMs = Math.max(createdFromMs ?? -Infinity, oldest?.createdMs ?? -Infinity);

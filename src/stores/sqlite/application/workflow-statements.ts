@@ -16,9 +16,9 @@ import type {
   WorkflowRecord,
 } from '../../../ports/workflow-store.js';
 import type { WorkflowState } from '../../../ports/workflow-state.js';
-import { preparedStatements } from '../database/prepared-statements.js';
+import { createStatementCache } from '../database/prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from '../database/sqlite-driver.js';
-import { searchWindow, type SearchWindow } from './workflow-search.js';
+import { searchWorkflowPage, type SearchPage } from './workflow-search.js';
 
 export interface WorkflowRow {
   readonly number: number;
@@ -32,31 +32,31 @@ export interface WorkflowRow {
   readonly wasReleased: boolean;
 }
 
-const COLUMNS = 'number, state, wake_ms, epoch, owner, until_ms, write_version, last_epoch, was_released';
+const WORKFLOW_COLUMNS_SQL = 'number, state, wake_ms, epoch, owner, until_ms, write_version, last_epoch, was_released';
 
 export class WorkflowStatements {
-  readonly #sql: (text: string) => SqliteStatement;
+  readonly #prepareCached: (text: string) => SqliteStatement;
 
   constructor(connection: SqliteConnection) {
-    this.#sql = preparedStatements(connection);
+    this.#prepareCached = createStatementCache(connection);
   }
 
   find({ name, id }: WorkflowKey): WorkflowRow | undefined {
-    const sql = `SELECT ${COLUMNS} FROM pulsework_workflow WHERE name = ? AND id = ?`;
-    const row = this.#sql(sql).get(toStorableText(name), toStorableText(id));
-    return row && workflowRow(row);
+    const sql = `SELECT ${WORKFLOW_COLUMNS_SQL} FROM pulsework_workflow WHERE name = ? AND id = ?`;
+    const row = this.#prepareCached(sql).get(toStorableText(name), toStorableText(id));
+    return row && parseWorkflowRow(row);
   }
 
-  readUpdates({ name, id }: WorkflowKey): WorkflowNews | undefined {
+  readEndedAndInboxSeq({ name, id }: WorkflowKey): WorkflowNews | undefined {
     const sql = 'SELECT number, ended_ms FROM pulsework_workflow WHERE name = ? AND id = ?';
-    const row = this.#sql(sql).get(toStorableText(name), toStorableText(id));
-    return row && { ended: row['ended_ms'] !== null, inboxSeq: this.newestEvent(Number(row['number'])) };
+    const row = this.#prepareCached(sql).get(toStorableText(name), toStorableText(id));
+    return row && { ended: row['ended_ms'] !== null, inboxSeq: this.readNewestInboxSeq(Number(row['number'])) };
   }
 
   /** @returns the new row's number */
   insert(state: WorkflowState, wakeMs: number): number {
     const { name, id, status, createdMs, attributes } = state;
-    this.#sql(
+    this.#prepareCached(
       `INSERT INTO pulsework_workflow (name, id, status, state, created_ms, wake_ms, epoch, until_ms, write_version, last_epoch, was_released)
        VALUES (?, ?, ?, ?, ?, ?, (SELECT coalesce(max(epoch), 0) FROM pulsework_workflow_epoch), 0, 0, 0, 0)`,
     ).run(toStorableText(name), toStorableText(id), status, JSON.stringify(state), createdMs, wakeMs);
@@ -66,9 +66,9 @@ export class WorkflowStatements {
   }
 
   replaceAttributes(number: number, attributes: WorkflowState['attributes']): void {
-    this.#sql('DELETE FROM pulsework_workflow_attribute WHERE workflow = ?').run(number);
+    this.#prepareCached('DELETE FROM pulsework_workflow_attribute WHERE workflow = ?').run(number);
     for (const [key, value] of Object.entries(attributes))
-      this.#sql('INSERT INTO pulsework_workflow_attribute VALUES (?, ?, ?)').run(
+      this.#prepareCached('INSERT INTO pulsework_workflow_attribute VALUES (?, ?, ?)').run(
         number,
         toStorableText(key),
         toStorableText(value),
@@ -77,7 +77,7 @@ export class WorkflowStatements {
 
   update(number: number, row: Omit<WorkflowRow, 'number'>): void {
     const { state, wakeMs, epoch, owner, untilMs, writeVersion, lastEpoch, wasReleased } = row;
-    this.#sql(
+    this.#prepareCached(
       `UPDATE pulsework_workflow SET status = ?, state = ?, ended_ms = ?, wake_ms = ?, epoch = ?, owner = ?, until_ms = ?,
        write_version = ?, last_epoch = ?, was_released = ? WHERE number = ?`,
     ).run(
@@ -99,97 +99,110 @@ export class WorkflowStatements {
   setLease(number: number, epoch: number, owner: string | undefined, untilMs: number): void {
     const sql =
       'UPDATE pulsework_workflow SET epoch = ?, owner = coalesce(?, owner), until_ms = ?, wake_ms = ? WHERE number = ?';
-    this.#sql(sql).run(epoch, owner ?? null, untilMs, untilMs, number);
+    this.#prepareCached(sql).run(epoch, owner ?? null, untilMs, untilMs, number);
   }
 
-  wake(number: number, wakeMs: number): void {
-    this.#sql('UPDATE pulsework_workflow SET wake_ms = ? WHERE number = ?').run(wakeMs, number);
+  setWakeTime(number: number, wakeMs: number): void {
+    this.#prepareCached('UPDATE pulsework_workflow SET wake_ms = ? WHERE number = ?').run(wakeMs, number);
   }
 
-  journal(number: number): readonly JournalEntry[] {
-    const rows = this.#sql('SELECT entry FROM pulsework_workflow_entry WHERE workflow = ? ORDER BY seq').all(number);
+  readJournal(number: number): readonly JournalEntry[] {
+    const rows = this.#prepareCached('SELECT entry FROM pulsework_workflow_entry WHERE workflow = ? ORDER BY seq').all(
+      number,
+    );
     return rows.map((row) => JSON.parse(String(row['entry'])) as JournalEntry);
   }
 
-  addEntries(number: number, entries: readonly JournalEntry[]): void {
-    const last = this.#sql('SELECT max(seq) AS seq FROM pulsework_workflow_entry WHERE workflow = ?').get(number);
+  addJournalEntries(number: number, entries: readonly JournalEntry[]): void {
+    const last = this.#prepareCached('SELECT max(seq) AS seq FROM pulsework_workflow_entry WHERE workflow = ?').get(
+      number,
+    );
     let seq = Number(last?.['seq'] ?? 0);
     for (const entry of entries)
-      this.#sql('INSERT INTO pulsework_workflow_entry VALUES (?, ?, ?)').run(number, ++seq, JSON.stringify(entry));
+      this.#prepareCached('INSERT INTO pulsework_workflow_entry VALUES (?, ?, ?)').run(
+        number,
+        ++seq,
+        JSON.stringify(entry),
+      );
   }
 
-  removeEntries(number: number): void {
-    this.#sql('DELETE FROM pulsework_workflow_entry WHERE workflow = ?').run(number);
+  removeJournalEntries(number: number): void {
+    this.#prepareCached('DELETE FROM pulsework_workflow_entry WHERE workflow = ?').run(number);
   }
 
   hasEvent(number: number, eventId: string): boolean {
     const sql = 'SELECT 1 FROM pulsework_workflow_event WHERE workflow = ? AND event_id = ?';
-    return this.#sql(sql).get(number, toStorableText(eventId)) !== undefined;
+    return this.#prepareCached(sql).get(number, toStorableText(eventId)) !== undefined;
   }
 
   addEvent(number: number, event: Omit<InboxEvent, 'seq'>): void {
     const sql = 'INSERT INTO pulsework_workflow_event (workflow, event_id, event) VALUES (?, ?, ?)';
-    this.#sql(sql).run(number, toStorableText(event.eventId), JSON.stringify(event));
+    this.#prepareCached(sql).run(number, toStorableText(event.eventId), JSON.stringify(event));
   }
 
-  events(number: number, afterSeq: number): readonly InboxEvent[] {
+  readInboxEvents(number: number, afterSeq: number): readonly InboxEvent[] {
     const sql = `SELECT seq, event FROM pulsework_workflow_event
       WHERE workflow = ? AND event IS NOT NULL AND seq > ? ORDER BY seq`;
-    return this.#sql(sql)
+    return this.#prepareCached(sql)
       .all(number, afterSeq)
       .map((row) => ({ ...(JSON.parse(String(row['event'])) as InboxEvent), seq: Number(row['seq']) }));
   }
 
-  newestEvent(number: number): number {
+  readNewestInboxSeq(number: number): number {
     const sql = 'SELECT max(seq) AS seq FROM pulsework_workflow_event WHERE workflow = ? AND event IS NOT NULL';
-    return Number(this.#sql(sql).get(number)?.['seq'] ?? 0);
+    return Number(this.#prepareCached(sql).get(number)?.['seq'] ?? 0);
   }
 
   /** Clears the events but keeps their ids for deduplication. */
-  consume(number: number, seqs: readonly number[]): void {
+  markEventsConsumed(number: number, seqs: readonly number[]): void {
     for (const seq of seqs)
-      this.#sql('UPDATE pulsework_workflow_event SET event = NULL WHERE workflow = ? AND seq = ?').run(number, seq);
+      this.#prepareCached('UPDATE pulsework_workflow_event SET event = NULL WHERE workflow = ? AND seq = ?').run(
+        number,
+        seq,
+      );
   }
 
   /** Deletes the ids of consumed events, except the newest `kept`. */
   trimConsumedEventIds(number: number, kept: number): void {
     const consumed = 'FROM pulsework_workflow_event WHERE workflow = ? AND event IS NULL';
     const sql = `DELETE ${consumed} AND seq <= (SELECT seq ${consumed} ORDER BY seq DESC LIMIT 1 OFFSET ?)`;
-    this.#sql(sql).run(number, number, kept);
+    this.#prepareCached(sql).run(number, number, kept);
   }
 
   /** Empties the inbox, and keeps the newest `kept` ids, apart from those of `except`. */
-  keepEventIds(number: number, kept: number, except: readonly Pick<InboxEvent, 'eventId'>[]): void {
-    this.#sql('UPDATE pulsework_workflow_event SET event = NULL WHERE workflow = ? AND event IS NOT NULL').run(number);
+  clearInboxKeepingEventIds(number: number, kept: number, except: readonly Pick<InboxEvent, 'eventId'>[]): void {
+    this.#prepareCached(
+      'UPDATE pulsework_workflow_event SET event = NULL WHERE workflow = ? AND event IS NOT NULL',
+    ).run(number);
     this.trimConsumedEventIds(number, kept);
-    const remove = this.#sql('DELETE FROM pulsework_workflow_event WHERE workflow = ? AND event_id = ?');
+    const remove = this.#prepareCached('DELETE FROM pulsework_workflow_event WHERE workflow = ? AND event_id = ?');
     for (const { eventId } of except) remove.run(number, toStorableText(eventId));
   }
 
   removeEvents(number: number): void {
-    this.#sql('DELETE FROM pulsework_workflow_event WHERE workflow = ?').run(number);
+    this.#prepareCached('DELETE FROM pulsework_workflow_event WHERE workflow = ?').run(number);
   }
 
   /** @returns false if a signal with this id is already buffered */
   bufferSignal({ name, id }: WorkflowKey, event: Omit<InboxEvent, 'seq'>, untilMs: number): boolean {
     const key = [toStorableText(name), toStorableText(id)] as const;
     const known = 'SELECT 1 FROM pulsework_workflow_signal WHERE name = ? AND id = ? AND event_id = ? AND until_ms > ?';
-    if (this.#sql(known).get(...key, toStorableText(event.eventId), event.atMs) !== undefined) return false;
+    if (this.#prepareCached(known).get(...key, toStorableText(event.eventId), event.atMs) !== undefined) return false;
     const sql = 'INSERT INTO pulsework_workflow_signal (name, id, event_id, event, until_ms) VALUES (?, ?, ?, ?, ?)';
-    this.#sql(sql).run(...key, toStorableText(event.eventId), JSON.stringify(event), untilMs);
+    this.#prepareCached(sql).run(...key, toStorableText(event.eventId), JSON.stringify(event), untilMs);
     return true;
   }
 
   /** Removes the buffered signals and returns those that have not expired. */
-  takeSignals({ name, id }: WorkflowKey, nowMs: number): readonly Omit<InboxEvent, 'seq'>[] {
+  takeBufferedSignals({ name, id }: WorkflowKey, nowMs: number): readonly Omit<InboxEvent, 'seq'>[] {
     const key = [toStorableText(name), toStorableText(id)] as const;
     const sql = 'SELECT event FROM pulsework_workflow_signal WHERE name = ? AND id = ? AND until_ms > ? ORDER BY seq';
-    const rows = this.#sql(sql).all(...key, nowMs);
-    this.#sql('DELETE FROM pulsework_workflow_signal WHERE name = ? AND id = ?').run(...key);
+    const rows = this.#prepareCached(sql).all(...key, nowMs);
+    this.#prepareCached('DELETE FROM pulsework_workflow_signal WHERE name = ? AND id = ?').run(...key);
     return rows.map((row) => JSON.parse(String(row['event'])) as Omit<InboxEvent, 'seq'>);
   }
 
-  listDue({ names, versions, beforeMs, limit }: DueQuestion): readonly DueWorkflow[] {
+  listDueWorkflows({ names, versions, beforeMs, limit }: DueQuestion): readonly DueWorkflow[] {
     const marks = names.map(() => '?').join(', ');
     const wanted =
       versions === undefined
@@ -201,7 +214,7 @@ export class WorkflowStatements {
         AND CASE WHEN ? IS NULL OR NOT json_valid(state) THEN 1
           ELSE json_extract(state, '$.version') || '/' || name IN (SELECT value FROM json_each(?)) END
       ORDER BY wake_ms, name, id LIMIT ?`;
-    return this.#sql(sql)
+    return this.#prepareCached(sql)
       .all(beforeMs, ...names.map(toStorableText), wanted, wanted, limit)
       .map((row) => {
         const { name, id } = JSON.parse(String(row['state'])) as WorkflowKey;
@@ -209,23 +222,33 @@ export class WorkflowStatements {
       });
   }
 
-  addOutgoing(key: WorkflowKey, rows: readonly OutgoingRow[]): void {
+  addOutgoingMessages(key: WorkflowKey, rows: readonly OutgoingRow[]): void {
     const sql = `INSERT INTO pulsework_workflow_outgoing (message_id, key, message, until_ms) VALUES (?, ?, ?, 0)
       ON CONFLICT (message_id) DO NOTHING`;
     for (const { messageId, message } of rows)
-      this.#sql(sql).run(toStorableText(messageId), outgoingKey(key), JSON.stringify({ messageId, message }));
+      this.#prepareCached(sql).run(
+        toStorableText(messageId),
+        serializeWorkflowKey(key),
+        JSON.stringify({ messageId, message }),
+      );
   }
 
-  takeOutgoing({ owner, nowMs, leaseMs, limit, exceptWorkflows = [] }: OutgoingRequest): readonly TakenOutgoing[] {
+  leaseOutgoingMessages({
+    owner,
+    nowMs,
+    leaseMs,
+    limit,
+    exceptWorkflows = [],
+  }: OutgoingRequest): readonly TakenOutgoing[] {
     const isOthers = (table: string): string =>
       `${table}.owner IS NOT NULL AND ${table}.owner <> ? AND ${table}.until_ms > ?`;
     const sql = `SELECT seq, key, message FROM pulsework_workflow_outgoing AS own
       WHERE own.key NOT IN (SELECT value FROM json_each(?)) AND NOT (${isOthers('own')}) AND NOT EXISTS (SELECT 1 FROM pulsework_workflow_outgoing AS earlier
         WHERE earlier.key = own.key AND earlier.seq < own.seq AND ${isOthers('earlier')}) ORDER BY seq LIMIT ?`;
-    const except = JSON.stringify(exceptWorkflows.map(outgoingKey));
-    const rows = this.#sql(sql).all(except, owner, nowMs, owner, nowMs, limit);
+    const except = JSON.stringify(exceptWorkflows.map(serializeWorkflowKey));
+    const rows = this.#prepareCached(sql).all(except, owner, nowMs, owner, nowMs, limit);
     for (const row of rows)
-      this.#sql('UPDATE pulsework_workflow_outgoing SET owner = ?, until_ms = ? WHERE seq = ?').run(
+      this.#prepareCached('UPDATE pulsework_workflow_outgoing SET owner = ?, until_ms = ? WHERE seq = ?').run(
         owner,
         nowMs + leaseMs,
         Number(row['seq']),
@@ -236,26 +259,26 @@ export class WorkflowStatements {
     });
   }
 
-  hasOutgoing(): boolean {
-    return this.#sql('SELECT 1 FROM pulsework_workflow_outgoing LIMIT 1').get() !== undefined;
+  hasOutgoingMessages(): boolean {
+    return this.#prepareCached('SELECT 1 FROM pulsework_workflow_outgoing LIMIT 1').get() !== undefined;
   }
 
-  removeOutgoing(messageIds: readonly string[]): void {
+  removeOutgoingMessages(messageIds: readonly string[]): void {
     for (const id of messageIds)
-      this.#sql('DELETE FROM pulsework_workflow_outgoing WHERE message_id = ?').run(toStorableText(id));
+      this.#prepareCached('DELETE FROM pulsework_workflow_outgoing WHERE message_id = ?').run(toStorableText(id));
   }
 
-  list(filter: WorkflowFilter): SearchWindow<WorkflowRecord> {
-    const { rows, next } = searchWindow(this.#sql, filter);
-    return { rows: rows.map((row) => recordOf(workflowRow(row))), next };
+  list(filter: WorkflowFilter): SearchPage<WorkflowRecord> {
+    const { rows, nextCursor } = searchWorkflowPage(this.#prepareCached, filter);
+    return { rows: rows.map((row) => toWorkflowRecord(parseWorkflowRow(row))), nextCursor };
   }
 
   /** Filters by status in SQL, so that the query can use the status index. */
-  count(names: readonly string[]): readonly WorkflowCount[] {
+  countUnfinished(names: readonly string[]): readonly WorkflowCount[] {
     const sql = `SELECT name, status, count(*) AS count FROM pulsework_workflow
       WHERE status IN ('running', 'blocked', 'stuck') GROUP BY status, name`;
     const byText = new Map(names.map((name) => [toStorableText(name), name]));
-    return this.#sql(sql)
+    return this.#prepareCached(sql)
       .all()
       .flatMap((row) => {
         const name = byText.get(String(row['name']));
@@ -265,10 +288,10 @@ export class WorkflowStatements {
   }
 
   /** @returns the number of workflows deleted */
-  purge(nowMs: number, endedBeforeMs: number, limit: number): number {
-    this.#sql('DELETE FROM pulsework_workflow_signal WHERE until_ms <= ?').run(nowMs);
+  purgeEndedWorkflows(nowMs: number, endedBeforeMs: number, limit: number): number {
+    this.#prepareCached('DELETE FROM pulsework_workflow_signal WHERE until_ms <= ?').run(nowMs);
     const sql = 'SELECT number FROM pulsework_workflow WHERE ended_ms IS NOT NULL AND ended_ms < ? LIMIT ?';
-    const numbers = this.#sql(sql)
+    const numbers = this.#prepareCached(sql)
       .all(endedBeforeMs, limit)
       .map((row) => Number(row['number']));
     for (const number of numbers) this.remove(number);
@@ -276,25 +299,25 @@ export class WorkflowStatements {
   }
 
   remove(number: number): void {
-    this.#sql(
+    this.#prepareCached(
       'UPDATE pulsework_workflow_epoch SET epoch = max(epoch, (SELECT w.epoch FROM pulsework_workflow w WHERE w.number = ?))',
     ).run(number);
-    this.removeEntries(number);
+    this.removeJournalEntries(number);
     this.removeEvents(number);
-    this.#sql('DELETE FROM pulsework_workflow_attribute WHERE workflow = ?').run(number);
-    this.#sql('DELETE FROM pulsework_workflow WHERE number = ?').run(number);
+    this.#prepareCached('DELETE FROM pulsework_workflow_attribute WHERE workflow = ?').run(number);
+    this.#prepareCached('DELETE FROM pulsework_workflow WHERE number = ?').run(number);
   }
 }
 
-export function recordOf({ state, wakeMs }: WorkflowRow): WorkflowRecord {
+export function toWorkflowRecord({ state, wakeMs }: WorkflowRow): WorkflowRecord {
   return wakeMs === undefined ? state : { ...state, wakeMs };
 }
 
-function outgoingKey({ name, id }: WorkflowKey): string {
+function serializeWorkflowKey({ name, id }: WorkflowKey): string {
   return JSON.stringify([name, id]);
 }
 
-function workflowRow(row: SqliteRow): WorkflowRow {
+function parseWorkflowRow(row: SqliteRow): WorkflowRow {
   const { wake_ms: wakeMs, owner } = row;
   return {
     number: Number(row['number']),

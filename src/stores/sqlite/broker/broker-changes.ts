@@ -8,15 +8,15 @@ import { CursorState, type EntryPosition } from './cursor-state.js';
 export function applyChange(change: BrokerChange, kept: BrokerState, unwritten: PendingChanges): void {
   if (change.kind === 'partitions') {
     const { topic: name, partitions } = change;
-    unwritten.changes.push((sql) => sql.putPartitions(name, partitions));
+    unwritten.queuedWrites.push((sql) => sql.putPartitionCount(name, partitions));
     return;
   }
   const topic = kept.topics.get(change.topic);
-  if (topic !== undefined) changeTopic(topic, change, kept, unwritten);
+  if (topic !== undefined) applyTopicChange(topic, change, kept, unwritten);
   if (change.kind === 'topic-created') createTopic(change.topic, kept, unwritten);
 }
 
-function changeTopic(
+function applyTopicChange(
   topic: TopicState,
   change: Exclude<BrokerChange, { readonly kind: 'partitions' }>,
   kept: BrokerState,
@@ -28,7 +28,7 @@ function changeTopic(
       deleteTopic(topic, kept, unwritten);
       return;
     case 'topic-terminated':
-      unwritten.changes.push((sql) => sql.putTopic(topic.id, topic.name, true));
+      unwritten.queuedWrites.push((sql) => sql.putTopic(topic.rowId, topic.name, true));
       return;
     case 'cursor':
       setCursor(topic, change.subscription, change, kept, unwritten);
@@ -37,28 +37,28 @@ function changeTopic(
       deleteCursor(topic, change.subscription, unwritten);
       return;
     case 'trimmed':
-      trim(topic, change.firstLedgerId, unwritten);
+      trimLedgers(topic, change.firstLedgerId, unwritten);
       return;
     case 'producer-forgotten': {
       const { producerName } = change;
-      unwritten.changes.push((sql) => sql.deleteSequence(topic.id, producerName));
+      unwritten.queuedWrites.push((sql) => sql.deleteProducerSequenceId(topic.rowId, producerName));
     }
   }
 }
 
 function createTopic(name: string, kept: BrokerState, unwritten: PendingChanges): void {
-  kept.lastTopic += 1;
-  const topic = new TopicState(kept.lastTopic, name);
+  kept.lastTopicRowId += 1;
+  const topic = new TopicState(kept.lastTopicRowId, name);
   kept.topics.set(name, topic);
-  unwritten.changes.push((sql) => sql.putTopic(topic.id, name, false));
+  unwritten.queuedWrites.push((sql) => sql.putTopic(topic.rowId, name, false));
 }
 
 function deleteTopic(topic: TopicState, kept: BrokerState, unwritten: PendingChanges): void {
-  topic.isDropped = true;
+  topic.isDeleted = true;
   kept.topics.delete(topic.name);
   for (const name of [...topic.cursors.keys()]) deleteCursor(topic, name, unwritten);
-  trim(topic, Infinity, unwritten);
-  unwritten.changes.push((sql) => sql.deleteTopic(topic.id));
+  trimLedgers(topic, Infinity, unwritten);
+  unwritten.queuedWrites.push((sql) => sql.deleteTopic(topic.rowId));
 }
 
 function setCursor(
@@ -69,12 +69,12 @@ function setCursor(
   unwritten: PendingChanges,
 ): void {
   const known = topic.cursors.get(name);
-  known?.set(place);
-  const cursor = known ?? new CursorState((kept.lastCursor += 1), name, place);
+  known?.resetTo(place);
+  const cursor = known ?? new CursorState((kept.lastCursorRowId += 1), name, place);
   topic.cursors.set(name, cursor);
-  unwritten.changes.push((sql) => {
-    sql.putCursor(topic.id, cursor);
-    sql.deleteAcked(cursor.id, Infinity);
+  unwritten.queuedWrites.push((sql) => {
+    sql.putCursor(topic.rowId, cursor);
+    sql.deleteAckBitmapsBeforeLedger(cursor.rowId, Infinity);
   });
 }
 
@@ -83,18 +83,18 @@ function deleteCursor(topic: TopicState, name: string, unwritten: PendingChanges
   if (cursor === undefined) return;
   cursor.delete();
   topic.cursors.delete(name);
-  unwritten.changes.push((sql) => sql.deleteCursor(cursor.id));
+  unwritten.queuedWrites.push((sql) => sql.deleteCursor(cursor.rowId));
 }
 
-function trim(topic: TopicState, firstLedgerId: number, unwritten: PendingChanges): void {
+function trimLedgers(topic: TopicState, firstLedgerId: number, unwritten: PendingChanges): void {
   const trimmed = topic.ledgers.filter(({ id }) => id < firstLedgerId);
   if (trimmed.length === 0) return;
   topic.ledgers = topic.ledgers.filter(({ id }) => id >= firstLedgerId);
   const cursors = [...topic.cursors.values()];
-  for (const cursor of cursors) cursor.trim(firstLedgerId);
-  unwritten.freesPages = true;
-  unwritten.changes.push((sql) => {
+  for (const cursor of cursors) cursor.dropAcksOfTrimmedLedgers(firstLedgerId);
+  unwritten.mayShrinkFile = true;
+  unwritten.queuedWrites.push((sql) => {
     for (const { number } of trimmed) sql.deleteLedger(number);
-    for (const { id } of cursors) sql.deleteAcked(id, firstLedgerId);
+    for (const { rowId } of cursors) sql.deleteAckBitmapsBeforeLedger(rowId, firstLedgerId);
   });
 }

@@ -2,39 +2,39 @@
 import type { StoredBroker, StoredEntry, StoredLedger, StoredTopic } from '../../../ports/broker-store.js';
 import { PulseworkError } from '../../../core/base/errors.js';
 import { decodeName, type BrokerStatements, type LedgerRow } from './broker-statements.js';
-import { StringPool, entriesOf } from './entry-bytes.js';
+import { StringPool, decodeEntryBlock } from './entry-bytes.js';
 import { CursorState } from './cursor-state.js';
 
 export class TopicState {
-  readonly id: number;
+  readonly rowId: number;
   readonly name: string;
   readonly cursors = new Map<string, CursorState>();
   /** Sorted by id. */
   ledgers: LedgerRow[] = [];
   isTerminated = false;
-  isDropped = false;
+  isDeleted = false;
 
   constructor(id: number, name: string) {
-    this.id = id;
+    this.rowId = id;
     this.name = name;
   }
 }
 
 export interface BrokerState {
   readonly topics: Map<string, TopicState>;
-  lastTopic: number;
-  lastCursor: number;
-  lastLedgerNumber: number;
+  lastTopicRowId: number;
+  lastCursorRowId: number;
+  lastLedgerRowNumber: number;
 }
 
 /** @throws PulseworkError STORE_FORMAT_UNKNOWN if a row cannot be decoded */
-export function readBroker(
+export function loadBrokerState(
   name: string,
   sql: BrokerStatements,
 ): { readonly kept: BrokerState; readonly stored: StoredBroker } {
   try {
     const kept = readTopics(sql);
-    return { kept, stored: storedBroker(kept, sql) };
+    return { kept, stored: loadStoredBroker(kept, sql) };
   } catch (error) {
     if (!(error instanceof RangeError || error instanceof SyntaxError)) throw error;
     const text = `store "${name}": its data cannot be read (${error.message}); restore the file from a backup, or move it away to start with an empty store`;
@@ -44,54 +44,61 @@ export function readBroker(
 
 function readTopics(sql: BrokerStatements): BrokerState {
   const topics = new Map<number, TopicState>();
-  for (const row of sql.topics()) {
+  for (const row of sql.readTopicRows()) {
     const topic = new TopicState(Number(row['id']), String(row['name']));
     topic.isTerminated = row['is_terminated'] === 1;
-    topics.set(topic.id, topic);
+    topics.set(topic.rowId, topic);
   }
-  const ledgers = sql.ledgers();
+  const ledgers = sql.readLedgerRows();
   for (const ledger of ledgers) topics.get(ledger.topic)?.ledgers.push(ledger);
   const cursors = readCursors(sql, topics);
   return {
     topics: new Map([...topics.values()].map((topic) => [topic.name, topic])),
-    lastTopic: largest(topics.keys()),
-    lastCursor: largest(cursors.keys()),
-    lastLedgerNumber: largest(ledgers.map(({ number }) => number)),
+    lastTopicRowId: maxOrZero(topics.keys()),
+    lastCursorRowId: maxOrZero(cursors.keys()),
+    lastLedgerRowNumber: maxOrZero(ledgers.map(({ number }) => number)),
   };
 }
 
 function readCursors(sql: BrokerStatements, topics: ReadonlyMap<number, TopicState>): ReadonlyMap<number, CursorState> {
   const cursors = new Map<number, CursorState>();
-  for (const row of sql.cursors()) {
+  for (const row of sql.readCursorRows()) {
     const place = { ledgerId: Number(row['ledger']), entryId: Number(row['entry']) };
     const cursor = new CursorState(Number(row['id']), decodeName(row['name']), place);
-    cursors.set(cursor.id, cursor);
+    cursors.set(cursor.rowId, cursor);
     topics.get(Number(row['topic']))?.cursors.set(cursor.name, cursor);
   }
-  for (const [kind, rows] of [['page', sql.readAckPages()] as const, ['part', sql.readBatchAcks()] as const])
+  for (const [kind, rows] of [['page', sql.readAckBitmapPages()] as const, ['part', sql.readBatchAcks()] as const])
     for (const row of rows)
       cursors
         .get(Number(row['cursor']))
-        ?.load(kind, Number(row['ledger']), Number(row['number']), new Uint8Array(row['bits'] as Uint8Array));
+        ?.addLoadedBitmap(
+          kind,
+          Number(row['ledger']),
+          Number(row['number']),
+          new Uint8Array(row['bits'] as Uint8Array),
+        );
   return cursors;
 }
 
-function storedBroker({ topics }: BrokerState, sql: BrokerStatements): StoredBroker {
+function loadStoredBroker({ topics }: BrokerState, sql: BrokerStatements): StoredBroker {
   const sequences = new Map<number, Map<string, number>>();
-  for (const row of sql.sequences()) {
+  for (const row of sql.readProducerSequenceIds()) {
     const topic = Number(row['topic']);
     const own = sequences.get(topic) ?? new Map<string, number>();
     sequences.set(topic, own.set(decodeName(row['producer']), Number(row['sequence'])));
   }
   const names = new StringPool();
   return {
-    lastLedgerId: sql.lastLedgerId(),
-    partitions: new Map(sql.partitions().map((row) => [String(row['topic']), Number(row['partitions'])])),
-    topics: [...topics.values()].map((topic) => storedTopic(topic, sql, names, sequences.get(topic.id) ?? new Map())),
+    lastLedgerId: sql.readLastLedgerId(),
+    partitions: new Map(sql.readPartitionCounts().map((row) => [String(row['topic']), Number(row['partitions'])])),
+    topics: [...topics.values()].map((topic) =>
+      loadStoredTopic(topic, sql, names, sequences.get(topic.rowId) ?? new Map()),
+    ),
   };
 }
 
-function storedTopic(
+function loadStoredTopic(
   { name, isTerminated, ledgers, cursors }: TopicState,
   sql: BrokerStatements,
   names: StringPool,
@@ -99,7 +106,7 @@ function storedTopic(
 ): StoredTopic {
   return {
     ...{ name, isTerminated, sequenceIds },
-    ledgers: ledgers.map((ledger) => storedLedger(ledger, sql, names)).filter(({ entries }) => entries.length > 0),
+    ledgers: ledgers.map((ledger) => loadStoredLedger(ledger, sql, names)).filter(({ entries }) => entries.length > 0),
     subscriptions: [...cursors.values()].map((cursor) => ({
       name: cursor.name,
       ledgerId: cursor.ledgerId,
@@ -110,16 +117,16 @@ function storedTopic(
   };
 }
 
-function storedLedger({ number, id }: LedgerRow, sql: BrokerStatements, names: StringPool): StoredLedger {
+function loadStoredLedger({ number, id }: LedgerRow, sql: BrokerStatements, names: StringPool): StoredLedger {
   const entries: (StoredEntry | undefined)[] = [];
-  for (const { firstEntryId, bytes } of sql.blocks(number)) {
+  for (const { firstEntryId, bytes } of sql.readEntryBlocks(number)) {
     while (entries.length < firstEntryId) entries.push(undefined);
-    for (const entry of entriesOf(bytes, names)) entries.push(entry);
+    for (const entry of decodeEntryBlock(bytes, names)) entries.push(entry);
   }
   return { id, entries };
 }
 
-function largest(numbers: Iterable<number>): number {
+function maxOrZero(numbers: Iterable<number>): number {
   let last = 0;
   for (const number of numbers) last = Math.max(last, number);
   return last;

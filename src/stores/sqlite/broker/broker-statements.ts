@@ -1,12 +1,12 @@
 // SQL for the durable broker's tables. Every change is idempotent.
-import { preparedStatements } from '../database/prepared-statements.js';
+import { createStatementCache } from '../database/prepared-statements.js';
 import type { AckBitmap, CursorState } from './cursor-state.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from '../database/sqlite-driver.js';
 
 /** The ledger number and entry id are packed into one 53-bit integer. */
 export const MAX_LEDGER_ENTRIES = 2 ** 24;
 /** Page size when loading. This many blocks are in memory twice. */
-const ROWS_PER_READ = 256;
+const BLOCK_ROWS_PER_QUERY = 256;
 /** Do not shrink a file with fewer free 4 KiB pages, because they will be reused. */
 const MIN_FREE_PAGES_TO_SHRINK = 1_024;
 
@@ -20,14 +20,14 @@ export interface LedgerRow {
 
 export class BrokerStatements {
   readonly #connection: SqliteConnection;
-  readonly #sql: (text: string) => SqliteStatement;
+  readonly #prepareCached: (text: string) => SqliteStatement;
 
   constructor(connection: SqliteConnection) {
     this.#connection = connection;
-    this.#sql = preparedStatements(connection);
+    this.#prepareCached = createStatementCache(connection);
   }
 
-  putPartitions(topic: string, partitions: number): void {
+  putPartitionCount(topic: string, partitions: number): void {
     if (partitions === 0) this.#run('DELETE FROM broker_partitions WHERE topic = ?', topic);
     else this.#run('INSERT OR REPLACE INTO broker_partitions VALUES (?, ?)', topic, partitions);
   }
@@ -52,7 +52,7 @@ export class BrokerStatements {
     this.#run('DELETE FROM broker_ledger WHERE number = ?', number);
   }
 
-  putBlock(ledgerNumber: number, firstEntryId: number, bytes: Uint8Array): void {
+  putEntryBlock(ledgerNumber: number, firstEntryId: number, bytes: Uint8Array): void {
     this.#run(
       'INSERT OR REPLACE INTO broker_block VALUES (?, ?)',
       ledgerNumber * MAX_LEDGER_ENTRIES + firstEntryId,
@@ -60,18 +60,18 @@ export class BrokerStatements {
     );
   }
 
-  putSequence(topic: number, producer: string, sequenceId: number): void {
+  putProducerSequenceId(topic: number, producer: string, sequenceId: number): void {
     this.#run('INSERT OR REPLACE INTO broker_sequence VALUES (?, ?, ?)', topic, encodeName(producer), sequenceId);
   }
 
-  deleteSequence(topic: number, producer: string): void {
+  deleteProducerSequenceId(topic: number, producer: string): void {
     this.#run('DELETE FROM broker_sequence WHERE topic = ? AND producer = ?', topic, encodeName(producer));
   }
 
-  putCursor(topic: number, { id, name, ledgerId, entryId }: CursorState): void {
+  putCursor(topic: number, { rowId, name, ledgerId, entryId }: CursorState): void {
     this.#run(
       'INSERT OR REPLACE INTO broker_cursor VALUES (?, ?, ?, ?, ?)',
-      id,
+      rowId,
       topic,
       encodeName(name),
       ledgerId,
@@ -79,96 +79,108 @@ export class BrokerStatements {
     );
   }
 
-  moveCursor({ id, ledgerId, entryId }: CursorState): void {
-    this.#run('UPDATE broker_cursor SET ledger = ?, entry = ? WHERE id = ?', ledgerId, entryId, id);
+  moveCursor({ rowId, ledgerId, entryId }: CursorState): void {
+    this.#run('UPDATE broker_cursor SET ledger = ?, entry = ? WHERE id = ?', ledgerId, entryId, rowId);
   }
 
   /** @param before the id of a ledger, or `Infinity` for all. */
-  deleteAcked(cursor: number, before: number): void {
+  deleteAckBitmapsBeforeLedger(cursor: number, before: number): void {
     const limit = Math.min(before, Number.MAX_SAFE_INTEGER);
     this.#run('DELETE FROM broker_acked WHERE cursor = ? AND ledger < ?', cursor, limit);
     this.#run('DELETE FROM broker_acked_part WHERE cursor = ? AND ledger < ?', cursor, limit);
   }
 
   deleteCursor(id: number): void {
-    this.deleteAcked(id, Infinity);
+    this.deleteAckBitmapsBeforeLedger(id, Infinity);
     this.#run('DELETE FROM broker_cursor WHERE id = ?', id);
   }
 
-  putAckPage({ cursor, ledgerId, number, bytes }: AckBitmap): void {
-    this.#run('INSERT OR REPLACE INTO broker_acked VALUES (?, ?, ?, ?)', cursor.id, ledgerId, number, bytes);
+  putAckBitmapPage({ cursor, ledgerId, pageNumberOrEntryId, bytes }: AckBitmap): void {
+    this.#run(
+      'INSERT OR REPLACE INTO broker_acked VALUES (?, ?, ?, ?)',
+      cursor.rowId,
+      ledgerId,
+      pageNumberOrEntryId,
+      bytes,
+    );
   }
 
-  putBatchAcks({ cursor, ledgerId, number, bytes }: AckBitmap): void {
-    this.#run('INSERT OR REPLACE INTO broker_acked_part VALUES (?, ?, ?, ?)', cursor.id, ledgerId, number, bytes);
+  putBatchAcks({ cursor, ledgerId, pageNumberOrEntryId, bytes }: AckBitmap): void {
+    this.#run(
+      'INSERT OR REPLACE INTO broker_acked_part VALUES (?, ?, ?, ?)',
+      cursor.rowId,
+      ledgerId,
+      pageNumberOrEntryId,
+      bytes,
+    );
   }
 
-  deleteBatchAcks({ cursor, ledgerId, number }: AckBitmap): void {
+  deleteBatchAcks({ cursor, ledgerId, pageNumberOrEntryId }: AckBitmap): void {
     const row = 'cursor = ? AND ledger = ? AND entry = ?';
-    this.#run(`DELETE FROM broker_acked_part WHERE ${row}`, cursor.id, ledgerId, number);
+    this.#run(`DELETE FROM broker_acked_part WHERE ${row}`, cursor.rowId, ledgerId, pageNumberOrEntryId);
   }
 
   /** Reclaims disk space incrementally when at least half of the file is free. */
-  shrink(): void {
+  vacuumIfMostlyFree(): void {
     const free = Number(this.#connection.pragma('freelist_count'));
     if (free < MIN_FREE_PAGES_TO_SHRINK || 2 * free < Number(this.#connection.pragma('page_count'))) return;
     this.#connection.pragma(`incremental_vacuum(${MIN_FREE_PAGES_TO_SHRINK})`);
   }
 
-  lastLedgerId(): number {
-    return Number(this.#all('SELECT last_ledger FROM broker_number')[0]?.['last_ledger']);
+  readLastLedgerId(): number {
+    return Number(this.#queryRows('SELECT last_ledger FROM broker_number')[0]?.['last_ledger']);
   }
 
-  partitions(): readonly SqliteRow[] {
-    return this.#all('SELECT topic, partitions FROM broker_partitions');
+  readPartitionCounts(): readonly SqliteRow[] {
+    return this.#queryRows('SELECT topic, partitions FROM broker_partitions');
   }
 
-  topics(): readonly SqliteRow[] {
-    return this.#all('SELECT id, name, is_terminated FROM broker_topic ORDER BY id');
+  readTopicRows(): readonly SqliteRow[] {
+    return this.#queryRows('SELECT id, name, is_terminated FROM broker_topic ORDER BY id');
   }
 
-  ledgers(): readonly LedgerRow[] {
-    const rows = this.#all('SELECT number, topic, id FROM broker_ledger ORDER BY id');
+  readLedgerRows(): readonly LedgerRow[] {
+    const rows = this.#queryRows('SELECT number, topic, id FROM broker_ledger ORDER BY id');
     return rows.map((row) => ({ number: Number(row['number']), topic: Number(row['topic']), id: Number(row['id']) }));
   }
 
-  cursors(): readonly SqliteRow[] {
-    return this.#all('SELECT id, topic, name, ledger, entry FROM broker_cursor ORDER BY id');
+  readCursorRows(): readonly SqliteRow[] {
+    return this.#queryRows('SELECT id, topic, name, ledger, entry FROM broker_cursor ORDER BY id');
   }
 
-  readAckPages(): readonly SqliteRow[] {
-    return this.#all('SELECT cursor, ledger, page AS number, bits FROM broker_acked');
+  readAckBitmapPages(): readonly SqliteRow[] {
+    return this.#queryRows('SELECT cursor, ledger, page AS number, bits FROM broker_acked');
   }
 
   readBatchAcks(): readonly SqliteRow[] {
-    return this.#all('SELECT cursor, ledger, entry AS number, bits FROM broker_acked_part');
+    return this.#queryRows('SELECT cursor, ledger, entry AS number, bits FROM broker_acked_part');
   }
 
-  sequences(): readonly SqliteRow[] {
-    return this.#all('SELECT topic, producer, sequence FROM broker_sequence');
+  readProducerSequenceIds(): readonly SqliteRow[] {
+    return this.#queryRows('SELECT topic, producer, sequence FROM broker_sequence');
   }
 
   /** Yields a ledger's blocks in entry order. */
-  *blocks(ledgerNumber: number): Generator<{ readonly firstEntryId: number; readonly bytes: Uint8Array }> {
+  *readEntryBlocks(ledgerNumber: number): Generator<{ readonly firstEntryId: number; readonly bytes: Uint8Array }> {
     const first = ledgerNumber * MAX_LEDGER_ENTRIES;
     for (let from = first; ;) {
-      const rows = this.#all(
-        `SELECT place, entries FROM broker_block WHERE place >= ? AND place < ? ORDER BY place LIMIT ${ROWS_PER_READ}`,
+      const rows = this.#queryRows(
+        `SELECT place, entries FROM broker_block WHERE place >= ? AND place < ? ORDER BY place LIMIT ${BLOCK_ROWS_PER_QUERY}`,
         from,
         first + MAX_LEDGER_ENTRIES,
       );
       for (const row of rows) yield { firstEntryId: Number(row['place']) - first, bytes: row['entries'] as Uint8Array };
-      if (rows.length < ROWS_PER_READ) return;
+      if (rows.length < BLOCK_ROWS_PER_QUERY) return;
       from = Number(rows.at(-1)?.['place']) + 1;
     }
   }
 
-  #all(text: string, ...values: readonly SqliteValue[]): readonly SqliteRow[] {
-    return this.#sql(text).all(...values);
+  #queryRows(text: string, ...values: readonly SqliteValue[]): readonly SqliteRow[] {
+    return this.#prepareCached(text).all(...values);
   }
 
   #run(text: string, ...values: readonly SqliteValue[]): void {
-    this.#sql(text).run(...values);
+    this.#prepareCached(text).run(...values);
   }
 }
 

@@ -7,12 +7,12 @@ import type { AckBitmap, AckResult, CursorState } from './cursor-state.js';
 import type { TopicState } from './broker-state.js';
 
 /** Limits per commit, so that a burst of publishes does not block the event loop. */
-const MAX_ENTRIES = 1_000;
-const MAX_BYTES = 4 * 1024 * 1024;
+const MAX_ENTRIES_PER_COMMIT = 1_000;
+const MAX_BYTES_PER_COMMIT = 4 * 1024 * 1024;
 /** Size at which a new row is started. */
-const MAX_BLOCK_BYTES = 256 * 1024;
+const MAX_ENTRY_BLOCK_BYTES = 256 * 1024;
 
-interface Block {
+interface EntryBlock {
   readonly topic: TopicState;
   readonly ledger: LedgerRow;
   readonly firstEntryId: number;
@@ -22,29 +22,29 @@ interface Block {
 
 /** Entries that share a commit. If it fails, they are discarded and their publishes are rejected. */
 export class CommitGroup {
-  readonly #commit: Deferred = deferred();
-  readonly receipt: Promise<void> = this.#commit.promise;
-  readonly #blocks: Block[] = [];
+  readonly #commitDeferred: Deferred = deferred();
+  readonly commitPromise: Promise<void> = this.#commitDeferred.promise;
+  readonly #blocks: EntryBlock[] = [];
   /** The latest block of each ledger. */
-  readonly #openBlocks = new Map<LedgerRow, Block>();
-  readonly #sequences = new Map<TopicState, Map<string, number>>();
+  readonly #latestBlockByLedger = new Map<LedgerRow, EntryBlock>();
+  readonly #producerSequenceIdsByTopic = new Map<TopicState, Map<string, number>>();
   #entryCount = 0;
   #totalBytes = 0;
 
   constructor() {
     // Avoid an unhandled rejection: some receipts are never awaited.
-    this.receipt.catch(() => undefined);
+    this.commitPromise.catch(() => undefined);
   }
 
   get isFull(): boolean {
-    return this.#entryCount >= MAX_ENTRIES || this.#totalBytes >= MAX_BYTES;
+    return this.#entryCount >= MAX_ENTRIES_PER_COMMIT || this.#totalBytes >= MAX_BYTES_PER_COMMIT;
   }
 
   append(topic: TopicState, ledger: LedgerRow, entryId: number, entry: StoredEntry): void {
-    let block = this.#openBlocks.get(ledger);
-    if (block === undefined || block.nextEntryId !== entryId || block.writer.length >= MAX_BLOCK_BYTES) {
+    let block = this.#latestBlockByLedger.get(ledger);
+    if (block === undefined || block.nextEntryId !== entryId || block.writer.length >= MAX_ENTRY_BLOCK_BYTES) {
       block = { topic, ledger, firstEntryId: entryId, nextEntryId: entryId, writer: new EntryWriter() };
-      this.#openBlocks.set(ledger, block);
+      this.#latestBlockByLedger.set(ledger, block);
       this.#blocks.push(block);
     }
     const before = block.writer.length;
@@ -55,67 +55,68 @@ export class CommitGroup {
   }
 
   recordSequenceId(topic: TopicState, producerName: string, sequenceId: number): void {
-    const own = this.#sequences.get(topic) ?? new Map<string, number>();
-    this.#sequences.set(topic, own.set(producerName, sequenceId));
+    const own = this.#producerSequenceIdsByTopic.get(topic) ?? new Map<string, number>();
+    this.#producerSequenceIdsByTopic.set(topic, own.set(producerName, sequenceId));
   }
 
   write(sql: BrokerStatements): void {
     for (const { topic, ledger, firstEntryId, writer } of this.#blocks)
-      if (!topic.isDropped) sql.putBlock(ledger.number, firstEntryId, writer.bytes);
-    for (const [topic, own] of this.#sequences)
-      if (!topic.isDropped) for (const [producer, sequenceId] of own) sql.putSequence(topic.id, producer, sequenceId);
+      if (!topic.isDeleted) sql.putEntryBlock(ledger.number, firstEntryId, writer.bytes);
+    for (const [topic, own] of this.#producerSequenceIdsByTopic)
+      if (!topic.isDeleted)
+        for (const [producer, sequenceId] of own) sql.putProducerSequenceId(topic.rowId, producer, sequenceId);
   }
 
   onCommitted(): void {
-    this.#commit.resolve();
+    this.#commitDeferred.resolve();
   }
 
   onCommitFailed(error: unknown): void {
-    this.#commit.reject(error);
+    this.#commitDeferred.reject(error);
   }
 }
 
 /** Changes that are not on disk yet. If a commit fails, the next one writes them. */
 export class PendingChanges {
   /** Idempotent changes, in arrival order. */
-  readonly changes: ((sql: BrokerStatements) => void)[] = [];
-  readonly cursors = new Set<CursorState>();
+  readonly queuedWrites: ((sql: BrokerStatements) => void)[] = [];
+  readonly movedCursors = new Set<CursorState>();
   readonly pages = new Set<AckBitmap>();
   readonly parts = new Set<AckBitmap>();
   /** Whether rows are deleted, so that the file may shrink. */
-  freesPages = false;
+  mayShrinkFile = false;
 
   get isEmpty(): boolean {
-    return this.changes.length + this.cursors.size + this.pages.size + this.parts.size === 0;
+    return this.queuedWrites.length + this.movedCursors.size + this.pages.size + this.parts.size === 0;
   }
 
-  add(acked: AckResult): void {
-    if (acked.kind === 'cursor') this.cursors.add(acked.row);
+  addAck(acked: AckResult): void {
+    if (acked.kind === 'cursor') this.movedCursors.add(acked.row);
     else this[acked.kind === 'page' ? 'pages' : 'parts'].add(acked.row);
   }
 
-  has(acked: AckResult): boolean {
-    if (acked.kind === 'cursor') return this.cursors.has(acked.row);
+  hasAck(acked: AckResult): boolean {
+    if (acked.kind === 'cursor') return this.movedCursors.has(acked.row);
     return this[acked.kind === 'page' ? 'pages' : 'parts'].has(acked.row);
   }
 
   write(sql: BrokerStatements): void {
-    for (const change of this.changes) change(sql);
-    for (const cursor of this.cursors) if (!cursor.isDropped) sql.moveCursor(cursor);
-    for (const page of this.pages) if (!page.isDropped) sql.putAckPage(page);
+    for (const change of this.queuedWrites) change(sql);
+    for (const cursor of this.movedCursors) if (!cursor.isDeleted) sql.moveCursor(cursor);
+    for (const page of this.pages) if (!page.isDeleted) sql.putAckBitmapPage(page);
     for (const part of this.parts) {
-      if (part.isDropped) sql.deleteBatchAcks(part);
+      if (part.isDeleted) sql.deleteBatchAcks(part);
       else sql.putBatchAcks(part);
     }
-    if (this.freesPages) sql.shrink();
+    if (this.mayShrinkFile) sql.vacuumIfMostlyFree();
   }
 
   /** Appends later changes, preserving their order. */
   appendAll(later: PendingChanges): void {
-    this.changes.push(...later.changes);
-    for (const cursor of later.cursors) this.cursors.add(cursor);
+    this.queuedWrites.push(...later.queuedWrites);
+    for (const cursor of later.movedCursors) this.movedCursors.add(cursor);
     for (const page of later.pages) this.pages.add(page);
     for (const part of later.parts) this.parts.add(part);
-    this.freesPages ||= later.freesPages;
+    this.mayShrinkFile ||= later.mayShrinkFile;
   }
 }

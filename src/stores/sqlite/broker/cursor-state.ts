@@ -3,7 +3,7 @@
 import type { AcknowledgementRecord } from '../../../ports/broker-store.js';
 
 /** Entries per 128-byte bitmap page. */
-const PAGE_ENTRIES = 1_024;
+const ENTRIES_PER_BITMAP_PAGE = 1_024;
 
 export interface EntryPosition {
   readonly ledgerId: number;
@@ -15,15 +15,15 @@ export class AckBitmap {
   readonly cursor: CursorState;
   readonly ledgerId: number;
   /** The page number within the ledger, or the entry id of a batch. */
-  readonly number: number;
+  readonly pageNumberOrEntryId: number;
   #bits: Uint8Array;
   /** Set when the ledger is trimmed, the cursor is reset, or the whole batch is acknowledged. */
-  isDropped = false;
+  isDeleted = false;
 
   constructor(cursor: CursorState, ledgerId: number, number: number, bits: Uint8Array) {
     this.cursor = cursor;
     this.ledgerId = ledgerId;
-    this.number = number;
+    this.pageNumberOrEntryId = number;
     this.#bits = bits;
   }
 
@@ -55,136 +55,142 @@ export class AckBitmap {
 
 /** The row that stores an acknowledgement, and whether the acknowledgement is new. */
 export type AckResult = {
-  readonly isNew: boolean;
+  readonly isNewAck: boolean;
   /** The row to delete because its batch is now fully acknowledged. */
-  readonly completedBatch?: AckBitmap | undefined;
+  readonly fullyAckedBatchBitmap?: AckBitmap | undefined;
 } & (
   | { readonly kind: 'cursor'; readonly row: CursorState }
   | { readonly kind: 'page' | 'part'; readonly row: AckBitmap }
 );
 
 export class CursorState {
-  readonly id: number;
+  readonly rowId: number;
   readonly name: string;
   /** Its subscription was deleted. */
-  isDropped = false;
-  #ledgerId: number;
-  #entryId: number;
-  readonly #ackPages = new BitmapsByLedger();
-  readonly #batchAcks = new BitmapsByLedger();
+  isDeleted = false;
+  #markDeleteLedgerId: number;
+  #markDeleteEntryId: number;
+  readonly #entryAckBitmaps = new BitmapsByLedger();
+  readonly #batchAckBitmaps = new BitmapsByLedger();
 
   constructor(id: number, name: string, place: EntryPosition) {
-    this.id = id;
+    this.rowId = id;
     this.name = name;
-    this.#ledgerId = place.ledgerId;
-    this.#entryId = place.entryId;
+    this.#markDeleteLedgerId = place.ledgerId;
+    this.#markDeleteEntryId = place.entryId;
   }
 
   get ledgerId(): number {
-    return this.#ledgerId;
+    return this.#markDeleteLedgerId;
   }
 
   get entryId(): number {
-    return this.#entryId;
+    return this.#markDeleteEntryId;
   }
 
   acknowledge({ ledgerId, entryId, batchIndex, cumulative }: AcknowledgementRecord): AckResult {
     if (cumulative || this.#isAtOrBeforeMarkDelete(ledgerId, entryId))
-      return { kind: 'cursor', row: this, isNew: this.#moveTo(ledgerId, entryId) };
-    const [number, index] = [Math.floor(entryId / PAGE_ENTRIES), entryId % PAGE_ENTRIES];
+      return { kind: 'cursor', row: this, isNewAck: this.#advanceMarkDelete(ledgerId, entryId) };
+    const [number, index] = [Math.floor(entryId / ENTRIES_PER_BITMAP_PAGE), entryId % ENTRIES_PER_BITMAP_PAGE];
     const page =
-      this.#ackPages.get(ledgerId, number) ?? this.#ackPages.add(this.#row(ledgerId, number, PAGE_ENTRIES / 8));
-    const part = this.#batchAcks.get(ledgerId, entryId);
+      this.#entryAckBitmaps.get(ledgerId, number) ??
+      this.#entryAckBitmaps.add(this.#createBitmap(ledgerId, number, ENTRIES_PER_BITMAP_PAGE / 8));
+    const part = this.#batchAckBitmaps.get(ledgerId, entryId);
     if (batchIndex < 0) {
-      if (part !== undefined) this.#batchAcks.drop(part);
-      return { kind: 'page', row: page, isNew: page.add(index), completedBatch: part };
+      if (part !== undefined) this.#batchAckBitmaps.drop(part);
+      return { kind: 'page', row: page, isNewAck: page.add(index), fullyAckedBatchBitmap: part };
     }
-    if (page.has(index)) return { kind: 'page', row: page, isNew: false };
-    const row = part ?? this.#batchAcks.add(this.#row(ledgerId, entryId, 0));
-    return { kind: 'part', row, isNew: row.add(batchIndex) };
+    if (page.has(index)) return { kind: 'page', row: page, isNewAck: false };
+    const row = part ?? this.#batchAckBitmaps.add(this.#createBitmap(ledgerId, entryId, 0));
+    return { kind: 'part', row, isNewAck: row.add(batchIndex) };
   }
 
   /** Resets the cursor so that exactly the entries up to this position are acknowledged. */
-  set({ ledgerId, entryId }: EntryPosition): void {
-    this.#ledgerId = ledgerId;
-    this.#entryId = entryId;
-    this.#dropBefore(Infinity);
+  resetTo({ ledgerId, entryId }: EntryPosition): void {
+    this.#markDeleteLedgerId = ledgerId;
+    this.#markDeleteEntryId = entryId;
+    this.#dropBitmapsBeforeLedger(Infinity);
   }
 
-  trim(firstLedgerId: number): void {
-    this.#dropBefore(firstLedgerId);
+  dropAcksOfTrimmedLedgers(firstLedgerId: number): void {
+    this.#dropBitmapsBeforeLedger(firstLedgerId);
   }
 
   delete(): void {
-    this.isDropped = true;
-    this.#dropBefore(Infinity);
+    this.isDeleted = true;
+    this.#dropBitmapsBeforeLedger(Infinity);
   }
 
   /** Adds a bitmap loaded from the file. */
-  load(kind: 'page' | 'part', ledgerId: number, number: number, bits: Uint8Array): void {
-    const rows = kind === 'page' ? this.#ackPages : this.#batchAcks;
+  addLoadedBitmap(kind: 'page' | 'part', ledgerId: number, number: number, bits: Uint8Array): void {
+    const rows = kind === 'page' ? this.#entryAckBitmaps : this.#batchAckBitmaps;
     rows.add(new AckBitmap(this, ledgerId, number, bits));
   }
 
   *ackedPositions(): Generator<EntryPosition> {
-    for (const page of this.#ackPages)
-      for (const index of page) yield { ledgerId: page.ledgerId, entryId: page.number * PAGE_ENTRIES + index };
+    for (const page of this.#entryAckBitmaps)
+      for (const index of page)
+        yield { ledgerId: page.ledgerId, entryId: page.pageNumberOrEntryId * ENTRIES_PER_BITMAP_PAGE + index };
   }
 
   *batchAcks(): Generator<EntryPosition & { readonly indexes: readonly number[] }> {
-    for (const part of this.#batchAcks) yield { ledgerId: part.ledgerId, entryId: part.number, indexes: [...part] };
+    for (const part of this.#batchAckBitmaps)
+      yield { ledgerId: part.ledgerId, entryId: part.pageNumberOrEntryId, indexes: [...part] };
   }
 
   #isAtOrBeforeMarkDelete(ledgerId: number, entryId: number): boolean {
-    return ledgerId < this.#ledgerId || (ledgerId === this.#ledgerId && entryId <= this.#entryId);
+    return (
+      ledgerId < this.#markDeleteLedgerId ||
+      (ledgerId === this.#markDeleteLedgerId && entryId <= this.#markDeleteEntryId)
+    );
   }
 
-  #moveTo(ledgerId: number, entryId: number): boolean {
+  #advanceMarkDelete(ledgerId: number, entryId: number): boolean {
     if (this.#isAtOrBeforeMarkDelete(ledgerId, entryId)) return false;
-    this.#ledgerId = ledgerId;
-    this.#entryId = entryId;
+    this.#markDeleteLedgerId = ledgerId;
+    this.#markDeleteEntryId = entryId;
     return true;
   }
 
-  #row(ledgerId: number, number: number, size: number): AckBitmap {
+  #createBitmap(ledgerId: number, number: number, size: number): AckBitmap {
     return new AckBitmap(this, ledgerId, number, new Uint8Array(size));
   }
 
-  #dropBefore(ledgerId: number): void {
-    this.#ackPages.dropBefore(ledgerId);
-    this.#batchAcks.dropBefore(ledgerId);
+  #dropBitmapsBeforeLedger(ledgerId: number): void {
+    this.#entryAckBitmaps.dropBeforeLedger(ledgerId);
+    this.#batchAckBitmaps.dropBeforeLedger(ledgerId);
   }
 }
 
 /** By ledger, then by number. */
 class BitmapsByLedger {
-  readonly #rows = new Map<number, Map<number, AckBitmap>>();
+  readonly #bitmapsByLedgerAndNumber = new Map<number, Map<number, AckBitmap>>();
 
   get(ledgerId: number, number: number): AckBitmap | undefined {
-    return this.#rows.get(ledgerId)?.get(number);
+    return this.#bitmapsByLedgerAndNumber.get(ledgerId)?.get(number);
   }
 
   add(row: AckBitmap): AckBitmap {
-    const own = this.#rows.get(row.ledgerId) ?? new Map<number, AckBitmap>();
-    this.#rows.set(row.ledgerId, own.set(row.number, row));
+    const own = this.#bitmapsByLedgerAndNumber.get(row.ledgerId) ?? new Map<number, AckBitmap>();
+    this.#bitmapsByLedgerAndNumber.set(row.ledgerId, own.set(row.pageNumberOrEntryId, row));
     return row;
   }
 
   drop(row: AckBitmap): void {
-    row.isDropped = true;
-    this.#rows.get(row.ledgerId)?.delete(row.number);
+    row.isDeleted = true;
+    this.#bitmapsByLedgerAndNumber.get(row.ledgerId)?.delete(row.pageNumberOrEntryId);
   }
 
   /** Drops the rows of all earlier ledgers. Pass Infinity to drop every row. */
-  dropBefore(ledgerId: number): void {
-    for (const [id, own] of this.#rows) {
+  dropBeforeLedger(ledgerId: number): void {
+    for (const [id, own] of this.#bitmapsByLedgerAndNumber) {
       if (id >= ledgerId) continue;
-      for (const row of own.values()) row.isDropped = true;
-      this.#rows.delete(id);
+      for (const row of own.values()) row.isDeleted = true;
+      this.#bitmapsByLedgerAndNumber.delete(id);
     }
   }
 
   *[Symbol.iterator](): Generator<AckBitmap> {
-    for (const own of this.#rows.values()) yield* own.values();
+    for (const own of this.#bitmapsByLedgerAndNumber.values()) yield* own.values();
   }
 }

@@ -42,23 +42,23 @@ export class EntryWriter {
     this.#writeByte((isBatch ? BATCH_FLAG : 0) | (isChunk ? CHUNK_FLAG : 0) | (isInTransaction ? TRANSACTION_FLAG : 0));
     this.#writeDouble(entry.publishTimeMs);
     this.#writeDouble(entry.sequenceId);
-    this.#writeCount(entry.bytes);
+    this.#writeUint32(entry.bytes);
     this.#writeString(entry.producerName);
     if (chunk !== undefined) {
       this.#writeString(chunk.uuid);
-      this.#writeCount(chunk.index);
-      this.#writeCount(chunk.count);
+      this.#writeUint32(chunk.index);
+      this.#writeUint32(chunk.count);
       this.#writeDouble(chunk.totalBytes);
     }
     if (transaction !== undefined) this.#writeString(transaction);
-    if (batchSize > 0) this.#writeCount(batchSize);
+    if (batchSize > 0) this.#writeUint32(batchSize);
     for (const message of messages) this.#writeMessage(message);
   }
 
   #writeMessage(message: EncodedMessage): void {
     const { payload, key, orderingKey, properties, eventTimeMs, deliverAtMs } = message;
     const { schema } = message;
-    this.#writeByte(flagsOf(message) | (schema === undefined ? 0 : SCHEMA_FLAG));
+    this.#writeByte(messageFlagsOf(message) | (schema === undefined ? 0 : SCHEMA_FLAG));
     if (schema !== undefined) {
       this.#writeString(schema === this.#lastSchema ? '' : JSON.stringify(schema));
       this.#lastSchema = schema;
@@ -74,7 +74,7 @@ export class EntryWriter {
 
   #writeProperties(properties: MessageProperties): void {
     const names = Object.keys(properties);
-    this.#writeCount(names.length);
+    this.#writeUint32(names.length);
     for (const name of names) {
       this.#writeString(name);
       this.#writeString(properties[name] ?? '');
@@ -82,37 +82,37 @@ export class EntryWriter {
   }
 
   #writeByte(value: number): void {
-    this.#reserve(1);
+    this.#ensureCapacity(1);
     this.#bytes[this.#length++] = value;
   }
 
-  #writeCount(value: number): void {
-    this.#reserve(4);
+  #writeUint32(value: number): void {
+    this.#ensureCapacity(4);
     this.#length = this.#bytes.writeUInt32LE(value, this.#length);
   }
 
   /** Uses a double, because times may be fractional and sequence ids exceed 32 bits. */
   #writeDouble(value: number): void {
-    this.#reserve(8);
+    this.#ensureCapacity(8);
     this.#length = this.#bytes.writeDoubleLE(value, this.#length);
   }
 
   #writeString(value: string): void {
     // A UTF-16 code unit needs at most three UTF-8 bytes.
-    this.#reserve(4 + 3 * value.length);
+    this.#ensureCapacity(4 + 3 * value.length);
     const written = this.#bytes.write(value, this.#length + 4);
     this.#bytes.writeUInt32LE(written, this.#length);
     this.#length += 4 + written;
   }
 
   #writeBytes(value: Uint8Array): void {
-    this.#writeCount(value.length);
-    this.#reserve(value.length);
+    this.#writeUint32(value.length);
+    this.#ensureCapacity(value.length);
     this.#bytes.set(value, this.#length);
     this.#length += value.length;
   }
 
-  #reserve(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     const needed = this.#length + bytes;
     if (needed <= this.#bytes.length) return;
     const larger = Buffer.allocUnsafe(Math.max(2 * this.#bytes.length, needed));
@@ -122,7 +122,7 @@ export class EntryWriter {
 }
 
 /** Most messages have no properties and share `NO_PROPERTIES`. */
-function flagsOf({ payload, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage): number {
+function messageFlagsOf({ payload, key, orderingKey, properties, eventTimeMs, deliverAtMs }: EncodedMessage): number {
   const keyFlag = typeof key === 'string' ? STRING_KEY_FLAG : BYTES_KEY_FLAG;
   return (
     (payload === null ? NO_PAYLOAD_FLAG : 0) |
@@ -138,33 +138,33 @@ function flagsOf({ payload, key, orderingKey, properties, eventTimeMs, deliverAt
  * Decodes a block. Payloads are views into it, so it stays in memory while they are in use.
  * @throws RangeError if the block is corrupt
  */
-export function entriesOf(block: Uint8Array, names: StringPool): readonly StoredEntry[] {
+export function decodeEntryBlock(block: Uint8Array, names: StringPool): readonly StoredEntry[] {
   const reader = new EntryReader(block, names);
   const entries: StoredEntry[] = [];
-  while (!reader.isAtEnd) entries.push(reader.next());
+  while (!reader.isAtEnd) entries.push(reader.readEntry());
   return entries;
 }
 
 /** Interns strings, because thousands of entries share a producer name. */
 export class StringPool {
-  readonly #texts = new Map<string, string>();
-  readonly #schemas: Map<string, SchemaInfo> = new Map();
+  readonly #internedStrings = new Map<string, string>();
+  readonly #schemaByJson: Map<string, SchemaInfo> = new Map();
 
-  schema(json: string): SchemaInfo {
-    const schema = this.#schemas.get(json) ?? (JSON.parse(json) as SchemaInfo);
-    this.#schemas.set(json, schema);
+  internSchema(json: string): SchemaInfo {
+    const schema = this.#schemaByJson.get(json) ?? (JSON.parse(json) as SchemaInfo);
+    this.#schemaByJson.set(json, schema);
     return schema;
   }
 
   intern(text: string): string {
-    const known = this.#texts.get(text);
-    if (known === undefined) this.#texts.set(text, text);
+    const known = this.#internedStrings.get(text);
+    if (known === undefined) this.#internedStrings.set(text, text);
     return known ?? text;
   }
 }
 
 /** Creates the payload view on demand. A stored view per message would be a third of a backlog's memory. */
-class BlockMessage implements EncodedMessage {
+class LazyPayloadMessage implements EncodedMessage {
   schema: SchemaInfo | undefined;
   key: MessageKey | undefined;
   orderingKey: Uint8Array | undefined;
@@ -191,36 +191,36 @@ class BlockMessage implements EncodedMessage {
 
 class EntryReader {
   readonly #bytes: Buffer;
-  readonly #names: StringPool;
+  readonly #stringPool: StringPool;
   #offset = 0;
   #lastSchema: SchemaInfo | undefined;
 
-  constructor(block: Uint8Array, names: StringPool) {
+  constructor(block: Uint8Array, stringPool: StringPool) {
     this.#bytes = Buffer.from(block.buffer, block.byteOffset, block.length);
-    this.#names = names;
+    this.#stringPool = stringPool;
   }
 
   get isAtEnd(): boolean {
     return this.#offset === this.#bytes.length;
   }
 
-  next(): StoredEntry {
+  readEntry(): StoredEntry {
     const flags = this.#readFlags(BATCH_FLAG | CHUNK_FLAG | TRANSACTION_FLAG);
     const publishTimeMs = this.#readDouble();
     const sequenceId = this.#readDouble();
-    const bytes = this.#readCount();
-    const producerName = this.#names.intern(this.#readString());
+    const bytes = this.#readUint32();
+    const producerName = this.#stringPool.intern(this.#readString());
     const chunk =
       (flags & CHUNK_FLAG) === 0
         ? undefined
         : {
             uuid: this.#readString(),
-            index: this.#readCount(),
-            count: this.#readCount(),
+            index: this.#readUint32(),
+            count: this.#readUint32(),
             totalBytes: this.#readDouble(),
           };
-    const transaction = (flags & TRANSACTION_FLAG) === 0 ? undefined : this.#names.intern(this.#readString());
-    const batchSize = (flags & BATCH_FLAG) === 0 ? 0 : this.#readCount();
+    const transaction = (flags & TRANSACTION_FLAG) === 0 ? undefined : this.#stringPool.intern(this.#readString());
+    const batchSize = (flags & BATCH_FLAG) === 0 ? 0 : this.#readUint32();
     const messages: EncodedMessage[] = [];
     while (messages.length < Math.max(1, batchSize)) messages.push(this.#readMessage());
     return { publishTimeMs, producerName, sequenceId, bytes, batchSize, messages, chunk, transaction };
@@ -228,10 +228,10 @@ class EntryReader {
 
   #readMessage(): EncodedMessage {
     const flags = this.#readFlags(255);
-    const message = new BlockMessage(this.#bytes);
+    const message = new LazyPayloadMessage(this.#bytes);
     if ((flags & SCHEMA_FLAG) !== 0) {
       const json = this.#readString();
-      if (json !== '') this.#lastSchema = this.#names.schema(json);
+      if (json !== '') this.#lastSchema = this.#stringPool.internSchema(json);
       message.schema = this.#lastSchema;
     }
     if ((flags & EVENT_TIME_FLAG) !== 0) message.eventTimeMs = this.#readDouble();
@@ -249,8 +249,8 @@ class EntryReader {
 
   #readProperties(): MessageProperties {
     const properties = Object.create(null) as Record<string, string>;
-    for (let left = this.#readCount(); left > 0; left--) {
-      const name = this.#names.intern(this.#readString());
+    for (let left = this.#readUint32(); left > 0; left--) {
+      const name = this.#stringPool.intern(this.#readString());
       properties[name] = this.#readString();
     }
     return Object.freeze(properties);
@@ -263,7 +263,7 @@ class EntryReader {
     return value;
   }
 
-  #readCount(): number {
+  #readUint32(): number {
     const value = this.#bytes.readUInt32LE(this.#offset);
     this.#offset += 4;
     return value;
@@ -287,7 +287,7 @@ class EntryReader {
 
   /** Skips a length-prefixed field. @returns the offset of its data */
   #skipLengthPrefixed(): number {
-    const length = this.#readCount();
+    const length = this.#readUint32();
     const from = this.#offset;
     if (from + length > this.#bytes.length) throw new RangeError(`${length} bytes at ${from} are truncated`);
     this.#offset += length;

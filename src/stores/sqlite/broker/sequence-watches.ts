@@ -1,49 +1,49 @@
 // Watches sequences for new entries. Local appends notify immediately; other processes' appends are found by polling.
-import { sequencePath } from '../../../core/records/metadata-rules.js';
+import { formatSequentialPath } from '../../../core/records/metadata-rules.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { SequenceWatch } from '../../../ports/metadata-store.js';
 import type { MetadataStatements } from './metadata-statements.js';
 import type { SqliteValue } from '../database/sqlite-driver.js';
-import { inMicrotask } from '../../../core/base/microtask.js';
+import { runInMicrotask } from '../../../core/base/microtask.js';
 
 export interface SequenceWatchesOptions {
   readonly clock: Clock;
   /** `Infinity` if no other process can write. */
   readonly pollIntervalMs: number;
-  statements(): MetadataStatements;
-  read<T>(act: () => T): Promise<T>;
+  getStatements(): MetadataStatements;
+  runRead<T>(act: () => T): Promise<T>;
 }
 
 /** The file's state at the last poll. */
 interface FileVersion {
   readonly dataVersion: SqliteValue | undefined;
-  readonly lastNumber: number;
+  readonly versionCounter: number;
 }
 
 interface Watch {
-  readonly prefix: string;
-  readonly onNewer: () => void;
-  isCalling: boolean;
+  readonly pathPrefix: string;
+  readonly onNewEntries: () => void;
+  isNotifyScheduled: boolean;
 }
 
 export class SequenceWatches {
   readonly #options: SequenceWatchesOptions;
   readonly #watches = new Set<Watch>();
-  #lastVersion: FileVersion | undefined;
-  #timer: Timer | undefined;
+  #lastPolledFileVersion: FileVersion | undefined;
+  #pollTimer: Timer | undefined;
 
   constructor(options: SequenceWatchesOptions) {
     this.#options = options;
   }
 
   async add(prefix: string, onNewer: () => void): Promise<SequenceWatch> {
-    const watch = { prefix, onNewer, isCalling: false };
+    const watch: Watch = { pathPrefix: prefix, onNewEntries: onNewer, isNotifyScheduled: false };
     // Take a new baseline before the watch is confirmed, so that every later append is detected.
-    if (this.#watches.size === 0) this.#lastVersion = undefined;
+    if (this.#watches.size === 0) this.#lastPolledFileVersion = undefined;
     this.#watches.add(watch);
     try {
-      const seen = await this.#options.read(() => this.#readVersion());
-      this.#lastVersion ??= seen;
+      const seen = await this.#options.runRead(() => this.#readFileVersion());
+      this.#lastPolledFileVersion ??= seen;
     } catch (error) {
       this.#watches.delete(watch);
       throw error;
@@ -54,7 +54,7 @@ export class SequenceWatches {
 
   /** Called after this store commits an append. */
   onAppended(prefix: string): void {
-    for (const watch of this.#watches) if (watch.prefix === prefix) this.#notify(watch);
+    for (const watch of this.#watches) if (watch.pathPrefix === prefix) this.#notify(watch);
   }
 
   close(): void {
@@ -64,20 +64,20 @@ export class SequenceWatches {
   #remove(watch: Watch): void {
     this.#watches.delete(watch);
     if (this.#watches.size > 0) return;
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#pollTimer?.cancel();
+    this.#pollTimer = undefined;
   }
 
   #schedulePoll(): void {
     const { clock, pollIntervalMs } = this.#options;
-    if (pollIntervalMs === Infinity || this.#timer !== undefined || this.#watches.size === 0) return;
-    this.#timer = clock.setTimer(pollIntervalMs, () => void this.#poll());
+    if (pollIntervalMs === Infinity || this.#pollTimer !== undefined || this.#watches.size === 0) return;
+    this.#pollTimer = clock.setTimer(pollIntervalMs, () => void this.#poll());
   }
 
   async #poll(): Promise<void> {
-    this.#timer = undefined;
+    this.#pollTimer = undefined;
     try {
-      const newer = await this.#options.read(() => this.#watchesWithNewEntries());
+      const newer = await this.#options.runRead(() => this.#watchesWithNewEntries());
       for (const watch of newer) this.#notify(watch);
     } catch {
       // The next poll catches up. Regular store calls report file errors.
@@ -86,29 +86,29 @@ export class SequenceWatches {
   }
 
   #watchesWithNewEntries(): readonly Watch[] {
-    const before = this.#lastVersion;
-    const statements = this.#options.statements();
-    if (before === undefined || statements.dataVersion() === before.dataVersion) return [];
+    const before = this.#lastPolledFileVersion;
+    const statements = this.#options.getStatements();
+    if (before === undefined || statements.readDataVersion() === before.dataVersion) return [];
     // Update the baseline first, so that a concurrent append is reported twice rather than missed.
-    this.#lastVersion = this.#readVersion();
-    return [...this.#watches].filter(({ prefix }) =>
-      statements.hasPathBetween(sequencePath(prefix, before.lastNumber), `${prefix}-:`),
+    this.#lastPolledFileVersion = this.#readFileVersion();
+    return [...this.#watches].filter(({ pathPrefix }) =>
+      statements.hasPathBetween(formatSequentialPath(pathPrefix, before.versionCounter), `${pathPrefix}-:`),
     );
   }
 
-  #readVersion(): FileVersion {
-    const statements = this.#options.statements();
-    const dataVersion = statements.dataVersion();
-    return { dataVersion, lastNumber: statements.lastNumber() };
+  #readFileVersion(): FileVersion {
+    const statements = this.#options.getStatements();
+    const dataVersion = statements.readDataVersion();
+    return { dataVersion, versionCounter: statements.readVersionCounter() };
   }
 
   /** Notifies asynchronously, coalescing appends into one call. */
   #notify(watch: Watch): void {
-    if (watch.isCalling) return;
-    watch.isCalling = true;
-    inMicrotask(() => {
-      watch.isCalling = false;
-      if (this.#watches.has(watch)) watch.onNewer();
+    if (watch.isNotifyScheduled) return;
+    watch.isNotifyScheduled = true;
+    runInMicrotask(() => {
+      watch.isNotifyScheduled = false;
+      if (this.#watches.has(watch)) watch.onNewEntries();
     });
   }
 }

@@ -41,5 +41,13 @@ export function resolveSqliteStoreOptions(options: SqliteStoreOptions, systemClo
   check.throwIfAny();
   const { dir, driver, clock = systemClock, busyTimeoutMs = DEFAULT_BUSY_TIMEOUT_MS } = options;
   const path = join(dir, FILE_NAME);
-  return { name: `sqlite ${path}`, dir, place: { path, driver }, exclusive: true, shrinks: true, busyTimeoutMs, clock };
+  return {
+    storeName: `sqlite ${path}`,
+    dir,
+    pathOrDatabase: { path, driver },
+    exclusive: true,
+    usesIncrementalVacuum: true,
+    busyTimeoutMs,
+    clock,
+  };
 }

@@ -16,9 +16,9 @@ import type { MetadataStore } from '../../../ports/metadata-store.js';
 import { applyChange } from './broker-changes.js';
 import { BrokerStatements, type LedgerRow } from './broker-statements.js';
 import { CommitGroup, PendingChanges } from './commit-group.js';
-import { readBroker, type BrokerState, type TopicState } from './broker-state.js';
-import { sqliteError } from '../database/sqlite-errors.js';
-import { SqliteFile, sharedFile, type SqliteFileOptions } from '../database/sqlite-file.js';
+import { loadBrokerState, type BrokerState, type TopicState } from './broker-state.js';
+import { translateSqliteError } from '../database/sqlite-errors.js';
+import { SqliteFile, createSharedFileView, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { SqliteMetadataStore } from './sqlite-metadata-store.js';
 
 export interface SqliteBrokerStoreSettings extends SqliteFileOptions {
@@ -31,37 +31,37 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   readonly metadata: MetadataStore;
   readonly #dir: string;
   readonly #file: SqliteFile;
-  #sql: BrokerStatements | undefined;
+  #statements: BrokerStatements | undefined;
   /** Whether a broker has opened this store. */
-  #isInUse = false;
-  #state: BrokerState = { topics: new Map(), lastTopic: 0, lastCursor: 0, lastLedgerNumber: 0 };
+  #isOpenedByBroker = false;
+  #state: BrokerState = { topics: new Map(), lastTopicRowId: 0, lastCursorRowId: 0, lastLedgerRowNumber: 0 };
   #pendingChanges = new PendingChanges();
   /** The changes in the current commit. */
   #changesInCommit: PendingChanges | undefined;
   /** Groups waiting to be committed. */
-  readonly #groups: CommitGroup[] = [];
-  #committing: Promise<void> | undefined;
+  readonly #queuedCommitGroups: CommitGroup[] = [];
+  #commitLoopPromise: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
   /** Expects validated settings. */
   constructor(settings: SqliteBrokerStoreSettings) {
-    this.name = settings.name;
+    this.name = settings.storeName;
     this.#dir = settings.dir;
     this.#file = new SqliteFile(settings);
     this.metadata = new SqliteMetadataStore(
       { ...settings, pollIntervalMs: Infinity },
-      sharedFile(this.#file, this.name),
+      createSharedFileView(this.#file, this.name),
     );
   }
 
   async open(): Promise<StoredBroker> {
     // Two brokers on one store would not see each other's writes.
-    if (this.#isInUse) throw inUseError(this.name);
-    this.#isInUse = true;
+    if (this.#isOpenedByBroker) throw storeInUseError(this.name);
+    this.#isOpenedByBroker = true;
     try {
       return await this.#open();
     } catch (error) {
-      this.#isInUse = false;
+      this.#isOpenedByBroker = false;
       throw error;
     }
   }
@@ -70,9 +70,9 @@ export class SqliteBrokerStore implements DurableBrokerStore {
     await createFolder(this.#dir, this.name);
     const sql = new BrokerStatements(await this.#file.open());
     await this.metadata.open();
-    const { kept, stored } = await this.#file.read(() => readBroker(this.name, sql));
+    const { kept, stored } = await this.#file.read(() => loadBrokerState(this.name, sql));
     this.#state = kept;
-    this.#sql = sql;
+    this.#statements = sql;
     return stored;
   }
 
@@ -80,21 +80,21 @@ export class SqliteBrokerStore implements DurableBrokerStore {
     const group = this.#currentGroup();
     const topic = this.#state.topics.get(name);
     // Happens only before `open` or after `close`, when the commit fails anyway.
-    if (topic === undefined) return group.receipt;
-    group.append(topic, this.#ledger(topic, ledgerId), entryId, entry);
+    if (topic === undefined) return group.commitPromise;
+    group.append(topic, this.#getOrCreateLedger(topic, ledgerId), entryId, entry);
     if (highest !== undefined) group.recordSequenceId(topic, entry.producerName, highest);
-    return group.receipt;
+    return group.commitPromise;
   }
 
   acknowledge(record: AcknowledgementRecord): Stored {
     const cursor = this.#state.topics.get(record.topic)?.cursors.get(record.subscription);
     if (cursor === undefined) return undefined;
     const acked = cursor.acknowledge(record);
-    if (acked.completedBatch !== undefined) this.#pendingChanges.parts.add(acked.completedBatch);
-    if (!acked.isNew && !this.#pendingChanges.has(acked) && this.#changesInCommit?.has(acked) !== true)
+    if (acked.fullyAckedBatchBitmap !== undefined) this.#pendingChanges.parts.add(acked.fullyAckedBatchBitmap);
+    if (!acked.isNewAck && !this.#pendingChanges.hasAck(acked) && this.#changesInCommit?.hasAck(acked) !== true)
       return undefined;
-    this.#pendingChanges.add(acked);
-    return this.#currentGroup().receipt;
+    this.#pendingChanges.addAck(acked);
+    return this.#currentGroup().commitPromise;
   }
 
   changed(change: BrokerChange): void {
@@ -103,8 +103,8 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   }
 
   written(): Stored {
-    const isIdle = this.#pendingChanges.isEmpty && this.#committing === undefined;
-    return isIdle ? undefined : this.#currentGroup().receipt;
+    const isIdle = this.#pendingChanges.isEmpty && this.#commitLoopPromise === undefined;
+    return isIdle ? undefined : this.#currentGroup().commitPromise;
   }
 
   close(): Promise<void> {
@@ -113,38 +113,38 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   }
 
   /** Returns the latest ledger's row, creating it if the broker has started a new ledger. */
-  #ledger(topic: TopicState, id: number): LedgerRow {
+  #getOrCreateLedger(topic: TopicState, id: number): LedgerRow {
     const newest = topic.ledgers.at(-1);
     if (newest?.id === id) return newest;
-    this.#state.lastLedgerNumber += 1;
-    const begun = { number: this.#state.lastLedgerNumber, topic: topic.id, id };
+    this.#state.lastLedgerRowNumber += 1;
+    const begun = { number: this.#state.lastLedgerRowNumber, topic: topic.rowId, id };
     topic.ledgers.push(begun);
-    this.#pendingChanges.changes.push((sql) => {
-      if (!topic.isDropped) sql.putLedger(begun);
+    this.#pendingChanges.queuedWrites.push((sql) => {
+      if (!topic.isDeleted) sql.putLedger(begun);
     });
     return begun;
   }
 
   /** Returns the group for new writes and schedules its commit. */
   #currentGroup(): CommitGroup {
-    const last = this.#groups.at(-1);
+    const last = this.#queuedCommitGroups.at(-1);
     if (last?.isFull === false) return last;
     const group = new CommitGroup();
-    this.#groups.push(group);
-    this.#committing ??= this.#commitAll();
+    this.#queuedCommitGroups.push(group);
+    this.#commitLoopPromise ??= this.#commitQueuedGroups();
     return group;
   }
 
-  async #commitAll(): Promise<void> {
-    while (this.#groups.length > 0) await this.#commit();
-    this.#committing = undefined;
+  async #commitQueuedGroups(): Promise<void> {
+    while (this.#queuedCommitGroups.length > 0) await this.#commitNextGroup();
+    this.#commitLoopPromise = undefined;
   }
 
-  async #commit(): Promise<void> {
+  async #commitNextGroup(): Promise<void> {
     let group: CommitGroup | undefined;
     try {
       await this.#file.write(() => {
-        group ??= this.#groups.shift() as CommitGroup;
+        group ??= this.#queuedCommitGroups.shift() as CommitGroup;
         this.#write(group);
       });
       this.#changesInCommit = undefined;
@@ -152,10 +152,10 @@ export class SqliteBrokerStore implements DurableBrokerStore {
     } catch (error) {
       this.#requeueChanges();
       // If the file is unusable, the callback never ran and the group is still queued.
-      group ??= this.#groups.shift();
+      group ??= this.#queuedCommitGroups.shift();
       // Fail later groups too. Their sequence ids would make deduplication drop a retry of the failed entry.
-      const later = this.#groups.splice(0);
-      for (const failed of [group, ...later]) failed?.onCommitFailed(failedWrite(error));
+      const later = this.#queuedCommitGroups.splice(0);
+      for (const failed of [group, ...later]) failed?.onCommitFailed(toWriteError(error));
     }
   }
 
@@ -164,7 +164,7 @@ export class SqliteBrokerStore implements DurableBrokerStore {
       this.#changesInCommit = this.#pendingChanges;
       this.#pendingChanges = new PendingChanges();
     }
-    const sql = this.#sql as BrokerStatements;
+    const sql = this.#statements as BrokerStatements;
     this.#changesInCommit.write(sql);
     group.write(sql);
   }
@@ -178,7 +178,7 @@ export class SqliteBrokerStore implements DurableBrokerStore {
   }
 
   async #close(): Promise<void> {
-    await this.#committing;
+    await this.#commitLoopPromise;
     // Flush changes left by a failed commit.
     await this.written()?.catch(() => undefined);
     await this.metadata.close();
@@ -192,7 +192,7 @@ async function createFolder(dir: string, name: string): Promise<void> {
     await mkdir(dir, { mode: 0o700 });
     await syncDirectory(dirname(dir));
   } catch (error) {
-    if ((error as { readonly code?: unknown }).code !== 'EEXIST') throw sqliteError(name, 'opening', error);
+    if ((error as { readonly code?: unknown }).code !== 'EEXIST') throw translateSqliteError(name, 'opening', error);
   }
 }
 
@@ -208,12 +208,12 @@ async function syncDirectory(path: string): Promise<void> {
 }
 
 /** A failed write is retriable unless the store is closed. */
-function failedWrite(error: unknown): TransportError {
-  const cause = error instanceof PulseworkError ? error : sqliteError('broker', 'writing', error);
+function toWriteError(error: unknown): TransportError {
+  const cause = error instanceof PulseworkError ? error : translateSqliteError('broker', 'writing', error);
   return new TransportError(cause.code, cause.message, { retriable: !isClosedError(cause), cause });
 }
 
-function inUseError(name: string): PulseworkError {
+function storeInUseError(name: string): PulseworkError {
   const rule = `already in use by another embedded broker in this process; have both transports share one \`new EmbeddedBroker({ clock, store })\``;
   return new PulseworkError('STORE_LOCKED', `store "${name}": ${rule}`);
 }

@@ -2,7 +2,7 @@
 import { OptionChecker } from '../../../core/base/options.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { SqliteDatabase, SqliteDatabaseClass } from '../database/sqlite-driver.js';
-import { checkCommonOptions, DEFAULT_BUSY_TIMEOUT_MS, pathHint } from '../database/sqlite-options.js';
+import { checkCommonOptions, DEFAULT_BUSY_TIMEOUT_MS, formatPathOptionHint } from '../database/sqlite-options.js';
 import type { SqliteMetadataStoreSettings } from './sqlite-metadata-store.js';
 
 /** Set either `path` or `database`. */
@@ -37,12 +37,12 @@ export function resolveSqliteMetadataStoreOptions(
   systemClock: Clock,
 ): SqliteMetadataStoreSettings {
   const check = new OptionChecker('sqliteMetadataStore');
-  if (check.object('options', options, pathHint(options))) checkOptions(check, options);
+  if (check.object('options', options, formatPathOptionHint(options))) checkOptions(check, options);
   check.throwIfAny();
   const { path, database, driver, clock = systemClock } = options;
   return {
-    name: path === undefined ? 'sqlite' : `sqlite ${path}`,
-    place: database ?? { path: path ?? '', driver },
+    storeName: path === undefined ? 'sqlite' : `sqlite ${path}`,
+    pathOrDatabase: database ?? { path: path ?? '', driver },
     exclusive: options.exclusive ?? false,
     busyTimeoutMs: options.busyTimeoutMs ?? DEFAULT_BUSY_TIMEOUT_MS,
     pollIntervalMs: options.pollIntervalMs ?? DEFAULT_POLL_INTERVAL_MS,

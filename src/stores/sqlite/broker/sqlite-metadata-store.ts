@@ -6,7 +6,7 @@ import {
   checkMetadataWrite,
   compareMetadataNames,
   distinctIndexKeys,
-  sequencePath,
+  formatSequentialPath,
 } from '../../../core/records/metadata-rules.js';
 import type {
   IndexedEntry,
@@ -34,14 +34,14 @@ export class SqliteMetadataStore implements MetadataStore {
 
   /** Expects validated settings. @param file a shared file; by default the store opens its own */
   constructor(settings: SqliteMetadataStoreSettings, file: SqliteFileView = new SqliteFile(settings)) {
-    this.name = settings.name;
+    this.name = settings.storeName;
     this.#file = file;
     this.#watches = new SequenceWatches({
       clock: settings.clock,
       // With exclusive access every append is local, so polling is unnecessary.
       pollIntervalMs: settings.exclusive ? Infinity : settings.pollIntervalMs,
-      statements: () => this.#statements,
-      read: (act) => this.#file.read(act),
+      getStatements: () => this.#statements,
+      runRead: (act) => this.#file.read(act),
     });
   }
 
@@ -64,7 +64,7 @@ export class SqliteMetadataStore implements MetadataStore {
     return this.#file.write(() => {
       const found = this.#statements.versionOf(path);
       checkExpectedVersion(path, expectedVersion, found);
-      const version = this.#statements.nextNumber();
+      const version = this.#statements.incrementVersionCounter();
       this.#statements.put({ path, value: bytes, version }, indexes, found === undefined);
       return version;
     });
@@ -91,8 +91,8 @@ export class SqliteMetadataStore implements MetadataStore {
     checkMetadataWrite(prefix, value, options.indexes);
     const [bytes, indexes] = [new Uint8Array(value), distinctIndexKeys(options.indexes)];
     const appended = await this.#file.write(() => {
-      const version = this.#nextUnusedNumber(prefix);
-      const path = sequencePath(prefix, version);
+      const version = this.#allocateSequenceNumber(prefix);
+      const path = formatSequentialPath(prefix, version);
       this.#statements.put({ path, value: bytes, version }, indexes, true);
       return { path, version };
     });
@@ -103,7 +103,7 @@ export class SqliteMetadataStore implements MetadataStore {
   async children(path: string): Promise<readonly string[]> {
     this.#file.checkOpen();
     if (path !== '/') checkMetadataPath(path);
-    const names = await this.#file.read(() => this.#statements.children(path === '/' ? path : `${path}/`));
+    const names = await this.#file.read(() => this.#statements.listChildNames(path === '/' ? path : `${path}/`));
     return [...names].sort(compareMetadataNames);
   }
 
@@ -133,10 +133,10 @@ export class SqliteMetadataStore implements MetadataStore {
   }
 
   /** Skips sequence numbers whose path was already written with `put`. */
-  #nextUnusedNumber(prefix: string): number {
+  #allocateSequenceNumber(prefix: string): number {
     for (;;) {
-      const number = this.#statements.nextNumber();
-      if (this.#statements.versionOf(sequencePath(prefix, number)) === undefined) return number;
+      const number = this.#statements.incrementVersionCounter();
+      if (this.#statements.versionOf(formatSequentialPath(prefix, number)) === undefined) return number;
     }
   }
 

@@ -37,7 +37,7 @@ export async function findSqliteDriver(
       return found;
     } catch (error) {
       const cause = toError(error);
-      if (!isMissing(name, cause)) broken.push({ name, cause });
+      if (!isModuleNotFound(name, cause)) broken.push({ name, cause });
     }
   }
   const [first] = broken;
@@ -55,7 +55,7 @@ function importByName(name: string): Promise<unknown> {
   return import(name);
 }
 
-function isMissing(name: string, cause: Error): boolean {
+function isModuleNotFound(name: string, cause: Error): boolean {
   const { code } = cause as { readonly code?: unknown };
   if (code === 'ERR_UNKNOWN_BUILTIN_MODULE') return true;
   // The message has the bare package name only if the package is missing. A missing file has a path.

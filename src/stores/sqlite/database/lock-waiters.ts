@@ -3,21 +3,21 @@
 import type { Clock } from '../../../ports/clock.js';
 
 /** Maps the callback that ends a wait to the path of the file. */
-const waiters: Map<() => void, string> = new Map();
+const pathByWakeCallback: Map<() => void, string> = new Map();
 
 /** Resolves after `limitMs`, or as soon as `wakeLockWaiters` is called for the file. */
 export function waitForLock(path: string, clock: Clock, limitMs: number): Promise<void> {
   return new Promise((resolve) => {
     const wake = (): void => {
       timer.cancel();
-      waiters.delete(wake);
+      pathByWakeCallback.delete(wake);
       resolve();
     };
     const timer = clock.setTimer(limitMs, wake);
-    waiters.set(wake, path);
+    pathByWakeCallback.set(wake, path);
   });
 }
 
 export function wakeLockWaiters(path: string): void {
-  for (const [wake, awaited] of waiters) if (awaited === path) wake();
+  for (const [wake, awaited] of pathByWakeCallback) if (awaited === path) wake();
 }

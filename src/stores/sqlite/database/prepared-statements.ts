@@ -2,7 +2,7 @@
 // only a few.
 import type { SqliteConnection, SqliteStatement } from './sqlite-driver.js';
 
-export function preparedStatements(connection: SqliteConnection): (sql: string) => SqliteStatement {
+export function createStatementCache(connection: SqliteConnection): (sql: string) => SqliteStatement {
   const prepared = new Map<string, SqliteStatement>();
   return (sql) => {
     const known = prepared.get(sql);

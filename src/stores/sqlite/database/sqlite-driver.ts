@@ -44,19 +44,19 @@ interface NodeSqliteStatement {
   all(...parameters: readonly SqliteValue[]): readonly object[];
 }
 
-export function sqliteConnection(database: SqliteDatabase): SqliteConnection {
-  return hasPragma(database) ? betterSqlite3Connection(database) : nodeSqliteConnection(database);
+export function toSqliteConnection(database: SqliteDatabase): SqliteConnection {
+  return hasPragma(database) ? adaptBetterSqlite3(database) : adaptNodeSqlite(database);
 }
 
-interface WithPragma extends SqliteDatabase {
+interface DatabaseWithPragma extends SqliteDatabase {
   pragma(source: string): unknown;
 }
 
-function hasPragma(database: SqliteDatabase): database is WithPragma {
+function hasPragma(database: SqliteDatabase): database is DatabaseWithPragma {
   return typeof (database as { readonly pragma?: unknown }).pragma === 'function';
 }
 
-function betterSqlite3Connection(database: WithPragma): SqliteConnection {
+function adaptBetterSqlite3(database: DatabaseWithPragma): SqliteConnection {
   return {
     exec: (sql) => void database.exec(sql),
     prepare: (sql) => {
@@ -64,8 +64,8 @@ function betterSqlite3Connection(database: WithPragma): SqliteConnection {
       // Pass an array, because libsql treats a single value as named parameters.
       return {
         run: (...parameters) => statement.run(parameters).changes,
-        get: (...parameters) => optionalRow(statement.get(parameters)),
-        all: (...parameters) => statement.all(parameters).map(row),
+        get: (...parameters) => toOptionalSqliteRow(statement.get(parameters)),
+        all: (...parameters) => statement.all(parameters).map(toSqliteRow),
       };
     },
     pragma: (source) => firstColumn(database.pragma(source)),
@@ -73,7 +73,7 @@ function betterSqlite3Connection(database: WithPragma): SqliteConnection {
   };
 }
 
-function nodeSqliteConnection(database: SqliteDatabase): SqliteConnection {
+function adaptNodeSqlite(database: SqliteDatabase): SqliteConnection {
   const prepared = (sql: string): NodeSqliteStatement => database.prepare(sql) as NodeSqliteStatement;
   return {
     exec: (sql) => void database.exec(sql),
@@ -81,8 +81,8 @@ function nodeSqliteConnection(database: SqliteDatabase): SqliteConnection {
       const statement = prepared(sql);
       return {
         run: (...parameters) => Number(statement.run(...parameters).changes),
-        get: (...parameters) => optionalRow(statement.get(...parameters)),
-        all: (...parameters) => statement.all(...parameters).map(row),
+        get: (...parameters) => toOptionalSqliteRow(statement.get(...parameters)),
+        all: (...parameters) => statement.all(...parameters).map(toSqliteRow),
       };
     },
     pragma: (source) => firstColumn(prepared(`PRAGMA ${source}`).all()),
@@ -90,12 +90,12 @@ function nodeSqliteConnection(database: SqliteDatabase): SqliteConnection {
   };
 }
 
-function optionalRow(given: object | undefined): SqliteRow | undefined {
-  return given === undefined ? undefined : row(given);
+function toOptionalSqliteRow(given: object | undefined): SqliteRow | undefined {
+  return given === undefined ? undefined : toSqliteRow(given);
 }
 
 /** libsql returns some blobs as an ArrayBuffer. */
-function row(given: object): SqliteRow {
+function toSqliteRow(given: object): SqliteRow {
   const columns = given as Record<string, SqliteValue | ArrayBuffer>;
   for (const [name, value] of Object.entries(columns))
     if (value instanceof ArrayBuffer) columns[name] = new Uint8Array(value);

@@ -1,7 +1,7 @@
 // Maps SQLite and file system errors to Pulsework codes. Drivers report the result code as a name, as a number, or in
 // the message.
 import { PulseworkError, toError, type ErrorCode } from '../../../core/base/errors.js';
-import { FILE_SYSTEM_CODES, FILE_SYSTEM_REMEDIES } from '../../../core/records/file-system-codes.js';
+import { ERROR_CODE_BY_ERRNO, FILE_SYSTEM_ADVICE_BY_CODE } from '../../../core/records/file-system-codes.js';
 
 /** The relevant primary result codes. An extended code has its primary code in the low byte. */
 const RESULT_CODE_NAMES: Readonly<Record<number, string>> = {
@@ -17,7 +17,7 @@ const RESULT_CODE_NAMES: Readonly<Record<number, string>> = {
 };
 
 const ERROR_CODE_BY_RESULT: Readonly<Record<string, ErrorCode>> = {
-  ...FILE_SYSTEM_CODES,
+  ...ERROR_CODE_BY_ERRNO,
   BUSY: 'STORE_LOCKED',
   IN_TRANSACTION: 'STORE_LOCKED',
   LOCKED: 'STORE_LOCKED',
@@ -29,34 +29,34 @@ const ERROR_CODE_BY_RESULT: Readonly<Record<string, ErrorCode>> = {
   NOTADB: 'STORE_FORMAT_UNKNOWN',
 };
 
-const REMEDIES: Readonly<Partial<Record<ErrorCode, string>>> = {
-  ...FILE_SYSTEM_REMEDIES,
+const REMEDY_BY_ERROR_CODE: Readonly<Partial<Record<ErrorCode, string>>> = {
+  ...FILE_SYSTEM_ADVICE_BY_CODE,
   STORE_LOCKED:
     'the database is locked by another process or by an open transaction; stop that process or finish the transaction',
   STORE_FORMAT_UNKNOWN: 'use another path, or move the file away to start with an empty store',
 };
 
 /** Converts an error from the operation `doing`. @param name the store name, for example `sqlite /var/lib/broker.db` */
-export function sqliteError(name: string, doing: string, cause: unknown): PulseworkError {
+export function translateSqliteError(name: string, doing: string, cause: unknown): PulseworkError {
   if (cause instanceof PulseworkError) return cause;
-  const code = ERROR_CODE_BY_RESULT[resultName(cause) ?? ''] ?? 'STORE_FAILED';
-  const remedy = REMEDIES[code];
+  const code = ERROR_CODE_BY_RESULT[resultCodeNameOf(cause) ?? ''] ?? 'STORE_FAILED';
+  const remedy = REMEDY_BY_ERROR_CODE[code];
   const message = `store "${name}": ${doing} failed with ${toError(cause).message}`;
   return new PulseworkError(code, remedy === undefined ? message : `${message}; ${remedy}`, { cause });
 }
 
 /** Whether the database is locked, or the connection already has an open transaction. */
 export function isBusy(error: unknown): boolean {
-  return ERROR_CODE_BY_RESULT[resultName(error) ?? ''] === 'STORE_LOCKED';
+  return ERROR_CODE_BY_RESULT[resultCodeNameOf(error) ?? ''] === 'STORE_LOCKED';
 }
 
 /** After an I/O error the last write may be lost, and the page cache cannot be trusted. */
 export function isDiskFault(error: unknown): boolean {
-  return resultName(error) === 'IOERR';
+  return resultCodeNameOf(error) === 'IOERR';
 }
 
 /** Returns the primary result name, such as `BUSY`, or the file system's error code. */
-function resultName(error: unknown): string | undefined {
+function resultCodeNameOf(error: unknown): string | undefined {
   const { code, rawCode, errcode, message } = toError(error) as Error & Readonly<Record<string, unknown>>;
   if (/(?:within|inside) a transaction/.test(message)) return 'IN_TRANSACTION';
   const number = [errcode, rawCode, Number(/: (\d+)"?\)$/.exec(message)?.[1])].find(isResultCode);

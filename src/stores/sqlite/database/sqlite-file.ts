@@ -7,20 +7,20 @@ import type { Clock } from '../../../ports/clock.js';
 import { FileIdentity } from '../../disk/file-identity.js';
 import { findSqliteDriver } from './find-sqlite-driver.js';
 import { waitForLock, wakeLockWaiters } from './lock-waiters.js';
-import { checkJournal, enableDurableCommits, withBusyTimeout } from './temporary-settings.js';
+import { checkJournalModeIsSafe, enableDurableCommits, withBusyTimeout } from './temporary-settings.js';
 import {
-  sqliteConnection,
+  toSqliteConnection,
   type SqliteConnection,
   type SqliteDatabase,
   type SqliteDatabaseClass,
 } from './sqlite-driver.js';
-import { isBusy, isDiskFault, ignoreErrors, sqliteError } from './sqlite-errors.js';
-import { fileFormat, type SqliteFormat } from './sqlite-format.js';
+import { isBusy, isDiskFault, ignoreErrors, translateSqliteError } from './sqlite-errors.js';
+import { createFileFormat, type SqliteFormat } from './sqlite-format.js';
 
 /** How long SQLite may block the thread on a lock: about one transaction. Longer waits yield to the event loop. */
-const BLOCKING_WAIT_MS = 20;
+const MAX_BLOCKING_LOCK_WAIT_MS = 20;
 /** Retry delay while the file is locked. */
-const RETRY_MS = 10;
+const BUSY_RETRY_DELAY_MS = 10;
 /** Maximum writes per transaction, so that a burst does not block the event loop. */
 const MAX_WRITES_PER_TRANSACTION = 500;
 /** The WAL is truncated to this size after a large transaction. */
@@ -28,26 +28,28 @@ const MAX_WAL_BYTES = 16 * 1024 * 1024;
 
 export interface SqliteFileOptions {
   /** Names the store in errors. */
-  readonly name: string;
-  readonly place: { readonly path: string; readonly driver?: SqliteDatabaseClass | undefined } | SqliteDatabase;
+  readonly storeName: string;
+  readonly pathOrDatabase:
+    | { readonly path: string; readonly driver?: SqliteDatabaseClass | undefined }
+    | SqliteDatabase;
   readonly exclusive: boolean;
   /** Enables incremental vacuum in a new file. @default false */
-  readonly shrinks?: boolean | undefined;
+  readonly usesIncrementalVacuum?: boolean | undefined;
   readonly busyTimeoutMs: number;
   readonly clock: Clock;
   /** @default the current format for a dedicated Pulsework file */
   readonly format?: SqliteFormat | undefined;
   /** Leaves the settings of a shared database unchanged. @default false */
-  readonly keepsSettings?: boolean | undefined;
+  readonly keepsUserPragmas?: boolean | undefined;
   /** Syncs writes even if the user's settings are weaker, and rejects unsafe journal modes. @default false */
   readonly forcesFsync?: boolean | undefined;
   /** The kind of crash that a confirmed write survives. `process` is faster. @default 'machine' */
-  readonly survives?: 'machine' | 'process' | undefined;
+  readonly survivesCrashOf?: 'machine' | 'process' | undefined;
 }
 
-interface Write {
+interface QueuedWrite {
   /** Runs in the group's transaction. @returns a callback to invoke after the commit */
-  run(): () => void;
+  runInTransaction(): () => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -59,14 +61,14 @@ export class SqliteFile {
   #closing: Promise<void> | undefined;
   /** Set after a disk error, when the connection's view of the file may be wrong. */
   #diskError: PulseworkError | undefined;
-  #files: readonly FileIdentity[] = [];
+  #fileIdentities: readonly FileIdentity[] = [];
   #path = '';
-  #queuedWrites: Write[] = [];
-  #activeWrite: Promise<void> | undefined;
+  #queuedWrites: QueuedWrite[] = [];
+  #writeLoopPromise: Promise<void> | undefined;
 
   constructor(options: SqliteFileOptions) {
     this.#options = options;
-    this.#format = options.format ?? fileFormat();
+    this.#format = options.format ?? createFileFormat();
   }
 
   /** Can be retried after a failure. @throws the same errors as `MetadataStore.open` */
@@ -77,7 +79,7 @@ export class SqliteFile {
       return await this.#opening;
     } catch (error) {
       this.#opening = undefined;
-      throw sqliteError(this.#options.name, 'opening', error);
+      throw translateSqliteError(this.#options.storeName, 'opening', error);
     }
   }
 
@@ -88,8 +90,8 @@ export class SqliteFile {
   }
 
   /** @throws PulseworkError STORE_NOT_WRITABLE if a restart would not find what is committed now. */
-  checkNotMoved(): void {
-    for (const file of this.#files) file.check();
+  checkFileNotMoved(): void {
+    for (const file of this.#fileIdentities) file.checkStillAtPath();
   }
 
   /** Call after ending a transaction that was held open across event loop turns. */
@@ -120,8 +122,8 @@ export class SqliteFile {
         const result = act();
         return () => resolve(result);
       };
-      this.#queuedWrites.push({ run, reject });
-      this.#activeWrite ??= this.#writeAll();
+      this.#queuedWrites.push({ runInTransaction: run, reject });
+      this.#writeLoopPromise ??= this.#flushQueuedWrites();
     });
   }
 
@@ -132,14 +134,18 @@ export class SqliteFile {
   }
 
   async #open(): Promise<SqliteConnection> {
-    const { place } = this.#options;
-    const isGiven = 'exec' in place;
-    if (!isGiven) await createFile(place.path);
-    const connection = sqliteConnection(isGiven ? place : await openDatabase(place.path, place.driver));
+    const { pathOrDatabase } = this.#options;
+    const isGiven = 'exec' in pathOrDatabase;
+    if (!isGiven) await createFile(pathOrDatabase.path);
+    const connection = toSqliteConnection(
+      isGiven ? pathOrDatabase : await openDatabase(pathOrDatabase.path, pathOrDatabase.driver),
+    );
     try {
-      await this.#retryWhileBusy(() => this.#withShortBusyTimeout(connection, () => this.#prepare(connection)));
+      await this.#retryWhileBusy(() =>
+        this.#withShortBusyTimeout(connection, () => this.#configureAndMigrate(connection)),
+      );
     } catch (error) {
-      if (this.#options.keepsSettings !== true) ignoreErrors(() => unlock(connection));
+      if (this.#options.keepsUserPragmas !== true) ignoreErrors(() => releaseExclusiveLock(connection));
       if (!isGiven) connection.close();
       throw error;
     }
@@ -147,45 +153,45 @@ export class SqliteFile {
     return connection;
   }
 
-  #prepare(connection: SqliteConnection): void {
-    const { name, keepsSettings, forcesFsync: forcesToDisk } = this.#options;
-    if (keepsSettings === true) this.#format.check(connection, name);
-    else this.#setUp(connection);
-    if (forcesToDisk === true) checkJournal(connection, name);
-    inTransaction(connection, () => this.#format.migrate(connection, name));
-    this.#path = pathOf(connection);
+  #configureAndMigrate(connection: SqliteConnection): void {
+    const { storeName, keepsUserPragmas, forcesFsync: forcesToDisk } = this.#options;
+    if (keepsUserPragmas === true) this.#format.check(connection, storeName);
+    else this.#applyPragmas(connection);
+    if (forcesToDisk === true) checkJournalModeIsSafe(connection, storeName);
+    inTransaction(connection, () => this.#format.migrate(connection, storeName));
+    this.#path = databasePathOf(connection);
     // The user may change the journal mode of their own database, which removes the WAL file.
-    this.#files = filesOf(this.#path, !('exec' in this.#options.place));
+    this.#fileIdentities = fileIdentitiesOf(this.#path, !('exec' in this.#options.pathOrDatabase));
   }
 
-  #setUp(connection: SqliteConnection): void {
-    const { name, exclusive, shrinks, survives } = this.#options;
-    connection.pragma(`busy_timeout = ${BLOCKING_WAIT_MS}`);
+  #applyPragmas(connection: SqliteConnection): void {
+    const { storeName, exclusive, usesIncrementalVacuum, survivesCrashOf } = this.#options;
+    connection.pragma(`busy_timeout = ${MAX_BLOCKING_LOCK_WAIT_MS}`);
     // The OS releases this lock however the process exits.
     if (exclusive) connection.pragma('locking_mode = EXCLUSIVE');
-    this.#format.check(connection, name);
+    this.#format.check(connection, storeName);
     // Has no effect if the file already has tables.
-    if (shrinks === true) connection.pragma('auto_vacuum = INCREMENTAL');
+    if (usesIncrementalVacuum === true) connection.pragma('auto_vacuum = INCREMENTAL');
     const mode = connection.pragma('journal_mode = WAL');
     if (mode !== 'wal')
       throw new PulseworkError(
         'STORE_FAILED',
-        `store "${name}": its journal mode is ${String(mode)} and WAL could not be enabled; use a file on a local disk`,
+        `store "${storeName}": its journal mode is ${String(mode)} and WAL could not be enabled; use a file on a local disk`,
       );
     // FULL syncs the WAL on every commit. macOS also needs `fullfsync`.
-    connection.pragma(survives === 'process' ? 'synchronous = NORMAL' : 'synchronous = FULL');
+    connection.pragma(survivesCrashOf === 'process' ? 'synchronous = NORMAL' : 'synchronous = FULL');
     connection.pragma('fullfsync = ON');
     connection.pragma(`journal_size_limit = ${MAX_WAL_BYTES}`);
   }
 
-  async #writeAll(): Promise<void> {
+  async #flushQueuedWrites(): Promise<void> {
     do {
       // Let other writes from this turn join the group, including those triggered by the previous group.
-      await this.#nextTurn();
+      await this.#nextEventLoopTurn();
       const group = this.#queuedWrites.splice(0, MAX_WRITES_PER_TRANSACTION);
       try {
         const settled = await this.#retryWhileBusy(() =>
-          this.#withShortBusyTimeout(this.#connection as SqliteConnection, () => this.#writeGroup(group)),
+          this.#withShortBusyTimeout(this.#connection as SqliteConnection, () => this.#commitWrites(group)),
         );
         for (const settle of settled) settle();
       } catch (error) {
@@ -193,23 +199,23 @@ export class SqliteFile {
         for (const write of group) write.reject(failed);
       }
     } while (this.#queuedWrites.length > 0);
-    this.#activeWrite = undefined;
+    this.#writeLoopPromise = undefined;
   }
 
-  #nextTurn(): Promise<void> {
+  #nextEventLoopTurn(): Promise<void> {
     return new Promise((resolve) => this.#options.clock.nextTurn(resolve));
   }
 
-  #writeGroup(group: readonly Write[]): (() => void)[] {
+  #commitWrites(group: readonly QueuedWrite[]): (() => void)[] {
     if (this.#diskError !== undefined) throw this.#diskError;
-    this.checkNotMoved();
+    this.checkFileNotMoved();
     const connection = this.#connection as SqliteConnection;
     const restore = this.#options.forcesFsync === true ? enableDurableCommits(connection) : () => undefined;
     try {
       return inTransaction(connection, () =>
         group.map((write) => {
           try {
-            return write.run();
+            return write.runInTransaction();
           } catch (error) {
             if (!(error instanceof PulseworkError)) throw error;
             return () => write.reject(error);
@@ -223,7 +229,7 @@ export class SqliteFile {
 
   /** The user's busy timeout would block the event loop, and with it a lock holder in this process. */
   #withShortBusyTimeout<T>(connection: SqliteConnection, act: () => T): T {
-    return this.#options.keepsSettings === true ? withBusyTimeout(connection, 0, act) : act();
+    return this.#options.keepsUserPragmas === true ? withBusyTimeout(connection, 0, act) : act();
   }
 
   /** Retries asynchronously while the file is locked. */
@@ -236,39 +242,39 @@ export class SqliteFile {
       } catch (error) {
         if (!isBusy(error) || clock.now() >= untilMs) throw error;
       }
-      await waitForLock(this.#path, clock, RETRY_MS);
+      await waitForLock(this.#path, clock, BUSY_RETRY_DELAY_MS);
     }
   }
 
   #toStoreError(doing: string, cause: unknown): PulseworkError {
-    const error = sqliteError(this.#options.name, doing, cause);
+    const error = translateSqliteError(this.#options.storeName, doing, cause);
     if (isDiskFault(cause)) this.#diskError ??= error;
     return error;
   }
 
   async #close(): Promise<void> {
     await this.#opening?.catch(() => undefined);
-    await this.#activeWrite;
+    await this.#writeLoopPromise;
     const connection = this.#connection;
     this.#connection = undefined;
     if (connection === undefined) return;
-    const isOurs = !('exec' in this.#options.place);
-    if (isOurs || this.#options.exclusive) release(connection);
+    const isOurs = !('exec' in this.#options.pathOrDatabase);
+    if (isOurs || this.#options.exclusive) checkpointAndUnlock(connection);
     if (isOurs) connection.close();
   }
 
   #notOpenError(): PulseworkError {
-    const { name } = this.#options;
+    const { storeName } = this.#options;
     return this.#closing === undefined
-      ? new PulseworkError('ILLEGAL_STATE', `store "${name}" is not open yet; call open() first`)
-      : new PulseworkError('ALREADY_CLOSED', `store "${name}" is closed`);
+      ? new PulseworkError('ILLEGAL_STATE', `store "${storeName}" is not open yet; call open() first`)
+      : new PulseworkError('ALREADY_CLOSED', `store "${storeName}" is closed`);
   }
 }
 
 export type SqliteFileView = Pick<SqliteFile, 'open' | 'checkOpen' | 'read' | 'write' | 'close'>;
 
 /** Borrows a file from its owner. Closing the returned view leaves the file open. */
-export function sharedFile(file: SqliteFile, name: string): SqliteFileView {
+export function createSharedFileView(file: SqliteFile, name: string): SqliteFileView {
   let isClosed = false;
   const checkOpen = (): void => {
     if (isClosed) throw new PulseworkError('ALREADY_CLOSED', `store "${name}" is closed`);
@@ -286,13 +292,13 @@ export function sharedFile(file: SqliteFile, name: string): SqliteFileView {
 }
 
 /** Empty for a database in memory. */
-function pathOf(connection: SqliteConnection): string {
+function databasePathOf(connection: SqliteConnection): string {
   const path = connection.prepare('PRAGMA database_list').all()[0]?.['file'];
   return typeof path === 'string' ? path : '';
 }
 
 /** The files that hold committed data. */
-function filesOf(path: string, withLog: boolean): readonly FileIdentity[] {
+function fileIdentitiesOf(path: string, withLog: boolean): readonly FileIdentity[] {
   if (path === '') return [];
   return (withLog ? [path, `${path}-wal`] : [path]).map((file) => new FileIdentity(file));
 }
@@ -314,15 +320,15 @@ function inTransaction<T>(connection: SqliteConnection, act: () => T): T {
  * Checkpoints the WAL unless another process needs it, then unlocks explicitly. libsql keeps a closed file locked until
  * its prepared statements are garbage collected.
  */
-function release(connection: SqliteConnection): void {
+function checkpointAndUnlock(connection: SqliteConnection): void {
   ignoreErrors(() => {
     connection.pragma('journal_mode = DELETE');
-    unlock(connection);
+    releaseExclusiveLock(connection);
   });
 }
 
 /** Takes effect with the next access. */
-function unlock(connection: SqliteConnection): void {
+function releaseExclusiveLock(connection: SqliteConnection): void {
   connection.pragma('locking_mode = NORMAL');
   connection.prepare('SELECT 1 FROM sqlite_schema LIMIT 1').get();
 }

@@ -89,7 +89,7 @@ export interface SqliteFormat {
 }
 
 /** The format of a dedicated Pulsework file. */
-export function fileFormat(
+export function createFileFormat(
   migrations: readonly string[] = MIGRATIONS,
   additions: AdditiveMigrations = ADDITIVE_MIGRATIONS,
 ): SqliteFormat {
@@ -104,17 +104,17 @@ export function fileFormat(
 
 /** Rejects another application's file before any write. @throws PulseworkError STORE_FORMAT_UNKNOWN */
 function checkFormat(connection: SqliteConnection, name: string, migrations: readonly string[]): void {
-  const { applicationId, version } = formatOf(connection);
+  const { applicationId, version } = readFormatPragmas(connection);
   if (applicationId !== APPLICATION_ID) {
     const isEmpty = connection.prepare('SELECT 1 FROM sqlite_schema LIMIT 1').get() === undefined;
     if (!isEmpty || applicationId !== 0 || version !== 0)
-      throw unknownFormat(
+      throw unknownFormatError(
         name,
         'the database was not created by Pulsework; use another path, or move the file away to start with an empty store',
       );
   }
   if (version > migrations.length)
-    throw unknownFormat(
+    throw unknownFormatError(
       name,
       `it has format version ${version}, but this Pulsework release supports up to version ${migrations.length}; upgrade Pulsework on this worker`,
     );
@@ -122,20 +122,20 @@ function checkFormat(connection: SqliteConnection, name: string, migrations: rea
 
 function migrate(connection: SqliteConnection, name: string, migrations: readonly string[]): void {
   checkFormat(connection, name, migrations);
-  const { version } = formatOf(connection);
+  const { version } = readFormatPragmas(connection);
   if (version === migrations.length) return;
   for (const migration of migrations.slice(version)) connection.exec(migration);
   connection.pragma(`application_id = ${APPLICATION_ID}`);
   connection.pragma(`user_version = ${migrations.length}`);
 }
 
-function formatOf(connection: SqliteConnection): { readonly applicationId: number; readonly version: number } {
+function readFormatPragmas(connection: SqliteConnection): { readonly applicationId: number; readonly version: number } {
   return {
     applicationId: Number(connection.pragma('application_id')),
     version: Number(connection.pragma('user_version')),
   };
 }
 
-function unknownFormat(name: string, rule: string): PulseworkError {
+function unknownFormatError(name: string, rule: string): PulseworkError {
   return new PulseworkError('STORE_FORMAT_UNKNOWN', `store "${name}": ${rule}`);
 }

@@ -36,6 +36,6 @@ function isDatabase(value: unknown): boolean {
   return typeof exec === 'function' && typeof prepare === 'function';
 }
 
-export function pathHint(options: unknown): string {
+export function formatPathOptionHint(options: unknown): string {
   return typeof options === 'string' ? `{ path: ${JSON.stringify(options)} }` : '{ path }';
 }

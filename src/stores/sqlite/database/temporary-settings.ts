@@ -9,7 +9,7 @@ import type { SqliteConnection } from './sqlite-driver.js';
 const DURABLE_PRAGMAS = { synchronous: 3, fullfsync: 1 } as const;
 
 /** In these modes a crash during a transaction can corrupt the file. `OFF` also cannot roll back. */
-const UNSAFE_JOURNALS: readonly unknown[] = ['off', 'memory'];
+const UNSAFE_JOURNAL_MODES: readonly unknown[] = ['off', 'memory'];
 
 /**
  * Makes commits durable if the user's settings are weaker.
@@ -41,9 +41,9 @@ export function withBusyTimeout<T>(connection: SqliteConnection, waitMs: number,
 }
 
 /** @throws PulseworkError STORE_NOT_DURABLE if a crash could corrupt the file. In-memory databases are exempt. */
-export function checkJournal(connection: SqliteConnection, name: string): void {
+export function checkJournalModeIsSafe(connection: SqliteConnection, name: string): void {
   const mode = connection.pragma('journal_mode');
-  if (!UNSAFE_JOURNALS.includes(mode)) return;
+  if (!UNSAFE_JOURNAL_MODES.includes(mode)) return;
   const place = connection.prepare(`SELECT file FROM pragma_database_list WHERE name = 'main'`).get();
   if (place === undefined || place['file'] === '' || place['file'] === null) return;
   const rule = `its journal mode is ${String(mode)}, so a crash during a transaction could corrupt the file`;

@@ -1,7 +1,7 @@
 // The `checkPlugin` cases. The environment detects general violations, so each case checks only its own scenario.
 import type { Delivery } from '../../../core/handler/delivery.js';
 import { defer, poison, retry, skip, success, type Outcome } from '../../../core/outcome/outcome.js';
-import { outbox, type PluginTestEnvironment } from './plugin-world.js';
+import { outputTopic, type PluginTestEnvironment } from './plugin-world.js';
 
 export interface PluginCase {
   /** A unique description of the scenario, used as the prefix of problem messages. */
@@ -10,10 +10,10 @@ export interface PluginCase {
   readonly run: (world: PluginTestEnvironment) => Promise<void>;
 }
 
-type Behaviour = (delivery: Delivery<string>, world: PluginTestEnvironment) => Outcome | Promise<Outcome>;
+type HandlerBehaviour = (delivery: Delivery<string>, world: PluginTestEnvironment) => Outcome | Promise<Outcome>;
 const isFirstAttempt = ({ attempt }: Delivery): boolean => attempt === 1;
 
-const OUTCOMES: Readonly<Record<string, Behaviour>> = {
+const RETURNING_BEHAVIOURS: Readonly<Record<string, HandlerBehaviour>> = {
   succeeds: () => success(),
   'succeeds later': (_, world) => world.advanceTime(5).then(() => success()),
   skips: () => skip('not mine'),
@@ -23,7 +23,7 @@ const OUTCOMES: Readonly<Record<string, Behaviour>> = {
   'is too early': ({ publishTimeMs }, world) => (world.clock.now() > publishTimeMs + 50 ? success() : defer(100)),
 };
 
-const ERRORS: Readonly<Record<string, Behaviour>> = {
+const THROWING_BEHAVIOURS: Readonly<Record<string, HandlerBehaviour>> = {
   throws: (delivery) => {
     if (isFirstAttempt(delivery)) throw new Error('thrown by the handler');
     return success();
@@ -35,35 +35,44 @@ const ERRORS: Readonly<Record<string, Behaviour>> = {
 };
 
 export const pluginCases: readonly PluginCase[] = [
-  { title: 'a handler returns every kind of outcome', run: (world) => runBehaviours(world, OUTCOMES) },
-  { title: 'a handler throws and rejects', run: (world) => runBehaviours(world, ERRORS) },
+  {
+    title: 'a handler returns every kind of outcome',
+    run: (world) => runHandlerBehaviours(world, RETURNING_BEHAVIOURS),
+  },
+  { title: 'a handler throws and rejects', run: (world) => runHandlerBehaviours(world, THROWING_BEHAVIOURS) },
   {
     title: 'a payload cannot be decoded',
     async run(world) {
-      await world.start();
+      await world.startRuntime();
       await world.publishBytes(Uint8Array.of(0xff));
-      await world.allSettled(1);
+      await world.waitForFinishedMessages(1);
     },
   },
   {
     title: 'messages are published',
     async run(world) {
-      const runtime = await world.start({ handle: ({ payload }) => success(outbox.message(payload)) });
+      const runtime = await world.startRuntime({ handle: ({ payload }) => success(outputTopic.message(payload)) });
       await world.publish('a', 'b');
-      await world.allSettled(2);
-      const publishing = runtime.publisher(outbox).publish('c');
-      await world.until(world.options.replaces === true ? publishing.catch(() => undefined) : publishing, 'a publish');
+      await world.waitForFinishedMessages(2);
+      const publishing = runtime.publisher(outputTopic).publish('c');
+      await world.advanceUntilSettled(
+        world.options.replaces === true ? publishing.catch(() => undefined) : publishing,
+        'a publish',
+      );
     },
   },
   {
     title: 'a publish fails once',
     async run(world) {
-      await world.start({ handle: ({ payload }) => success(outbox.message(payload)) });
-      world.publishFailure = new Error('the broker is unavailable');
+      await world.startRuntime({ handle: ({ payload }) => success(outputTopic.message(payload)) });
+      world.injectedPublishError = new Error('the broker is unavailable');
       await world.publish('a');
-      await world.eventually(() => world.reports.length > 0 || world.publishFailure === undefined, 'a failed run');
-      world.publishFailure = undefined;
-      await world.allSettled(1);
+      await world.advanceUntilTrue(
+        () => world.settlementReports.length > 0 || world.injectedPublishError === undefined,
+        'a failed run',
+      );
+      world.injectedPublishError = undefined;
+      await world.waitForFinishedMessages(1);
     },
   },
   {
@@ -76,9 +85,9 @@ export const pluginCases: readonly PluginCase[] = [
         inside -= 1;
         return success();
       };
-      await world.start({ handle, concurrency: 4 });
+      await world.startRuntime({ handle, concurrency: 4 });
       await world.publish('a', 'b', 'c', 'd');
-      await world.allSettled(4);
+      await world.waitForFinishedMessages(4);
       if (most < 4 && world.options.holdsBack !== true && world.options.replaces !== true)
         world.reportProblem(`the plugin allows only ${most} of 4 concurrent handler runs`);
     },
@@ -92,9 +101,9 @@ export const pluginCases: readonly PluginCase[] = [
           : delivery.payload === 'busy' && isFirstAttempt(delivery)
             ? retry()
             : success();
-      await world.start({ handleBatch: (deliveries) => deliveries.map(outcomeFor) });
+      await world.startRuntime({ handleBatch: (deliveries) => deliveries.map(outcomeFor) });
       await world.publish('good', 'busy', 'bad');
-      await world.allSettled(3);
+      await world.waitForFinishedMessages(3);
     },
   },
   {
@@ -106,9 +115,9 @@ export const pluginCases: readonly PluginCase[] = [
         throwing = false;
         throw new Error('thrown by the batch handler');
       };
-      await world.start({ handleBatch });
+      await world.startRuntime({ handleBatch });
       await world.publish('a', 'b', 'c');
-      await world.allSettled(3);
+      await world.waitForFinishedMessages(3);
     },
   },
   {
@@ -116,10 +125,10 @@ export const pluginCases: readonly PluginCase[] = [
     async run(world) {
       let begun = false;
       const handle = (): Promise<Outcome> => ((begun = true), world.advanceTime(5_000).then(() => success()));
-      const runtime = await world.start({ handle });
+      const runtime = await world.startRuntime({ handle });
       await world.publish('a');
-      await world.eventually(() => begun || world.options.replaces === true, 'the start of a run');
-      const report = await world.until(runtime.drain(), 'the drain');
+      await world.advanceUntilTrue(() => begun || world.options.replaces === true, 'the start of a run');
+      const report = await world.advanceUntilSettled(runtime.drain(), 'the drain');
       if (!report.complete) world.reportProblem('graceful shutdown did not finish before its deadline');
     },
   },
@@ -134,10 +143,10 @@ export const pluginCases: readonly PluginCase[] = [
           signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
         });
       };
-      const runtime = await world.start({ handle: untilAborted });
+      const runtime = await world.startRuntime({ handle: untilAborted });
       await world.publish('a', 'b', 'c', 'd');
-      await world.eventually(() => begun || world.options.replaces === true, 'the start of a run');
-      const report = await world.until(runtime.drain({ deadlineMs: 1_000 }), 'the drain');
+      await world.advanceUntilTrue(() => begun || world.options.replaces === true, 'the start of a run');
+      const report = await world.advanceUntilSettled(runtime.drain({ deadlineMs: 1_000 }), 'the drain');
       if (report.stillRunning.length > 0)
         world.reportProblem("a run does not end although its delivery's signal has aborted");
     },
@@ -146,24 +155,24 @@ export const pluginCases: readonly PluginCase[] = [
     title: 'a later plugin fails to start',
     async run(world) {
       const failing = { name: 'fails-to-start', onStart: () => Promise.reject(new Error('no licence')) };
-      await world.start({}, [failing]).catch(() => undefined);
+      await world.startRuntime({}, [failing]).catch(() => undefined);
     },
   },
   {
     title: 'the runtime closes immediately after starting',
     async run(world) {
-      const runtime = await world.start();
-      await world.until(runtime.close(), 'closing');
+      const runtime = await world.startRuntime();
+      await world.advanceUntilSettled(runtime.close(), 'closing');
     },
   },
 ];
 
 /** Handles one message for each behaviour. */
-async function runBehaviours(
+async function runHandlerBehaviours(
   world: PluginTestEnvironment,
-  behaviours: Readonly<Record<string, Behaviour>>,
+  behaviours: Readonly<Record<string, HandlerBehaviour>>,
 ): Promise<void> {
-  await world.start({ handle: (delivery) => behaviours[delivery.payload]?.(delivery, world) ?? success() });
+  await world.startRuntime({ handle: (delivery) => behaviours[delivery.payload]?.(delivery, world) ?? success() });
   await world.publish(...Object.keys(behaviours));
-  await world.allSettled(Object.keys(behaviours).length);
+  await world.waitForFinishedMessages(Object.keys(behaviours).length);
 }

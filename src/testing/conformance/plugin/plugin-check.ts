@@ -3,13 +3,13 @@ import { describeValue, toError } from '../../../core/base/errors.js';
 import { OptionChecker } from '../../../core/base/options.js';
 import type { Plugin } from '../../../ports/plugin.js';
 import { orderPlugins } from '../../../runtime/plan/plugin-order.js';
-import { processActivity } from '../../../system/process-activity.js';
+import { countResourcesAndListeners } from '../../../system/process-activity.js';
 import { settlePromises } from '../../faults/fake-clock.js';
 import { pluginCases, type PluginCase } from './plugin-cases.js';
-import { OperationHung, PluginTestEnvironment, type PluginCheckOptions } from './plugin-world.js';
+import { OperationHungError, PluginTestEnvironment, type PluginCheckOptions } from './plugin-world.js';
 
 /** A real leak shows on every run. Repeating filters out unrelated activity in the process. */
-const LEAK_ROUNDS = 3;
+const LEAK_CHECK_RUN_COUNT = 3;
 
 /**
  * Tests a plugin on an embedded broker in virtual time. Covers handlers that succeed, fail and throw, batches, failed
@@ -23,7 +23,7 @@ export async function checkPlugin(
   newPlugin: () => Plugin,
   options: PluginCheckOptions = {},
 ): Promise<readonly string[]> {
-  const made = createCheckedPlugin(newPlugin, options);
+  const made = createAndValidatePlugin(newPlugin, options);
   if ('problems' in made) return made.problems;
   const problems = new Set<string>();
   // Also run the instance created for validation, because it may have acquired resources.
@@ -33,7 +33,7 @@ export async function checkPlugin(
     if (!ended) return [...problems];
     plugin = undefined;
   }
-  for (const left of await leakedResources(newPlugin, options)) problems.add(left);
+  for (const left of await findLeakedResources(newPlugin, options)) problems.add(left);
   return [...problems];
 }
 
@@ -47,11 +47,11 @@ async function runCase(
   const problem = (sentence: string): void => void problems.add(`${title}: ${sentence}`);
   const world = new PluginTestEnvironment(plugin, options, problem);
   let ended = true;
-  for (const step of [() => run(world), () => world.end()]) {
+  for (const step of [() => run(world), () => world.closeAndCheckLeaks()]) {
     try {
       await step();
     } catch (error) {
-      ended &&= !(error instanceof OperationHung);
+      ended &&= !(error instanceof OperationHungError);
       problem(toError(error).message);
     }
   }
@@ -59,7 +59,7 @@ async function runCase(
 }
 
 /** Validates the plugin without running it. */
-function createCheckedPlugin(
+function createAndValidatePlugin(
   newPlugin: () => Plugin,
   options: PluginCheckOptions,
 ): { readonly plugin: Plugin } | { readonly problems: readonly string[] } {
@@ -86,17 +86,17 @@ function createCheckedPlugin(
 }
 
 /** Lists the sockets, timers and process listeners that leak each time a runtime uses the plugin. */
-async function leakedResources(newPlugin: () => Plugin, options: PluginCheckOptions): Promise<readonly string[]> {
-  const before = processActivity();
-  for (let round = 0; round < LEAK_ROUNDS; round += 1) {
+async function findLeakedResources(newPlugin: () => Plugin, options: PluginCheckOptions): Promise<readonly string[]> {
+  const before = countResourcesAndListeners();
+  for (let round = 0; round < LEAK_CHECK_RUN_COUNT; round += 1) {
     const world = new PluginTestEnvironment(newPlugin(), options, () => undefined);
     // The cases have already reported this error.
-    await world.start().catch(() => undefined);
-    await world.end().catch(() => undefined);
+    await world.startRuntime().catch(() => undefined);
+    await world.closeAndCheckLeaks().catch(() => undefined);
   }
   // Closed resources disappear after a few event loop turns.
   for (let turn = 0; turn < 10; turn += 1) await settlePromises();
-  return [...processActivity()]
-    .filter(([kind, count]) => count - (before.get(kind) ?? 0) >= LEAK_ROUNDS)
+  return [...countResourcesAndListeners()]
+    .filter(([kind, count]) => count - (before.get(kind) ?? 0) >= LEAK_CHECK_RUN_COUNT)
     .map(([kind]) => `after onClose, the plugin leaks a resource on every run: ${kind}`);
 }

@@ -13,7 +13,7 @@ import { systemClock } from '../../../system/system-clock.js';
 import { memoryMetadataStore } from '../../../stores/memory/memory-metadata-store.js';
 import { embedded } from '../../../transports/embedded/embedded-transport.js';
 import { FakeClock } from '../../faults/fake-clock.js';
-import { WatchedPlugin } from './watched-plugin.js';
+import { PluginContractChecker } from './watched-plugin.js';
 
 export interface PluginCheckOptions {
   /**
@@ -26,17 +26,17 @@ export interface PluginCheckOptions {
 }
 
 /** The step by which virtual time advances. */
-const STEP_MS = 100;
+const CLOCK_STEP_MS = 100;
 /** Timeouts in virtual time, and in real time for plugins that do I/O. */
-const TIMEOUT_MS = 120_000;
-const REAL_TIMEOUT_MS = 1_000;
+const VIRTUAL_TIMEOUT_MS = 120_000;
+const WALL_CLOCK_TIMEOUT_MS = 1_000;
 /** After this point each step also waits 1 ms of real time. Most plugins need none. */
-const STEPS_WITHOUT_REAL_TIME = 20;
+const CLOCK_STEPS_BEFORE_REAL_SLEEP = 20;
 
-export const inbox = topic('inbox', { codec: textCodec });
-export const outbox = topic('outbox', { codec: textCodec });
+export const inputTopic = topic('inbox', { codec: textCodec });
+export const outputTopic = topic('outbox', { codec: textCodec });
 
-export interface HandlerUnderPlugin {
+export interface TestHandlerOptions {
   readonly handle?: HandlerFunction<string>;
   /** Replaces `handle`. Receives batches of up to three messages. */
   readonly handleBatch?: BatchHandlerFunction<string>;
@@ -44,38 +44,38 @@ export interface HandlerUnderPlugin {
 }
 
 /** An operation hung. Later cases are skipped because they would hang too. */
-export class OperationHung extends Error {
+export class OperationHungError extends Error {
   override readonly name = 'NeverEnded';
 }
 
 export class PluginTestEnvironment {
   readonly clock = new FakeClock();
   readonly options: PluginCheckOptions;
-  readonly reports: SettlementReport[] = [];
+  readonly settlementReports: SettlementReport[] = [];
   /** While set, publishes fail with this error. */
-  publishFailure: Error | undefined;
+  injectedPublishError: Error | undefined;
   readonly reportProblem: (sentence: string) => void;
   readonly #broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
   readonly #plugin: Plugin;
-  readonly #watchedPlugin: WatchedPlugin;
+  readonly #contractChecker: PluginContractChecker;
   #runtime: Runtime | undefined;
 
   constructor(plugin: Plugin, options: PluginCheckOptions, problem: (sentence: string) => void) {
     this.#plugin = plugin;
     this.options = options;
     this.reportProblem = problem;
-    this.#watchedPlugin = new WatchedPlugin(plugin, {
-      problem,
+    this.#contractChecker = new PluginContractChecker(plugin, {
+      reportProblem: problem,
       mayReplaceResults: options.replaces ?? false,
-      publishFailure: () => this.publishFailure,
+      getInjectedPublishError: () => this.injectedPublishError,
     });
   }
 
   /** @param others Additional plugins to install. */
-  async start(handler: HandlerUnderPlugin = {}, others: readonly Plugin[] = []): Promise<Runtime> {
+  async startRuntime(handler: TestHandlerOptions = {}, others: readonly Plugin[] = []): Promise<Runtime> {
     const { handle, handleBatch, concurrency = 4 } = handler;
-    const redelivery = { backoff: fixedBackoff(STEP_MS), maxDeliveries: 3 };
-    const shared = { name: 'handler', source: inbox, subscription: 'checked', redelivery, concurrency };
+    const redelivery = { backoff: fixedBackoff(CLOCK_STEP_MS), maxDeliveries: 3 };
+    const shared = { name: 'handler', source: inputTopic, subscription: 'checked', redelivery, concurrency };
     const never = (): never => {
       throw new Error('this handler gets no message');
     };
@@ -89,13 +89,13 @@ export class PluginTestEnvironment {
       transport: embedded({ broker: this.#broker }),
       clock: this.clock,
       handlers: [definition],
-      plugins: [...before, this.#watchedPlugin.wrapperPlugin, ...others],
-      logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
-      telemetry: { onSettled: (report) => void this.reports.push(report) },
+      plugins: [...before, this.#contractChecker.wrapperPlugin, ...others],
+      logger: { debug: noop, info: noop, warn: noop, error: noop },
+      telemetry: { onSettled: (report) => void this.settlementReports.push(report) },
       drainDeadlineMs: 60_000,
       callTimeoutMs: 60_000,
     });
-    this.#runtime = await this.until(starting, 'runtime startup');
+    this.#runtime = await this.advanceUntilSettled(starting, 'runtime startup');
     return this.#runtime;
   }
 
@@ -105,7 +105,7 @@ export class PluginTestEnvironment {
   }
 
   async publishBytes(payload: Uint8Array): Promise<void> {
-    await this.#broker.publish(inbox.name, { payload, properties: {} });
+    await this.#broker.publish(inputTopic.name, { payload, properties: {} });
   }
 
   /** Resolves after `ms` of virtual time. */
@@ -117,34 +117,36 @@ export class PluginTestEnvironment {
    * Returns the result of `work`.
    * @throws OperationHung on timeout.
    */
-  async until<T>(work: Promise<T>, what: string): Promise<T> {
+  async advanceUntilSettled<T>(work: Promise<T>, what: string): Promise<T> {
     let settled = false;
     const settle = (): void => void (settled = true);
     work.then(settle, settle);
-    await this.eventually(() => settled, what);
+    await this.advanceUntilTrue(() => settled, what);
     return work;
   }
 
   /** @throws OperationHung if `look` does not return true in time. */
-  async eventually(look: () => boolean, what: string): Promise<void> {
+  async advanceUntilTrue(look: () => boolean, what: string): Promise<void> {
     const begunMs = systemClock.now();
     await this.clock.advanceBy(0);
     for (let step = 0; !look(); step += 1) {
-      if (step * STEP_MS >= TIMEOUT_MS && systemClock.now() - begunMs >= REAL_TIMEOUT_MS) {
-        const open = this.#watchedPlugin.pendingHooks;
-        throw new OperationHung(`${what} never ended${open.length === 0 ? '' : `; ${open.join(', ')} had not ended`}`);
+      if (step * CLOCK_STEP_MS >= VIRTUAL_TIMEOUT_MS && systemClock.now() - begunMs >= WALL_CLOCK_TIMEOUT_MS) {
+        const open = this.#contractChecker.runningHookNames;
+        throw new OperationHungError(
+          `${what} never ended${open.length === 0 ? '' : `; ${open.join(', ')} had not ended`}`,
+        );
       }
-      if (step >= STEPS_WITHOUT_REAL_TIME) await sleep(systemClock, 1);
-      await this.clock.advanceBy(STEP_MS);
+      if (step >= CLOCK_STEPS_BEFORE_REAL_SLEEP) await sleep(systemClock, 1);
+      await this.clock.advanceBy(CLOCK_STEP_MS);
     }
   }
 
   /** Waits until this many messages are finished. */
-  allSettled(count: number): Promise<void> {
-    return this.eventually(
+  waitForFinishedMessages(count: number): Promise<void> {
+    return this.advanceUntilTrue(
       () =>
-        this.reports.filter(({ settlement }) => settlement === 'acknowledge' || settlement === 'dead-letter').length >=
-        count,
+        this.settlementReports.filter(({ settlement }) => settlement === 'acknowledge' || settlement === 'dead-letter')
+          .length >= count,
       'a run',
     );
   }
@@ -153,17 +155,17 @@ export class PluginTestEnvironment {
    * Closes the runtime and checks for leaks.
    * @throws OperationHung if a hook is still running.
    */
-  async end(): Promise<void> {
+  async closeAndCheckLeaks(): Promise<void> {
     const runtime = this.#runtime;
-    if (runtime?.state === 'running') await this.until(runtime.close(), 'closing');
+    if (runtime?.state === 'running') await this.advanceUntilSettled(runtime.close(), 'closing');
     await this.clock.advanceBy(0);
     const timers = this.clock.pendingTimers.length;
     if (timers > 0) this.reportProblem(`after onClose, timers are left on the runtime's clock: ${timers}`);
-    const open = this.#watchedPlugin.pendingHooks;
-    if (open.length > 0) throw new OperationHung(`${open.join(', ')} had not ended when the runtime had closed`);
+    const open = this.#contractChecker.runningHookNames;
+    if (open.length > 0) throw new OperationHungError(`${open.join(', ')} had not ended when the runtime had closed`);
   }
 }
 
-function ignore(): void {
+function noop(): void {
   // The check reports problems itself.
 }

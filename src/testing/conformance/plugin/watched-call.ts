@@ -1,81 +1,81 @@
-// Observes one call of an `around*` hook and compares its result with the result of `next`.
+// Observes one call of an `around*` hook and compares its result with the result of `callNext`.
 import { describeValue, isError } from '../../../core/base/errors.js';
 import { errorMessage, errorName } from '../../../core/outcome/failure-report.js';
 
 /** How a call ended. */
 export type CallResult = { readonly value: unknown } | { readonly error: unknown };
 
-export class WatchedCall {
-  readonly #hook: string;
+export class HookCallChecker {
+  readonly #hookName: string;
   readonly #reportProblem: (sentence: string) => void;
   #nextCallCount = 0;
-  #nextResult: CallResult | undefined;
-  #hookEnded = false;
+  #resultOfNextCall: CallResult | undefined;
+  #hasHookReturned = false;
 
-  constructor(hook: string, reportProblem: (sentence: string) => void) {
-    this.#hook = hook;
+  constructor(hookName: string, reportProblem: (sentence: string) => void) {
+    this.#hookName = hookName;
     this.#reportProblem = reportProblem;
   }
 
-  /** The `next` function passed to the hook. */
-  next<T>(call: () => T): T {
-    if (this.#hookEnded) this.#reportProblem(`${this.#hook} calls next() after the hook has returned`);
-    else if (this.#nextCallCount > 0) this.#reportProblem(`${this.#hook} calls next() more than once`);
+  /** The `callNext` function passed to the hook. */
+  callNext<T>(call: () => T): T {
+    if (this.#hasHookReturned) this.#reportProblem(`${this.#hookName} calls next() after the hook has returned`);
+    else if (this.#nextCallCount > 0) this.#reportProblem(`${this.#hookName} calls next() more than once`);
     this.#nextCallCount += 1;
     try {
       const result = call();
       if (!(result instanceof Promise)) {
-        this.#nextResult = { value: result };
+        this.#resultOfNextCall = { value: result };
         return result;
       }
-      const watched = this.#watch(result);
+      const watched = this.#recordResultOfNext(result);
       // Avoid an unhandled rejection if the hook does not await the promise.
       watched.catch(() => undefined);
       return watched as T;
     } catch (error) {
-      this.#nextResult = { error };
+      this.#resultOfNextCall = { error };
       throw error;
     }
   }
 
   /**
    * Checks the hook's result.
-   * @param excused Whether the hook may skip `next`, because its signal was aborted or it replaces results by design.
+   * @param excused Whether the hook may skip `callNext`, because its signal was aborted or it replaces results by design.
    */
   checkHookResult(returned: CallResult, excused: boolean): void {
-    this.#hookEnded = true;
-    const given = this.#nextResult;
+    this.#hasHookReturned = true;
+    const given = this.#resultOfNextCall;
     if (this.#nextCallCount === 0 && excused) return;
     if (this.#nextCallCount === 0) {
       const how = 'error' in returned ? `, by throwing ${describeResult(returned.error)}` : '';
-      return this.#reportProblem(`${this.#hook} ends without calling next()${how}`);
+      return this.#reportProblem(`${this.#hookName} ends without calling next()${how}`);
     }
-    if (given === undefined) return this.#reportProblem(`${this.#hook} does not await next()`);
+    if (given === undefined) return this.#reportProblem(`${this.#hookName} does not await next()`);
     if (excused) return;
-    if ('error' in given) return this.#compareError(given.error, returned);
+    if ('error' in given) return this.#checkErrorRethrown(given.error, returned);
     if ('error' in returned)
-      this.#reportProblem(`${this.#hook} throws although next() succeeded: ${describeResult(returned.error)}`);
+      this.#reportProblem(`${this.#hookName} throws although next() succeeded: ${describeResult(returned.error)}`);
     else if (returned.value !== given.value)
       this.#reportProblem(
-        `${this.#hook} does not return the result of next(): got ${describeResult(returned.value)}, expected ${describeResult(given.value)}`,
+        `${this.#hookName} does not return the result of next(): got ${describeResult(returned.value)}, expected ${describeResult(given.value)}`,
       );
   }
 
-  #compareError(error: unknown, returned: CallResult): void {
-    if (!('error' in returned)) this.#reportProblem(`${this.#hook} swallows the error of next()`);
+  #checkErrorRethrown(error: unknown, returned: CallResult): void {
+    if (!('error' in returned)) this.#reportProblem(`${this.#hookName} swallows the error of next()`);
     else if (returned.error !== error)
       this.#reportProblem(
-        `${this.#hook} replaces the error from next() with a different one: ${describeResult(returned.error)}`,
+        `${this.#hookName} replaces the error from next() with a different one: ${describeResult(returned.error)}`,
       );
   }
 
-  async #watch(result: Promise<unknown>): Promise<unknown> {
+  async #recordResultOfNext(result: Promise<unknown>): Promise<unknown> {
     try {
       const value = await result;
-      this.#nextResult = { value };
+      this.#resultOfNextCall = { value };
       return value;
     } catch (error) {
-      this.#nextResult = { error };
+      this.#resultOfNextCall = { error };
       throw error;
     }
   }

@@ -2,30 +2,30 @@
 import type { Delivery } from '../../../core/handler/delivery.js';
 import { isOutcome, type Outcome } from '../../../core/outcome/outcome.js';
 import type { Plugin, PublishRequest } from '../../../ports/plugin.js';
-import { WatchedCall, describeResult, type CallResult } from './watched-call.js';
+import { HookCallChecker, describeResult, type CallResult } from './watched-call.js';
 
-export interface WatchOptions {
+export interface PluginCheckerOptions {
   /** Reports a problem. May be called repeatedly with the same message. */
-  readonly problem: (sentence: string) => void;
+  readonly reportProblem: (sentence: string) => void;
   /** Whether the plugin may replace the results of `next`. */
   readonly mayReplaceResults: boolean;
   /** The error with which the current publish fails instead of reaching the broker. */
-  readonly publishFailure: () => Error | undefined;
+  readonly getInjectedPublishError: () => Error | undefined;
 }
 
-export class WatchedPlugin {
+export class PluginContractChecker {
   readonly #plugin: Plugin;
-  readonly #watch: WatchOptions;
+  readonly #options: PluginCheckerOptions;
   /** Hooks whose calls have not ended. */
-  readonly #pendingHooks: string[] = [];
+  readonly #runningHookNames: string[] = [];
 
-  constructor(plugin: Plugin, watch: WatchOptions) {
+  constructor(plugin: Plugin, options: PluginCheckerOptions) {
     this.#plugin = plugin;
-    this.#watch = watch;
+    this.#options = options;
   }
 
-  get pendingHooks(): readonly string[] {
-    return [...new Set(this.#pendingHooks)];
+  get runningHookNames(): readonly string[] {
+    return [...new Set(this.#runningHookNames)];
   }
 
   /** The wrapper passed to the runtime. It defines only the plugin's own hooks, because each hook adds work. */
@@ -37,52 +37,54 @@ export class WatchedPlugin {
       after,
       ...(plugin.aroundHandler && { aroundHandler: (delivery, next) => this.#aroundHandler(delivery, next) }),
       ...(plugin.aroundPublish && { aroundPublish: (request, next) => this.#aroundPublish(request, next) }),
-      ...(plugin.onStart && { onStart: (runtime) => this.#awaitHook('onStart', () => plugin.onStart?.(runtime)) }),
+      ...(plugin.onStart && {
+        onStart: (runtime) => this.#runLifecycleHook('onStart', () => plugin.onStart?.(runtime)),
+      }),
       ...(plugin.onSettled && {
-        onSettled: (report) => this.#runObserver('onSettled', () => plugin.onSettled?.(report)),
+        onSettled: (report) => this.#runObserverHook('onSettled', () => plugin.onSettled?.(report)),
       }),
       ...(plugin.onDeadLettered && {
-        onDeadLettered: (report) => this.#runObserver('onDeadLettered', () => plugin.onDeadLettered?.(report)),
+        onDeadLettered: (report) => this.#runObserverHook('onDeadLettered', () => plugin.onDeadLettered?.(report)),
       }),
-      ...(plugin.onDrain && { onDrain: () => this.#awaitHook('onDrain', () => plugin.onDrain?.()) }),
+      ...(plugin.onDrain && { onDrain: () => this.#runLifecycleHook('onDrain', () => plugin.onDrain?.()) }),
       ...(plugin.onClose && {
-        onClose: (signal?: AbortSignal) => this.#awaitHook('onClose', () => plugin.onClose?.(signal)),
+        onClose: (signal?: AbortSignal) => this.#runLifecycleHook('onClose', () => plugin.onClose?.(signal)),
       }),
     };
   }
 
   async #aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> {
-    const { problem, mayReplaceResults } = this.#watch;
-    const call = new WatchedCall('aroundHandler', problem);
-    const returned = await this.#runHook('aroundHandler', () =>
-      this.#plugin.aroundHandler?.(delivery, () => call.next(next)),
+    const { reportProblem, mayReplaceResults } = this.#options;
+    const call = new HookCallChecker('aroundHandler', reportProblem);
+    const returned = await this.#captureHookResult('aroundHandler', () =>
+      this.#plugin.aroundHandler?.(delivery, () => call.callNext(next)),
     );
     call.checkHookResult(returned, mayReplaceResults || ('error' in returned && delivery.signal.aborted));
     if ('error' in returned) throw returned.error;
     if (!isOutcome(returned.value))
-      problem(`aroundHandler must return an outcome, got ${describeResult(returned.value)}`);
+      reportProblem(`aroundHandler must return an outcome, got ${describeResult(returned.value)}`);
     return returned.value as Outcome;
   }
 
   async #aroundPublish(request: PublishRequest, next: (request: PublishRequest) => Promise<void>): Promise<void> {
-    const { problem, mayReplaceResults, publishFailure } = this.#watch;
-    const call = new WatchedCall('aroundPublish', problem);
+    const { reportProblem, mayReplaceResults, getInjectedPublishError } = this.#options;
+    const call = new HookCallChecker('aroundPublish', reportProblem);
     const pass = (passed: PublishRequest): Promise<void> => {
       if (!isPublishRequest(passed))
-        problem(`aroundPublish must call next() with a topic and a message, got ${describeResult(passed)}`);
-      const failure = publishFailure();
+        reportProblem(`aroundPublish must call next() with a topic and a message, got ${describeResult(passed)}`);
+      const failure = getInjectedPublishError();
       return failure === undefined ? next(passed) : Promise.reject(failure);
     };
-    const returned = await this.#runHook('aroundPublish', () =>
-      this.#plugin.aroundPublish?.(request, (passed) => call.next(() => pass(passed))),
+    const returned = await this.#captureHookResult('aroundPublish', () =>
+      this.#plugin.aroundPublish?.(request, (passed) => call.callNext(() => pass(passed))),
     );
     call.checkHookResult(returned, mayReplaceResults);
     if ('error' in returned) throw returned.error;
   }
 
   /** The runtime contains the error, but the plugin's work is lost, so report it. */
-  #runObserver(hook: string, call: () => unknown): void {
-    const failed = (error: unknown): void => this.#watch.problem(`${hook} throws ${describeResult(error)}`);
+  #runObserverHook(hook: string, call: () => unknown): void {
+    const failed = (error: unknown): void => this.#options.reportProblem(`${hook} throws ${describeResult(error)}`);
     try {
       const result = call();
       if (result instanceof Promise) result.catch(failed);
@@ -91,21 +93,21 @@ export class WatchedPlugin {
     }
   }
 
-  async #awaitHook(hook: string, call: () => unknown): Promise<void> {
-    const ended = await this.#runHook(hook, call);
+  async #runLifecycleHook(hook: string, call: () => unknown): Promise<void> {
+    const ended = await this.#captureHookResult(hook, call);
     if (!('error' in ended)) return;
-    this.#watch.problem(`${hook} throws ${describeResult(ended.error)}`);
+    this.#options.reportProblem(`${hook} throws ${describeResult(ended.error)}`);
     throw ended.error;
   }
 
-  async #runHook(hook: string, call: () => unknown): Promise<CallResult> {
-    this.#pendingHooks.push(hook);
+  async #captureHookResult(hook: string, call: () => unknown): Promise<CallResult> {
+    this.#runningHookNames.push(hook);
     try {
       return { value: await call() };
     } catch (error) {
       return { error };
     } finally {
-      this.#pendingHooks.splice(this.#pendingHooks.indexOf(hook), 1);
+      this.#runningHookNames.splice(this.#runningHookNames.indexOf(hook), 1);
     }
   }
 }

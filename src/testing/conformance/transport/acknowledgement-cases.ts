@@ -1,45 +1,45 @@
 // Acknowledgement of single messages, one by one and cumulative.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
-import { expectEqual, expectRefused, payloadTexts } from './expectations.js';
-import { expectOnly, expectRemaining } from './subscription-expectations.js';
-import { takeFromAny } from './test-subscription.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
+import { expectEqual, expectRejectedWithCode, payloadTexts } from './expectations.js';
+import { expectOnlyPayloads, expectNewConsumerReceives } from './subscription-expectations.js';
+import { receiveFromSubscriptions } from './test-subscription.js';
 
 const SINGLE_ACTIVE_TYPES = ['exclusive', 'failover'] as const;
 const SHARED_TYPES = ['shared', 'key-shared'] as const;
 
-const perTypeCases: readonly TransportCase[] = forTypes(
+const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: an acknowledged message is not redelivered`,
     releasedTitle: `${type}: what was acknowledged does not come again`,
     rules: ['S-25: acknowledged entries are skipped'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic, { type });
       await first.acknowledge(...(await first.take(2)));
       await first.close();
-      await expectRemaining(world, topic, [], { type });
+      await expectNewConsumerReceives(world, topic, [], { type });
     }),
   }),
   (type) => ({
     description: `${type}: individual acknowledgements after a gap are remembered`,
     releasedTitle: `${type}: acknowledgements beyond a gap are kept one by one`,
     rules: ['S-25: acknowledgements after the mark-delete position are tracked individually'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, '0', '1', '2', '3', '4', '5');
       const first = await world.subscribe(topic, { type });
       const messages = await first.take(6);
       await first.acknowledge(messages[1], messages[3], messages[4]);
       await first.close();
-      await expectRemaining(world, topic, ['0', '2', '5'], { type });
+      await expectNewConsumerReceives(world, topic, ['0', '2', '5'], { type });
     }),
   }),
   (type) => ({
     description: `${type}: a repeated acknowledgement succeeds`,
     releasedTitle: `${type}: acknowledging again is no error`,
     rules: ['A-15: acknowledging twice is not an error'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { type });
       const [a, b] = await subscription.take(2);
@@ -50,19 +50,19 @@ const perTypeCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-const cumulativeAckCases: readonly TransportCase[] = forTypes(
+const cumulativeAckCases: readonly TransportCase[] = forSubscriptionTypes(
   SINGLE_ACTIVE_TYPES,
   (type) => ({
     description: `${type}: a cumulative acknowledgement covers everything up to its message`,
     rules: ['S-25: a cumulative acknowledgement moves the mark-delete position'],
     needs: ['cumulative-ack'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const first = await world.subscribe(topic, { type });
       const messages = await first.take(4);
       await first.acknowledgeCumulative(messages[2]);
       await first.close();
-      await expectRemaining(world, topic, ['d'], { type });
+      await expectNewConsumerReceives(world, topic, ['d'], { type });
     }),
   }),
   (type) => ({
@@ -70,14 +70,14 @@ const cumulativeAckCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: a cumulative acknowledgement takes in what was acknowledged beyond it`,
     rules: ['S-25: the mark-delete position is the end of the contiguous acknowledged prefix'],
     needs: ['cumulative-ack'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const first = await world.subscribe(topic, { type });
       const messages = await first.take(4);
       await first.acknowledge(messages[2]);
       await first.acknowledgeCumulative(messages[1]);
       await first.close();
-      await expectRemaining(world, topic, ['d'], { type });
+      await expectNewConsumerReceives(world, topic, ['d'], { type });
     }),
   }),
   (type) => ({
@@ -85,7 +85,7 @@ const cumulativeAckCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: a cumulative acknowledgement of an earlier message takes nothing back`,
     rules: ['A-15: acknowledging twice is not an error'],
     needs: ['cumulative-ack'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic, { type });
       const messages = await first.take(3);
@@ -98,17 +98,17 @@ const cumulativeAckCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-const sharedCases: readonly TransportCase[] = forTypes(
+const sharedSubscriptionCases: readonly TransportCase[] = forSubscriptionTypes(
   SHARED_TYPES,
   (type) => ({
     description: `${type}: a cumulative acknowledgement is rejected and acknowledges nothing`,
     releasedTitle: `${type}: cumulative acknowledgement is refused and acknowledges nothing`,
     rules: ['A-13: cumulative acknowledgement works only on Exclusive and Failover'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic, { type });
       const [, b] = await first.take(2);
-      await expectRefused(first.acknowledgeCumulative(b), 'NOT_SUPPORTED', `acknowledgeCumulative on ${type}`);
+      await expectRejectedWithCode(first.acknowledgeCumulative(b), 'NOT_SUPPORTED', `acknowledgeCumulative on ${type}`);
       await first.close();
       const second = await world.subscribe(topic, { type });
       await second.expectTexts('a', 'b');
@@ -118,58 +118,58 @@ const sharedCases: readonly TransportCase[] = forTypes(
     description: `${type}: a consumer may acknowledge another consumer's messages`,
     releasedTitle: `${type}: a consumer may acknowledge what another one holds`,
     rules: ['A-14: a consumer may acknowledge a message that was delivered to another consumer'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const one = await world.subscribe(topic, { type });
       const two = await world.subscribe(topic, { type, transport: await world.newTransport() });
       await world.publish(topic, ...Array.from({ length: 20 }, (_, i) => ({ key: `key-${i}` })));
-      const [ofOne = [], ofTwo = []] = await takeFromAny(world, [one, two], 20);
+      const [ofOne = [], ofTwo = []] = await receiveFromSubscriptions(world, [one, two], 20);
       await one.acknowledge(...ofTwo);
       await two.acknowledge(...ofOne);
       await one.close();
       await two.close();
-      await expectRemaining(world, topic, [], { type });
+      await expectNewConsumerReceives(world, topic, [], { type });
     }),
   }),
   (type) => ({
     description: `${type}: an acknowledgement cancels a redelivery that is waiting for permits`,
     releasedTitle: `${type}: an acknowledgement overtakes a redelivery that waits for permits`,
     rules: ['S-21: redelivery skips entries that were acknowledged in the meantime'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { type, prefetch: 0 });
       const a = await subscription.takeOne();
       await subscription.redeliver(a);
       await subscription.acknowledge(a);
-      await expectOnly(subscription, 'b');
+      await expectOnlyPayloads(subscription, 'b');
     }),
   }),
 );
 
-const otherCases: readonly TransportCase[] = [
+const individualAckCases: readonly TransportCase[] = [
   {
     description: 'a message id can be acknowledged after the subscription is reopened',
     releasedTitle: 'an id acknowledges its message also after the subscription was opened again',
     rules: ['A-15: a message can be acknowledged without a pending delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic);
       const [a] = await first.take(2);
       await first.close();
       const second = await world.subscribe(topic, { prefetch: 0 });
       await second.acknowledge(a);
-      await expectOnly(second, 'b');
+      await expectOnlyPayloads(second, 'b');
     }),
   },
   {
     description: 'a list of ids with one from another topic is rejected and acknowledges nothing',
     releasedTitle: 'a list of ids with one of a foreign topic fails before anything is acknowledged',
     rules: ['G-04: an acknowledgement with an invalid id acknowledges no message'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const first = await world.subscribe(topic);
       const { id } = await first.takeOne();
       const foreign = { ...id, topic: await world.newTopic() };
-      await expectRefused(
+      await expectRejectedWithCode(
         first.port.acknowledge([id, foreign]),
         'MESSAGE_ID_INVALID',
         'using a message id from another topic',
@@ -183,16 +183,24 @@ const otherCases: readonly TransportCase[] = [
     description: 'invalid id lists, ids and signals are rejected with a code and acknowledge nothing',
     releasedTitle: 'what is no list, no message id and no signal is refused by name, and nothing is acknowledged',
     rules: ['G-04: an acknowledgement with an invalid id acknowledges no message'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const first = await world.subscribe(topic);
       const [a] = await first.expectTexts('a');
       const { port } = first;
       for (const wrong of [undefined, 5, [a?.id, null], [a?.id, 'b']] as never[]) {
-        await expectRefused(port.acknowledge(wrong), 'MESSAGE_ID_INVALID', `acknowledging ${String(wrong)}`);
-        await expectRefused(port.redeliver(wrong), 'MESSAGE_ID_INVALID', `requesting redelivery of ${String(wrong)}`);
+        await expectRejectedWithCode(port.acknowledge(wrong), 'MESSAGE_ID_INVALID', `acknowledging ${String(wrong)}`);
+        await expectRejectedWithCode(
+          port.redeliver(wrong),
+          'MESSAGE_ID_INVALID',
+          `requesting redelivery of ${String(wrong)}`,
+        );
       }
-      await expectRefused(port.receive(undefined as never), 'CONFIGURATION_INVALID', 'receiving without a signal');
+      await expectRejectedWithCode(
+        port.receive(undefined as never),
+        'CONFIGURATION_INVALID',
+        'receiving without a signal',
+      );
       await first.close();
       await (await world.subscribe(topic)).expectTexts('a');
     }),
@@ -200,7 +208,7 @@ const otherCases: readonly TransportCase[] = [
   {
     description: 'many messages are acknowledged by one call',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, ...Array.from({ length: 120 }, (_, i) => String(i)));
       const first = await world.subscribe(topic, { prefetch: 200 });
       const messages = await first.take(120);
@@ -215,20 +223,20 @@ const otherCases: readonly TransportCase[] = [
     description: 'concurrent acknowledgements all take effect',
     releasedTitle: 'acknowledgements made at the same time are all kept',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, ...Array.from({ length: 50 }, (_, i) => String(i)));
       const first = await world.subscribe(topic);
       const messages = await first.take(50);
       await Promise.all(messages.map((message) => first.acknowledge(message)));
       await first.close();
-      await expectRemaining(world, topic, []);
+      await expectNewConsumerReceives(world, topic, []);
     }),
   },
   {
     description: 'the broker has an acknowledgement once its promise has resolved',
     rules: ['A-09: an acknowledgement is sent at once, and resolves when the broker has received it'],
     needs: ['ack-receipts', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic);
       const [a, , c] = await subscription.take(3);
@@ -239,8 +247,8 @@ const otherCases: readonly TransportCase[] = [
 ];
 
 export const acknowledgementCases: readonly TransportCase[] = [
-  ...perTypeCases,
+  ...perSubscriptionTypeCases,
   ...cumulativeAckCases,
-  ...sharedCases,
-  ...otherCases,
+  ...sharedSubscriptionCases,
+  ...individualAckCases,
 ];

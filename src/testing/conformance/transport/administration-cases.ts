@@ -1,16 +1,16 @@
 // Cases for topic administration: termination, added partitions, expiry and deduplication.
 import type { EncodedMessage } from '../../../core/message/message.js';
 import { compareMessageIds, type MessageId } from '../../../core/message/message-id.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
-import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
-import { expectOnly } from './subscription-expectations.js';
+import { expectEqual, expectRejectedWithCode, expectTrue, payloadTexts } from './expectations.js';
+import { expectOnlyPayloads } from './subscription-expectations.js';
 import type { TestSubscription } from './test-subscription.js';
 
 /** Clients poll for new partitions once a minute, plus up to 10%. */
-const PARTITION_DISCOVERY_MS = 70_000;
+const PARTITION_DISCOVERY_WAIT_MS = 70_000;
 const encoder = new TextEncoder();
-const message = (text: string): EncodedMessage => ({ payload: encoder.encode(text), properties: {} });
+const textMessage = (text: string): EncodedMessage => ({ payload: encoder.encode(text), properties: {} });
 
 const terminationCases: readonly TransportCase[] = [
   {
@@ -18,17 +18,27 @@ const terminationCases: readonly TransportCase[] = [
     releasedTitle: 'a terminated topic takes nothing more, for good, and says its last id however often it is asked',
     rules: ['G-13: terminating a topic is idempotent and returns the last message id; later publishes fail'],
     needs: ['terminate'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const [, last] = await world.publish(topic, 'a', 'b');
       for (const ended of [await world.terminate(topic), await world.terminate(topic)]) {
         expectEqual([ended.ledgerId, ended.entryId], [last?.ledgerId, last?.entryId], 'the last id');
       }
       const transport = await world.newTransport();
       for (let i = 0; i < 3; i++) {
-        await expectRefused(world.publish(topic, 'late'), 'TOPIC_TERMINATED', `publish ${i} after topic termination`);
+        await expectRejectedWithCode(
+          world.publish(topic, 'late'),
+          'TOPIC_TERMINATED',
+          `publish ${i} after topic termination`,
+        );
       }
-      const opening = transport.publisher(topic).then((late) => late.publish(message('late'), late.nextSequenceId()));
-      const error = await expectRefused(world.until(opening, 'the rejection'), 'TOPIC_TERMINATED', 'a new publisher');
+      const opening = transport
+        .publisher(topic)
+        .then((late) => late.publish(textMessage('late'), late.nextSequenceId()));
+      const error = await expectRejectedWithCode(
+        world.until(opening, 'the rejection'),
+        'TOPIC_TERMINATED',
+        'a new publisher',
+      );
       expectTrue(
         'retriable' in error && error.retriable === false,
         'the error for a terminated topic must not be retryable',
@@ -40,7 +50,7 @@ const terminationCases: readonly TransportCase[] = [
     releasedTitle: 'what a terminated topic holds is delivered, asked back and acknowledged as before',
     rules: ['G-13: consumers are notified of the termination only after all messages are acknowledged'],
     needs: ['terminate', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const before = await world.subscribe(topic);
       await world.terminate(topic);
@@ -50,7 +60,7 @@ const terminationCases: readonly TransportCase[] = [
       await world.eventually(async () => (await world.figures(topic)).backlog === 0, 'the backlog is 0');
       // The official client drops its whole connection when a consumer reaches the end of a terminated topic.
       const after = await world.subscribe(topic, { subscription: 'after', transport: await world.newTransport() });
-      await expectOnly(after, 'a', 'b');
+      await expectOnlyPayloads(after, 'a', 'b');
     }),
   },
 ];
@@ -73,8 +83,8 @@ const partitionGrowthCases: readonly TransportCase[] = [
       const publisher = await transport.publisher(topic);
       const texts = ['0', '1', '2'];
       for (const text of texts)
-        await world.until(publisher.publish(message(text), publisher.nextSequenceId()), 'a receipt');
-      await world.elapse(PARTITION_DISCOVERY_MS);
+        await world.until(publisher.publish(textMessage(text), publisher.nextSequenceId()), 'a receipt');
+      await world.elapse(PARTITION_DISCOVERY_WAIT_MS);
       const came = await subscription.take(3);
       expectEqual(payloadTexts(came).sort(), texts, 'the received messages');
       const partitions = came.map(({ id }) => id.partition);
@@ -87,7 +97,7 @@ const partitionGrowthCases: readonly TransportCase[] = [
 
 /** On a subscription that is nearly caught up, brokers expire nothing before 1.5 times the TTL in whole seconds. */
 const TIME_TO_LIVE_MS = 1_000;
-const EXPIRED_MS = 1_200;
+const WAIT_UNTIL_EXPIRED_MS = 1_200;
 
 const expiryCases: readonly TransportCase[] = [
   {
@@ -98,12 +108,12 @@ const expiryCases: readonly TransportCase[] = [
       'A-17: only entries after the mark-delete position have a redelivery count',
     ],
     needs: ['expire', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 1 });
       const other = await world.subscribe(topic, { subscription: 'other' });
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const a = await subscription.takeOne();
-      await world.elapse(EXPIRED_MS);
+      await world.elapse(WAIT_UNTIL_EXPIRED_MS);
       await world.expire(topic, TIME_TO_LIVE_MS);
       await world.eventually(async () => (await world.figures(topic)).backlog === 0, 'the backlog is 0');
       await subscription.redeliver(a);
@@ -113,18 +123,18 @@ const expiryCases: readonly TransportCase[] = [
       await other.expectTexts('a', 'b', 'c', 'd', 'new');
     }),
   },
-  ...forTypes(['shared', 'key-shared'], (type): TransportCase => ({
+  ...forSubscriptionTypes(['shared', 'key-shared'], (type): TransportCase => ({
     description: `${type}: acknowledging or nacking an expired message has no effect`,
     releasedTitle: `${type}: what consumers hold of what has expired is nothing any more: asked back or acknowledged, it changes nothing`,
     rules: ['S-26: pending entries at or before the mark-delete position are dropped at the next read'],
     needs: ['expire', 'statistics', 'redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       await world.publish(topic, 'a', 'b', 'c');
       const [a, b] = await subscription.take(3);
       await subscription.redeliver(b);
       await subscription.expectTexts('b');
-      await world.elapse(EXPIRED_MS);
+      await world.elapse(WAIT_UNTIL_EXPIRED_MS);
       await world.expire(topic, TIME_TO_LIVE_MS);
       await world.eventually(async () => (await world.figures(topic)).backlog === 0, 'the backlog is 0');
       await world.publish(topic, 'new');
@@ -140,13 +150,13 @@ const expiryCases: readonly TransportCase[] = [
     releasedTitle: 'a message that waits for its time expires by its publish time',
     rules: ['Y-09: the TTL counts from the publish time, so a delayed message can expire before it is due'],
     needs: ['expire', 'statistics', 'delayed-delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       await world.publisher(topic);
       const deliverAtMs = world.heldFor(10_000);
-      await world.publish(topic, { ...message('late'), deliverAtMs }, 'now');
+      await world.publish(topic, { ...textMessage('late'), deliverAtMs }, 'now');
       await subscription.acknowledge(...(await subscription.expectTexts('now')));
-      await world.elapse(EXPIRED_MS);
+      await world.elapse(WAIT_UNTIL_EXPIRED_MS);
       await world.expire(topic, TIME_TO_LIVE_MS);
       await world.eventually(async () => (await world.figures(topic)).backlog === 0, 'the backlog is 0');
       await subscription.expectQuiet(deliverAtMs - world.clock.now() + 500);
@@ -160,7 +170,7 @@ async function publishWithSequenceIds(
   sequenceIds: readonly number[],
 ): Promise<MessageId[]> {
   const publisher = await world.publisher(topic);
-  const publishing = sequenceIds.map((sequenceId) => publisher.publish(message(String(sequenceId)), sequenceId));
+  const publishing = sequenceIds.map((sequenceId) => publisher.publish(textMessage(String(sequenceId)), sequenceId));
   return world.until(Promise.all(publishing), 'the receipts');
 }
 
@@ -184,7 +194,7 @@ const deduplicationCases: readonly TransportCase[] = [
   {
     description: 'a topic that does not deduplicate stores a repeated sequence id again',
     rules: ['S-45: without deduplication a repeated sequence id is stored twice'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const start = (await world.publisher(topic)).nextSequenceId();
       const [first] = await publishWithSequenceIds(world, topic, [start]);
       const [second] = await publishWithSequenceIds(world, topic, [start]);
@@ -213,7 +223,7 @@ const deduplicationCases: readonly TransportCase[] = [
       }
       const wanted = [0, 1, 5, 6].map((offset) => String(start + offset));
       expectEqual(stored, wanted, 'the messages confirmed as stored');
-      await expectOnly(subscription, ...wanted);
+      await expectOnlyPayloads(subscription, ...wanted);
     },
   },
   {
@@ -229,7 +239,7 @@ const deduplicationCases: readonly TransportCase[] = [
       const sequenceIds = (offsets: readonly number[]): number[] => offsets.map((offset) => start + offset);
       await publishWithSequenceIds(world, topic, sequenceIds([0, 1, 2]));
       await publishWithSequenceIds(world, topic, sequenceIds([2, 3, 1, 4, 5]));
-      await expectOnly(subscription, ...sequenceIds([0, 1, 2, 3, 4, 5]).map(String));
+      await expectOnlyPayloads(subscription, ...sequenceIds([0, 1, 2, 3, 4, 5]).map(String));
     },
   },
 ];
@@ -240,7 +250,7 @@ const deletionCases: readonly TransportCase[] = [
     releasedTitle: 'a subscription with a consumer is not deleted; without one it is, and begins anew',
     rules: ['S-30: unsubscribing fails while other consumers are connected'],
     needs: ['delete-subscription'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic);
       const [a] = await first.expectTexts('a', 'b');
@@ -263,23 +273,23 @@ const deletionCases: readonly TransportCase[] = [
     releasedTitle: 'a topic that is deleted under its publisher and consumer comes again with them, empty',
     rules: [],
     needs: ['delete-topic'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       await world.publish(topic, 'a', 'b');
       await subscription.expectTexts('a', 'b');
       await world.deleteTopic(topic);
       await world.eventually(
-        () => subscription.port.acknowledge([]).then(...TO_BOOLEAN_HANDLERS),
+        () => subscription.port.acknowledge([]).then(...SUCCESS_AS_BOOLEAN_CALLBACKS),
         'the next connection',
       );
       await world.publish(topic, 'c');
-      await expectOnly(subscription, 'c');
+      await expectOnlyPayloads(subscription, 'c');
     }),
   },
 ];
 
 /** Promise handlers for a call that fails while the client is disconnected. */
-const TO_BOOLEAN_HANDLERS = [() => true, () => false] as const;
+const SUCCESS_AS_BOOLEAN_CALLBACKS = [() => true, () => false] as const;
 
 export const administrationCases: readonly TransportCase[] = [
   ...terminationCases,

@@ -1,27 +1,27 @@
 // Producer batches: several messages in one entry, acknowledged one by one, redelivered together.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import { redeliveryCounts, expectEqual } from './expectations.js';
-import { expectRemaining } from './subscription-expectations.js';
+import { expectNewConsumerReceives } from './subscription-expectations.js';
 
-const TEXTS = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9'] as const;
+const BATCH_PAYLOADS = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9'] as const;
 
-const perTypeCases: readonly TransportCase[] = forTypes(
+const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: acknowledged messages of a batch are not redelivered if the broker tracks batch indexes`,
     releasedTitle: `${type}: messages of a batch that were acknowledged do not come again`,
     rules: ['A-11: a 1 bit in an ack set means unacknowledged'],
     needs: ['producer-batches'],
-    run: onNewTopic(async (world, topic) => {
-      await world.publishBatch(topic, ...TEXTS);
+    run: withNewTopic(async (world, topic) => {
+      await world.publishBatch(topic, ...BATCH_PAYLOADS);
       const first = await world.subscribe(topic, { type });
-      const messages = await first.expectTexts(...TEXTS);
+      const messages = await first.expectTexts(...BATCH_PAYLOADS);
       await first.acknowledge(...messages.filter((_, index) => index % 2 === 0));
       await first.close();
       const second = await world.subscribe(topic, { type });
       // Without batch index acknowledgement, only the first consumer knew which messages were acknowledged.
-      const expected = world.broker.batchIndexAck ? ['1', '3', '5', '7', '9'] : TEXTS;
+      const expected = world.broker.batchIndexAck ? ['1', '3', '5', '7', '9'] : BATCH_PAYLOADS;
       const left = await second.expectTexts(...expected);
       expectEqual(
         left.map(({ id }) => [id.batchIndex, id.batchSize]),
@@ -35,44 +35,46 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: a batch is done when all of its messages are acknowledged`,
     rules: ['A-11: an entry is removed once all its messages are acknowledged'],
     needs: ['producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c');
       await world.publish(topic, 'next');
       const first = await world.subscribe(topic, { type });
       const [a, b, c] = await first.take(4);
       for (const message of [b, c, a]) await first.acknowledge(message);
       await first.close();
-      await expectRemaining(world, topic, ['next'], { type });
+      await expectNewConsumerReceives(world, topic, ['next'], { type });
     }),
   }),
 );
 
-const cumulativeAckCases: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+const cumulativeAckCases: readonly TransportCase[] = forSubscriptionTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: a cumulative acknowledgement inside a batch covers its messages up to that one`,
   rules: [
     'A-11: the broker combines ack sets with bitwise AND',
     'A-12: a cumulative acknowledgement inside a batch covers earlier entries and the batch up to that message',
   ],
   needs: ['producer-batches', 'cumulative-ack'],
-  run: onNewTopic(async (world, topic) => {
+  run: withNewTopic(async (world, topic) => {
     await world.publish(topic, 'before');
-    await world.publishBatch(topic, ...TEXTS);
+    await world.publishBatch(topic, ...BATCH_PAYLOADS);
     const first = await world.subscribe(topic, { type });
     const messages = await first.take(11);
     await first.acknowledgeCumulative(messages[6]);
     await first.close();
-    await expectRemaining(world, topic, [...TEXTS.slice(world.broker.batchIndexAck ? 6 : 0)], { type });
+    await expectNewConsumerReceives(world, topic, [...BATCH_PAYLOADS.slice(world.broker.batchIndexAck ? 6 : 0)], {
+      type,
+    });
   }),
 }));
 
-const redeliveryCases: readonly TransportCase[] = forTypes(
+const redeliveryCases: readonly TransportCase[] = forSubscriptionTypes(
   ['shared', 'key-shared'],
   (type) => ({
     description: `${type}: nacking one message of a batch redelivers all its unacknowledged messages`,
     releasedTitle: `${type}: asking for one message of a batch brings all of the batch that is not acknowledged`,
     rules: ['N-22: the broker redelivers whole entries, never a single message from a batch'],
     needs: ['producer-batches', 'redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c', 'd');
       const subscription = await world.subscribe(topic, { type });
       const [a, b] = await subscription.take(4);
@@ -87,7 +89,7 @@ const redeliveryCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: asking for all messages of a batch at once counts once`,
     rules: ["A-17: each redelivery request raises the entry's redelivery count by one"],
     needs: ['producer-batches', 'redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       await subscription.redeliver(...(await subscription.take(3)));
@@ -99,7 +101,7 @@ const redeliveryCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: acknowledging one message of a batch resets the count of the batch`,
     rules: ["A-19: acknowledging any message of an entry resets the entry's redelivery count"],
     needs: ['producer-batches', 'redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       await subscription.redeliver(...(await subscription.take(3)));
@@ -111,13 +113,13 @@ const redeliveryCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-const otherCases: readonly TransportCase[] = [
+const batchIdAndFlowCases: readonly TransportCase[] = [
   {
     description: 'messages of a batch have distinct ids with consecutive batch indexes',
     releasedTitle: 'messages of a batch have ids of their own, in order',
     rules: ['S-46: message ids are equal if their ledger, entry, partition and batch index are equal'],
     needs: ['producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const published = await world.publishBatch(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic);
       const received = await subscription.expectTexts('a', 'b', 'c');
@@ -135,7 +137,7 @@ const otherCases: readonly TransportCase[] = [
     description: 'an unbatched message has no batch index',
     releasedTitle: 'a message that is alone in its entry has no batch index',
     rules: ['S-46: message ids are equal if their ledger, entry, partition and batch index are equal'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const { id } = await (await world.subscribe(topic)).takeOne();
       expectEqual([id.batchIndex, id.batchSize], [-1, 0], 'batch index and size');
@@ -145,20 +147,20 @@ const otherCases: readonly TransportCase[] = [
     description: 'an id without a batch index acknowledges the whole batch',
     rules: ['A-11: an entry is removed once all its messages are acknowledged'],
     needs: ['producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic);
       const [a] = await first.take(3);
       if (a !== undefined) await first.port.acknowledge([{ ...a.id, batchIndex: -1, batchSize: 0 }]);
       await first.close();
-      await expectRemaining(world, topic, []);
+      await expectNewConsumerReceives(world, topic, []);
     }),
   },
   {
     description: 'each message of a batch has its own key, properties and event time',
     rules: [],
     needs: ['producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publishBatch(
         topic,
         { key: 'k', properties: { one: '1' }, eventTimeMs: 1_000 },
@@ -180,12 +182,12 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'a batch arrives whole where there is room for one message, and permits recover after it',
     rules: ['S-11: permits count messages, so a batch can make the permit count negative'],
     needs: ['producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 1 });
-      await world.publishBatch(topic, ...TEXTS);
-      await world.publishBatch(topic, ...TEXTS);
+      await world.publishBatch(topic, ...BATCH_PAYLOADS);
+      await world.publishBatch(topic, ...BATCH_PAYLOADS);
       await world.publish(topic, 'last');
-      await subscription.expectTexts(...TEXTS, ...TEXTS, 'last');
+      await subscription.expectTexts(...BATCH_PAYLOADS, ...BATCH_PAYLOADS, 'last');
     }),
   },
   {
@@ -193,7 +195,7 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'of a batch that comes to a client with a prefetch of 0 the rest waits for who asks next',
     rules: ['G-11: with a prefetch of 0, the client keeps the rest of a batch for later receive calls'],
     needs: ['producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 0 });
       await world.publishBatch(topic, 'a', 'b', 'c');
       await world.publish(topic, 'd');
@@ -210,7 +212,7 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'a batch counts as one entry in the backlog and as its messages in what is unacknowledged',
     rules: ['S-11: permits count messages, dispatch is by entry'],
     needs: ['producer-batches', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       await world.publishBatch(topic, 'a', 'b', 'c', 'd');
       const [a] = await subscription.take(4);
@@ -228,8 +230,8 @@ const otherCases: readonly TransportCase[] = [
 ];
 
 export const batchCases: readonly TransportCase[] = [
-  ...perTypeCases,
+  ...perSubscriptionTypeCases,
   ...cumulativeAckCases,
   ...redeliveryCases,
-  ...otherCases,
+  ...batchIdAndFlowCases,
 ];

@@ -1,13 +1,13 @@
 // Conformance cases and their requirements. A case needs no test runner: it passes when its promise resolves.
 import type { SubscriptionType } from '../../../core/message/subscription-spec.js';
 import type { Capability } from '../../../ports/transport.js';
-import type { CaseNames } from '../case-titles.js';
+import type { CaseTitleFields } from '../case-titles.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import {
-  MEMBER_BY_ABILITY,
+  HARNESS_METHOD_BY_ABILITY,
   type ConformanceHarness,
   type HarnessAbility,
-  type OptionalMember,
+  type OptionalHarnessMethod,
 } from './conformance-harness.js';
 
 /** A rule from test/conformance/rules.md: its number, a colon and a sentence that states it. @advanced */
@@ -30,7 +30,7 @@ export interface ConformanceCase {
 }
 
 /** A case as written in this folder. */
-export type TransportCase = Omit<ConformanceCase, 'title'> & CaseNames;
+export type TransportCase = Omit<ConformanceCase, 'title'> & CaseTitleFields;
 
 /**
  * `gate` means that the case takes a few seconds at most. Other values say where it runs instead, and why.
@@ -39,7 +39,7 @@ export type TransportCase = Omit<ConformanceCase, 'title'> & CaseNames;
 export type RealTimeLimit = 'gate' | { readonly only: 'campaign' | 'never'; readonly reason: string };
 
 /** The same cases for each type of subscription. */
-export function forTypes<T extends SubscriptionType>(
+export function forSubscriptionTypes<T extends SubscriptionType>(
   types: readonly T[],
   ...cases: readonly ((type: T) => TransportCase)[]
 ): readonly TransportCase[] {
@@ -47,7 +47,7 @@ export function forTypes<T extends SubscriptionType>(
 }
 
 /** The `run` function of a case that starts with one new, non-partitioned topic. */
-export function onNewTopic(run: (world: ConformanceWorld, topic: string) => Promise<void>): ConformanceCase['run'] {
+export function withNewTopic(run: (world: ConformanceWorld, topic: string) => Promise<void>): ConformanceCase['run'] {
   return async (world) => run(world, await world.newTopic());
 }
 
@@ -55,12 +55,12 @@ export function onNewTopic(run: (world: ConformanceWorld, topic: string) => Prom
 export function missingFor(
   { needs = [] }: ConformanceCase,
   capabilities: ReadonlySet<Capability>,
-  harness: Pick<ConformanceHarness, OptionalMember>,
+  harness: Pick<ConformanceHarness, OptionalHarnessMethod>,
 ): string | undefined {
   const isAbility = (need: Capability | HarnessAbility): need is HarnessAbility =>
-    Object.hasOwn(MEMBER_BY_ABILITY, need);
+    Object.hasOwn(HARNESS_METHOD_BY_ABILITY, need);
   const missing = needs.filter((need) =>
-    isAbility(need) ? harness[MEMBER_BY_ABILITY[need]] === undefined : !capabilities.has(need),
+    isAbility(need) ? harness[HARNESS_METHOD_BY_ABILITY[need]] === undefined : !capabilities.has(need),
   );
   return missing.length === 0 ? undefined : `the transport or its harness lacks ${missing.join(', ')}`;
 }

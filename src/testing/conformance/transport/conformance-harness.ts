@@ -87,7 +87,7 @@ export type HarnessAbility =
   | 'restart';
 
 /** The harness member that provides each ability. */
-export const MEMBER_BY_ABILITY = {
+export const HARNESS_METHOD_BY_ABILITY = {
   'producer-batches': 'publishBatch',
   'producer-chunks': 'publishChunked',
   statistics: 'statistics',
@@ -103,4 +103,4 @@ export const MEMBER_BY_ABILITY = {
 } as const satisfies Readonly<Record<HarnessAbility, keyof ConformanceHarness>>;
 
 /** The optional harness members. */
-export type OptionalMember = (typeof MEMBER_BY_ABILITY)[HarnessAbility];
+export type OptionalHarnessMethod = (typeof HARNESS_METHOD_BY_ABILITY)[HarnessAbility];

@@ -9,7 +9,7 @@ import type { Publisher, Transport } from '../../../ports/transport.js';
 import type {
   BrokerBehaviour,
   ConformanceHarness,
-  OptionalMember,
+  OptionalHarnessMethod,
   SubscriptionFigures,
 } from './conformance-harness.js';
 import { ConformanceFailure, expectTrue } from './expectations.js';
@@ -17,7 +17,7 @@ import { TestSubscription } from './test-subscription.js';
 
 const DEFAULT_TIMEOUT_MS = 20_000;
 /** The timeout for a broker restart. */
-const RESTART_TIMEOUT_MS = 120_000;
+const BROKER_RESTART_TIMEOUT_MS = 120_000;
 /** Polling intervals. The first polls are more frequent because most events happen immediately. */
 const INITIAL_POLL_INTERVAL_MS = 1;
 const POLL_INTERVAL_MS = 10;
@@ -36,7 +36,7 @@ export class ConformanceWorld {
   readonly broker: BrokerBehaviour;
   readonly #harness: ConformanceHarness;
   readonly #transports: Transport[] = [];
-  readonly #publishers = new Map<string, Promise<Publisher>>();
+  readonly #publishersByTopic = new Map<string, Promise<Publisher>>();
   #defaultTransport: Promise<Transport> | undefined;
   #consumerCount = 0;
 
@@ -142,72 +142,75 @@ export class ConformanceWorld {
 
   /** Returns one cached publisher per topic, so that order and sequence ids come from a single producer. */
   publisher(topic: string): Promise<Publisher> {
-    const known = this.#publishers.get(topic);
+    const known = this.#publishersByTopic.get(topic);
     if (known !== undefined) return known;
     const made = this.transport().then((transport) => transport.publisher(topic));
-    this.#publishers.set(topic, made);
+    this.#publishersByTopic.set(topic, made);
     return made;
   }
 
   /** Publishes the messages as one entry. Only for cases that need 'producer-batches'. */
   publishBatch(topic: string, ...messages: readonly TestMessage[]): Promise<readonly MessageId[]> {
-    return this.#requireMethod('publishBatch')(topic, messages.map(toEncodedMessage));
+    return this.#requireHarnessMethod('publishBatch')(topic, messages.map(toEncodedMessage));
   }
 
   /** Publishes the message in chunks. Only for cases that need 'producer-chunks'. */
   publishChunked(topic: string, message: TestMessage, maxChunkBytes: number): Promise<MessageId> {
-    const publishing = this.#requireMethod('publishChunked')(topic, toEncodedMessage(message), maxChunkBytes);
+    const publishing = this.#requireHarnessMethod('publishChunked')(topic, toEncodedMessage(message), maxChunkBytes);
     return this.until(publishing, 'the receipt of a chunked message');
   }
 
   /** Only for cases that need 'statistics'. */
   figures(topic: string, subscription = 's'): Promise<SubscriptionFigures> {
-    return this.#requireMethod('statistics')(topic, subscription);
+    return this.#requireHarnessMethod('statistics')(topic, subscription);
   }
 
   /** Only for cases that need 'unload'. */
   async unload(topic: string): Promise<void> {
-    await this.until(this.#requireMethod('unload')(topic), 'the unload of a topic');
+    await this.until(this.#requireHarnessMethod('unload')(topic), 'the unload of a topic');
   }
 
   /** Only for cases that need 'terminate'. */
   terminate(topic: string): Promise<MessageId> {
-    return this.until(this.#requireMethod('terminate')(topic), 'the termination of a topic');
+    return this.until(this.#requireHarnessMethod('terminate')(topic), 'the termination of a topic');
   }
 
   /** Only for cases that need 'grow'. */
   async grow(topic: string, partitions: number): Promise<void> {
-    await this.until(this.#requireMethod('grow')(topic, partitions), 'adding partitions');
+    await this.until(this.#requireHarnessMethod('grow')(topic, partitions), 'adding partitions');
   }
 
   /** Only for cases that need 'deduplicate'. */
   async deduplicate(topic: string): Promise<void> {
-    await this.until(this.#requireMethod('deduplicate')(topic), 'deduplication');
+    await this.until(this.#requireHarnessMethod('deduplicate')(topic), 'deduplication');
   }
 
   /** Only for cases that need 'expire'. */
   async expire(topic: string, olderThanMs: number, subscription = 's'): Promise<void> {
-    await this.until(this.#requireMethod('expire')(topic, subscription, olderThanMs), 'the expiry of messages');
+    await this.until(this.#requireHarnessMethod('expire')(topic, subscription, olderThanMs), 'the expiry of messages');
   }
 
   /** Returns false if the broker rejects the deletion. Only for cases that need 'delete-subscription'. */
   deleteSubscription(topic: string, subscription = 's'): Promise<boolean> {
-    return this.until(this.#requireMethod('deleteSubscription')(topic, subscription), 'the deletion of a subscription');
+    return this.until(
+      this.#requireHarnessMethod('deleteSubscription')(topic, subscription),
+      'the deletion of a subscription',
+    );
   }
 
   /** Only for cases that need 'delete-topic'. */
   async deleteTopic(topic: string): Promise<void> {
-    await this.until(this.#requireMethod('deleteTopic')(topic), 'the deletion of a topic');
+    await this.until(this.#requireHarnessMethod('deleteTopic')(topic), 'the deletion of a topic');
   }
 
   /** Opens a publisher on `transport`, or on a new client by default. Only for cases that need 'access-modes'. */
   async publisherAs(topic: string, mode: AccessMode, transport?: Transport): Promise<Publisher> {
-    return this.#requireMethod('publisherAs')(transport ?? (await this.newTransport()), topic, mode);
+    return this.#requireHarnessMethod('publisherAs')(transport ?? (await this.newTransport()), topic, mode);
   }
 
   /** Only for cases that need 'restart'. */
   async restart(): Promise<void> {
-    await this.until(this.#requireMethod('restart')(), 'the restart of the broker', RESTART_TIMEOUT_MS);
+    await this.until(this.#requireHarnessMethod('restart')(), 'the restart of the broker', BROKER_RESTART_TIMEOUT_MS);
   }
 
   readDeadLetters(topic: string, subscription: string): Promise<readonly ReceivedMessage[]> {
@@ -265,7 +268,7 @@ export class ConformanceWorld {
   }
 
   /** Returns an optional harness method. The case must list the matching feature in `needs`. */
-  #requireMethod<K extends OptionalMember>(member: K): NonNullable<ConformanceHarness[K]> {
+  #requireHarnessMethod<K extends OptionalHarnessMethod>(member: K): NonNullable<ConformanceHarness[K]> {
     const able = this.#harness[member];
     if (able === undefined)
       throw new ConformanceFailure(`a case that uses ${member} must list the matching ability in "needs"`);

@@ -1,7 +1,7 @@
 // Cases for message payloads, metadata and their validation.
 import { compareMessageIds, sameMessageId } from '../../../core/message/message-id.js';
-import { onNewTopic, type TransportCase } from './conformance-case.js';
-import { pluck, expectEqual, expectRefused, expectTrue } from './expectations.js';
+import { withNewTopic, type TransportCase } from './conformance-case.js';
+import { pluck, expectEqual, expectRejectedWithCode, expectTrue } from './expectations.js';
 
 const bytes = (...values: readonly number[]): Uint8Array => Uint8Array.from(values);
 const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -10,7 +10,7 @@ const payloadCases: readonly TransportCase[] = [
   {
     description: 'every byte value of a payload arrives',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const payload = Uint8Array.from({ length: 256 }, (_, i) => i);
       await world.publish(topic, { payload });
       const message = await (await world.subscribe(topic)).takeOne();
@@ -21,7 +21,7 @@ const payloadCases: readonly TransportCase[] = [
     description: 'a null payload and an empty payload arrive unchanged',
     releasedTitle: 'a null value and an empty payload arrive as what they are',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, { payload: null, key: 'k' }, { payload: bytes(), key: 'k' });
       const messages = await (await world.subscribe(topic)).take(2);
       expectEqual(pluck(messages, 'payload'), [null, bytes()], 'the payloads');
@@ -32,7 +32,7 @@ const payloadCases: readonly TransportCase[] = [
     releasedTitle: 'a null value in a batch arrives as one',
     rules: [],
     needs: ['producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publishBatch(topic, { payload: null }, { payload: bytes() }, { payload: bytes(1) });
       const messages = await (await world.subscribe(topic)).take(3);
       expectEqual(pluck(messages, 'payload'), [null, bytes(), bytes(1)], 'the payloads');
@@ -41,7 +41,7 @@ const payloadCases: readonly TransportCase[] = [
   {
     description: 'a message of a megabyte arrives whole',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const payload = Uint8Array.from({ length: 1_000_000 }, (_, i) => (i * 31) % 251);
       await world.publish(topic, { payload }, 'next');
       const [message] = await (await world.subscribe(topic)).take(2);
@@ -54,12 +54,12 @@ const payloadCases: readonly TransportCase[] = [
     description: 'an oversized message is rejected permanently, and the publisher keeps working',
     releasedTitle: 'a message above the limit is refused for good, and the publisher goes on',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const publisher = await world.publisher(topic);
       const { maxMessageBytes } = await world.transport();
       const large = { payload: new Uint8Array(maxMessageBytes + 1), properties: {} };
       const publishing = publisher.publish(large, publisher.nextSequenceId());
-      const error = await expectRefused(
+      const error = await expectRejectedWithCode(
         world.until(publishing, 'the rejection'),
         'MESSAGE_TOO_LARGE',
         'publishing one byte over the size limit',
@@ -76,20 +76,24 @@ const payloadCases: readonly TransportCase[] = [
     description: 'properties count towards the message size limit',
     releasedTitle: 'properties count against the limit',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const publisher = await world.publisher(topic);
       const { maxMessageBytes } = await world.transport();
       const payload = new Uint8Array(maxMessageBytes - 1_000);
       const large = { payload, properties: { text: 'x'.repeat(1_001) } };
       const publishing = publisher.publish(large, publisher.nextSequenceId());
-      await expectRefused(world.until(publishing, 'the rejection'), 'MESSAGE_TOO_LARGE', 'properties beyond the limit');
+      await expectRejectedWithCode(
+        world.until(publishing, 'the rejection'),
+        'MESSAGE_TOO_LARGE',
+        'properties beyond the limit',
+      );
     }),
   },
   {
     description: 'changing the payload or properties after calling publish does not change the message',
     releasedTitle: 'what the caller does to its bytes after publishing changes nothing',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const publisher = await world.publisher(topic);
       const payload = bytes(1, 2, 3);
       const properties = { name: 'before' };
@@ -105,7 +109,7 @@ const payloadCases: readonly TransportCase[] = [
     description: 'changing a delivered payload does not change its redelivery',
     releasedTitle: 'what a handler does to the bytes of a delivery does not change what comes again',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, { payload: bytes(1, 2, 3) });
       const subscription = await world.subscribe(topic);
       const first = await subscription.takeOne();
@@ -121,7 +125,7 @@ const propertyCases: readonly TransportCase[] = [
     description: 'properties named like Object members, such as __proto__, arrive unchanged',
     releasedTitle: 'properties named like parts of an object are properties like any other',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const given: Record<string, string> = Object.assign(Object.create(null) as Record<string, string>, {
         length: '7',
         constructor: 'c',
@@ -139,7 +143,7 @@ const propertyCases: readonly TransportCase[] = [
     description: 'many properties, with empty and non-ASCII strings, arrive unchanged',
     releasedTitle: 'properties keep any text, and there may be many',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const many = Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`name-${i}`, `value-${i}`]));
       const given = { ...many, empty: '', 'näme with space': 'Grüße, 世界 🎉', '': 'without a name' };
       await world.publish(topic, { properties: given });
@@ -151,7 +155,7 @@ const propertyCases: readonly TransportCase[] = [
     description: 'a message without properties arrives with an empty properties object',
     releasedTitle: 'a message without properties has an empty set of them',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       expectEqual((await (await world.subscribe(topic)).takeOne()).properties, {}, 'the properties');
     }),
@@ -160,7 +164,7 @@ const propertyCases: readonly TransportCase[] = [
     description: 'string, binary and absent keys arrive unchanged',
     releasedTitle: 'a key arrives as it was given, in text or in bytes, or not at all',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, { key: 'Grüße' }, { key: bytes(0, 255, 128) }, { key: '' }, 'no key');
       const messages = await (await world.subscribe(topic)).take(4);
       expectEqual(pluck(messages, 'key'), ['Grüße', bytes(0, 255, 128), '', undefined], 'the keys');
@@ -170,7 +174,7 @@ const propertyCases: readonly TransportCase[] = [
     description: 'an ordering key arrives as bytes, separately from the key',
     releasedTitle: 'an ordering key arrives in bytes, beside the key',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, { key: 'k', orderingKey: textBytes('order') }, { orderingKey: bytes(0, 200) }, 'none');
       const messages = await (await world.subscribe(topic)).take(3);
       expectEqual(
@@ -187,7 +191,7 @@ const propertyCases: readonly TransportCase[] = [
   {
     description: 'the event time arrives as it was set',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, { eventTimeMs: 1_234_567_890_123 }, 'none');
       const messages = await (await world.subscribe(topic)).take(2);
       expectEqual(pluck(messages, 'eventTimeMs'), [1_234_567_890_123, undefined], 'event times');
@@ -197,7 +201,7 @@ const propertyCases: readonly TransportCase[] = [
     description: 'each message has a publish time and a producer name',
     releasedTitle: 'publish time and producer come with each message',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const beforeMs = world.clock.now();
       await world.publish(topic, 'a', 'b');
       const messages = await (await world.subscribe(topic)).take(2);
@@ -216,7 +220,7 @@ const receiptCases: readonly TransportCase[] = [
     description: 'a receipt has the id of the delivered message',
     releasedTitle: 'a receipt names the message that arrives',
     rules: ['S-46: message ids are equal if their ledger, entry, partition and batch index are equal'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const ids = await world.publish(topic, 'a', 'b', 'c');
       const messages = await (await world.subscribe(topic)).take(3);
       for (const [i, id] of ids.entries()) {
@@ -229,7 +233,7 @@ const receiptCases: readonly TransportCase[] = [
   {
     description: 'later messages have greater ids',
     rules: ['S-46: message ids have an order'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const ids = await world.publish(topic, ...Array.from({ length: 20 }, (_, i) => String(i)));
       const sorted = ids.toSorted(compareMessageIds);
       expectEqual(sorted, ids, 'the ids in their order');
@@ -239,7 +243,7 @@ const receiptCases: readonly TransportCase[] = [
     description: 'concurrent publishes are stored in call order',
     releasedTitle: 'publishing at the same time keeps the order of the calls',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const publisher = await world.publisher(topic);
       const texts = Array.from({ length: 500 }, (_, i) => String(i));
       const publishing = texts.map((text) =>
@@ -264,7 +268,11 @@ const receiptCases: readonly TransportCase[] = [
       expectTrue(second > first && first >= 0, `sequence ids must rise from 0, got ${first} and ${second}`);
       const message = { payload: bytes(1), properties: {} };
       for (const wrong of [-1, 0.5, NaN]) {
-        await expectRefused(publisher.publish(message, wrong), 'CONFIGURATION_INVALID', `sequence id ${wrong}`);
+        await expectRejectedWithCode(
+          publisher.publish(message, wrong),
+          'CONFIGURATION_INVALID',
+          `sequence id ${wrong}`,
+        );
       }
     },
   },

@@ -2,11 +2,11 @@
 import { formatMessageId } from '../../../core/message/message-id.js';
 import { poison, retry, success } from '../../../core/outcome/outcome.js';
 import { deadLetterTopicName } from '../../../core/message/topic-name.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, payloadText, payloadTexts } from './expectations.js';
-import { expectOnly } from './subscription-expectations.js';
-import { WatchedCalls } from './watched-calls.js';
-import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
+import { expectOnlyPayloads } from './subscription-expectations.js';
+import { TransportSpy } from './watched-calls.js';
+import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages, jsonMessage } from './watched-handler.js';
 
 const encoder = new TextEncoder();
 
@@ -18,13 +18,13 @@ const contentCases: readonly TransportCase[] = [
       'D-14: key, ordering key, payload and event time are copied',
       'G-18: the dead letter carries the original payload and properties',
     ],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const key = Uint8Array.of(0xff, 1, 2);
       const orderingKey = encoder.encode('o');
-      await world.publish(topic, json('a', { key, orderingKey, eventTimeMs: 7_000, properties: { ä: '日本' } }));
-      const handler = await WatchedHandler.start(world, topic, {}, () => poison('wrong'));
-      await handler.drainAfter('a1');
-      const [letter] = await world.readDeadLetters(topic, SUBSCRIPTION);
+      await world.publish(topic, jsonMessage('a', { key, orderingKey, eventTimeMs: 7_000, properties: { ä: '日本' } }));
+      const handler = await HandlerSpy.start(world, topic, {}, () => poison('wrong'));
+      await handler.drainAfterRuns('a1');
+      const [letter] = await world.readDeadLetters(topic, TEST_SUBSCRIPTION_NAME);
       const carried = [letter?.key, letter?.orderingKey, letter?.eventTimeMs, letter?.properties['ä']];
       expectEqual(carried, [key, orderingKey, 7_000, '日本'], 'key, ordering key, event time and property');
     }),
@@ -33,12 +33,12 @@ const contentCases: readonly TransportCase[] = [
     description: 'runtime: a message that is dead-lettered again keeps its first origin',
     releasedTitle: 'runtime: a message that was a dead letter before keeps its first origin',
     rules: ['D-11: REAL_TOPIC and ORIGIN_MESSAGE_ID are set once and kept by later copies'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const properties = { REAL_TOPIC: 'persistent://public/default/first', ORIGIN_MESSAGE_ID: '(7,8,-1,-1)' };
-      await world.publish(topic, json('a', { properties }));
-      const handler = await WatchedHandler.start(world, topic, {}, () => poison('wrong'));
-      await handler.drainAfter('a1');
-      const [letter] = await world.readDeadLetters(topic, SUBSCRIPTION);
+      await world.publish(topic, jsonMessage('a', { properties }));
+      const handler = await HandlerSpy.start(world, topic, {}, () => poison('wrong'));
+      await handler.drainAfterRuns('a1');
+      const [letter] = await world.readDeadLetters(topic, TEST_SUBSCRIPTION_NAME);
       const { REAL_TOPIC, ORIGIN_MESSAGE_ID } = letter?.properties ?? {};
       expectEqual({ REAL_TOPIC, ORIGIN_MESSAGE_ID }, properties, 'the origin');
     }),
@@ -54,68 +54,79 @@ const contentCases: readonly TransportCase[] = [
     needs: ['producer-batches'],
     async run(world) {
       const topic = await world.newTopic(1);
-      const [, bad] = await world.publishBatch(topic, json('good'), json('bad'));
-      const handler = await WatchedHandler.start(world, topic, {}, ({ payload }) =>
+      const [, bad] = await world.publishBatch(topic, jsonMessage('good'), jsonMessage('bad'));
+      const handler = await HandlerSpy.start(world, topic, {}, ({ payload }) =>
         payload === 'bad' ? poison('wrong') : success(),
       );
-      await handler.drainAfter('good1', 'bad1');
-      const dead = await world.readDeadLetters(topic, SUBSCRIPTION);
+      await handler.drainAfterRuns('good1', 'bad1');
+      const dead = await world.readDeadLetters(topic, TEST_SUBSCRIPTION_NAME);
       const { REAL_TOPIC, ORIGIN_MESSAGE_ID } = dead[0]?.properties ?? {};
       const origin = bad === undefined ? 'unknown' : formatMessageId(bad);
       expectEqual([payloadTexts(dead), REAL_TOPIC, ORIGIN_MESSAGE_ID], [['"bad"'], topic, origin], 'text and origin');
       expectEqual(/^\d+:\d+:0:1$/.test(origin), true, 'whether the id names partition 0 and index 1');
-      await expectSettled(world, topic);
+      await expectNoUnackedMessages(world, topic);
     },
   },
-  ...forTypes(['shared', 'exclusive'], (type) => ({
+  ...forSubscriptionTypes(['shared', 'exclusive'], (type) => ({
     description: `runtime, ${type}: the original is acknowledged after the receipt of its dead letter, and not before`,
     rules: [
       'D-17: the original is acknowledged only after its dead letter is published',
       'D-18: a failed dead letter publish is retried, and the original stays unacknowledged meanwhile',
     ],
-    run: onNewTopic(async (world, topic) => {
-      const watched = new WatchedCalls(await world.newTransport(), deadLetterTopicName(topic, SUBSCRIPTION));
-      watched.failsPublishes = true;
+    run: withNewTopic(async (world, topic) => {
+      const watched = new TransportSpy(await world.newTransport(), deadLetterTopicName(topic, TEST_SUBSCRIPTION_NAME));
+      watched.shouldFailPublishes = true;
       const options = { type, transport: watched.transport };
-      const handler = await WatchedHandler.start(world, topic, options, () => poison('wrong'));
-      await world.publish(topic, json('a'));
-      await world.eventually(() => watched.calls.length > 1, 'the second publish of the dead letter');
-      expectEqual(watched.calls.includes('acknowledged'), false, 'whether the original was acknowledged too early');
-      watched.failsPublishes = false;
-      await world.eventually(() => watched.calls.includes('acknowledged'), 'the acknowledgement of the original');
+      const handler = await HandlerSpy.start(world, topic, options, () => poison('wrong'));
+      await world.publish(topic, jsonMessage('a'));
+      await world.eventually(() => watched.recordedCalls.length > 1, 'the second publish of the dead letter');
+      expectEqual(
+        watched.recordedCalls.includes('acknowledged'),
+        false,
+        'whether the original was acknowledged too early',
+      );
+      watched.shouldFailPublishes = false;
+      await world.eventually(
+        () => watched.recordedCalls.includes('acknowledged'),
+        'the acknowledgement of the original',
+      );
       await handler.drain();
-      const last = watched.calls.filter((call) => call !== 'failed');
+      const last = watched.recordedCalls.filter((call) => call !== 'failed');
       expectEqual(last, ['published', 'acknowledged'], 'the calls that succeeded');
       handler.expectRuns('a1');
-      expectEqual(payloadTexts(await world.readDeadLetters(topic, SUBSCRIPTION)), ['"a"'], 'the dead letters');
-      await expectSettled(world, topic, { type });
+      expectEqual(
+        payloadTexts(await world.readDeadLetters(topic, TEST_SUBSCRIPTION_NAME)),
+        ['"a"'],
+        'the dead letters',
+      );
+      await expectNoUnackedMessages(world, topic, { type });
     }),
   })),
 ];
 
-const limitCases: readonly TransportCase[] = [
-  ...forTypes(['shared', 'key-shared', 'exclusive', 'failover'], (type) => ({
+const maxDeliveriesCases: readonly TransportCase[] = [
+  ...forSubscriptionTypes(['shared', 'key-shared', 'exclusive', 'failover'], (type) => ({
     description: `runtime, ${type}: maxDeliveries of 1 runs the handler once before dead-lettering`,
     releasedTitle: `runtime, ${type}: a limit of 1 means one call, then the dead letter`,
     rules: ['D-01: maxDeliveries counts all handler calls, including the first'],
-    run: onNewTopic(async (world, topic) => {
-      await world.publish(topic, json('a'));
-      const handler = await WatchedHandler.start(world, topic, { type, redelivery: { maxDeliveries: 1 } }, () =>
+    run: withNewTopic(async (world, topic) => {
+      await world.publish(topic, jsonMessage('a'));
+      const handler = await HandlerSpy.start(world, topic, { type, redelivery: { maxDeliveries: 1 } }, () =>
         retry('never'),
       );
-      await handler.drainAfter('a1');
+      await handler.drainAfterRuns('a1');
       handler.expectRuns('a1');
-      const [letter] = await world.readDeadLetters(topic, SUBSCRIPTION);
+      const [letter] = await world.readDeadLetters(topic, TEST_SUBSCRIPTION_NAME);
       const cause = letter?.properties['pulsework-cause'];
       expectEqual(
         [cause, letter?.properties['pulsework-attempt']],
         ['redeliveries-exhausted', '1'],
         'the dead-letter reason',
       );
-      await expectSettled(world, topic, { type });
+      await expectNoUnackedMessages(world, topic, { type });
     }),
   })),
-  ...forTypes(['shared', 'key-shared'], (type) => ({
+  ...forSubscriptionTypes(['shared', 'key-shared'], (type) => ({
     description: `runtime, ${type}: a message whose redelivery count already exceeds the limit is still handled once`,
     releasedTitle: `runtime, ${type}: what the broker has counted past the limit already is still handled once`,
     rules: [
@@ -123,19 +134,19 @@ const limitCases: readonly TransportCase[] = [
       'A-18: the messages of a closed consumer go to others with unchanged redelivery counts',
     ],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
-      const before = await world.subscribe(topic, { type, subscription: SUBSCRIPTION });
-      await world.publish(topic, json('a'));
+    run: withNewTopic(async (world, topic) => {
+      const before = await world.subscribe(topic, { type, subscription: TEST_SUBSCRIPTION_NAME });
+      await world.publish(topic, jsonMessage('a'));
       for (let failure = 0; failure < 4; failure++) await before.redeliver(await before.takeOne());
       await before.takeOne();
-      const handler = await WatchedHandler.start(world, topic, { type }, () => retry('never'));
+      const handler = await HandlerSpy.start(world, topic, { type }, () => retry('never'));
       await before.close();
       await world.eventually(() => handler.runs.length === 1, 'a run');
       await handler.drain();
-      const dead = await world.readDeadLetters(topic, SUBSCRIPTION);
+      const dead = await world.readDeadLetters(topic, TEST_SUBSCRIPTION_NAME);
       expectEqual([payloadTexts(dead), handler.runs.length], [['"a"'], 1], 'dead letters and runs');
       expectEqual(handler.runs[0]?.delivery.redeliveryCount, 4, "the broker's redelivery count");
-      await expectSettled(world, topic, { type });
+      await expectNoUnackedMessages(world, topic, { type });
     }),
   })),
 ];
@@ -163,26 +174,26 @@ const retentionCases: readonly TransportCase[] = [
     description: 'a publisher does not reset an initial subscription that already exists',
     releasedTitle: 'an initial subscription that is there already stays as it is',
     rules: ['D-19: an existing initial subscription is left unchanged'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const desk = await world.subscribe(topic, { subscription: 'desk' });
       await world.publish(topic, 'a', 'b');
       await desk.acknowledge(await desk.takeOne());
       const transport = await world.newTransport();
       const publisher = await world.until(transport.publisher(topic, { initialSubscription: 'desk' }), 'a publisher');
       await world.until(publisher.close(), 'closing the publisher');
-      await expectOnly(desk, 'b');
+      await expectOnlyPayloads(desk, 'b');
     }),
   },
   {
     description: 'runtime: deadLetterSubscription retains dead letters for a later consumer',
     releasedTitle: 'runtime: a dead letter is kept for who reads it later, from the first one on',
     rules: ['D-19: the dead letter producer creates an initial subscription that retains dead letters'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const options = { deadLetterSubscription: 'desk' };
-      const handler = await WatchedHandler.start(world, topic, options, () => poison('wrong'));
-      await world.publish(topic, json('a'));
-      await handler.drainAfter('a1');
-      const desk = await world.subscribe(deadLetterTopicName(topic, SUBSCRIPTION), {
+      const handler = await HandlerSpy.start(world, topic, options, () => poison('wrong'));
+      await world.publish(topic, jsonMessage('a'));
+      await handler.drainAfterRuns('a1');
+      const desk = await world.subscribe(deadLetterTopicName(topic, TEST_SUBSCRIPTION_NAME), {
         subscription: 'desk',
         initialPosition: 'latest',
       });
@@ -192,4 +203,4 @@ const retentionCases: readonly TransportCase[] = [
   },
 ];
 
-export const deadLetterCases: readonly TransportCase[] = [...contentCases, ...limitCases, ...retentionCases];
+export const deadLetterCases: readonly TransportCase[] = [...contentCases, ...maxDeliveriesCases, ...retentionCases];

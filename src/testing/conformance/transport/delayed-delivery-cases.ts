@@ -1,21 +1,21 @@
 // Delayed delivery by the broker.
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import { redeliveryCounts, expectEqual, payloadText } from './expectations.js';
 
-const DELAY_MS = 1_500;
+const DELIVERY_DELAY_MS = 1_500;
 /** Outlasts the case, so that the order of arrival does not depend on the speed of the machine. */
-const FOREVER_MS = 600_000;
+const NEVER_DUE_DELAY_MS = 600_000;
 
-const sharedCases: readonly TransportCase[] = forTypes(
+const sharedSubscriptionCases: readonly TransportCase[] = forSubscriptionTypes(
   ['shared', 'key-shared'],
   (type) => ({
     description: `${type}: a delayed message is not delivered early, and its redelivery count stays 0`,
     releasedTitle: `${type}: a delayed message is not delivered before its time, and its count stays 0`,
     rules: ['Y-01: the delivery time is absolute', 'A-18: delayed delivery does not count as a redelivery'],
     needs: ['delayed-delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
-      const deliverAtMs = world.heldFor(DELAY_MS);
+      const deliverAtMs = world.heldFor(DELIVERY_DELAY_MS);
       await world.publish(topic, { payload: new TextEncoder().encode('late'), deliverAtMs });
       const [message] = await subscription.expectTexts('late');
       world.expectDue(deliverAtMs);
@@ -27,9 +27,9 @@ const sharedCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: other messages pass a delayed one, which uses no permit`,
     rules: ['Y-05: a delayed message uses no permit'],
     needs: ['delayed-delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type, prefetch: 1 });
-      await world.publish(topic, { key: 'k', deliverAtMs: world.heldFor(FOREVER_MS) }, 'a', 'b', 'c');
+      await world.publish(topic, { key: 'k', deliverAtMs: world.heldFor(NEVER_DUE_DELAY_MS) }, 'a', 'b', 'c');
       await subscription.expectTexts('a', 'b', 'c');
       await world.publish(topic, {
         key: 'k',
@@ -44,7 +44,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: delayed messages come by their times, not by their places`,
     rules: ['Y-01: the delivery time is absolute'],
     needs: ['delayed-delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const at = (text: string, ms: number) => ({
         payload: new TextEncoder().encode(text),
@@ -52,7 +52,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
       });
       await world.publisher(topic);
       const due = [at('third', 2_500), at('first', 500), at('second', 1_500)];
-      await world.publish(topic, at('never', FOREVER_MS), ...due);
+      await world.publish(topic, at('never', NEVER_DUE_DELAY_MS), ...due);
       // A busy broker releases overdue messages together, in publish order. So each one is checked against its own time.
       const texts: string[] = [];
       while (texts.length < due.length) {
@@ -68,7 +68,7 @@ const sharedCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: a delivery time in the past means at once`,
     rules: ['Y-06: a delivery time in the past means immediate delivery'],
     needs: ['delayed-delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const begunMs = world.clock.now();
       await world.publish(topic, { deliverAtMs: begunMs - 60_000 });
@@ -80,12 +80,12 @@ const sharedCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: a message that was due once is not delayed again`,
     rules: ['Y-06: a redelivered entry is not delayed again'],
     needs: ['delayed-delivery', 'redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
-      await world.publish(topic, { deliverAtMs: world.heldFor(DELAY_MS) });
+      await world.publish(topic, { deliverAtMs: world.heldFor(DELIVERY_DELAY_MS) });
       await subscription.redeliver(await subscription.takeOne());
       // A second delay would let this message overtake the redelivery.
-      await world.publish(topic, { deliverAtMs: world.heldFor(DELAY_MS - 100) });
+      await world.publish(topic, { deliverAtMs: world.heldFor(DELIVERY_DELAY_MS - 100) });
       expectEqual(redeliveryCounts(await subscription.take(2)), [1, 0], 'the redelivery counts');
     }),
   }),
@@ -94,9 +94,9 @@ const sharedCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: the delay holds when the subscription is opened again`,
     rules: ['Y-08: each subscription tracks its own delays in memory'],
     needs: ['delayed-delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic, { type });
-      const deliverAtMs = world.heldFor(DELAY_MS);
+      const deliverAtMs = world.heldFor(DELIVERY_DELAY_MS);
       await world.publish(topic, { deliverAtMs });
       await world.elapse(200);
       await first.close();
@@ -108,12 +108,12 @@ const sharedCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+const singleActiveConsumerCases: readonly TransportCase[] = forSubscriptionTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: the broker ignores a delivery time`,
   releasedTitle: `${type}: a delivery time is not honoured`,
   rules: ['Y-02: only Shared and Key_Shared honour a delivery time'],
   needs: ['delayed-delivery'],
-  run: onNewTopic(async (world, topic) => {
+  run: withNewTopic(async (world, topic) => {
     const subscription = await world.subscribe(topic, { type });
     const deliverAtMs = world.clock.now() + 60_000;
     await world.publish(topic, { payload: new TextEncoder().encode('a'), deliverAtMs }, 'b');
@@ -122,8 +122,8 @@ const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'fail
   }),
 }));
 
-const otherCases: readonly TransportCase[] = [
-  ...forTypes(['shared', 'key-shared'], (type) => ({
+const orderAndBacklogCases: readonly TransportCase[] = [
+  ...forSubscriptionTypes(['shared', 'key-shared'], (type) => ({
     description: `${type}: messages that are due at the same time arrive in publish order`,
     releasedTitle: `${type}: messages that are due at the same time come in the order in which they were published`,
     rules: [
@@ -131,17 +131,17 @@ const otherCases: readonly TransportCase[] = [
       'G-08: an earlier deadline does not wait for a later one',
     ],
     needs: ['delayed-delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const publisher = await world.publisher(topic);
-      const dueMs = world.heldFor(DELAY_MS);
+      const dueMs = world.heldFor(DELIVERY_DELAY_MS);
       const publish = (text: string, deliverAtMs: number) =>
         publisher.publish(
           { payload: new TextEncoder().encode(text), properties: {}, deliverAtMs },
           publisher.nextSequenceId(),
         );
       const texts = Array.from({ length: 10 }, (_, i) => String(i));
-      const publishing = [publish('never', dueMs + FOREVER_MS), ...texts.map((text) => publish(text, dueMs))];
+      const publishing = [publish('never', dueMs + NEVER_DUE_DELAY_MS), ...texts.map((text) => publish(text, dueMs))];
       await world.until(Promise.all(publishing), 'the receipts');
       await subscription.expectTexts(...texts);
     }),
@@ -151,7 +151,7 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'a delayed message is in the backlog and unacknowledged for nobody',
     rules: ['Y-05: a delayed message uses no permit and does not count as unacknowledged'],
     needs: ['delayed-delivery', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 10, consumerName: 'c' });
       await world.publish(topic, { deliverAtMs: world.clock.now() + 60_000 }, 'now');
       await subscription.acknowledge(await subscription.takeOne());
@@ -164,10 +164,10 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'a delay holds back a message on one subscription while another one has it',
     rules: ['Y-08: each subscription tracks its own delays', 'Y-02: only Shared and Key_Shared honour a delivery time'],
     needs: ['delayed-delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const exclusive = await world.subscribe(topic, { subscription: 'exclusive', type: 'exclusive' });
       const shared = await world.subscribe(topic, { subscription: 'shared' });
-      const deliverAtMs = world.heldFor(DELAY_MS);
+      const deliverAtMs = world.heldFor(DELIVERY_DELAY_MS);
       await world.publish(topic, { payload: new TextEncoder().encode('a'), deliverAtMs });
       await exclusive.expectTexts('a');
       expectEqual(payloadText(await shared.takeOne()), 'a', 'the message of the shared subscription');
@@ -176,4 +176,8 @@ const otherCases: readonly TransportCase[] = [
   },
 ];
 
-export const delayedDeliveryCases: readonly TransportCase[] = [...sharedCases, ...singleActiveCases, ...otherCases];
+export const delayedDeliveryCases: readonly TransportCase[] = [
+  ...sharedSubscriptionCases,
+  ...singleActiveConsumerCases,
+  ...orderAndBacklogCases,
+];

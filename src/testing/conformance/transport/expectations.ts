@@ -19,7 +19,11 @@ export function expectEqual(actual: unknown, expected: unknown, what: string): v
 }
 
 /** Asserts that `call` rejects with a PulseworkError with this code, and returns the error. */
-export async function expectRefused(call: Promise<unknown>, code: ErrorCode, what: string): Promise<PulseworkError> {
+export async function expectRejectedWithCode(
+  call: Promise<unknown>,
+  code: ErrorCode,
+  what: string,
+): Promise<PulseworkError> {
   const result = await call.then(
     (value: unknown) => ({ value }),
     (error: unknown) => ({ error }),

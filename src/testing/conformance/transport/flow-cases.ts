@@ -1,19 +1,19 @@
 // Cases for flow control: permits, pausing and ending a pending `receive`.
-import { onNewTopic, type TransportCase } from './conformance-case.js';
+import { withNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
-import { takeFromAny } from './test-subscription.js';
+import { receiveFromSubscriptions } from './test-subscription.js';
 
-const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
+const numberedPayloads = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
 
 const prefetchLimitCases: readonly TransportCase[] = [
   {
     description: 'an idle consumer buffers at most its prefetch',
     releasedTitle: 'no more than the prefetch lies in a client that takes nothing',
     rules: ['S-10: without permits nothing is sent'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const slow = await world.subscribe(topic, { prefetch: 3 });
       const quick = await world.subscribe(topic, { transport: await world.newTransport() });
-      await world.publish(topic, ...numbers(30));
+      await world.publish(topic, ...numberedPayloads(30));
       await quick.take(27);
       await quick.expectQuiet();
       await slow.take(3);
@@ -24,10 +24,10 @@ const prefetchLimitCases: readonly TransportCase[] = [
     description: 'an idle consumer with a prefetch of 0 buffers nothing',
     releasedTitle: 'with a prefetch of 0 nothing lies in a client that does not ask',
     rules: ['S-10: without permits nothing is sent'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const idle = await world.subscribe(topic, { prefetch: 0 });
       const quick = await world.subscribe(topic, { transport: await world.newTransport() });
-      await world.publish(topic, ...numbers(10));
+      await world.publish(topic, ...numberedPayloads(10));
       await quick.take(10);
       await idle.expectQuiet();
     }),
@@ -36,11 +36,11 @@ const prefetchLimitCases: readonly TransportCase[] = [
     description: 'permits are returned as messages are received, even without acknowledgements',
     releasedTitle: 'permits come back as messages are taken, acknowledged or not',
     rules: ['S-10: the client grants more permits each time it has consumed half of its receiver queue'],
-    run: onNewTopic(async (world, topic) => {
-      await world.publish(topic, ...numbers(60));
+    run: withNewTopic(async (world, topic) => {
+      await world.publish(topic, ...numberedPayloads(60));
       for (const prefetch of [0, 1, 2, 5]) {
         const subscription = await world.subscribe(topic, { prefetch, subscription: `s${prefetch}` });
-        await subscription.expectTexts(...numbers(60));
+        await subscription.expectTexts(...numberedPayloads(60));
       }
     }),
   },
@@ -48,13 +48,13 @@ const prefetchLimitCases: readonly TransportCase[] = [
     description: 'shared: two consumers together receive each message exactly once',
     releasedTitle: 'shared: two consumers get all messages, each one once',
     rules: ['S-04: Shared dispatches round-robin'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const one = await world.subscribe(topic, { prefetch: 5 });
       const two = await world.subscribe(topic, { prefetch: 5, transport: await world.newTransport() });
-      await world.publish(topic, ...numbers(100));
-      const taken = await takeFromAny(world, [one, two], 100);
+      await world.publish(topic, ...numberedPayloads(100));
+      const taken = await receiveFromSubscriptions(world, [one, two], 100);
       const sorted = payloadTexts(taken.flat()).sort((a, b) => Number(a) - Number(b));
-      expectEqual(sorted, numbers(100), 'the messages received by both consumers');
+      expectEqual(sorted, numberedPayloads(100), 'the messages received by both consumers');
       expectTrue(
         taken.every((messages) => messages.length > 0),
         'each of two consumers with equal permits must receive messages',
@@ -66,12 +66,12 @@ const prefetchLimitCases: readonly TransportCase[] = [
     releasedTitle: 'what a consumer may still get is its prefetch less what lies in it',
     rules: ['S-11: permits count messages'],
     needs: ['statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 10, consumerName: 'c' });
-      await world.publish(topic, ...numbers(4));
+      await world.publish(topic, ...numberedPayloads(4));
       await world.eventually(async () => (await world.figures(topic)).permits['c'] === 6, '6 permits are left');
       await subscription.take(4);
-      await world.publish(topic, ...numbers(6));
+      await world.publish(topic, ...numberedPayloads(6));
       await subscription.take(6);
       await world.eventually(async () => {
         const permits = (await world.figures(topic)).permits['c'] ?? 0;
@@ -84,8 +84,8 @@ const prefetchLimitCases: readonly TransportCase[] = [
     rules: ['S-12: dispatch to a consumer stops at 50,000 unacknowledged messages and resumes at half of that'],
     needs: ['producer-batches'],
     realTime: { only: 'campaign', reason: 'publishes and holds 50,000 messages' },
-    run: onNewTopic(async (world, topic) => {
-      const batch = numbers(1_000);
+    run: withNewTopic(async (world, topic) => {
+      const batch = numberedPayloads(1_000);
       for (let i = 0; i < 51; i++) await world.publishBatch(topic, ...batch);
       const subscription = await world.subscribe(topic, { prefetch: 1_000 });
       const held = await subscription.take(50_000);
@@ -104,9 +104,9 @@ const pauseCases: readonly TransportCase[] = [
     releasedTitle: 'a paused subscription gets nothing beyond what it was granted, and goes on when resumed',
     rules: ['S-10: without permits nothing is sent'],
     needs: ['flow-pause'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 4 });
-      await world.publish(topic, ...numbers(12));
+      await world.publish(topic, ...numberedPayloads(12));
       await subscription.expectTexts('0');
       await world.elapse(100);
       subscription.port.pause();
@@ -121,7 +121,7 @@ const pauseCases: readonly TransportCase[] = [
     releasedTitle: 'a subscription that is paused from the start gets nothing, and everything when resumed',
     rules: ['S-10: without permits nothing is sent'],
     needs: ['flow-pause'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 0 });
       subscription.port.pause();
       await world.publish(topic, 'a', 'b');
@@ -134,12 +134,12 @@ const pauseCases: readonly TransportCase[] = [
     description: 'a paused consumer leaves the messages to the others',
     rules: ['S-10: without permits nothing is sent'],
     needs: ['flow-pause'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const paused = await world.subscribe(topic, { prefetch: 0 });
       const other = await world.subscribe(topic, { transport: await world.newTransport() });
       paused.port.pause();
-      await world.publish(topic, ...numbers(10));
-      await other.expectTexts(...numbers(10));
+      await world.publish(topic, ...numberedPayloads(10));
+      await other.expectTexts(...numberedPayloads(10));
     }),
   },
   {
@@ -147,7 +147,7 @@ const pauseCases: readonly TransportCase[] = [
     releasedTitle: 'pausing and resuming again and again grants nothing twice',
     rules: ['S-11: permits count messages'],
     needs: ['flow-pause', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const { port } = await world.subscribe(topic, { prefetch: 10, consumerName: 'c' });
       for (let i = 0; i < 20; i++) {
         port.pause();
@@ -160,12 +160,12 @@ const pauseCases: readonly TransportCase[] = [
   },
 ];
 
-const endedReceiveCases: readonly TransportCase[] = [
+const cancelledReceiveCases: readonly TransportCase[] = [
   {
     description: 'an aborted receive resolves to undefined and loses no message',
     releasedTitle: 'an aborted receive gives undefined and takes no message with it',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       await subscription.expectQuiet(50);
       await world.publish(topic, 'a', 'b');
@@ -181,7 +181,7 @@ const endedReceiveCases: readonly TransportCase[] = [
     description: 'a pending receive resolves to undefined when the subscription closes',
     releasedTitle: 'a waiting receive gives undefined when the subscription closes',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const receiving = subscription.port.receive(new AbortController().signal);
       await subscription.close();
@@ -190,4 +190,8 @@ const endedReceiveCases: readonly TransportCase[] = [
   },
 ];
 
-export const flowCases: readonly TransportCase[] = [...prefetchLimitCases, ...pauseCases, ...endedReceiveCases];
+export const flowControlCases: readonly TransportCase[] = [
+  ...prefetchLimitCases,
+  ...pauseCases,
+  ...cancelledReceiveCases,
+];

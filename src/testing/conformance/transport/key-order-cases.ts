@@ -1,13 +1,13 @@
 // Key_Shared edge cases: slot collisions, queued messages and look-ahead limits.
-import { onNewTopic, type TransportCase } from './conformance-case.js';
+import { withNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
-import { expectOnly } from './subscription-expectations.js';
-import { openKeyShared, publishRounds } from './key-shared-cases.js';
+import { expectOnlyPayloads } from './subscription-expectations.js';
+import { openKeySharedConsumer, publishPerKeyInRounds } from './key-shared-cases.js';
 
 /** Exceeds the broker's look-ahead limit for two consumers, at 2,000 messages each. */
-const MESSAGES_BEYOND_LOOK_AHEAD = 4_100;
+const COUNT_ABOVE_LOOK_AHEAD_LIMIT = 4_100;
 /** Keys that move to c2 when it joins c1. */
-const MOVING_KEYS = ['A', 'B', 'k1', 'k2', 'key2', 'key01'];
+const KEYS_MOVED_TO_NEW_CONSUMER = ['A', 'B', 'k1', 'k2', 'key2', 'key01'];
 
 export const keyOrderCases: readonly TransportCase[] = [
   {
@@ -17,14 +17,14 @@ export const keyOrderCases: readonly TransportCase[] = [
       'K-04: the keys key-107 and key-411 have the same slot',
       'K-10: the new consumer receives nothing for a draining hash',
     ],
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
-      await publishRounds(world, topic, ['key-107'], [0]);
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
+      await publishPerKeyInRounds(world, topic, ['key-107'], [0]);
       const held = await c1.expectTexts('key-107:0');
       // Once c2 joins, it owns the slot that both keys share, as well as `A`.
-      const c2 = await openKeyShared(world, topic, 'c2');
-      await publishRounds(world, topic, ['key-411', 'A'], [0]);
-      await expectOnly(c2, 'A:0');
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
+      await publishPerKeyInRounds(world, topic, ['key-411', 'A'], [0]);
+      await expectOnlyPayloads(c2, 'A:0');
       await c1.acknowledge(...held);
       await c2.expectTexts('key-411:0');
       await c1.expectQuiet();
@@ -34,15 +34,15 @@ export const keyOrderCases: readonly TransportCase[] = [
     description: 'key-shared: a new message does not overtake messages of its key in the replay queue',
     releasedTitle: 'key-shared: what comes new does not pass what was put aside of its key',
     rules: ['K-11: new messages wait behind held-back messages with the same hash'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const full = await world.subscribe(topic, { type: 'key-shared', consumerName: 'c1', prefetch: 1 });
-      const free = await openKeyShared(world, topic, 'c2');
+      const free = await openKeySharedConsumer(world, topic, 'c2');
       // `C` belongs to c1, `A` to c2.
-      await publishRounds(world, topic, ['C', 'A'], [0, 1, 2, 3]);
+      await publishPerKeyInRounds(world, topic, ['C', 'A'], [0, 1, 2, 3]);
       await free.expectTexts('A:0', 'A:1', 'A:2', 'A:3');
       await full.expectTexts('C:0', 'C:1');
-      await publishRounds(world, topic, ['C'], [4, 5]);
-      await expectOnly(full, 'C:2', 'C:3', 'C:4', 'C:5');
+      await publishPerKeyInRounds(world, topic, ['C'], [4, 5]);
+      await expectOnlyPayloads(full, 'C:2', 'C:3', 'C:4', 'C:5');
     }),
   },
   {
@@ -50,18 +50,18 @@ export const keyOrderCases: readonly TransportCase[] = [
     releasedTitle:
       'key-shared: what a consumer that left had goes first to the next one of its keys, new messages after it',
     rules: ['K-11: the redeliveries of a closed consumer hold back new messages with the same hash'],
-    run: onNewTopic(async (world, topic) => {
-      const leaving = await openKeyShared(world, topic, 'c1');
+    run: withNewTopic(async (world, topic) => {
+      const leaving = await openKeySharedConsumer(world, topic, 'c1');
       const staying = await world.subscribe(topic, {
         type: 'key-shared',
         consumerName: 'c2',
         prefetch: 1,
         transport: await world.newTransport(),
       });
-      await publishRounds(world, topic, ['C'], [0, 1, 2]);
+      await publishPerKeyInRounds(world, topic, ['C'], [0, 1, 2]);
       await leaving.expectTexts('C:0', 'C:1', 'C:2');
-      await Promise.all([leaving.close(), publishRounds(world, topic, ['C'], [3, 4])]);
-      await expectOnly(staying, 'C:0', 'C:1', 'C:2', 'C:3', 'C:4');
+      await Promise.all([leaving.close(), publishPerKeyInRounds(world, topic, ['C'], [3, 4])]);
+      await expectOnlyPayloads(staying, 'C:0', 'C:1', 'C:2', 'C:3', 'C:4');
     }),
   },
   {
@@ -70,15 +70,15 @@ export const keyOrderCases: readonly TransportCase[] = [
       'key-shared: it reads ahead of what it put aside up to 2,000 messages for each consumer, and no further',
     rules: ['K-14: the broker reads past at most 2,000 held-back entries per consumer'],
     realTime: { only: 'campaign', reason: 'publishes 4,100 messages one by one' },
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const full = await world.subscribe(topic, { type: 'key-shared', consumerName: 'c1', prefetch: 1 });
-      const free = await openKeyShared(world, topic, 'c2');
+      const free = await openKeySharedConsumer(world, topic, 'c2');
       // `C` belongs to c1, `A` to c2.
       const [early, late] = [{ key: 'A' }, { key: 'A', properties: { late: 'yes' } }];
       const aside = { key: 'C' };
       await world.publish(topic, ...new Array<typeof aside>(1_000).fill(aside), early);
       await free.takeOne();
-      await world.publish(topic, ...new Array<typeof aside>(MESSAGES_BEYOND_LOOK_AHEAD - 1_000).fill(aside), late);
+      await world.publish(topic, ...new Array<typeof aside>(COUNT_ABOVE_LOOK_AHEAD_LIMIT - 1_000).fill(aside), late);
       await free.expectQuiet(1_000);
       expectEqual(payloadTexts(await full.take(1_000)).length, 1_000, 'messages for the consumer that had no permits');
       const passed = await free.takeOne();
@@ -98,24 +98,27 @@ export const keyOrderCases: readonly TransportCase[] = [
       'K-14: entries of a draining hash count towards the limit of 2,000 held-back entries per consumer',
     ],
     realTime: { only: 'campaign', reason: 'publishes 4,100 messages, six at a time' },
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
-      await publishRounds(world, topic, MOVING_KEYS, [0]);
-      const held = await c1.take(MOVING_KEYS.length);
-      const c2 = await openKeyShared(world, topic, 'c2');
-      const [early, late] = [range(1, 150), range(151, Math.ceil(MESSAGES_BEYOND_LOOK_AHEAD / MOVING_KEYS.length))];
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
+      await publishPerKeyInRounds(world, topic, KEYS_MOVED_TO_NEW_CONSUMER, [0]);
+      const held = await c1.take(KEYS_MOVED_TO_NEW_CONSUMER.length);
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
+      const [early, late] = [
+        range(1, 150),
+        range(151, Math.ceil(COUNT_ABOVE_LOOK_AHEAD_LIMIT / KEYS_MOVED_TO_NEW_CONSUMER.length)),
+      ];
 
-      await publishRounds(world, topic, MOVING_KEYS, early);
-      await publishRounds(world, topic, ['C'], [0]);
+      await publishPerKeyInRounds(world, topic, KEYS_MOVED_TO_NEW_CONSUMER, early);
+      await publishPerKeyInRounds(world, topic, ['C'], [0]);
       await c1.expectTexts('C:0');
-      await publishRounds(world, topic, MOVING_KEYS, late);
-      await publishRounds(world, topic, ['C'], [1]);
+      await publishPerKeyInRounds(world, topic, KEYS_MOVED_TO_NEW_CONSUMER, late);
+      await publishPerKeyInRounds(world, topic, ['C'], [1]);
       await c1.expectQuiet(1_000);
       await c2.expectQuiet();
 
       await c1.acknowledge(...held);
-      const moved = payloadTexts(await c2.take(MOVING_KEYS.length * (early.length + late.length)));
-      for (const key of MOVING_KEYS) {
+      const moved = payloadTexts(await c2.take(KEYS_MOVED_TO_NEW_CONSUMER.length * (early.length + late.length)));
+      for (const key of KEYS_MOVED_TO_NEW_CONSUMER) {
         const own = moved.filter((text) => text.startsWith(`${key}:`));
         expectEqual(
           own,

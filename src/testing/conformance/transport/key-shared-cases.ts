@@ -1,14 +1,14 @@
 // Key_Shared: one consumer per key at a time, in order, also while consumers come and go.
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import { onNewTopic, type TransportCase } from './conformance-case.js';
+import { withNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
-import { expectOnly } from './subscription-expectations.js';
-import { takeFromAny, type TestSubscription } from './test-subscription.js';
+import { expectOnlyPayloads } from './subscription-expectations.js';
+import { receiveFromSubscriptions, type TestSubscription } from './test-subscription.js';
 
-const keys = (count: number): string[] => Array.from({ length: count }, (_, i) => `key-${i}`);
+const numberedKeys = (count: number): string[] => Array.from({ length: count }, (_, i) => `key-${i}`);
 
-export async function openKeyShared(
+export async function openKeySharedConsumer(
   world: ConformanceWorld,
   topic: string,
   consumerName: string,
@@ -17,7 +17,7 @@ export async function openKeyShared(
 }
 
 /** Publishes `key:round` for each key, one round at a time, so that messages with the same key never share an entry. */
-export async function publishRounds(
+export async function publishPerKeyInRounds(
   world: ConformanceWorld,
   topic: string,
   allKeys: readonly string[],
@@ -54,18 +54,18 @@ function expectInOrder(messages: readonly ReceivedMessage[]): void {
   }
 }
 
-const stableConsumerCases: readonly TransportCase[] = [
+const fixedConsumerSetCases: readonly TransportCase[] = [
   {
     description: 'key-shared: each key goes to one consumer, in order, and every message arrives',
     rules: ['K-08: only one consumer at a time has unacknowledged messages for a key'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const all = [
-        await openKeyShared(world, topic, 'c1'),
-        await openKeyShared(world, topic, 'c2'),
-        await openKeyShared(world, topic, 'c3'),
+        await openKeySharedConsumer(world, topic, 'c1'),
+        await openKeySharedConsumer(world, topic, 'c2'),
+        await openKeySharedConsumer(world, topic, 'c3'),
       ];
-      await publishRounds(world, topic, keys(20), [0, 1, 2, 3, 4]);
-      const taken = await takeFromAny(world, all, 100);
+      await publishPerKeyInRounds(world, topic, numberedKeys(20), [0, 1, 2, 3, 4]);
+      const taken = await receiveFromSubscriptions(world, all, 100);
       taken.forEach(expectInOrder);
       const [one = [], two = [], three = []] = taken;
       expectDisjointKeys(one, two, 'with a stable set of consumers');
@@ -82,12 +82,12 @@ const stableConsumerCases: readonly TransportCase[] = [
       'K-03: the consistent ring has the slots 1 to 65,535',
       'K-04: known keys hash to the same slots as in Pulsar',
     ],
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
-      const c2 = await openKeyShared(world, topic, 'c2');
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
       const known = ['A', 'C', 'key1', 'key02', 'B', 'k1', 'k2', 'key2', 'key01'];
-      await publishRounds(world, topic, known, [0]);
-      const [ofC1 = [], ofC2 = []] = await takeFromAny(world, [c1, c2], known.length);
+      await publishPerKeyInRounds(world, topic, known, [0]);
+      const [ofC1 = [], ofC2 = []] = await receiveFromSubscriptions(world, [c1, c2], known.length);
       expectEqual(keysOf(ofC1), ['C', 'key02', 'key1'], 'keys of c1');
       expectEqual(keysOf(ofC2), ['A', 'B', 'k1', 'k2', 'key01', 'key2'], 'keys of c2');
     }),
@@ -96,12 +96,12 @@ const stableConsumerCases: readonly TransportCase[] = [
     description: 'key-shared: the ordering key takes precedence over the key',
     releasedTitle: 'key-shared: the ordering key decides before the key',
     rules: ['K-01: the broker routes by the ordering key, or else by the key'],
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
-      const c2 = await openKeyShared(world, topic, 'c2');
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
       // `C` belongs to c1, `A` to c2.
       const orderingKey = new TextEncoder().encode('C');
-      await world.publish(topic, ...keys(20).map((key) => ({ key, orderingKey })));
+      await world.publish(topic, ...numberedKeys(20).map((key) => ({ key, orderingKey })));
       expectEqual((await c1.take(20)).length, 20, 'messages of the owner of the ordering key');
       await c2.expectQuiet();
     }),
@@ -110,12 +110,12 @@ const stableConsumerCases: readonly TransportCase[] = [
     description: 'key-shared: a binary key goes to the same consumer as the equal string key',
     releasedTitle: 'key-shared: a key in bytes belongs to the same consumer as the text of these bytes',
     rules: ['K-01: the broker routes by the ordering key, or else by the key'],
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
-      const c2 = await openKeyShared(world, topic, 'c2');
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
       const bytes = (key: string): Uint8Array => new TextEncoder().encode(key);
       await world.publish(topic, { key: bytes('A') }, { key: 'A' }, { key: bytes('C') }, { key: 'C' });
-      const [ofC1 = [], ofC2 = []] = await takeFromAny(world, [c1, c2], 4);
+      const [ofC1 = [], ofC2 = []] = await receiveFromSubscriptions(world, [c1, c2], 4);
       expectEqual([ofC1.length, ofC2.length], [2, 2], 'messages of c1, owner of C, and c2, owner of A');
     }),
   },
@@ -123,11 +123,11 @@ const stableConsumerCases: readonly TransportCase[] = [
     description: 'key-shared: messages without a key are spread over the consumers and none is lost',
     releasedTitle: 'key-shared: messages without a key are spread and none is lost',
     rules: ['K-01: a message without a key is routed by its producer and sequence id'],
-    run: onNewTopic(async (world, topic) => {
-      const all = [await openKeyShared(world, topic, 'c1'), await openKeyShared(world, topic, 'c2')];
+    run: withNewTopic(async (world, topic) => {
+      const all = [await openKeySharedConsumer(world, topic, 'c1'), await openKeySharedConsumer(world, topic, 'c2')];
       const texts = Array.from({ length: 60 }, (_, i) => String(i).padStart(2, '0'));
       await world.publish(topic, ...texts);
-      const taken = await takeFromAny(world, all, 60);
+      const taken = await receiveFromSubscriptions(world, all, 60);
       expectEqual(payloadTexts(taken.flat()).sort(), texts, 'the messages received by both consumers');
       expectTrue(
         taken.every((messages) => messages.length > 0),
@@ -140,14 +140,14 @@ const stableConsumerCases: readonly TransportCase[] = [
     releasedTitle: 'key-shared: what was asked back returns to the consumer of its key',
     rules: ['K-08: only one consumer at a time has unacknowledged messages for a key'],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
-      const c2 = await openKeyShared(world, topic, 'c2');
-      await publishRounds(world, topic, keys(20), [0]);
-      const [one = [], two = []] = await takeFromAny(world, [c1, c2], 20);
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
+      await publishPerKeyInRounds(world, topic, numberedKeys(20), [0]);
+      const [one = [], two = []] = await receiveFromSubscriptions(world, [c1, c2], 20);
       await c1.redeliver(...one);
       await c2.redeliver(...two);
-      const [oneAgain = [], twoAgain = []] = await takeFromAny(world, [c1, c2], 20);
+      const [oneAgain = [], twoAgain = []] = await receiveFromSubscriptions(world, [c1, c2], 20);
       expectEqual([keysOf(oneAgain), keysOf(twoAgain)], [keysOf(one), keysOf(two)], 'keys of c1 and c2');
       expectTrue(
         [...oneAgain, ...twoAgain].every(({ redeliveryCount }) => redeliveryCount === 1),
@@ -159,23 +159,23 @@ const stableConsumerCases: readonly TransportCase[] = [
     description: 'key-shared: a consumer without permits blocks only its own keys',
     releasedTitle: 'key-shared: a consumer without room holds up its own keys only',
     rules: ['K-12: once an entry is held back, later ones of its hash are held back too'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const blocked = await world.subscribe(topic, { type: 'key-shared', consumerName: 'c1', prefetch: 0 });
-      const free = await openKeyShared(world, topic, 'c2');
+      const free = await openKeySharedConsumer(world, topic, 'c2');
       // `C` belongs to c1, `A` to c2.
-      await publishRounds(world, topic, ['C', 'A'], [0, 1, 2]);
-      await expectOnly(free, 'A:0', 'A:1', 'A:2');
+      await publishPerKeyInRounds(world, topic, ['C', 'A'], [0, 1, 2]);
+      await expectOnlyPayloads(free, 'A:0', 'A:1', 'A:2');
       await blocked.expectTexts('C:0', 'C:1', 'C:2');
     }),
   },
   {
     description: 'key-shared: acknowledging in any order keeps the order of each key',
     rules: ['K-12: held-back entries are dispatched in topic order'],
-    run: onNewTopic(async (world, topic) => {
-      const all = [await openKeyShared(world, topic, 'c1'), await openKeyShared(world, topic, 'c2')];
+    run: withNewTopic(async (world, topic) => {
+      const all = [await openKeySharedConsumer(world, topic, 'c1'), await openKeySharedConsumer(world, topic, 'c2')];
       for (let block = 0; block < 3; block++) {
-        await publishRounds(world, topic, keys(10), [0, 1, 2, 3]);
-        const taken = await takeFromAny(world, all, 40);
+        await publishPerKeyInRounds(world, topic, numberedKeys(10), [0, 1, 2, 3]);
+        const taken = await receiveFromSubscriptions(world, all, 40);
         for (const [i, messages] of taken.entries()) {
           expectInOrder(messages);
           await all[i]?.acknowledge(...messages.toReversed());
@@ -185,7 +185,7 @@ const stableConsumerCases: readonly TransportCase[] = [
   },
 ];
 
-const changingConsumerCases: readonly TransportCase[] = [
+const consumerJoinLeaveCases: readonly TransportCase[] = [
   {
     description: 'key-shared: a key that moves waits until its old consumer has acknowledged its messages',
     releasedTitle: 'key-shared: a key that moves waits until its old consumer holds none of it',
@@ -193,12 +193,12 @@ const changingConsumerCases: readonly TransportCase[] = [
       'K-09: a reassigned hash is draining while its previous consumer has unacknowledged entries for it',
       'K-10: the new consumer receives nothing for a draining hash',
     ],
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
-      await publishRounds(world, topic, keys(20), [0]);
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
+      await publishPerKeyInRounds(world, topic, numberedKeys(20), [0]);
       const held = await c1.take(20);
-      const c2 = await openKeyShared(world, topic, 'c2');
-      await publishRounds(world, topic, keys(20), [1]);
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
+      await publishPerKeyInRounds(world, topic, numberedKeys(20), [1]);
       await c2.expectQuiet();
       const stayed = [await c1.takeOne(), ...(await c1.takeUntilQuiet())];
       expectTrue(
@@ -206,24 +206,24 @@ const changingConsumerCases: readonly TransportCase[] = [
         `expected some of 20 keys to move to the new consumer, but ${stayed.length} stayed`,
       );
       await c1.acknowledge(...held);
-      const [late = [], moved = []] = await takeFromAny(world, [c1, c2], 20 - stayed.length);
+      const [late = [], moved = []] = await receiveFromSubscriptions(world, [c1, c2], 20 - stayed.length);
       stayed.push(...late);
       expectTrue(moved.length > 0, 'no key moved to the new consumer');
       expectDisjointKeys(stayed, moved, 'in the second round');
-      expectEqual(keysOf([...stayed, ...moved]), keys(20).sort(), 'keys of the second round');
+      expectEqual(keysOf([...stayed, ...moved]), numberedKeys(20).sort(), 'keys of the second round');
     }),
   },
   {
     description: 'key-shared: a key with no unacknowledged messages moves immediately',
     releasedTitle: 'key-shared: a key that nobody holds moves at once',
     rules: ['K-09: a reassigned hash is draining only if its previous consumer has unacknowledged entries for it'],
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
-      await publishRounds(world, topic, keys(20), [0]);
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
+      await publishPerKeyInRounds(world, topic, numberedKeys(20), [0]);
       await c1.acknowledge(...(await c1.take(20)));
-      const c2 = await openKeyShared(world, topic, 'c2');
-      await publishRounds(world, topic, keys(20), [1]);
-      const [one = [], two = []] = await takeFromAny(world, [c1, c2], 20);
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
+      await publishPerKeyInRounds(world, topic, numberedKeys(20), [1]);
+      const [one = [], two = []] = await receiveFromSubscriptions(world, [c1, c2], 20);
       expectDisjointKeys(one, two, 'after the second consumer joined');
       expectTrue(
         one.length > 0 && two.length > 0,
@@ -235,16 +235,16 @@ const changingConsumerCases: readonly TransportCase[] = [
     description: 'key-shared: each draining key is released as soon as its own messages are acknowledged',
     releasedTitle: 'key-shared: each acknowledged key is free by itself',
     rules: ['K-10: a hash stops draining once its previous consumer has no unacknowledged entries for it'],
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
       // When c2 joins, A and k1 move to it and C stays with c1.
-      await publishRounds(world, topic, ['A', 'k1', 'C'], [0]);
+      await publishPerKeyInRounds(world, topic, ['A', 'k1', 'C'], [0]);
       const [a, k1] = await c1.take(3);
-      const c2 = await openKeyShared(world, topic, 'c2');
-      await publishRounds(world, topic, ['A', 'k1', 'C'], [1]);
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
+      await publishPerKeyInRounds(world, topic, ['A', 'k1', 'C'], [1]);
       await c1.expectTexts('C:1');
       await c1.acknowledge(a);
-      await expectOnly(c2, 'A:1');
+      await expectOnlyPayloads(c2, 'A:1');
       await c1.acknowledge(k1);
       await c2.expectTexts('k1:1');
     }),
@@ -257,12 +257,12 @@ const changingConsumerCases: readonly TransportCase[] = [
       'K-13: an ordinary nack does not hold back later messages with the same key',
     ],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
-      await publishRounds(world, topic, ['A'], [0]);
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
+      await publishPerKeyInRounds(world, topic, ['A'], [0]);
       const [a] = await c1.take(1);
-      const c2 = await openKeyShared(world, topic, 'c2');
-      await publishRounds(world, topic, ['A'], [1]);
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
+      await publishPerKeyInRounds(world, topic, ['A'], [1]);
       await c1.redeliver(a);
       // A redelivery request does not preserve key order (K-13), so either message may arrive first.
       const moved = (await c2.take(2)).map((message) => `${payloadText(message)} count ${message.redeliveryCount}`);
@@ -273,12 +273,12 @@ const changingConsumerCases: readonly TransportCase[] = [
   {
     description: 'key-shared: when a consumer leaves, its keys go to the others in order',
     rules: ['S-24: the unacknowledged entries of a closed consumer go to the remaining consumers'],
-    run: onNewTopic(async (world, topic) => {
-      const leaving = await openKeyShared(world, topic, 'c1');
-      const staying = await openKeyShared(world, topic, 'c2');
-      await publishRounds(world, topic, keys(12), [0, 1]);
-      const [ofLeaving = [], ofStaying = []] = await takeFromAny(world, [leaving, staying], 24);
-      await publishRounds(world, topic, keys(12), [2]);
+    run: withNewTopic(async (world, topic) => {
+      const leaving = await openKeySharedConsumer(world, topic, 'c1');
+      const staying = await openKeySharedConsumer(world, topic, 'c2');
+      await publishPerKeyInRounds(world, topic, numberedKeys(12), [0, 1]);
+      const [ofLeaving = [], ofStaying = []] = await receiveFromSubscriptions(world, [leaving, staying], 24);
+      await publishPerKeyInRounds(world, topic, numberedKeys(12), [2]);
       await leaving.close();
       const rest = await staying.take(ofLeaving.length + 12);
       expectInOrder([...ofStaying, ...rest]);
@@ -289,12 +289,12 @@ const changingConsumerCases: readonly TransportCase[] = [
     description: 'key-shared: a draining key that returns to its old consumer continues immediately',
     releasedTitle: 'key-shared: a key that comes back to its consumer before it was drained goes on there',
     rules: ['K-10: a hash stops draining as soon as it is assigned back to its previous consumer'],
-    run: onNewTopic(async (world, topic) => {
-      const c1 = await openKeyShared(world, topic, 'c1');
-      await publishRounds(world, topic, ['A'], [0]);
+    run: withNewTopic(async (world, topic) => {
+      const c1 = await openKeySharedConsumer(world, topic, 'c1');
+      await publishPerKeyInRounds(world, topic, ['A'], [0]);
       await c1.expectTexts('A:0');
-      const c2 = await openKeyShared(world, topic, 'c2');
-      await publishRounds(world, topic, ['A'], [1]);
+      const c2 = await openKeySharedConsumer(world, topic, 'c2');
+      await publishPerKeyInRounds(world, topic, ['A'], [1]);
       await c2.expectQuiet();
       await c2.close();
       await c1.expectTexts('A:1');
@@ -302,4 +302,4 @@ const changingConsumerCases: readonly TransportCase[] = [
   },
 ];
 
-export const keySharedCases: readonly TransportCase[] = [...stableConsumerCases, ...changingConsumerCases];
+export const keySharedCases: readonly TransportCase[] = [...fixedConsumerSetCases, ...consumerJoinLeaveCases];

@@ -1,16 +1,16 @@
 // Cases for initial positions, consumer admission and retention without consumers.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
-import { redeliveryCounts, expectRefused, expectTrue } from './expectations.js';
-import { expectOnly } from './subscription-expectations.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
+import { redeliveryCounts, expectRejectedWithCode, expectTrue } from './expectations.js';
+import { expectOnlyPayloads } from './subscription-expectations.js';
 
-const perTypeCases: readonly TransportCase[] = forTypes(
+const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: a new subscription at earliest receives earlier messages`,
     releasedTitle: `${type}: a new subscription at earliest gets what was published before it`,
     rules: ['S-27: a new subscription begins at earliest or latest'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type, initialPosition: 'earliest' });
       await subscription.expectTexts('a', 'b', 'c');
@@ -20,11 +20,11 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     description: `${type}: a new subscription at latest receives only later messages`,
     releasedTitle: `${type}: a new subscription at latest gets only what is published after it is open`,
     rules: ['S-27: a new subscription begins at earliest or latest'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'before');
       const subscription = await world.subscribe(topic, { type, initialPosition: 'latest' });
       await world.publish(topic, 'after');
-      await expectOnly(subscription, 'after');
+      await expectOnlyPayloads(subscription, 'after');
     }),
   }),
   (type) => ({
@@ -34,7 +34,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       'S-24: when the last consumer leaves, its unacknowledged entries go to the next one that connects',
       'A-18: closing does not count as a redelivery',
     ],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic, { type });
       await first.take(3);
@@ -54,10 +54,10 @@ const exclusiveCases: readonly TransportCase[] = [
     description: 'exclusive: a second consumer is rejected, and the first keeps receiving',
     releasedTitle: 'exclusive: a second consumer is refused, the first goes on',
     rules: ['S-01: an Exclusive subscription rejects a second consumer'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic, { type: 'exclusive' });
       const transport = await world.newTransport();
-      const error = await expectRefused(
+      const error = await expectRejectedWithCode(
         world.subscribe(topic, { type: 'exclusive', transport }),
         'CONSUMER_BUSY',
         'a second exclusive consumer',
@@ -73,7 +73,7 @@ const exclusiveCases: readonly TransportCase[] = [
   {
     description: 'exclusive: when the consumer has closed, another one may connect',
     rules: ['S-01: an Exclusive subscription rejects a second consumer'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic, { type: 'exclusive' });
       await first.close();
       const second = await world.subscribe(topic, { type: 'exclusive', transport: await world.newTransport() });
@@ -83,7 +83,7 @@ const exclusiveCases: readonly TransportCase[] = [
   },
 ];
 
-const mixedTypeCases: readonly TransportCase[] = [
+const mixedSubscriptionTypeCases: readonly TransportCase[] = [
   ['shared', 'exclusive'] as const,
   ['exclusive', 'shared'] as const,
   ['failover', 'exclusive'] as const,
@@ -92,22 +92,26 @@ const mixedTypeCases: readonly TransportCase[] = [
   description: `a ${other} consumer is rejected while a ${connected} consumer is connected`,
   releasedTitle: `a ${other} consumer is refused while a ${connected} one is connected`,
   rules: ['K-07: all consumers of a subscription must use the same type'],
-  run: onNewTopic(async (world, topic) => {
+  run: withNewTopic(async (world, topic) => {
     const first = await world.subscribe(topic, { type: connected });
     const transport = await world.newTransport();
-    await expectRefused(world.subscribe(topic, { type: other, transport }), 'CONSUMER_BUSY', `a ${other} consumer`);
+    await expectRejectedWithCode(
+      world.subscribe(topic, { type: other, transport }),
+      'CONSUMER_BUSY',
+      `a ${other} consumer`,
+    );
     await world.publish(topic, 'a');
     const [message] = await first.expectTexts('a');
     await first.acknowledge(message);
   }),
 }));
 
-const otherCases: readonly TransportCase[] = [
+const namingAndIsolationCases: readonly TransportCase[] = [
   {
     description: 'the type of a subscription may change while no consumer is connected',
     releasedTitle: 'the type of a subscription may change while nobody is connected',
     rules: ['S-05: the subscription type can change while no consumer is connected'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const shared = await world.subscribe(topic, { type: 'shared' });
       const [a] = await shared.take(2);
@@ -120,7 +124,7 @@ const otherCases: readonly TransportCase[] = [
   {
     description: 'an existing subscription ignores the initial position',
     rules: ['S-27: an existing subscription ignores the initial position'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic, { initialPosition: 'earliest' });
       await first.close();
       await world.publish(topic, 'a');
@@ -132,7 +136,7 @@ const otherCases: readonly TransportCase[] = [
     description: 'a subscription retains messages while no consumer is connected',
     releasedTitle: 'messages wait for a subscription while nobody is connected',
     rules: ['S-24: delivery resumes when the next consumer connects'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const first = await world.subscribe(topic);
       await first.close();
       await world.publish(topic, 'a', 'b');
@@ -144,7 +148,7 @@ const otherCases: readonly TransportCase[] = [
     description: 'a short topic name refers to the same topic as its full name',
     releasedTitle: 'a short name stands for a topic of the default namespace',
     rules: ['S-41: `t` and `tenant/namespace/t` are short for `persistent://...`'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const [, tenantAndMore = ''] = topic.split('://');
       const short = tenantAndMore.replace('public/default/', '');
       const one = await world.subscribe(short, { subscription: 'one' });
@@ -167,15 +171,15 @@ const otherCases: readonly TransportCase[] = [
     async run(world) {
       const transport = await world.transport();
       for (const name of ['tenant/t', 'persistent://t', 'persistent://tenant/t', 'http://tenant/namespace/t', '']) {
-        await expectRefused(world.subscribe(name), 'TOPIC_NAME_INVALID', `a subscription on "${name}"`);
-        await expectRefused(transport.publisher(name), 'TOPIC_NAME_INVALID', `a publisher on "${name}"`);
+        await expectRejectedWithCode(world.subscribe(name), 'TOPIC_NAME_INVALID', `a subscription on "${name}"`);
+        await expectRejectedWithCode(transport.publisher(name), 'TOPIC_NAME_INVALID', `a publisher on "${name}"`);
       }
     },
   },
   {
     description: 'each subscription of a topic gets every message',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const billing = await world.subscribe(topic, { subscription: 'billing' });
       const shipping = await world.subscribe(topic, { subscription: 'shipping', type: 'exclusive' });
       await world.publish(topic, 'a', 'b');
@@ -187,7 +191,7 @@ const otherCases: readonly TransportCase[] = [
     description: 'an acknowledgement affects only its own subscription',
     releasedTitle: 'an acknowledgement counts for its own subscription only',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const billing = await world.subscribe(topic, { subscription: 'billing' });
       const shipping = await world.subscribe(topic, { subscription: 'shipping' });
       await world.publish(topic, 'a');
@@ -203,7 +207,7 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'a redelivery request counts for its own subscription only',
     rules: ['A-16: each subscription has its own redelivery counts'],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const billing = await world.subscribe(topic, { subscription: 'billing' });
       const shipping = await world.subscribe(topic, { subscription: 'shipping', prefetch: 0 });
       await world.publish(topic, 'a');
@@ -215,9 +219,9 @@ const otherCases: readonly TransportCase[] = [
   },
 ];
 
-export const openingCases: readonly TransportCase[] = [
-  ...perTypeCases,
+export const subscribeCases: readonly TransportCase[] = [
+  ...perSubscriptionTypeCases,
   ...exclusiveCases,
-  ...mixedTypeCases,
-  ...otherCases,
+  ...mixedSubscriptionTypeCases,
+  ...namingAndIsolationCases,
 ];

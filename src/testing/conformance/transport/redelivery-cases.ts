@@ -1,17 +1,17 @@
 // Redelivery of single messages on Shared and Key_Shared: order, counts when they grow and when they reset.
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
-import { expectOnly } from './subscription-expectations.js';
-import { takeFromAny } from './test-subscription.js';
+import { expectOnlyPayloads } from './subscription-expectations.js';
+import { receiveFromSubscriptions } from './test-subscription.js';
 
-const perTypeCases: readonly TransportCase[] = forTypes(
+const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
   ['shared', 'key-shared'],
   (type) => ({
     description: `${type}: each redelivery request raises the redelivery count by one`,
     releasedTitle: `${type}: each request for redelivery counts one`,
     rules: ["A-17: each redelivery request raises the entry's redelivery count by one, whatever its reason"],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type });
       for (const count of [0, 1, 2, 3]) {
@@ -26,7 +26,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: only what was asked for comes again, and only its count grows`,
     rules: ["A-17: each redelivery request raises the entry's redelivery count by one, whatever its reason"],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       const [, b] = await subscription.take(3);
@@ -41,7 +41,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     description: `${type}: redeliveries arrive before new messages, lowest position first`,
     releasedTitle: `${type}: what comes again goes before what is new, smallest position first`,
     rules: ['S-20: redeliveries are dispatched before new messages, in topic order'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd', 'e');
       const subscription = await world.subscribe(topic, { type, prefetch: 0 });
       const [a, , c] = await subscription.take(3);
@@ -54,17 +54,17 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: an id that is not pending at the asking consumer is ignored and not counted`,
     rules: ['S-22: a redelivery request ignores messages that are not assigned to the requesting consumer'],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const one = await world.subscribe(topic, { type });
       const two = await world.subscribe(topic, { type, transport: await world.newTransport() });
       await world.publish(topic, ...Array.from({ length: 20 }, (_, i) => ({ key: `key-${i}` })));
-      const [ofOne = [], ofTwo = []] = await takeFromAny(world, [one, two], 20);
+      const [ofOne = [], ofTwo = []] = await receiveFromSubscriptions(world, [one, two], 20);
       await one.redeliver(...ofTwo);
       await one.expectQuiet();
       await two.expectQuiet();
       await one.redeliver(...ofOne);
       // On a Shared subscription, either consumer may receive the redeliveries.
-      const again = (await takeFromAny(world, [one, two], ofOne.length)).flat();
+      const again = (await receiveFromSubscriptions(world, [one, two], ofOne.length)).flat();
       expectTrue(
         again.every(({ redeliveryCount }) => redeliveryCount === 1),
         `counts must be 1, got ${redeliveryCounts(again).join(', ')}`,
@@ -78,7 +78,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       'S-22: a redelivery request ignores messages that are not assigned to the requesting consumer',
       'N-26: the broker ignores a redelivery request for an acknowledged message',
     ],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type });
       const a = await subscription.takeOne();
@@ -92,7 +92,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: an id that is listed twice is asked for once`,
     rules: ["A-17: each redelivery request raises the entry's redelivery count by one"],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type });
       const a = await subscription.takeOne();
@@ -106,7 +106,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: the last consumer leaving resets the counts`,
     rules: ['A-19: redelivery counts reset when the last consumer leaves'],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const first = await world.subscribe(topic, { type });
       await first.redeliver(await first.takeOne());
@@ -124,7 +124,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       'A-18: closing does not count as a redelivery',
     ],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const leaving = await world.subscribe(topic, { type });
       await world.publish(topic, 'a', 'b', 'c');
       const [a, b] = await leaving.take(3);
@@ -142,7 +142,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: a message that still lies in the client when it is asked back is handed on once`,
     rules: ['N-33: the client drops prefetched copies before it requests redelivery'],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const [, id] = await world.publish(topic, 'a', 'b', 'c');
       await subscription.expectTexts('a');
@@ -157,12 +157,12 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     description: `${type}: a nack does not redeliver a message whose acknowledgement is in flight`,
     releasedTitle: `${type}: a message whose acknowledgement is under way does not come again for a request made after it`,
     rules: ['A-10: a message is not delivered again while its acknowledgement is in transit'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { type });
       const [a, b] = await subscription.take(2);
       await Promise.all([subscription.acknowledge(a), subscription.redeliver(a, b)]);
-      await expectOnly(subscription, 'b');
+      await expectOnlyPayloads(subscription, 'b');
     }),
   }),
   (type) => ({
@@ -170,7 +170,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: asking for everything counts also what only lies in the client`,
     rules: ['A-20: redelivering all messages also raises the redelivery counts of prefetched messages'],
     needs: ['redelivery-count', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const ids = await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       await subscription.takeOne();
@@ -188,7 +188,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: the first consumer after a time without any finds what is left once, whatever was asked back`,
     rules: ['S-06: the first consumer of an empty subscription receives each unacknowledged message only once'],
     needs: ['redelivery-count', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const texts = ['a', 'b', 'c', 'd', 'e', 'f'];
       await world.publish(topic, ...texts);
       const first = await world.subscribe(topic, { type, prefetch: 1 });
@@ -213,7 +213,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       'S-10: the client grants more permits as it consumes messages',
     ],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => String(i)));
       const subscription = await world.subscribe(topic, { type, prefetch: 4 });
       const counts = new Map<string, number>();
@@ -237,7 +237,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       'G-12: the client grants a new permit for each message that it discards',
       "A-21: a redelivery request lowers the consumer's unacknowledged count",
     ],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type, prefetch: 2 });
       const ids = await world.publish(topic, 'a', 'b', 'c', 'd');
       await world.elapse(100);
@@ -258,13 +258,13 @@ const perTypeCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-const otherCases: readonly TransportCase[] = [
+const redeliveryRequestCases: readonly TransportCase[] = [
   {
     description: 'shared: a nacked message may be redelivered to another consumer',
     releasedTitle: 'shared: what one consumer gave back may go to another one',
     rules: ['S-20: a redelivery can go to any consumer'],
     needs: ['flow-pause'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const one = await world.subscribe(topic, { prefetch: 0 });
       const a = await one.takeOne();
@@ -277,7 +277,7 @@ const otherCases: readonly TransportCase[] = [
     description: 'an empty list of ids redelivers nothing',
     releasedTitle: 'an empty list of ids asks for nothing',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       await subscription.takeOne();
@@ -291,7 +291,7 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'a redelivery request lowers what the consumer holds',
     rules: ["A-21: a redelivery request lowers the consumer's unacknowledged count"],
     needs: ['statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { prefetch: 0 });
       const [a] = await subscription.take(2);
@@ -304,4 +304,4 @@ const otherCases: readonly TransportCase[] = [
   },
 ];
 
-export const redeliveryCases: readonly TransportCase[] = [...perTypeCases, ...otherCases];
+export const redeliveryCases: readonly TransportCase[] = [...perSubscriptionTypeCases, ...redeliveryRequestCases];

@@ -1,18 +1,18 @@
 // Cases for broker restarts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, onNewTopic, type TransportCase, type RealTimeLimit } from './conformance-case.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase, type RealTimeLimit } from './conformance-case.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadTexts } from './expectations.js';
 
-const realTime: RealTimeLimit = { only: 'campaign', reason: 'restarts the broker that other cases share' };
+const restartRealTimeLimit: RealTimeLimit = { only: 'campaign', reason: 'restarts the broker that other cases share' };
 /** Longer than a broker takes to start. */
-const DELAY_BEYOND_RESTART_MS = 40_000;
+const DELAY_LONGER_THAN_RESTART_MS = 40_000;
 
-const subscriptionCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
+const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(SUBSCRIPTION_TYPES, (type) => ({
   description: `${type}: a broker restart redelivers each topic's unacknowledged messages with a redelivery count of 0`,
   releasedTitle: `${type}: after a restart of the broker what is unacknowledged comes again, uncounted, on each topic`,
   rules: ['A-18: a lost connection does not count as a redelivery', 'S-24: closing a consumer acknowledges nothing'],
   needs: ['restart'],
-  realTime,
+  realTime: restartRealTimeLimit,
   async run(world) {
     const topics = [await world.newTopic(), await world.newTopic()];
     for (const topic of topics) await world.publish(topic, 'a', 'b', 'c');
@@ -33,14 +33,14 @@ const subscriptionCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES,
   },
 }));
 
-const otherCases: readonly TransportCase[] = [
+const stateAfterRestartCases: readonly TransportCase[] = [
   {
     description: 'a broker restart resets redelivery counts',
     releasedTitle: 'a restart of the broker resets the counts',
     rules: ['A-19: an unload resets all redelivery counts'],
     needs: ['restart', 'redelivery-count'],
-    realTime,
-    run: onNewTopic(async (world, topic) => {
+    realTime: restartRealTimeLimit,
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       await subscription.redeliver(await subscription.takeOne());
@@ -62,8 +62,8 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'a publisher goes on over a restart of the broker, in a new ledger',
     rules: [],
     needs: ['restart'],
-    realTime,
-    run: onNewTopic(async (world, topic) => {
+    realTime: restartRealTimeLimit,
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const [before] = await world.publish(topic, 'a');
       await world.restart();
@@ -78,10 +78,10 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'a delayed message is not early after a restart of the broker',
     rules: ['Y-08: delays are tracked in memory', 'Y-01: the delivery time is absolute'],
     needs: ['restart', 'delayed-delivery'],
-    realTime,
-    run: onNewTopic(async (world, topic) => {
+    realTime: restartRealTimeLimit,
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
-      const deliverAtMs = world.clock.now() + DELAY_BEYOND_RESTART_MS;
+      const deliverAtMs = world.clock.now() + DELAY_LONGER_THAN_RESTART_MS;
       await world.publish(topic, { deliverAtMs });
       await world.restart();
       await world.elapse(Math.max(0, deliverAtMs - world.clock.now() - 5_000));
@@ -95,8 +95,8 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'over a restart of the broker who has a topic for itself keeps it',
     rules: ['G-14: an exclusive producer keeps its access across an unload'],
     needs: ['restart', 'access-modes'],
-    realTime,
-    run: onNewTopic(async (world, topic) => {
+    realTime: restartRealTimeLimit,
+    run: withNewTopic(async (world, topic) => {
       const owner = await world.publisherAs(topic, 'exclusive');
       await world.restart();
       const message = { payload: new Uint8Array(1), properties: {} };
@@ -105,4 +105,4 @@ const otherCases: readonly TransportCase[] = [
   },
 ];
 
-export const restartCases: readonly TransportCase[] = [...subscriptionCases, ...otherCases];
+export const restartCases: readonly TransportCase[] = [...perSubscriptionTypeCases, ...stateAfterRestartCases];

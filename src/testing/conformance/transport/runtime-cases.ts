@@ -5,18 +5,18 @@ import type { Delivery } from '../../../core/handler/delivery.js';
 import { defer, poison, retry, success, type Outcome } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { topic as declareTopic } from '../../../core/message/topic.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
-import { drain, expectSettled, json, startHandler } from './watched-handler.js';
+import { drainRuntime, expectNoUnackedMessages, jsonMessage, startHandler } from './watched-handler.js';
 
-const perTypeCases: readonly TransportCase[] = forTypes(
+const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `runtime, ${type}: a handler is retried until it succeeds, with correct attempt numbers`,
     releasedTitle: `runtime, ${type}: a handler is asked again until it succeeds, and attempts are counted truly`,
     rules: ['G-20: attempt numbers start at 1 and grow by one with each failure'],
-    run: onNewTopic(async (world, topic) => {
-      await world.publish(topic, json('a'), json('b'));
+    run: withNewTopic(async (world, topic) => {
+      await world.publish(topic, jsonMessage('a'), jsonMessage('b'));
       const runs: string[] = [];
       const handle = ({ payload, attempt }: Delivery): Outcome => {
         runs.push(`${String(payload)}${attempt}`);
@@ -24,9 +24,9 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       };
       const runtime = await startHandler(world, topic, handle, { type });
       await world.eventually(() => runs.length === 4, 'four runs');
-      await drain(world, runtime);
+      await drainRuntime(world, runtime);
       expectEqual(runs.sort(), ['a1', 'a2', 'a3', 'b1'], 'the runs');
-      await expectSettled(world, topic, { type });
+      await expectNoUnackedMessages(world, topic, { type });
     }),
   }),
   (type) => ({
@@ -38,14 +38,14 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       'D-05: maxDeliveries also applies on Exclusive and Failover, where the broker counts no redeliveries',
       'G-20: maxDeliveries: 3 means three handler calls and then one dead letter',
     ],
-    run: onNewTopic(async (world, topic) => {
-      const message = { ...json('bad'), key: 'k', properties: { tenant: 'acme' }, eventTimeMs: 5_000 };
+    run: withNewTopic(async (world, topic) => {
+      const message = { ...jsonMessage('bad'), key: 'k', properties: { tenant: 'acme' }, eventTimeMs: 5_000 };
       const [id] = await world.publish(topic, message);
       let runs = 0;
       const handle = (): Outcome => ((runs += 1), retry('always busy'));
       const runtime = await startHandler(world, topic, handle, { type });
       await world.eventually(() => runs === 3, 'three runs');
-      await drain(world, runtime);
+      await drainRuntime(world, runtime);
       const letters = await world.readDeadLetters(topic, 'billing');
       expectEqual(payloadTexts(letters), ['"bad"'], 'the dead letters');
       const [letter] = letters;
@@ -62,12 +62,12 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       };
       const shown = Object.fromEntries(Object.keys(wanted).map((name) => [name, properties[name]]));
       expectEqual(shown, wanted, 'properties of the dead letter');
-      await expectSettled(world, topic, { type });
+      await expectNoUnackedMessages(world, topic, { type });
     }),
   }),
 );
 
-const otherCases: readonly TransportCase[] = [
+const generalRuntimeCases: readonly TransportCase[] = [
   {
     description: 'runtime: the dead letter topic of a partitioned topic has no partition in its name',
     rules: [
@@ -77,11 +77,11 @@ const otherCases: readonly TransportCase[] = [
     ],
     async run(world) {
       const topic = await world.newTopic(2);
-      await world.publish(topic, { ...json(1), key: 'a' }, { ...json(2), key: 'b' });
+      await world.publish(topic, { ...jsonMessage(1), key: 'a' }, { ...jsonMessage(2), key: 'b' });
       let runs = 0;
       const runtime = await startHandler(world, topic, () => ((runs += 1), poison('wrong')));
       await world.eventually(() => runs === 2, 'two runs');
-      await drain(world, runtime);
+      await drainRuntime(world, runtime);
       const letters = await world.readDeadLetters(topic, 'billing');
       expectEqual(payloadTexts(letters).sort(), ['1', '2'], 'the dead letters');
       expectEqual(
@@ -95,12 +95,12 @@ const otherCases: readonly TransportCase[] = [
     description: 'runtime: an undecodable payload is dead-lettered with its original bytes',
     releasedTitle: 'runtime: a payload that cannot be read becomes a dead letter with its bytes',
     rules: ['G-18: the dead letter carries the original bytes'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const seen: unknown[] = [];
-      await world.publish(topic, { payload: Uint8Array.of(0xff, 0x7b) }, json('fine'));
+      await world.publish(topic, { payload: Uint8Array.of(0xff, 0x7b) }, jsonMessage('fine'));
       const runtime = await startHandler(world, topic, ({ payload }) => (seen.push(payload), success()));
       await world.eventually(() => seen.length === 1, 'the run of the message that can be read');
-      await drain(world, runtime);
+      await drainRuntime(world, runtime);
       const [letter] = await world.readDeadLetters(topic, 'billing');
       expectEqual(
         [letter?.payload, letter?.properties['pulsework-cause']],
@@ -108,7 +108,7 @@ const otherCases: readonly TransportCase[] = [
         'the dead letter',
       );
       expectEqual(seen, ['fine'], 'the payloads passed to the handler');
-      await expectSettled(world, topic);
+      await expectNoUnackedMessages(world, topic);
     }),
   },
   {
@@ -118,7 +118,7 @@ const otherCases: readonly TransportCase[] = [
     async run(world) {
       const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
       const receipt = declareTopic(receipts);
-      const [id] = await world.publish(orders, json('a'));
+      const [id] = await world.publish(orders, jsonMessage('a'));
       let runs = 0;
       const handle = ({ payload }: Delivery): Outcome => {
         runs += 1;
@@ -127,19 +127,19 @@ const otherCases: readonly TransportCase[] = [
       const runtime = await startHandler(world, orders, handle);
       const reader = await world.subscribe(receipts);
       const message = await reader.takeOne();
-      await drain(world, runtime);
+      await drainRuntime(world, runtime);
       expectEqual([payloadTexts([message]), message.key, runs], [['{"order":"a"}'], 'k', 1], 'text, key and runs');
       const origin = `${id?.ledgerId}:${id?.entryId}:-1`;
       expectEqual(message.properties['pulsework-message-id'], `${origin}/billing/0`, 'the id of the outgoing message');
-      await expectSettled(world, orders);
+      await expectNoUnackedMessages(world, orders);
     },
   },
   {
     description: 'runtime: each attempt sees the original properties',
     rules: ['G-18: every attempt sees the original properties and bytes'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const given = { tenant: 'acme', __count: '1' };
-      await world.publish(topic, { ...json('a'), properties: given });
+      await world.publish(topic, { ...jsonMessage('a'), properties: given });
       const seen: unknown[] = [];
       const handle = ({ properties, attempt }: Delivery): Outcome => {
         seen.push({ ...properties });
@@ -147,7 +147,7 @@ const otherCases: readonly TransportCase[] = [
       };
       const runtime = await startHandler(world, topic, handle);
       await world.eventually(() => seen.length === 3, 'three runs');
-      await drain(world, runtime);
+      await drainRuntime(world, runtime);
       expectEqual(seen, [given, given, given], 'properties on each attempt');
     }),
   },
@@ -155,8 +155,8 @@ const otherCases: readonly TransportCase[] = [
     description: 'runtime: deferring a message does not count as an attempt',
     releasedTitle: 'runtime: a message put off spends no attempt',
     rules: ['Y-22: waiting for a delivery time does not count as an attempt'],
-    run: onNewTopic(async (world, topic) => {
-      await world.publish(topic, json('a'));
+    run: withNewTopic(async (world, topic) => {
+      await world.publish(topic, jsonMessage('a'));
       const attempts: number[] = [];
       const handle = ({ attempt }: Delivery): Outcome => {
         attempts.push(attempt);
@@ -164,18 +164,18 @@ const otherCases: readonly TransportCase[] = [
       };
       const runtime = await startHandler(world, topic, handle, { redelivery: { maxDeliveries: 2 } });
       await world.eventually(() => attempts.length === 4, 'four runs');
-      await drain(world, runtime);
+      await drainRuntime(world, runtime);
       expectEqual(attempts, [1, 1, 1, 1], 'attempts');
-      await expectSettled(world, topic);
+      await expectNoUnackedMessages(world, topic);
     }),
   },
   {
     description: 'runtime: a failing key waits while other keys continue',
     releasedTitle: 'runtime: a failing key waits, the other keys go on',
     rules: ['K-08: only one consumer at a time has unacknowledged messages for a key'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const sent = ['bad0', 'good0', 'bad1', 'good1'];
-      await world.publish(topic, ...sent.map((text) => ({ ...json(text), key: text.slice(0, -1) })));
+      await world.publish(topic, ...sent.map((text) => ({ ...jsonMessage(text), key: text.slice(0, -1) })));
       const done: string[] = [];
       const handle = ({ payload, attempt }: Delivery): Outcome => {
         if (payload === 'bad0' && (attempt < 3 || !done.includes('good1'))) return retry();
@@ -188,7 +188,7 @@ const otherCases: readonly TransportCase[] = [
         redelivery: { maxDeliveries: 1_000, backoff: fixedBackoff(300) },
       });
       await world.eventually(() => done.length === 4, 'four successes');
-      await drain(world, runtime);
+      await drainRuntime(world, runtime);
       expectEqual(done, ['good0', 'good1', 'bad0', 'bad1'], 'the order of success');
     }),
   },
@@ -197,8 +197,8 @@ const otherCases: readonly TransportCase[] = [
       'runtime: a graceful shutdown finishes running handlers and returns other messages without raising their redelivery count',
     releasedTitle: 'runtime: a drain finishes what runs and gives the rest back uncounted',
     rules: ['A-18: closing does not count as a redelivery', 'G-17: handlers run normally until the shutdown deadline'],
-    run: onNewTopic(async (world, topic) => {
-      await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => json(i)));
+    run: withNewTopic(async (world, topic) => {
+      await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => jsonMessage(i)));
       const finished: number[] = [];
       const { promise: held, resolve: release } = deferred();
       let begun = 0;
@@ -237,9 +237,15 @@ const otherCases: readonly TransportCase[] = [
       'A-11: acknowledged messages of a batch are not redelivered',
     ],
     needs: ['producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       // The retried message is last, so that the whole redelivered batch has arrived before the drain starts.
-      await world.publishBatch(topic, json('fine'), json('poison'), json('fine'), json('again'));
+      await world.publishBatch(
+        topic,
+        jsonMessage('fine'),
+        jsonMessage('poison'),
+        jsonMessage('fine'),
+        jsonMessage('again'),
+      );
       const runs: string[] = [];
       const handle = ({ payload, attempt }: Delivery): Outcome => {
         runs.push(`${String(payload)}${attempt}`);
@@ -248,12 +254,12 @@ const otherCases: readonly TransportCase[] = [
       };
       const runtime = await startHandler(world, topic, handle);
       await world.eventually(() => runs.includes('again2'), 'the retry of the failed message');
-      await drain(world, runtime);
+      await drainRuntime(world, runtime);
       expectEqual(runs.sort(), ['again1', 'again2', 'fine1', 'fine1', 'poison1'], 'the runs');
       expectEqual(payloadTexts(await world.readDeadLetters(topic, 'billing')), ['"poison"'], 'the dead letters');
-      await expectSettled(world, topic);
+      await expectNoUnackedMessages(world, topic);
     }),
   },
 ];
 
-export const runtimeCases: readonly TransportCase[] = [...perTypeCases, ...otherCases];
+export const runtimeCases: readonly TransportCase[] = [...perSubscriptionTypeCases, ...generalRuntimeCases];

@@ -1,43 +1,43 @@
 // Seek: by id, by time, to both ends, with several consumers and on several topics.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
-import { pluck, redeliveryCounts, expectEqual, expectRefused, payloadTexts } from './expectations.js';
-import { expectOnly } from './subscription-expectations.js';
-import { takeFromAny } from './test-subscription.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
+import { pluck, redeliveryCounts, expectEqual, expectRejectedWithCode, payloadTexts } from './expectations.js';
+import { expectOnlyPayloads } from './subscription-expectations.js';
+import { receiveFromSubscriptions } from './test-subscription.js';
 
-const perTypeCases: readonly TransportCase[] = forTypes(
+const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: a seek to earliest redelivers all messages, including acknowledged ones`,
     releasedTitle: `${type}: after a seek to earliest everything comes again, acknowledged or not`,
     rules: ['S-28: a seek discards the acknowledgements and pending deliveries after its target'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       const [a, b] = await subscription.take(3);
       await subscription.acknowledge(a, b);
       await subscription.seek('earliest');
-      await expectOnly(subscription, 'a', 'b', 'c');
+      await expectOnlyPayloads(subscription, 'a', 'b', 'c');
     }),
   }),
   (type) => ({
     description: `${type}: a seek to an id delivers that message first`,
     releasedTitle: `${type}: after a seek to an id that message comes first`,
     rules: ['S-28: seek moves the subscription to the target, which is delivered'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const subscription = await world.subscribe(topic, { type });
       const messages = await subscription.take(4);
       await subscription.acknowledge(...messages);
       if (messages[1] !== undefined) await subscription.seek(messages[1].id);
-      await expectOnly(subscription, 'b', 'c', 'd');
+      await expectOnlyPayloads(subscription, 'b', 'c', 'd');
     }),
   }),
   (type) => ({
     description: `${type}: a seek to latest delivers only later messages`,
     releasedTitle: `${type}: after a seek to latest only what is published later comes`,
     rules: ['S-28: seek moves the subscription to the target'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type, prefetch: 1 });
       await subscription.takeOne();
@@ -49,12 +49,12 @@ const perTypeCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-const targetCases: readonly TransportCase[] = [
+const seekTargetCases: readonly TransportCase[] = [
   {
     description: 'a seek to a time starts at the first message published at or after it',
     releasedTitle: 'after a seek to a time the first message from then on comes first',
     rules: ['S-28: a seek by time starts at the first entry published at or after that time'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       for (const text of ['a', 'b', 'c']) {
         await world.publish(topic, text);
         await world.elapse(50);
@@ -62,14 +62,14 @@ const targetCases: readonly TransportCase[] = [
       const subscription = await world.subscribe(topic);
       const messages = await subscription.take(3);
       await subscription.seek(new Date(messages[1]?.publishTimeMs ?? 0));
-      await expectOnly(subscription, 'b', 'c');
+      await expectOnlyPayloads(subscription, 'b', 'c');
     }),
   },
   {
     description: 'a seek to a time before the first message starts at the first message',
     releasedTitle: 'a seek to a time before the first message begins there',
     rules: ['S-28: a seek to a time before all entries starts at the first entry'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       await subscription.acknowledge(...(await subscription.take(2)));
@@ -80,7 +80,7 @@ const targetCases: readonly TransportCase[] = [
   {
     description: 'a seek to a time after the last message waits for the next one',
     rules: ['S-28: a seek to an id or time after the last entry moves to the end'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       await subscription.seek(new Date(world.clock.now() + 3_600_000));
@@ -93,14 +93,14 @@ const targetCases: readonly TransportCase[] = [
     description: 'a seek into a batch begins at that message',
     rules: ['S-28: a seek into a batch starts at that index'],
     needs: ['producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publishBatch(topic, 'a', 'b', 'c', 'd');
       await world.publish(topic, 'next');
       const subscription = await world.subscribe(topic);
       const messages = await subscription.take(5);
       await subscription.acknowledge(...messages);
       if (messages[2] !== undefined) await subscription.seek(messages[2].id);
-      await expectOnly(subscription, 'c', 'd', 'next');
+      await expectOnlyPayloads(subscription, 'c', 'd', 'next');
     }),
   },
   {
@@ -109,8 +109,8 @@ const targetCases: readonly TransportCase[] = [
     rules: [],
     async run(world) {
       const { port } = await world.subscribe(await world.newTopic());
-      await expectRefused(port.seek(new Date(NaN)), 'MESSAGE_ID_INVALID', 'an invalid date');
-      await expectRefused(port.seek('first' as 'earliest'), 'MESSAGE_ID_INVALID', 'an unknown word');
+      await expectRejectedWithCode(port.seek(new Date(NaN)), 'MESSAGE_ID_INVALID', 'an invalid date');
+      await expectRejectedWithCode(port.seek('first' as 'earliest'), 'MESSAGE_ID_INVALID', 'an unknown word');
     },
   },
 ];
@@ -121,7 +121,7 @@ const sideEffectCases: readonly TransportCase[] = [
     releasedTitle: 'a seek forgets redelivery counts',
     rules: ['S-28: a seek discards the pending deliveries after its target', 'A-19: the redelivery counts are reset'],
     needs: ['redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       await subscription.redeliver(await subscription.takeOne());
@@ -134,7 +134,7 @@ const sideEffectCases: readonly TransportCase[] = [
     description: 'messages after a seek have a higher connection number',
     releasedTitle: 'after a seek the connection number of messages has grown',
     rules: ['S-28: a seek makes consumers reconnect'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       const before = await subscription.takeOne();
@@ -147,20 +147,20 @@ const sideEffectCases: readonly TransportCase[] = [
     description: 'a seek discards the receiver queue',
     releasedTitle: 'what lay in the client before a seek is not handed on after it',
     rules: ['S-28: a seek discards all pending deliveries'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const subscription = await world.subscribe(topic, { prefetch: 10 });
       await subscription.takeOne();
       await world.elapse(100);
       await subscription.seek('earliest');
-      await expectOnly(subscription, 'a', 'b', 'c', 'd');
+      await expectOnlyPayloads(subscription, 'a', 'b', 'c', 'd');
     }),
   },
   {
     description: 'a seek undoes earlier acknowledgements, and later ones take effect',
     releasedTitle: 'acknowledgements made after a seek count from there',
     rules: ['S-28: a seek discards the acknowledgements after its target'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic);
       await first.acknowledge(...(await first.take(3)));
@@ -176,17 +176,17 @@ const sideEffectCases: readonly TransportCase[] = [
     description: 'shared: after one consumer seeks, all consumers reconnect and share the messages',
     releasedTitle: 'shared: after the seek of one consumer the others connect again and share what comes',
     rules: ['S-28: on Shared and Key_Shared, a seek makes all consumers reconnect'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const one = await world.subscribe(topic, { prefetch: 10 });
       const two = await world.subscribe(topic, { prefetch: 10, transport: await world.newTransport() });
       const texts = Array.from({ length: 40 }, (_, i) => String(i).padStart(2, '0'));
       await world.publish(topic, ...texts);
-      await takeFromAny(world, [one, two], 40);
+      await receiveFromSubscriptions(world, [one, two], 40);
       await one.seek('earliest');
-      const again = await takeFromAny(world, [one, two], 40);
+      const again = await receiveFromSubscriptions(world, [one, two], 40);
       expectEqual(payloadTexts(again.flat()).sort(), texts, 'the messages received by both consumers after the seek');
       await world.publish(topic, ...texts);
-      await takeFromAny(world, [one, two], 40);
+      await receiveFromSubscriptions(world, [one, two], 40);
     }),
   },
   {
@@ -194,7 +194,7 @@ const sideEffectCases: readonly TransportCase[] = [
     releasedTitle: 'a seek past it forgets what waits for its time and what was asked back',
     rules: ['G-07: seeks and expiry also remove messages that are waiting for delayed delivery or redelivery'],
     needs: ['delayed-delivery', 'redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { prefetch: 1 });
       const deliverAtMs = world.heldFor(800);
       const late = { payload: new TextEncoder().encode('late'), deliverAtMs };
@@ -246,10 +246,18 @@ const sideEffectCases: readonly TransportCase[] = [
       const subscription = await world.subscribe(topics);
       await world.publish(topics[0] ?? '', 'a');
       const { id } = await subscription.takeOne();
-      await expectRefused(subscription.port.seek({ ...id, topic: '' }), 'MESSAGE_ID_INVALID', 'an id without a topic');
+      await expectRejectedWithCode(
+        subscription.port.seek({ ...id, topic: '' }),
+        'MESSAGE_ID_INVALID',
+        'an id without a topic',
+      );
       await subscription.expectQuiet();
     },
   },
 ];
 
-export const seekCases: readonly TransportCase[] = [...perTypeCases, ...targetCases, ...sideEffectCases];
+export const seekCases: readonly TransportCase[] = [
+  ...perSubscriptionTypeCases,
+  ...seekTargetCases,
+  ...sideEffectCases,
+];

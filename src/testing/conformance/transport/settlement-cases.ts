@@ -7,20 +7,26 @@ import { deadLetterTopicName } from '../../../core/message/topic-name.js';
 import { topic as declareTopic } from '../../../core/message/topic.js';
 import type { IdempotencyStore } from '../../../ports/idempotency-store.js';
 import { idempotent } from '../../../runtime/effects/idempotent.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
-import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
-import { WatchedCalls } from './watched-calls.js';
-import { SUBSCRIPTION, WatchedHandler, expectSettled, json, startHandler } from './watched-handler.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
+import { expectEqual, expectRejectedWithCode, expectTrue, payloadTexts } from './expectations.js';
+import { TransportSpy } from './watched-calls.js';
+import {
+  TEST_SUBSCRIPTION_NAME,
+  HandlerSpy,
+  expectNoUnackedMessages,
+  jsonMessage,
+  startHandler,
+} from './watched-handler.js';
 
 const RETRY_DELAY_MS = 700;
 
-const handlerResultCases: readonly TransportCase[] = forTypes(
+const handlerResultCases: readonly TransportCase[] = forSubscriptionTypes(
   ['shared', 'exclusive'],
   (type) => ({
     description: `runtime, ${type}: a handler that throws, rejects, returns nothing or times out is retried`,
     releasedTitle: `runtime, ${type}: a run that throws, rejects, returns nothing or is cut off by its time limit is a failed one`,
     rules: ['G-16: a handler that throws, times out or returns no outcome has failed, and its message is not lost'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const endings: Readonly<Record<string, () => Promise<Outcome>>> = {
         throws: () => {
           throw new Error('thrown');
@@ -30,15 +36,15 @@ const handlerResultCases: readonly TransportCase[] = forTypes(
         hangs: () => new Promise(() => undefined),
       };
       const options = { type, timeoutMs: 500, abandonAfterMs: 0 };
-      const handler = await WatchedHandler.start(world, topic, options, ({ payload, attempt }: Delivery) =>
+      const handler = await HandlerSpy.start(world, topic, options, ({ payload, attempt }: Delivery) =>
         attempt === 1 ? (endings[String(payload)]?.() ?? success()) : success(),
       );
       const names = Object.keys(endings);
-      await world.publish(topic, ...names.map((name) => json(name)));
+      await world.publish(topic, ...names.map((name) => jsonMessage(name)));
       const runs = names.flatMap((name) => [`${name}1`, `${name}2`]);
-      await handler.drainAfter(...runs);
+      await handler.drainAfterRuns(...runs);
       handler.expectRuns(...runs);
-      await expectSettled(world, topic, { type });
+      await expectNoUnackedMessages(world, topic, { type });
     }),
   }),
   (type) => ({
@@ -49,34 +55,38 @@ const handlerResultCases: readonly TransportCase[] = forTypes(
     ],
     async run(world) {
       const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
-      const watched = new WatchedCalls(await world.newTransport(), receipts);
-      watched.failsPublishes = true;
+      const watched = new TransportSpy(await world.newTransport(), receipts);
+      watched.shouldFailPublishes = true;
       const receipt = declareTopic(receipts);
       const options = { type, transport: watched.transport };
-      const handler = await WatchedHandler.start(world, orders, options, () => success(receipt.message('done')));
-      await world.publish(orders, json('a'));
-      await world.eventually(() => watched.calls.length > 1, 'the second publish');
-      expectEqual(watched.calls.includes('acknowledged'), false, 'whether the message was acknowledged too early');
-      watched.failsPublishes = false;
-      await world.eventually(() => watched.calls.includes('acknowledged'), 'the acknowledgement');
+      const handler = await HandlerSpy.start(world, orders, options, () => success(receipt.message('done')));
+      await world.publish(orders, jsonMessage('a'));
+      await world.eventually(() => watched.recordedCalls.length > 1, 'the second publish');
+      expectEqual(
+        watched.recordedCalls.includes('acknowledged'),
+        false,
+        'whether the message was acknowledged too early',
+      );
+      watched.shouldFailPublishes = false;
+      await world.eventually(() => watched.recordedCalls.includes('acknowledged'), 'the acknowledgement');
       await handler.drain();
-      const last = watched.calls.filter((call) => call !== 'failed');
+      const last = watched.recordedCalls.filter((call) => call !== 'failed');
       expectEqual(last, ['published', 'acknowledged'], 'the calls that succeeded');
       handler.expectRuns('a1');
-      await expectSettled(world, orders, { type });
+      await expectNoUnackedMessages(world, orders, { type });
     },
   }),
   (type) => ({
     description: `runtime, ${type}: a retry never runs before its requested delay`,
     releasedTitle: `runtime, ${type}: a time to try again is a floor`,
     rules: ['G-21: a retry never starts before its delay has passed, and at most seconds later on an idle machine'],
-    run: onNewTopic(async (world, topic) => {
-      const handler = await WatchedHandler.start(world, topic, { type }, ({ attempt }) =>
+    run: withNewTopic(async (world, topic) => {
+      const handler = await HandlerSpy.start(world, topic, { type }, ({ attempt }) =>
         attempt === 1 ? retryAfter(RETRY_DELAY_MS) : success(),
       );
-      await world.publish(topic, json('a'));
-      await handler.drainAfter('a2');
-      handler.expectWait('a1', 'a2', RETRY_DELAY_MS);
+      await world.publish(topic, jsonMessage('a'));
+      await handler.drainAfterRuns('a2');
+      handler.expectMinDelayBetweenRuns('a1', 'a2', RETRY_DELAY_MS);
       handler.expectRuns('a1', 'a2');
     }),
   }),
@@ -87,20 +97,20 @@ const idempotencyCases: readonly TransportCase[] = [
     description: 'runtime: a dead letter topic has one producer, even while publishes fail',
     releasedTitle: 'runtime: dead letters of one topic have one producer, also while their publishes fail',
     rules: ['G-06: at most one dead letter producer per topic, also while publishes fail'],
-    run: onNewTopic(async (world, topic) => {
-      const watched = new WatchedCalls(await world.newTransport(), deadLetterTopicName(topic, SUBSCRIPTION));
-      watched.failsPublishes = true;
+    run: withNewTopic(async (world, topic) => {
+      const watched = new TransportSpy(await world.newTransport(), deadLetterTopicName(topic, TEST_SUBSCRIPTION_NAME));
+      watched.shouldFailPublishes = true;
       const options = { transport: watched.transport };
-      const handler = await WatchedHandler.start(world, topic, options, () => poison('wrong'));
+      const handler = await HandlerSpy.start(world, topic, options, () => poison('wrong'));
       const texts = ['a', 'b', 'c', 'd', 'e'];
-      await world.publish(topic, ...texts.map((text) => json(text)));
-      await world.eventually(() => watched.calls.length >= 10, 'two failed publishes each');
-      watched.failsPublishes = false;
-      const published = (): number => watched.calls.filter((call) => call === 'published').length;
+      await world.publish(topic, ...texts.map((text) => jsonMessage(text)));
+      await world.eventually(() => watched.recordedCalls.length >= 10, 'two failed publishes each');
+      watched.shouldFailPublishes = false;
+      const published = (): number => watched.recordedCalls.filter((call) => call === 'published').length;
       await world.eventually(() => published() === 5, 'the dead letters');
       await handler.drain();
-      expectEqual(watched.publisherCount, 1, 'publishers of the dead letter topic');
-      const letters = await world.readDeadLetters(topic, SUBSCRIPTION);
+      expectEqual(watched.openedPublisherCount, 1, 'publishers of the dead letter topic');
+      const letters = await world.readDeadLetters(topic, TEST_SUBSCRIPTION_NAME);
       expectEqual(
         payloadTexts(letters).sort(),
         texts.map((text) => `"${text}"`),
@@ -115,24 +125,28 @@ const idempotencyCases: readonly TransportCase[] = [
     async run(world) {
       const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
       const receipt = declareTopic(receipts);
-      const guard = idempotent({ key: ({ payload }) => String(payload), store: new RecordedKeys(), ttlMs: 60_000 });
-      const handler = await WatchedHandler.start(world, orders, { idempotent: guard }, ({ payload }) =>
+      const guard = idempotent({
+        key: ({ payload }) => String(payload),
+        store: new TestIdempotencyStore(),
+        ttlMs: 60_000,
+      });
+      const handler = await HandlerSpy.start(world, orders, { idempotent: guard }, ({ payload }) =>
         success(receipt.message(payload)),
       );
       const reader = await world.subscribe(receipts);
-      await world.publish(orders, json('a'));
+      await world.publish(orders, jsonMessage('a'));
       await reader.expectTexts('"a"');
-      await world.publish(orders, json('a'), json('b'));
+      await world.publish(orders, jsonMessage('a'), jsonMessage('b'));
       expectEqual(payloadTexts(await reader.take(2)).sort(), ['"a"', '"b"'], 'the outgoing messages');
       await handler.drain();
       handler.expectRuns('a1', 'b1');
-      await expectSettled(world, orders);
+      await expectNoUnackedMessages(world, orders);
     },
   },
 ];
 
 /** Combinations that a broker or the runtime could not honour. */
-const REJECTED_OPTIONS: readonly (readonly [
+const INVALID_HANDLER_OPTIONS: readonly (readonly [
   rule: TransportCase['rules'][number],
   options: HandlerOptions,
   named: string,
@@ -150,27 +164,27 @@ const validationCases: readonly TransportCase[] = [
     description: 'runtime: an unsupported option fails at start with its name, and opens no subscription',
     releasedTitle:
       'runtime: what could not be honoured is refused at start, by the name of its option, and opens nothing',
-    rules: REJECTED_OPTIONS.map(([rule]) => rule),
-    run: onNewTopic(async (world, topic) => {
-      for (const [rule, options, named] of REJECTED_OPTIONS) {
+    rules: INVALID_HANDLER_OPTIONS.map(([rule]) => rule),
+    run: withNewTopic(async (world, topic) => {
+      for (const [rule, options, named] of INVALID_HANDLER_OPTIONS) {
         const starting = startHandler(world, topic, () => success(), options);
-        const { message } = await expectRefused(starting, 'CONFIGURATION_INVALID', rule);
+        const { message } = await expectRejectedWithCode(starting, 'CONFIGURATION_INVALID', rule);
         expectTrue(message.includes(named), `"${named}" is not named in: ${message}`);
         expectTrue(message.includes('billing'), `the handler is not named in: ${message}`);
       }
-      const alone = await world.subscribe(topic, { subscription: SUBSCRIPTION, type: 'exclusive' });
+      const alone = await world.subscribe(topic, { subscription: TEST_SUBSCRIPTION_NAME, type: 'exclusive' });
       await alone.expectQuiet(50);
     }),
   },
 ];
 
 /** An in-memory store for one case. Recorded keys never expire. */
-class RecordedKeys implements IdempotencyStore {
+class TestIdempotencyStore implements IdempotencyStore {
   readonly name = 'keys';
-  readonly #recorded = new Map<string, RecordedOutcome>();
+  readonly #outcomeByKey = new Map<string, RecordedOutcome>();
 
   async claim(key: string): ReturnType<IdempotencyStore['claim']> {
-    const outcome = this.#recorded.get(key);
+    const outcome = this.#outcomeByKey.get(key);
     return outcome === undefined ? { kind: 'claimed' } : { kind: 'recorded', outcome };
   }
 
@@ -179,7 +193,7 @@ class RecordedKeys implements IdempotencyStore {
   }
 
   async record(key: string, _owner: string, outcome: RecordedOutcome): Promise<boolean> {
-    this.#recorded.set(key, outcome);
+    this.#outcomeByKey.set(key, outcome);
     return true;
   }
 

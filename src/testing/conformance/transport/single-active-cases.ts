@@ -1,12 +1,12 @@
 // Exclusive and Failover: redelivery is a rewind, nothing is counted, and on Failover others stand by.
 import type { SubscriptionState } from '../../../ports/transport.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { redeliveryCounts, expectEqual, payloadTexts } from './expectations.js';
-import { expectOnly } from './subscription-expectations.js';
-import { takeFromAny, type TestSubscription } from './test-subscription.js';
+import { expectOnlyPayloads } from './subscription-expectations.js';
+import { receiveFromSubscriptions, type TestSubscription } from './test-subscription.js';
 
-const rewindCases: readonly TransportCase[] = forTypes(
+const rewindCases: readonly TransportCase[] = forSubscriptionTypes(
   ['exclusive', 'failover'],
   (type) => ({
     description: `${type}: one nack redelivers all unacknowledged messages in order, with a redelivery count of 0`,
@@ -15,7 +15,7 @@ const rewindCases: readonly TransportCase[] = forTypes(
       'N-31: on Exclusive and Failover, a redelivery request resends all unacknowledged messages',
       'A-16: the redelivery count is always 0 on Exclusive and Failover',
     ],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type });
       const [, , c] = await subscription.take(3);
@@ -30,13 +30,13 @@ const rewindCases: readonly TransportCase[] = forTypes(
     rules: [
       'S-23: on Exclusive and Failover, redelivery rewinds the cursor and skips individually acknowledged entries',
     ],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const subscription = await world.subscribe(topic, { type });
       const [a, b, c] = await subscription.take(4);
       await subscription.acknowledge(a, c);
       await subscription.redeliver(b);
-      await expectOnly(subscription, 'b', 'd');
+      await expectOnlyPayloads(subscription, 'b', 'd');
     }),
   }),
   (type) => ({
@@ -44,13 +44,13 @@ const rewindCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: a rewind begins after what was acknowledged cumulatively`,
     rules: ['S-23: redelivery begins after the mark-delete position'],
     needs: ['cumulative-ack'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c', 'd');
       const subscription = await world.subscribe(topic, { type });
       const [, b, c] = await subscription.take(4);
       await subscription.acknowledgeCumulative(b);
       await subscription.redeliver(c);
-      await expectOnly(subscription, 'c', 'd');
+      await expectOnlyPayloads(subscription, 'c', 'd');
     }),
   }),
   (type) => ({
@@ -60,13 +60,13 @@ const rewindCases: readonly TransportCase[] = forTypes(
       'N-33: the client drops prefetched copies before it requests redelivery',
       'G-12: the client grants a new permit for each message that it discards',
     ],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       // One read serves the whole backlog. Pulsar 4.0.7 can deliver twice if a rewind overlaps a read of new messages.
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => String(i)));
       const subscription = await world.subscribe(topic, { type, prefetch: 10 });
       const taken = await subscription.take(4);
       await subscription.redeliver(taken[0]);
-      await expectOnly(subscription, '0', '1', '2', '3', '4', '5', '6', '7', '8', '9');
+      await expectOnlyPayloads(subscription, '0', '1', '2', '3', '4', '5', '6', '7', '8', '9');
     }),
   }),
   (type) => ({
@@ -76,7 +76,7 @@ const rewindCases: readonly TransportCase[] = forTypes(
       only: 'never',
       reason: 'Pulsar 4.0.7 skips entries if a rewind happens during a read; the next rewind delivers them',
     },
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const texts = Array.from({ length: 30 }, (_, i) => String(i));
       await world.publish(topic, ...texts);
       const subscription = await world.subscribe(topic, { type, prefetch: 7 });
@@ -84,14 +84,14 @@ const rewindCases: readonly TransportCase[] = forTypes(
       await Promise.all([1, 2, 3].map(() => subscription.redeliver(first)));
       await subscription.take(5);
       await subscription.redeliver(first);
-      await expectOnly(subscription, ...texts);
+      await expectOnlyPayloads(subscription, ...texts);
     }),
   }),
   (type) => ({
     description: `${type}: messages arrive in publish order`,
     releasedTitle: `${type}: messages come in the order in which they were published`,
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const texts = Array.from({ length: 300 }, (_, i) => String(i));
       const subscription = await world.subscribe(topic, { type, prefetch: 16 });
       const publisher = await world.publisher(topic);
@@ -110,14 +110,14 @@ async function findActiveConsumer(
   all: readonly TestSubscription[],
 ): Promise<number> {
   await world.publish(topic, 'the active consumer');
-  const taken = await takeFromAny(world, all, 1);
+  const taken = await receiveFromSubscriptions(world, all, 1);
   const index = taken.findIndex((messages) => messages.length === 1);
   await all[index]?.acknowledge(taken[index]?.[0]);
   return index;
 }
 
 /** Opens two Failover consumers on separate clients and determines which is active. */
-async function failoverPair(
+async function openFailoverPair(
   world: ConformanceWorld,
   topic: string,
 ): Promise<{ active: TestSubscription; standby: TestSubscription }> {
@@ -135,8 +135,8 @@ const failoverCases: readonly TransportCase[] = [
   {
     description: 'failover: only the active consumer gets messages',
     rules: ['S-02: Failover chooses the active consumer, others stand by'],
-    run: onNewTopic(async (world, topic) => {
-      const { active, standby } = await failoverPair(world, topic);
+    run: withNewTopic(async (world, topic) => {
+      const { active, standby } = await openFailoverPair(world, topic);
       await world.publish(topic, 'a', 'b', 'c');
       await active.expectTexts('a', 'b', 'c');
       await standby.expectQuiet();
@@ -147,8 +147,8 @@ const failoverCases: readonly TransportCase[] = [
       'failover: when the active consumer leaves, the standby gets its unacknowledged messages with a redelivery count of 0',
     releasedTitle: 'failover: when the active consumer leaves, the next one gets what was not acknowledged, uncounted',
     rules: ['S-03: a newly active consumer starts at the first unacknowledged message'],
-    run: onNewTopic(async (world, topic) => {
-      const { active, standby } = await failoverPair(world, topic);
+    run: withNewTopic(async (world, topic) => {
+      const { active, standby } = await openFailoverPair(world, topic);
       await world.publish(topic, 'a', 'b', 'c');
       const [a] = await active.take(3);
       await active.acknowledge(a);
@@ -162,8 +162,8 @@ const failoverCases: readonly TransportCase[] = [
     description: 'failover: a redelivery request from a standby consumer is ignored',
     releasedTitle: 'failover: a request of a consumer that stands by changes nothing',
     rules: ['S-23: only the active consumer can request redelivery'],
-    run: onNewTopic(async (world, topic) => {
-      const { active, standby } = await failoverPair(world, topic);
+    run: withNewTopic(async (world, topic) => {
+      const { active, standby } = await openFailoverPair(world, topic);
       await world.publish(topic, 'a', 'b');
       const [a] = await active.take(2);
       await standby.redeliver(a);
@@ -175,8 +175,8 @@ const failoverCases: readonly TransportCase[] = [
     description: 'failover: the subscription state shows which consumer is active',
     releasedTitle: 'failover: the reported state says who is active',
     rules: ['S-02: Failover chooses the active consumer, others stand by'],
-    run: onNewTopic(async (world, topic) => {
-      const { active, standby } = await failoverPair(world, topic);
+    run: withNewTopic(async (world, topic) => {
+      const { active, standby } = await openFailoverPair(world, topic);
       const states: SubscriptionState['state'][] = [];
       active.port.onState(({ state }) => states.splice(0, 1, state));
       standby.port.onState(({ state }) => states.splice(1, 1, state));
@@ -198,7 +198,7 @@ const failoverCases: readonly TransportCase[] = [
       await world.elapse(1_500);
       // Java's hash of a one-letter key is its code: `d` goes to partition 0, `a` to 1, `b` to 2, `c` to 3.
       await world.publish(topic, ...['d', 'a', 'b', 'c'].map((key) => ({ key })));
-      const [ofA = [], ofB = []] = await takeFromAny(world, [a, b], 4);
+      const [ofA = [], ofB = []] = await receiveFromSubscriptions(world, [a, b], 4);
       const partitions = [ofA, ofB].map((messages) => messages.map(({ id }) => id.partition).sort());
       expectEqual(
         partitions,
@@ -214,7 +214,7 @@ const failoverCases: readonly TransportCase[] = [
     description: 'failover: a joining consumer that takes over gets each unacknowledged message once',
     releasedTitle: 'failover: a consumer that joins and takes over gets everything unacknowledged once',
     rules: ['S-03: a newly active consumer starts at the first unacknowledged message'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic, { type: 'failover', consumerName: 'z' });
       const [a] = await first.take(3);
@@ -226,7 +226,7 @@ const failoverCases: readonly TransportCase[] = [
       });
       await world.elapse(1_500);
       await world.publish(topic, 'd');
-      const [ofFirst = [], begun = []] = await takeFromAny(world, [first, second], 1);
+      const [ofFirst = [], begun = []] = await receiveFromSubscriptions(world, [first, second], 1);
       const ofSecond = begun.length === 0 ? [] : [...begun, ...(await second.take(2))];
       await first.expectQuiet();
       await second.expectQuiet();
@@ -241,4 +241,4 @@ const failoverCases: readonly TransportCase[] = [
   },
 ];
 
-export const singleActiveCases: readonly TransportCase[] = [...rewindCases, ...failoverCases];
+export const singleActiveConsumerCases: readonly TransportCase[] = [...rewindCases, ...failoverCases];

@@ -6,21 +6,21 @@ import type { Subscription } from '../../../ports/transport.js';
 import { ConformanceFailure, expectEqual, payloadText, payloadTexts } from './expectations.js';
 
 /** Waits in real or virtual time, whichever the harness uses. */
-interface Waiter {
+interface PromiseWaiter {
   readonly timeoutMs: number;
   until<T>(promise: Promise<T>, what: string): Promise<T>;
   comes(promise: Promise<unknown>, withinMs: number): Promise<boolean>;
 }
 
 /** How long to wait before concluding that no message will arrive. */
-const QUIET_MS = 250;
+const NO_MESSAGE_WAIT_MS = 250;
 
 export class TestSubscription {
   /** The underlying subscription. */
   readonly port: Subscription;
-  readonly #waiter: Waiter;
+  readonly #waiter: PromiseWaiter;
 
-  constructor(waiter: Waiter, port: Subscription) {
+  constructor(waiter: PromiseWaiter, port: Subscription) {
     this.#waiter = waiter;
     this.port = port;
   }
@@ -34,13 +34,13 @@ export class TestSubscription {
 
   /** The next `count` messages, in the order of their arrival. */
   async take(count: number): Promise<readonly ReceivedMessage[]> {
-    const [taken = []] = await takeFromAny(this.#waiter, [this], count);
+    const [taken = []] = await receiveFromSubscriptions(this.#waiter, [this], count);
     return taken;
   }
 
   /** Asserts that no message arrives. */
-  async expectQuiet(forMs = QUIET_MS): Promise<void> {
-    const message = await this.#takeWithin(forMs);
+  async expectQuiet(forMs = NO_MESSAGE_WAIT_MS): Promise<void> {
+    const message = await this.#receiveWithin(forMs);
     if (message === undefined) return;
     throw new ConformanceFailure(`expected no message, got ${payloadText(message)} (count ${message.redeliveryCount})`);
   }
@@ -55,11 +55,11 @@ export class TestSubscription {
     }
   }
 
-  /** Receives messages until none arrives for `QUIET_MS`. */
+  /** Receives messages until none arrives for `NO_MESSAGE_WAIT_MS`. */
   async takeUntilQuiet(): Promise<readonly ReceivedMessage[]> {
     const taken: ReceivedMessage[] = [];
     for (;;) {
-      const message = await this.#takeWithin(QUIET_MS);
+      const message = await this.#receiveWithin(NO_MESSAGE_WAIT_MS);
       if (message === undefined) return taken;
       taken.push(message);
     }
@@ -108,7 +108,7 @@ export class TestSubscription {
     await this.#waiter.until(this.port.close(), 'closing a subscription');
   }
 
-  async #takeWithin(ms: number): Promise<ReceivedMessage | undefined> {
+  async #receiveWithin(ms: number): Promise<ReceivedMessage | undefined> {
     const end = new AbortController();
     const receiving = this.port.receive(end.signal);
     await this.#waiter.comes(receiving, ms);
@@ -118,8 +118,8 @@ export class TestSubscription {
 }
 
 /** Receives `count` messages in total and returns them grouped by subscription. */
-export async function takeFromAny(
-  waiter: Waiter,
+export async function receiveFromSubscriptions(
+  waiter: PromiseWaiter,
   subscriptions: readonly TestSubscription[],
   count: number,
 ): Promise<readonly (readonly ReceivedMessage[])[]> {

@@ -1,9 +1,9 @@
 // Partitioned topics, several topics in one subscription, and what closing means.
 import type { SubscriptionState } from '../../../ports/transport.js';
-import { onNewTopic, type TransportCase } from './conformance-case.js';
-import { expectEqual, expectRefused, expectTrue, payloadTexts } from './expectations.js';
-import { expectOnly, expectRemaining } from './subscription-expectations.js';
-import { takeFromAny } from './test-subscription.js';
+import { withNewTopic, type TransportCase } from './conformance-case.js';
+import { expectEqual, expectRejectedWithCode, expectTrue, payloadTexts } from './expectations.js';
+import { expectOnlyPayloads, expectNewConsumerReceives } from './subscription-expectations.js';
+import { receiveFromSubscriptions } from './test-subscription.js';
 
 const textBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** Creates a message whose payload is its key. Java's hash of a one-letter key is its character code. */
@@ -88,7 +88,7 @@ const partitionedTopicCases: readonly TransportCase[] = [
       const ofA = (await first.take(4)).filter(({ key }) => key === 'a');
       await first.acknowledgeCumulative(ofA[1]);
       await first.close();
-      await expectRemaining(world, topic, ['b', 'b'], { type: 'exclusive' });
+      await expectNewConsumerReceives(world, topic, ['b', 'b'], { type: 'exclusive' });
     },
   },
   {
@@ -112,7 +112,7 @@ const partitionedTopicCases: readonly TransportCase[] = [
       const topic = await world.newTopic(2);
       const subscription = await world.subscribe(`${topic}-partition-1`);
       await world.publish(topic, ...['a', 'b', 'c'].map(keyedMessage));
-      await expectOnly(subscription, 'a', 'c');
+      await expectOnlyPayloads(subscription, 'a', 'c');
     },
   },
   {
@@ -122,7 +122,7 @@ const partitionedTopicCases: readonly TransportCase[] = [
     async run(world) {
       const topic = await world.newTopic(2);
       const opening = world.subscribe(`${topic}-partition-7`);
-      await expectRefused(world.until(opening, 'the rejection'), 'TOPIC_NOT_FOUND', 'partition 7 of 2');
+      await expectRejectedWithCode(world.until(opening, 'the rejection'), 'TOPIC_NOT_FOUND', 'partition 7 of 2');
     },
   },
   {
@@ -135,7 +135,7 @@ const partitionedTopicCases: readonly TransportCase[] = [
       await world.publish(topic, ...Array.from({ length: 80 }, (_, i) => String(i)));
       // The idle consumer may hold at most its prefetch of 8.
       await quick.take(72);
-      await takeFromAny(world, [slow, quick], 8);
+      await receiveFromSubscriptions(world, [slow, quick], 8);
     },
   },
 ];
@@ -166,16 +166,16 @@ const multiTopicCases: readonly TransportCase[] = [
       const messages = await first.take(4);
       await first.acknowledge(...messages.filter((message) => payloadTexts([message])[0] === 'a'));
       await first.close();
-      await expectRemaining(world, topics, ['b', 'b']);
+      await expectNewConsumerReceives(world, topics, ['b', 'b']);
     },
   },
   {
     description: 'a topic that is listed twice is subscribed to once',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe([topic, topic], { type: 'exclusive' });
-      await expectOnly(subscription, 'a');
+      await expectOnlyPayloads(subscription, 'a');
     }),
   },
   {
@@ -185,7 +185,7 @@ const multiTopicCases: readonly TransportCase[] = [
       const [free, taken] = [await world.newTopic(), await world.newTopic()];
       const transport = await world.newTransport();
       const holder = await world.subscribe(taken, { type: 'exclusive' });
-      await expectRefused(
+      await expectRejectedWithCode(
         world.subscribe([free, taken], { type: 'exclusive', transport }),
         'CONSUMER_BUSY',
         'subscribing to several topics when one has an exclusive consumer',
@@ -218,16 +218,16 @@ const closeCases: readonly TransportCase[] = [
     description: 'a closed subscription rejects calls with ALREADY_CLOSED, and can be closed again',
     releasedTitle: 'a closed subscription says so, and may be closed again',
     rules: ['G-05: acknowledgements fail after the consumer is closed'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic);
       const { id } = await subscription.takeOne();
       await subscription.close();
       await subscription.close();
       const { port } = subscription;
-      await expectRefused(port.acknowledge([id]), 'ALREADY_CLOSED', 'acknowledge after close');
-      await expectRefused(port.redeliver([id]), 'ALREADY_CLOSED', 'redeliver after close');
-      await expectRefused(port.seek('earliest'), 'ALREADY_CLOSED', 'seek after close');
+      await expectRejectedWithCode(port.acknowledge([id]), 'ALREADY_CLOSED', 'acknowledge after close');
+      await expectRejectedWithCode(port.redeliver([id]), 'ALREADY_CLOSED', 'redeliver after close');
+      await expectRejectedWithCode(port.seek('earliest'), 'ALREADY_CLOSED', 'seek after close');
       expectEqual(await port.receive(new AbortController().signal), undefined, 'receive after close');
     }),
   },
@@ -235,21 +235,21 @@ const closeCases: readonly TransportCase[] = [
     description: 'acknowledgements in flight take effect when the subscription closes',
     releasedTitle: 'acknowledgements that are under way when the subscription closes are kept',
     rules: ['G-05: closing flushes acknowledgements'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, ...Array.from({ length: 20 }, (_, i) => String(i)));
       const first = await world.subscribe(topic);
       const messages = await first.take(20);
       const acknowledging = Promise.allSettled(messages.map(({ id }) => first.port.acknowledge([id])));
       await first.close();
       await world.until(acknowledging, 'the acknowledgements');
-      await expectRemaining(world, topic, []);
+      await expectNewConsumerReceives(world, topic, []);
     }),
   },
   {
     description: 'closing a transport closes its subscriptions and publishers, and rejects new ones',
     releasedTitle: 'a closed transport closes what was opened on it and opens nothing more',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const transport = await world.newTransport();
       const subscription = await world.subscribe(topic, { transport });
       const publisher = await transport.publisher(topic);
@@ -258,22 +258,22 @@ const closeCases: readonly TransportCase[] = [
       await world.until(transport.close(), 'closing it again');
       expectEqual(await world.until(receiving, 'the pending receive() call'), undefined, 'the result of receive()');
       const publishing = publisher.publish({ payload: textBytes('a'), properties: {} }, publisher.nextSequenceId());
-      await expectRefused(publishing, 'ALREADY_CLOSED', 'publish after close');
-      await expectRefused(world.subscribe(topic, { transport }), 'ALREADY_CLOSED', 'subscribe after close');
-      await expectRefused(transport.publisher(topic), 'ALREADY_CLOSED', 'publisher after close');
+      await expectRejectedWithCode(publishing, 'ALREADY_CLOSED', 'publish after close');
+      await expectRejectedWithCode(world.subscribe(topic, { transport }), 'ALREADY_CLOSED', 'subscribe after close');
+      await expectRejectedWithCode(transport.publisher(topic), 'ALREADY_CLOSED', 'publisher after close');
     }),
   },
   {
     description: 'a closed publisher rejects publishes with ALREADY_CLOSED, and other publishers keep working',
     releasedTitle: 'a closed publisher says so, and others of its topic go on',
     rules: [],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const transport = await world.transport();
       const closed = await transport.publisher(topic);
       await world.until(closed.close(), 'closing a publisher');
       await world.until(closed.close(), 'closing it again');
       const publishing = closed.publish({ payload: textBytes('a'), properties: {} }, closed.nextSequenceId());
-      await expectRefused(publishing, 'ALREADY_CLOSED', 'publish after close');
+      await expectRejectedWithCode(publishing, 'ALREADY_CLOSED', 'publish after close');
       await world.publish(topic, 'b');
       await (await world.subscribe(topic)).expectTexts('b');
     }),

@@ -1,19 +1,19 @@
 // Cases for transactional publishes: atomic visibility, ordering, failures and timeouts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
-import { expectEqual, expectRefused, payloadTexts } from './expectations.js';
-import { expectOnly } from './subscription-expectations.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
+import { expectEqual, expectRejectedWithCode, payloadTexts } from './expectations.js';
+import { expectOnlyPayloads } from './subscription-expectations.js';
 
 const REQUIRED_FEATURES = ['transactions'] as const;
 
-const perTypeCases: readonly TransportCase[] = forTypes(
+const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: messages published in a transaction are delivered only after the commit`,
     releasedTitle: `${type}: what is published in a transaction is shown once it is committed`,
     rules: ['T-07: consumers cannot read past the first message of an open transaction'],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const transaction = await world.begin();
       await world.publishIn(transaction, topic, 'a', 'b');
@@ -28,7 +28,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: what is published in a transaction that is aborted is never shown`,
     rules: ['T-07: aborted messages are never delivered and count as acknowledged'],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const transaction = await world.begin();
       await world.publishIn(transaction, topic, 'a', 'b');
@@ -45,7 +45,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: what is published behind an open transaction waits for its end, and keeps its place`,
     rules: ['T-07: non-transactional messages also wait behind an open transaction'],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type });
       const transaction = await world.begin();
       await world.publish(topic, 'before');
@@ -53,7 +53,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       await world.publish(topic, 'between');
       await world.publishIn(transaction, topic, 'second');
       await world.publish(topic, 'behind');
-      await expectOnly(subscription, 'before');
+      await expectOnlyPayloads(subscription, 'before');
       await world.commit(transaction);
       await subscription.expectTexts('first', 'between', 'second', 'behind');
     }),
@@ -66,7 +66,7 @@ const visibilityCases: readonly TransportCase[] = [
     releasedTitle: 'a transaction that is committed is not shown before an earlier one on the topic has ended',
     rules: ['T-07: the oldest open transaction on a topic limits what consumers can read'],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const [earlier, later] = [await world.begin(), await world.begin()];
       await world.publishIn(earlier, topic, 'earlier');
@@ -111,7 +111,7 @@ const visibilityCases: readonly TransportCase[] = [
       reason:
         'Pulsar 4.0.7 can store a non-transactional message ahead of earlier transactional ones from the same producer',
     },
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const publisher = await world.publisher(topic);
       const transaction = await world.begin();
@@ -131,7 +131,7 @@ const visibilityCases: readonly TransportCase[] = [
       'a message with a delivery time that is published in a transaction comes once it is committed and due',
     rules: ['T-07: committed messages are dispatched like any others'],
     needs: [...REQUIRED_FEATURES, 'delayed-delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const transaction = await world.begin();
       const deliverAtMs = world.heldFor(2_000);
@@ -147,7 +147,7 @@ const visibilityCases: readonly TransportCase[] = [
     releasedTitle: 'an unload changes nothing about what an open transaction hides',
     rules: ['T-07: an open transaction still hides messages after its topic is reloaded'],
     needs: [...REQUIRED_FEATURES, 'unload'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const later = await world.subscribe(topic, { subscription: 'later' });
       await later.close();
@@ -159,7 +159,7 @@ const visibilityCases: readonly TransportCase[] = [
       await subscription.expectQuiet();
       await world.publishIn(committed, topic, 'b');
       await world.commit(committed);
-      await expectOnly(subscription, 'a');
+      await expectOnlyPayloads(subscription, 'a');
       await world.abort(aborted);
       await subscription.expectTexts('behind', 'b');
       await world.unload(topic);
@@ -178,7 +178,7 @@ const completionCases: readonly TransportCase[] = [
       'T-07: later messages wait until the transaction ends',
     ],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       // The first transaction on a topic is slow, and the publish below has to be stored before the timeout.
       const first = await world.begin();
@@ -189,8 +189,12 @@ const completionCases: readonly TransportCase[] = [
       await world.publish(topic, 'behind');
       await subscription.expectTexts('behind');
       expectEqual(transaction.state, 'timed-out', 'the state of the transaction');
-      await expectRefused(transaction.commit(), 'TRANSACTION_ENDED', 'a commit after the transaction timed out');
-      await expectRefused(
+      await expectRejectedWithCode(
+        transaction.commit(),
+        'TRANSACTION_ENDED',
+        'a commit after the transaction timed out',
+      );
+      await expectRejectedWithCode(
         world.publishIn(transaction, topic, 'x'),
         'TRANSACTION_ENDED',
         'a publish after the transaction timed out',
@@ -202,7 +206,7 @@ const completionCases: readonly TransportCase[] = [
     releasedTitle: 'in a transaction that has ended nothing can be done, and it cannot be ended again',
     rules: ['T-02: only an open transaction accepts operations', 'T-03: only an open transaction can be committed'],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const [committed, aborted] = [await world.begin(), await world.begin()];
       await world.publishIn(committed, topic, 'a');
@@ -211,11 +215,19 @@ const completionCases: readonly TransportCase[] = [
       const [a] = await subscription.expectTexts('a');
       for (const transaction of [committed, aborted]) {
         const { state } = transaction;
-        await expectRefused(world.publishIn(transaction, topic, 'x'), 'TRANSACTION_ENDED', `publishing, ${state}`);
-        await expectRefused(subscription.acknowledgeIn(transaction, a), 'TRANSACTION_ENDED', `acknowledging, ${state}`);
-        await expectRefused(transaction.commit(), 'TRANSACTION_ENDED', `a commit, ${state}`);
+        await expectRejectedWithCode(
+          world.publishIn(transaction, topic, 'x'),
+          'TRANSACTION_ENDED',
+          `publishing, ${state}`,
+        );
+        await expectRejectedWithCode(
+          subscription.acknowledgeIn(transaction, a),
+          'TRANSACTION_ENDED',
+          `acknowledging, ${state}`,
+        );
+        await expectRejectedWithCode(transaction.commit(), 'TRANSACTION_ENDED', `a commit, ${state}`);
       }
-      await expectRefused(committed.abort(), 'TRANSACTION_ENDED', 'an abort after the commit');
+      await expectRejectedWithCode(committed.abort(), 'TRANSACTION_ENDED', 'an abort after the commit');
     }),
   },
   {
@@ -223,7 +235,7 @@ const completionCases: readonly TransportCase[] = [
     releasedTitle: 'a commit waits for what is under way, and is one commit however often it is asked for meanwhile',
     rules: ["T-03: a commit waits for the transaction's pending publishes"],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const publisher = await world.publisher(topic);
       const transaction = await world.begin();
@@ -235,22 +247,26 @@ const completionCases: readonly TransportCase[] = [
       const commits = Promise.all([transaction.commit(), transaction.commit()]);
       await world.until(commits, 'two commits');
       await world.until(Promise.all(publishing), 'three receipts');
-      await expectOnly(subscription, ...texts);
+      await expectOnlyPayloads(subscription, ...texts);
     }),
   },
   {
     description: 'closing the transport aborts its open transactions',
     rules: ['T-02: a transaction is aborted when its client is gone'],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { transport: await world.newTransport() });
       const transaction = await world.begin();
       await world.publishIn(transaction, topic, 'never');
       await world.publish(topic, 'behind');
       await world.until((await world.transport()).close(), 'closing the transport');
-      await expectOnly(subscription, 'behind');
+      await expectOnlyPayloads(subscription, 'behind');
     }),
   },
 ];
 
-export const transactionCases: readonly TransportCase[] = [...perTypeCases, ...visibilityCases, ...completionCases];
+export const transactionCases: readonly TransportCase[] = [
+  ...perSubscriptionTypeCases,
+  ...visibilityCases,
+  ...completionCases,
+];

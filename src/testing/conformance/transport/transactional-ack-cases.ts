@@ -1,24 +1,24 @@
 // Cases for transactional acknowledgements, alone and combined with publishes.
 import { TransportError } from '../../../core/base/errors.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
-import { redeliveryCounts, expectEqual, expectRefused, payloadTexts } from './expectations.js';
-import { expectOnly, expectRemaining } from './subscription-expectations.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
+import { redeliveryCounts, expectEqual, expectRejectedWithCode, payloadTexts } from './expectations.js';
+import { expectOnlyPayloads, expectNewConsumerReceives } from './subscription-expectations.js';
 
 const REQUIRED_FEATURES = ['transactions'] as const;
 
 function expectConflict(acknowledging: Promise<void>, what: string): Promise<Error> {
-  return expectRefused(acknowledging, 'TRANSACTION_CONFLICT', what);
+  return expectRejectedWithCode(acknowledging, 'TRANSACTION_CONFLICT', what);
 }
 
-const perTypeCases: readonly TransportCase[] = forTypes(
+const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `${type}: a message acknowledged in a committed transaction is not redelivered`,
     releasedTitle: `${type}: what is acknowledged in a transaction does not come again once it is committed`,
     rules: ["T-16: a commit applies the transaction's acknowledgements"],
     needs: [...REQUIRED_FEATURES, 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const first = await world.subscribe(topic, { type });
       const [a, , c] = await first.take(3);
@@ -27,7 +27,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       await world.commit(transaction);
       await world.backlogIs(topic, 1);
       await first.close();
-      await expectRemaining(world, topic, ['b'], { type });
+      await expectNewConsumerReceives(world, topic, ['b'], { type });
     }),
   }),
   (type) => ({
@@ -35,7 +35,7 @@ const perTypeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `${type}: what is acknowledged in an open transaction goes to nobody else`,
     rules: ['T-15: a message with a pending acknowledgement is not delivered'],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const first = await world.subscribe(topic, { type });
       const [a] = await first.take(2);
@@ -43,18 +43,18 @@ const perTypeCases: readonly TransportCase[] = forTypes(
       await first.acknowledgeIn(transaction, a);
       await first.close();
       const second = await world.subscribe(topic, { type });
-      await expectOnly(second, 'b');
+      await expectOnlyPayloads(second, 'b');
       await world.abort(transaction);
     }),
   }),
 );
 
-const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'], (type) => ({
+const sharedSubscriptionCases: readonly TransportCase[] = forSubscriptionTypes(['shared', 'key-shared'], (type) => ({
   description: `${type}: an abort redelivers only the transaction's acknowledged messages, with a higher redelivery count`,
   releasedTitle: `${type}: after an abort what was acknowledged comes again by itself, counted, and nothing else does`,
   rules: ['T-17: an abort redelivers acknowledged messages, with a higher redelivery count on Shared and Key_Shared'],
   needs: REQUIRED_FEATURES,
-  run: onNewTopic(async (world, topic) => {
+  run: withNewTopic(async (world, topic) => {
     await world.publish(topic, 'a', 'b', 'c');
     const subscription = await world.subscribe(topic, { type });
     const [a, , c] = await subscription.take(3);
@@ -70,11 +70,11 @@ const sharedCases: readonly TransportCase[] = forTypes(['shared', 'key-shared'],
   }),
 }));
 
-const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+const singleActiveConsumerCases: readonly TransportCase[] = forSubscriptionTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: after an abort every unacknowledged message is redelivered in order`,
   rules: ['T-17: on Exclusive and Failover, an abort resends all unacknowledged messages'],
   needs: REQUIRED_FEATURES,
-  run: onNewTopic(async (world, topic) => {
+  run: withNewTopic(async (world, topic) => {
     await world.publish(topic, 'a', 'b', 'c');
     const subscription = await world.subscribe(topic, { type });
     const [a] = await subscription.take(3);
@@ -90,7 +90,7 @@ const singleActiveCases: readonly TransportCase[] = forTypes(['exclusive', 'fail
       await subscription.expectQuiet();
     } else await subscription.takeUntilQuiet();
     await subscription.redeliver(a);
-    await expectOnly(subscription, 'a', 'b', 'c');
+    await expectOnlyPayloads(subscription, 'a', 'b', 'c');
   }),
 }));
 
@@ -151,7 +151,7 @@ const conflictCases: readonly TransportCase[] = [
       'T-03: a commit aborts if any operation of the transaction failed',
     ],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
@@ -159,7 +159,7 @@ const conflictCases: readonly TransportCase[] = [
       await subscription.acknowledgeIn(one, a);
       await subscription.acknowledgeIn(other, b);
       await expectConflict(subscription.acknowledgeIn(other, a), 'acknowledging in a second transaction');
-      await expectRefused(other.commit(), 'TRANSACTION_ABORTED', 'committing the conflicting transaction');
+      await expectRejectedWithCode(other.commit(), 'TRANSACTION_ABORTED', 'committing the conflicting transaction');
       expectEqual(other.state, 'aborted', 'the state of the conflicting transaction');
       await subscription.expectTexts('b');
       await world.commit(one);
@@ -171,7 +171,7 @@ const conflictCases: readonly TransportCase[] = [
     releasedTitle: 'a message twice in one transaction, or acknowledged before it, is a conflict',
     rules: ['T-10: a message also conflicts if it is pending in the same transaction or already acknowledged'],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
@@ -190,7 +190,7 @@ const conflictCases: readonly TransportCase[] = [
     releasedTitle: 'of a list with a conflict nothing is acknowledged',
     rules: ['T-11: a transactional acknowledgement of several ids is all or nothing'],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
@@ -201,7 +201,7 @@ const conflictCases: readonly TransportCase[] = [
       await world.commit(third);
       await world.abort(list);
       await world.abort(one);
-      await expectOnly(subscription, 'b');
+      await expectOnlyPayloads(subscription, 'b');
     }),
   },
   {
@@ -209,7 +209,7 @@ const conflictCases: readonly TransportCase[] = [
     releasedTitle: 'what is acknowledged outside of its open transaction stays so after an abort',
     rules: ['T-14: an ordinary acknowledgement takes effect even if the message is pending in a transaction'],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
@@ -217,7 +217,7 @@ const conflictCases: readonly TransportCase[] = [
       await subscription.acknowledgeIn(transaction, a, b);
       await subscription.acknowledge(a);
       await world.abort(transaction);
-      await expectOnly(subscription, 'b');
+      await expectOnlyPayloads(subscription, 'b');
     }),
   },
   {
@@ -228,7 +228,7 @@ const conflictCases: readonly TransportCase[] = [
       'T-17: an abort redelivers the messages that the transaction acknowledged',
     ],
     needs: [...REQUIRED_FEATURES, 'producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publishBatch(topic, '0', '1', '2', '3');
       const subscription = await world.subscribe(topic);
       const [zero, one, two, three] = await subscription.expectTexts('0', '1', '2', '3');
@@ -241,12 +241,13 @@ const conflictCases: readonly TransportCase[] = [
       await world.commit(committed);
       await world.elapse(500);
       await world.abort(aborted);
-      await expectOnly(subscription, '1');
+      await expectOnlyPayloads(subscription, '1');
     }),
   },
 ];
 
-const wasSent = (error: Error): boolean | undefined => (error instanceof TransportError ? error.sent : undefined);
+const wasSentToBroker = (error: Error): boolean | undefined =>
+  error instanceof TransportError ? error.sent : undefined;
 
 const rejectionCases: readonly TransportCase[] = [
   {
@@ -258,28 +259,28 @@ const rejectionCases: readonly TransportCase[] = [
       'T-10: the broker rejects a message that is pending in another transaction, and the error reports that it was sent',
     ],
     needs: REQUIRED_FEATURES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
       const [ended, open, other] = [await world.begin(), await world.begin(), await world.begin()];
       await world.abort(ended);
-      const late = await expectRefused(
+      const late = await expectRejectedWithCode(
         subscription.acknowledgeIn(ended, a),
         'TRANSACTION_ENDED',
         'acknowledging in a finished transaction',
       );
-      expectEqual(wasSent(late), false, 'acknowledging in a finished transaction: whether it was sent');
+      expectEqual(wasSentToBroker(late), false, 'acknowledging in a finished transaction: whether it was sent');
       await subscription.acknowledgeIn(open, a);
       const twice = await expectConflict(subscription.acknowledgeIn(other, a), 'acknowledging in two transactions');
-      expectEqual(wasSent(twice), true, 'acknowledging in two transactions: whether it was sent');
+      expectEqual(wasSentToBroker(twice), true, 'acknowledging in two transactions: whether it was sent');
       await subscription.close();
-      const closed = await expectRefused(
+      const closed = await expectRejectedWithCode(
         subscription.acknowledgeIn(open, b),
         'ALREADY_CLOSED',
         'acknowledging after close',
       );
-      expectEqual(wasSent(closed), false, 'acknowledging after close: whether it was sent');
+      expectEqual(wasSentToBroker(closed), false, 'acknowledging after close: whether it was sent');
       await world.abort(open);
       await world.abort(other);
       const next = await world.subscribe(topic);
@@ -296,7 +297,7 @@ const unloadAndChunkCases: readonly TransportCase[] = [
       'G-15: pending acknowledgements survive an unload; committed ones conflict afterwards, aborted ones can be acknowledged',
     ],
     needs: [...REQUIRED_FEATURES, 'unload'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(3);
@@ -332,7 +333,7 @@ const unloadAndChunkCases: readonly TransportCase[] = [
       "T-17: an abort releases all of the transaction's acknowledgements",
     ],
     needs: [...REQUIRED_FEATURES, 'producer-chunks', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const text = 'x'.repeat(4_000);
       await world.publishChunked(topic, text, 1_024);
       const subscription = await world.subscribe(topic);
@@ -350,9 +351,9 @@ const unloadAndChunkCases: readonly TransportCase[] = [
 ];
 
 export const transactionalAckCases: readonly TransportCase[] = [
-  ...perTypeCases,
-  ...sharedCases,
-  ...singleActiveCases,
+  ...perSubscriptionTypeCases,
+  ...sharedSubscriptionCases,
+  ...singleActiveConsumerCases,
   ...atomicityCases,
   ...conflictCases,
   ...rejectionCases,

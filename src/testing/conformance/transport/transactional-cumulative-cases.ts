@@ -1,18 +1,18 @@
 // Cases for cumulative acknowledgements in transactions.
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
-import { expectRefused } from './expectations.js';
-import { expectOnly, expectRemaining } from './subscription-expectations.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
+import { expectRejectedWithCode } from './expectations.js';
+import { expectOnlyPayloads, expectNewConsumerReceives } from './subscription-expectations.js';
 
 const REQUIRED_CAPABILITIES = ['transactions', 'cumulative-ack', 'statistics'] as const;
 
-const singleActiveConsumerCases: readonly TransportCase[] = forTypes(['exclusive', 'failover'], (type) => ({
+const singleActiveConsumerCases: readonly TransportCase[] = forSubscriptionTypes(['exclusive', 'failover'], (type) => ({
   description: `${type}: a cumulative acknowledgement in a transaction takes effect on commit, and not after an abort`,
   rules: [
     "T-16: a commit applies the transaction's cumulative acknowledgement",
     'T-17: an aborted cumulative acknowledgement triggers no redelivery',
   ],
   needs: REQUIRED_CAPABILITIES,
-  run: onNewTopic(async (world, topic) => {
+  run: withNewTopic(async (world, topic) => {
     await world.publish(topic, 'a', 'b', 'c');
     const subscription = await world.subscribe(topic, { type });
     const [, , c] = await subscription.take(3);
@@ -28,7 +28,7 @@ const singleActiveConsumerCases: readonly TransportCase[] = forTypes(['exclusive
     await world.commit(committed);
     await world.backlogIs(topic, 1);
     await subscription.close();
-    await expectRemaining(world, topic, ['c'], { type });
+    await expectNewConsumerReceives(world, topic, ['c'], { type });
   }),
 }));
 
@@ -38,14 +38,14 @@ export const transactionalCumulativeCases: readonly TransportCase[] = [
     description: 'a cumulative acknowledgement conflicts with that of another open transaction',
     rules: ['T-12: only one transaction at a time may have a pending cumulative acknowledgement'],
     needs: REQUIRED_CAPABILITIES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const [a, b] = await subscription.take(2);
       const [first, second] = [await world.begin(), await world.begin()];
       await subscription.acknowledgeCumulativeIn(first, a);
       const conflicting = subscription.acknowledgeCumulativeIn(second, b);
-      await expectRefused(conflicting, 'TRANSACTION_CONFLICT', 'the second cumulative acknowledgement');
+      await expectRejectedWithCode(conflicting, 'TRANSACTION_CONFLICT', 'the second cumulative acknowledgement');
       await world.commit(first);
       await world.abort(second);
       await world.backlogIs(topic, 1);
@@ -57,7 +57,7 @@ export const transactionalCumulativeCases: readonly TransportCase[] = [
       'A-12: a cumulative acknowledgement inside a batch covers earlier entries and the batch up to that message',
     ],
     needs: [...REQUIRED_CAPABILITIES, 'producer-batches'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'before');
       await world.publishBatch(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
@@ -77,16 +77,16 @@ export const transactionalCumulativeCases: readonly TransportCase[] = [
       'shared: a cumulative acknowledgement in a transaction is rejected, and the transaction can still commit',
     rules: ['T-19: a cumulative transactional acknowledgement is rejected on Shared'],
     needs: REQUIRED_CAPABILITIES,
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type: 'shared' });
       const [a] = await subscription.take(1);
       const transaction = await world.begin();
       const rejected = subscription.acknowledgeCumulativeIn(transaction, a);
-      await expectRefused(rejected, 'NOT_SUPPORTED', 'a cumulative acknowledgement on Shared');
+      await expectRejectedWithCode(rejected, 'NOT_SUPPORTED', 'a cumulative acknowledgement on Shared');
       await world.commit(transaction);
       await subscription.redeliver(a);
-      await expectOnly(subscription, 'a');
+      await expectOnlyPayloads(subscription, 'a');
     }),
   },
 ];

@@ -7,14 +7,14 @@ import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message
 import { topic } from '../../../core/message/topic.js';
 import type { InTransaction } from '../../../ports/transaction.js';
 import type { Subscription, Transport } from '../../../ports/transport.js';
-import { subscriptionWith } from '../../faults/subscription-with.js';
-import { forTypes, type TransportCase } from './conformance-case.js';
+import { overrideSubscription } from '../../faults/subscription-with.js';
+import { forSubscriptionTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, payloadTexts } from './expectations.js';
-import { SUBSCRIPTION, WatchedHandler, json } from './watched-handler.js';
+import { TEST_SUBSCRIPTION_NAME, HandlerSpy, jsonMessage } from './watched-handler.js';
 
 /** Replaces the first acknowledgement call. */
-function withFirstAck(
+function interceptFirstAck(
   inner: Transport,
   acknowledge: (subscription: Subscription, ids: readonly MessageId[], where?: InTransaction) => Promise<void>,
 ): Transport {
@@ -30,7 +30,7 @@ function withFirstAck(
     close: () => inner.close(),
     subscribe: async (spec) => {
       const subscription = await inner.subscribe(spec);
-      return subscriptionWith(subscription, {
+      return overrideSubscription(subscription, {
         acknowledge: (ids, where) =>
           ++acknowledgements === 1 ? acknowledge(subscription, ids, where) : subscription.acknowledge(ids, where),
       });
@@ -39,15 +39,15 @@ function withFirstAck(
 }
 
 /** The first acknowledgement reaches the broker but appears to fail, so the runtime aborts its transaction. */
-function losingFirstAckReceipt(inner: Transport): Transport {
-  return withFirstAck(inner, async (subscription, ids, where) => {
+function dropFirstAckReceipt(inner: Transport): Transport {
+  return interceptFirstAck(inner, async (subscription, ids, where) => {
     await subscription.acknowledge(ids, where);
     throw new TransportError('CONNECTION_LOST', 'the test dropped the receipt', { retriable: true });
   });
 }
 
 /** Runs the messages a, b and c in one group, and checks their results and the handler's runs. */
-async function expectGroupResults(
+async function expectGroupedTransactionResults(
   world: ConformanceWorld,
   { type, transport }: { readonly type: SubscriptionType; readonly transport: Transport },
   expected: { readonly results: readonly string[]; readonly runs: readonly string[] },
@@ -55,32 +55,32 @@ async function expectGroupResults(
   const [input, output] = [await world.newTopic(), await world.newTopic()];
   const results = topic(output);
   const reader = await world.subscribe(output);
-  await world.publish(input, ...['a', 'b', 'c'].map((key) => json(key, { key })));
+  await world.publish(input, ...['a', 'b', 'c'].map((key) => jsonMessage(key, { key })));
   const options = { type, transport, concurrency: 4, transactional: { timeoutMs: 60_000, group: true } };
   const together = deferred();
-  const handler = await WatchedHandler.start(world, input, options, async ({ payload }) => {
+  const handler = await HandlerSpy.start(world, input, options, async ({ payload }) => {
     await together.promise;
     return success(results.message(payload));
   });
   await handler.waitForRuns('a1', 'b1', 'c1');
   together.resolve();
   expectEqual(payloadTexts(await reader.take(expected.results.length)).toSorted(), expected.results, 'the results');
-  await world.backlogIs(input, 0, SUBSCRIPTION);
+  await world.backlogIs(input, 0, TEST_SUBSCRIPTION_NAME);
   await handler.drain();
   await reader.expectQuiet();
   handler.expectRuns(...expected.runs);
 }
 
-const groupCases: readonly TransportCase[] = forTypes(
+const groupedTransactionCases: readonly TransportCase[] = forSubscriptionTypes(
   ['shared', 'exclusive'],
   (type) => ({
     description: `runtime, ${type}: after an abort the whole group runs again, and each result is published once`,
     rules: ['T-17: an abort redelivers the messages that the transaction acknowledged'],
     needs: ['transactions', 'statistics'],
     async run(world) {
-      const transport = losingFirstAckReceipt(await world.newTransport());
+      const transport = dropFirstAckReceipt(await world.newTransport());
       const runs = ['a1', 'a1', 'b1', 'b1', 'c1', 'c1'];
-      await expectGroupResults(world, { type, transport }, { results: ['"a"', '"b"', '"c"'], runs });
+      await expectGroupedTransactionResults(world, { type, transport }, { results: ['"a"', '"b"', '"c"'], runs });
     },
   }),
   (type) => ({
@@ -89,18 +89,22 @@ const groupCases: readonly TransportCase[] = forTypes(
     needs: ['transactions', 'statistics'],
     async run(world) {
       const inner = await world.newTransport();
-      const transport = withFirstAck(inner, async (subscription, ids, where) => {
+      const transport = interceptFirstAck(inner, async (subscription, ids, where) => {
         const transaction = await inner.newTransaction?.();
         await subscription.acknowledge(ids.slice(1, 2), { transaction });
         await transaction?.commit();
         await subscription.acknowledge(ids, where);
       });
-      await expectGroupResults(world, { type, transport }, { results: ['"a"', '"c"'], runs: ['a1', 'b1', 'c1'] });
+      await expectGroupedTransactionResults(
+        world,
+        { type, transport },
+        { results: ['"a"', '"c"'], runs: ['a1', 'b1', 'c1'] },
+      );
     },
   }),
 );
 
-const abortCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
+const abortCases: readonly TransportCase[] = forSubscriptionTypes(SUBSCRIPTION_TYPES, (type) => ({
   description: `runtime, ${type}: after an abort only the aborted message runs again, and each result is published once`,
   rules: ['T-17: an abort redelivers the messages that the transaction acknowledged'],
   needs: ['transactions', 'statistics'],
@@ -108,22 +112,22 @@ const abortCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type)
     const [input, output] = [await world.newTopic(), await world.newTopic()];
     const results = topic(output);
     const reader = await world.subscribe(output);
-    await world.publish(input, ...['b', 'c', 'a'].map((key) => json(key, { key })));
-    const transport = losingFirstAckReceipt(await world.newTransport());
+    await world.publish(input, ...['b', 'c', 'a'].map((key) => jsonMessage(key, { key })));
+    const transport = dropFirstAckReceipt(await world.newTransport());
     const options = { type, transport, concurrency: 4, publishes: [results], transactional: { timeoutMs: 60_000 } };
     const others = deferred();
-    const handler = await WatchedHandler.start(world, input, options, async ({ payload }) => {
+    const handler = await HandlerSpy.start(world, input, options, async ({ payload }) => {
       if (payload !== 'a') await others.promise;
       return success(results.message(payload));
     });
     await reader.expectTexts('"a"');
     others.resolve();
     expectEqual(payloadTexts(await reader.take(2)).toSorted(), ['"b"', '"c"'], 'the other results');
-    await world.backlogIs(input, 0, SUBSCRIPTION);
+    await world.backlogIs(input, 0, TEST_SUBSCRIPTION_NAME);
     await handler.drain();
     await reader.expectQuiet();
     handler.expectRuns('a1', 'a1', 'b1', 'c1');
   },
 }));
 
-export const transactionalHandlerCases: readonly TransportCase[] = [...abortCases, ...groupCases];
+export const transactionalHandlerCases: readonly TransportCase[] = [...abortCases, ...groupedTransactionCases];

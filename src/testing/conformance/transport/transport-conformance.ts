@@ -1,5 +1,5 @@
 // The conformance suite for `Transport` implementations. It works with any test runner.
-import { withTitle, type CaseNames } from '../case-titles.js';
+import { withStableTitle, type CaseTitleFields } from '../case-titles.js';
 import { accessModeCases } from './access-mode-cases.js';
 import { ackTimeoutCases } from './ack-timeout-cases.js';
 import { acknowledgementCases } from './acknowledgement-cases.js';
@@ -13,18 +13,18 @@ import { ConformanceWorld } from './conformance-world.js';
 import { contentCases } from './content-cases.js';
 import { deadLetterCases } from './dead-letter-cases.js';
 import { delayedDeliveryCases } from './delayed-delivery-cases.js';
-import { flowCases } from './flow-cases.js';
+import { flowControlCases } from './flow-cases.js';
 import { keyOrderCases } from './key-order-cases.js';
 import { keySharedCases } from './key-shared-cases.js';
 import { negativeAckCases } from './negative-ack-cases.js';
-import { openingCases } from './opening-cases.js';
+import { subscribeCases } from './opening-cases.js';
 import { redeliveryCases } from './redelivery-cases.js';
 import { restartCases } from './restart-cases.js';
 import { retryLetterCases } from './retry-letter-cases.js';
 import { runtimeCases } from './runtime-cases.js';
 import { seekCases } from './seek-cases.js';
 import { settlementCases } from './settlement-cases.js';
-import { singleActiveCases } from './single-active-cases.js';
+import { singleActiveConsumerCases } from './single-active-cases.js';
 import { topicCases } from './topic-cases.js';
 import { transactionCases } from './transaction-cases.js';
 import { transactionalAckCases } from './transactional-ack-cases.js';
@@ -33,14 +33,14 @@ import { transactionalHandlerCases } from './transactional-handler-cases.js';
 import { unloadCases } from './unload-cases.js';
 
 /** Titles are unique. Cases share nothing: they may run in any order and at the same time. @advanced */
-export const conformanceCases: readonly (ConformanceCase & Pick<CaseNames, 'description'>)[] = [
-  ...openingCases,
+export const conformanceCases: readonly (ConformanceCase & Pick<CaseTitleFields, 'description'>)[] = [
+  ...subscribeCases,
   ...acknowledgementCases,
   ...batchCases,
   ...chunkCases,
   ...redeliveryCases,
-  ...singleActiveCases,
-  ...flowCases,
+  ...singleActiveConsumerCases,
+  ...flowControlCases,
   ...keySharedCases,
   ...keyOrderCases,
   ...delayedDeliveryCases,
@@ -62,7 +62,7 @@ export const conformanceCases: readonly (ConformanceCase & Pick<CaseNames, 'desc
   ...transactionalAckCases,
   ...transactionalCumulativeCases,
   ...transactionalHandlerCases,
-].map(withTitle);
+].map(withStableTitle);
 
 /**
  * Runs one case and always closes the resources it opened.

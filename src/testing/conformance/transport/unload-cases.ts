@@ -5,18 +5,18 @@ import type { HandlerOptions } from '../../../core/handler/handler-definition.js
 import { retry, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message/subscription-spec.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
-import { forTypes, onNewTopic, type TransportCase } from './conformance-case.js';
+import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadTexts } from './expectations.js';
-import { WatchedCalls } from './watched-calls.js';
-import { SUBSCRIPTION, WatchedHandler, expectSettled, json } from './watched-handler.js';
+import { TransportSpy } from './watched-calls.js';
+import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages, jsonMessage } from './watched-handler.js';
 
-const transportCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (type) => ({
+const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(SUBSCRIPTION_TYPES, (type) => ({
   description: `${type}: an unload redelivers only unacknowledged messages, with a redelivery count of 0`,
   releasedTitle: `${type}: after an unload what is unacknowledged comes again, uncounted, and what is acknowledged does not`,
   rules: ['A-18: a lost connection does not count as a redelivery', 'S-24: closing a consumer acknowledges nothing'],
   needs: ['unload'],
-  run: onNewTopic(async (world, topic) => {
+  run: withNewTopic(async (world, topic) => {
     const subscription = await world.subscribe(topic, { type });
     const states: SubscriptionState[] = [];
     subscription.port.onState((state) => void states.push(state));
@@ -37,13 +37,13 @@ const transportCases: readonly TransportCase[] = forTypes(SUBSCRIPTION_TYPES, (t
   }),
 }));
 
-const otherCases: readonly TransportCase[] = [
-  ...forTypes(['shared', 'key-shared'], (type) => ({
+const stateAfterUnloadCases: readonly TransportCase[] = [
+  ...forSubscriptionTypes(['shared', 'key-shared'], (type) => ({
     description: `${type}: an unload resets redelivery counts`,
     releasedTitle: `${type}: an unload resets the counts`,
     rules: ['A-19: an unload resets all redelivery counts'],
     needs: ['unload', 'redelivery-count'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a');
       const subscription = await world.subscribe(topic, { type });
       await subscription.redeliver(await subscription.takeOne());
@@ -64,7 +64,7 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'a publisher goes on over an unload, in a new ledger',
     rules: [],
     needs: ['unload'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const [before] = await world.publish(topic, 'a');
       await world.unload(topic);
@@ -97,7 +97,7 @@ const otherCases: readonly TransportCase[] = [
     releasedTitle: 'a delayed message is not early after an unload',
     rules: ['Y-08: delays are tracked in memory', 'Y-01: the delivery time is absolute'],
     needs: ['unload', 'delayed-delivery'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       const deliverAtMs = world.heldFor(2_000);
       await world.publish(topic, { deliverAtMs });
@@ -117,7 +117,7 @@ const otherCases: readonly TransportCase[] = [
       'A-11: an entry is removed once all its messages are acknowledged; an unload may forget partial acknowledgements',
     ],
     needs: ['unload', 'producer-batches', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
       await world.publishBatch(topic, 'a', 'b', 'c');
       const [a, , c] = await subscription.take(3);
@@ -133,75 +133,76 @@ const otherCases: readonly TransportCase[] = [
     description: 'runtime: a failed message of a batch keeps its attempt count after an unload',
     rules: ['A-11: an unload may forget the partial acknowledgements of a batch'],
     needs: ['unload', 'producer-batches', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const options = { concurrency: 4, redelivery: { maxDeliveries: 5, backoff: fixedBackoff(2_000) } };
       const { promise: opened, resolve: open } = deferred();
-      const handler = await WatchedHandler.start(world, topic, options, async ({ payload, attempt }) => {
+      const handler = await HandlerSpy.start(world, topic, options, async ({ payload, attempt }) => {
         if (payload === 'b' && attempt === 1) return retry();
         // A slow unload could lose an earlier acknowledgement.
         if (payload === 'b') await opened;
         return success();
       });
-      await world.publishBatch(topic, json('a'), json('b'), json('c'));
+      await world.publishBatch(topic, jsonMessage('a'), jsonMessage('b'), jsonMessage('c'));
       await handler.waitForRuns('a1', 'b1', 'c1');
-      await world.eventually(() => handler.waitingCount === 1, 'one message is waiting for its retry');
+      await world.eventually(() => handler.delayedMessageCount === 1, 'one message is waiting for its retry');
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
       await handler.waitForRuns('b2');
-      await expectNothingLeft(world, topic, handler, 'shared');
-      expectRunsWithRepeats(handler, ['b1', 'after1', 'b2'], ['a1', 'c1']);
+      await expectEmptyBacklog(world, topic, handler, 'shared');
+      expectRunsAllowingDuplicates(handler, ['b1', 'after1', 'b2'], ['a1', 'c1']);
     }),
   },
 ];
 
 /** Asserts that all messages were handled and acknowledged at the broker. */
-async function expectNothingLeft(
-  world: ConformanceWorld,
-  topic: string,
-  handler: WatchedHandler,
-  type: SubscriptionType,
-) {
-  const isEmpty = async (): Promise<boolean> => (await world.figures(topic, SUBSCRIPTION)).backlog === 0;
+async function expectEmptyBacklog(world: ConformanceWorld, topic: string, handler: HandlerSpy, type: SubscriptionType) {
+  const isEmpty = async (): Promise<boolean> => (await world.figures(topic, TEST_SUBSCRIPTION_NAME)).backlog === 0;
   await world.eventually(isEmpty, 'the backlog is 0');
   await handler.drain();
-  await expectSettled(world, topic, { type });
+  await expectNoUnackedMessages(world, topic, { type });
 }
 
 /** The broker may lose acknowledgements in an unload, which the runtime cannot tell from a cursor reset. */
-function expectRunsWithRepeats(handler: WatchedHandler, once: readonly string[], onceOrTwice: readonly string[]): void {
-  const repeated = onceOrTwice.filter((name) => handler.runNames.indexOf(name) !== handler.runNames.lastIndexOf(name));
+function expectRunsAllowingDuplicates(
+  handler: HandlerSpy,
+  once: readonly string[],
+  onceOrTwice: readonly string[],
+): void {
+  const repeated = onceOrTwice.filter(
+    (name) => handler.runLabels.indexOf(name) !== handler.runLabels.lastIndexOf(name),
+  );
   handler.expectRuns(...once, ...onceOrTwice, ...repeated);
 }
 
 /** Unloads the topic, publishes a message and waits until it is handled. */
-async function unloadAndAwaitRecovery(world: ConformanceWorld, topic: string, handler: WatchedHandler): Promise<void> {
+async function unloadAndAwaitRecovery(world: ConformanceWorld, topic: string, handler: HandlerSpy): Promise<void> {
   await world.unload(topic);
-  await world.publish(topic, json('after', { key: 'other' }));
+  await world.publish(topic, jsonMessage('after', { key: 'other' }));
   await handler.waitForRuns('after1');
 }
 
 /** Enables key ordering where the subscription type allows it, so that cases can observe the per-key queues. */
-const orderingOf = (type: SubscriptionType): Pick<HandlerOptions, 'ordering'> =>
+const orderingOptionFor = (type: SubscriptionType): Pick<HandlerOptions, 'ordering'> =>
   type === 'shared' ? {} : { ordering: 'key' };
 
-const runtimeCases: readonly TransportCase[] = forTypes(
+const runtimeCases: readonly TransportCase[] = forSubscriptionTypes(
   SUBSCRIPTION_TYPES,
   (type) => ({
     description: `runtime, ${type}: a message that is being handled during an unload runs once`,
     releasedTitle: `runtime, ${type}: a delivery that runs while its topic is unloaded is handled once`,
     rules: ['N-29: after a disconnect, the broker redelivers all unacknowledged messages'],
     needs: ['unload', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const { promise: opened, resolve: open } = deferred();
-      const handler = await WatchedHandler.start(world, topic, { type, concurrency: 4 }, async ({ payload }) => {
+      const handler = await HandlerSpy.start(world, topic, { type, concurrency: 4 }, async ({ payload }) => {
         if (payload === 'a') await opened;
         return success();
       });
-      await world.publish(topic, json('a', { key: 'a' }));
+      await world.publish(topic, jsonMessage('a', { key: 'a' }));
       await handler.waitForRuns('a1');
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
-      await expectNothingLeft(world, topic, handler, type);
+      await expectEmptyBacklog(world, topic, handler, type);
       handler.expectRuns('a1', 'after1');
     }),
   }),
@@ -210,21 +211,21 @@ const runtimeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `runtime, ${type}: a delivery that fails after its topic was unloaded waits and runs again once`,
     rules: ['N-32: a nack while disconnected sends nothing and loses nothing'],
     needs: ['unload', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const { promise: opened, resolve: open } = deferred();
       const redelivery = { maxDeliveries: 5, backoff: fixedBackoff(400) };
       const options = { type, concurrency: 4, redelivery };
-      const handler = await WatchedHandler.start(world, topic, options, async ({ payload, attempt }) => {
+      const handler = await HandlerSpy.start(world, topic, options, async ({ payload, attempt }) => {
         if (payload !== 'a' || attempt > 1) return success();
         await opened;
         return retry();
       });
-      await world.publish(topic, json('a', { key: 'a' }));
+      await world.publish(topic, jsonMessage('a', { key: 'a' }));
       await handler.waitForRuns('a1');
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
       await handler.waitForRuns('a2');
-      await expectNothingLeft(world, topic, handler, type);
+      await expectEmptyBacklog(world, topic, handler, type);
       handler.expectRuns('a1', 'after1', 'a2');
     }),
   }),
@@ -233,25 +234,25 @@ const runtimeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `runtime, ${type}: a delivery that is held while its topic is unloaded keeps due time and attempt`,
     rules: ['N-29: after a disconnect, no redelivery is requested before the message has arrived again'],
     needs: ['unload', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const redelivery = { maxDeliveries: 5, backoff: fixedBackoff(2_000) };
       const options = { type, concurrency: 4, redelivery };
       const { promise: opened, resolve: open } = deferred();
-      const handler = await WatchedHandler.start(world, topic, options, async ({ payload, attempt }) => {
+      const handler = await HandlerSpy.start(world, topic, options, async ({ payload, attempt }) => {
         if (payload === 'a' && attempt < 3) return retry();
         // A slow unload could lose an earlier acknowledgement.
         if (payload === 'a') await opened;
         return success();
       });
-      await world.publish(topic, json('a', { key: 'a' }));
+      await world.publish(topic, jsonMessage('a', { key: 'a' }));
       await handler.waitForRuns('a1');
-      await world.eventually(() => handler.waitingCount === 1, 'the message is waiting for its delay');
+      await world.eventually(() => handler.delayedMessageCount === 1, 'the message is waiting for its delay');
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
       await handler.waitForRuns('a3');
-      await expectNothingLeft(world, topic, handler, type);
+      await expectEmptyBacklog(world, topic, handler, type);
       handler.expectRuns('a1', 'after1', 'a2', 'a3');
-      handler.expectWait('a1', 'a2', 2_000);
+      handler.expectMinDelayBetweenRuns('a1', 'a2', 2_000);
     }),
   }),
   (type) => ({
@@ -259,27 +260,27 @@ const runtimeCases: readonly TransportCase[] = forTypes(
     releasedTitle: `runtime, ${type}: deliveries that wait behind another one while their topic is unloaded are handled once`,
     rules: ['S-20: redeliveries are dispatched in topic order'],
     needs: ['unload', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       const { promise: opened, resolve: open } = deferred();
-      const options = { type, concurrency: type === 'shared' ? 2 : 4, prefetch: 10, ...orderingOf(type) };
-      const handler = await WatchedHandler.start(world, topic, options, async ({ payload }) => {
+      const options = { type, concurrency: type === 'shared' ? 2 : 4, prefetch: 10, ...orderingOptionFor(type) };
+      const handler = await HandlerSpy.start(world, topic, options, async ({ payload }) => {
         if (payload === 'a') await opened;
         return success();
       });
-      await world.publish(topic, ...['a', 'b', 'c'].map((text) => json(text, { key: 'same' })));
+      await world.publish(topic, ...['a', 'b', 'c'].map((text) => jsonMessage(text, { key: 'same' })));
       await handler.waitForRuns('a1');
       // Without ordering, b and c finish first. They would repeat if the unload lost their acknowledgements.
       if (type === 'shared')
         await world.eventually(
-          async () => (await world.figures(topic, SUBSCRIPTION)).backlog === 1,
+          async () => (await world.figures(topic, TEST_SUBSCRIPTION_NAME)).backlog === 1,
           'the backlog is 1',
         );
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
       await handler.waitForRuns('b1', 'c1');
-      await expectNothingLeft(world, topic, handler, type);
+      await expectEmptyBacklog(world, topic, handler, type);
       handler.expectRuns('a1', 'b1', 'c1', 'after1');
-      const ofKey = handler.runNames.filter((name) => name !== 'after1');
+      const ofKey = handler.runLabels.filter((name) => name !== 'after1');
       if (type !== 'shared') expectEqual(ofKey, ['a1', 'b1', 'c1'], 'the order of the key');
     }),
   }),
@@ -287,16 +288,19 @@ const runtimeCases: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: an acknowledged message that returns after a disconnect runs again, as after a cursor reset`,
     rules: ['A-15: acknowledging twice is not an error', 'A-18: a lost connection does not count as a redelivery'],
     needs: ['unload', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
-      const watched = new WatchedCalls(await world.newTransport(), topic);
-      watched.losesAcks = true;
+    run: withNewTopic(async (world, topic) => {
+      const watched = new TransportSpy(await world.newTransport(), topic);
+      watched.shouldDropAcks = true;
       const options = { type, concurrency: 4, transport: watched.transport };
-      const handler = await WatchedHandler.start(world, topic, options);
-      await world.publish(topic, json('a', { key: 'a' }));
-      await world.eventually(() => watched.calls.includes('acknowledged'), 'the acknowledgement that gets lost');
-      watched.losesAcks = false;
+      const handler = await HandlerSpy.start(world, topic, options);
+      await world.publish(topic, jsonMessage('a', { key: 'a' }));
+      await world.eventually(
+        () => watched.recordedCalls.includes('acknowledged'),
+        'the acknowledgement that gets lost',
+      );
+      watched.shouldDropAcks = false;
       await unloadAndAwaitRecovery(world, topic, handler);
-      await expectNothingLeft(world, topic, handler, type);
+      await expectEmptyBacklog(world, topic, handler, type);
       handler.expectRuns('a1', 'a1', 'after1');
     }),
   }),
@@ -304,24 +308,24 @@ const runtimeCases: readonly TransportCase[] = forTypes(
     description: `runtime, ${type}: a message that is acknowledged during an unload repeats at most once`,
     rules: ['A-15: acknowledging twice is not an error', 'A-18: a lost connection does not count as a redelivery'],
     needs: ['unload', 'statistics'],
-    run: onNewTopic(async (world, topic) => {
+    run: withNewTopic(async (world, topic) => {
       let unloading: Promise<void> | undefined;
       // A message published during an unload may be stored twice, which this case does not test.
       const { promise: stored, resolve: allStored } = deferred();
-      const handler = await WatchedHandler.start(world, topic, { type, concurrency: 4 }, ({ payload }) => {
+      const handler = await HandlerSpy.start(world, topic, { type, concurrency: 4 }, ({ payload }) => {
         // A repeat of this message must not start another unload.
         if (payload === 5) unloading ??= stored.then(() => world.unload(topic));
         return success();
       });
-      const sent = Array.from({ length: 10 }, (_, i) => json(i, { key: `k${i}` }));
+      const sent = Array.from({ length: 10 }, (_, i) => jsonMessage(i, { key: `k${i}` }));
       await world.publish(topic, ...sent);
       allStored();
       await handler.waitForRuns('51');
       await unloading;
-      await world.publish(topic, json('after', { key: 'other' }));
+      await world.publish(topic, jsonMessage('after', { key: 'other' }));
       await handler.waitForRuns('after1');
-      await expectNothingLeft(world, topic, handler, type);
-      expectRunsWithRepeats(
+      await expectEmptyBacklog(world, topic, handler, type);
+      expectRunsAllowingDuplicates(
         handler,
         ['after1'],
         Array.from({ length: 10 }, (_, i) => `${i}1`),
@@ -330,4 +334,8 @@ const runtimeCases: readonly TransportCase[] = forTypes(
   }),
 );
 
-export const unloadCases: readonly TransportCase[] = [...transportCases, ...otherCases, ...runtimeCases];
+export const unloadCases: readonly TransportCase[] = [
+  ...perSubscriptionTypeCases,
+  ...stateAfterUnloadCases,
+  ...runtimeCases,
+];

@@ -1,18 +1,18 @@
 // A transport wrapper that records calls in order. It can fail publishes and drop acknowledgements.
 import { TransportError } from '../../../core/base/errors.js';
 import type { Publisher, Subscription, Transport } from '../../../ports/transport.js';
-import { subscriptionWith } from '../../faults/subscription-with.js';
+import { overrideSubscription } from '../../faults/subscription-with.js';
 
-export class WatchedCalls {
+export class TransportSpy {
   readonly transport: Transport;
   /** The observed calls. `published` is a receipt from the watched topic, and `failed` is an injected failure. */
-  readonly calls: ('published' | 'failed' | 'acknowledged')[] = [];
+  readonly recordedCalls: ('published' | 'failed' | 'acknowledged')[] = [];
   /** Publishers that were opened on the watched topic. */
-  publisherCount = 0;
+  openedPublisherCount = 0;
   /** While true, publishes to the watched topic fail with a transient error. */
-  failsPublishes = false;
+  shouldFailPublishes = false;
   /** While true, acknowledgements are silently dropped, as can happen without ack receipts. */
-  losesAcks = false;
+  shouldDropAcks = false;
   readonly #topic: string;
 
   /** @param topic full name of the topic to which publishes are watched. */
@@ -23,36 +23,36 @@ export class WatchedCalls {
       capabilities: inner.capabilities,
       clock: inner.clock,
       maxMessageBytes: inner.maxMessageBytes,
-      subscribe: async (spec) => this.#subscription(await inner.subscribe(spec)),
-      publisher: async (name, options) => this.#publisher(await inner.publisher(name, options)),
+      subscribe: async (spec) => this.#wrapSubscription(await inner.subscribe(spec)),
+      publisher: async (name, options) => this.#wrapPublisher(await inner.publisher(name, options)),
       observe: (observer) => inner.observe?.(observer),
       close: () => inner.close(),
       destroy: () => inner.destroy?.(),
     };
   }
 
-  #subscription(inner: Subscription): Subscription {
-    return subscriptionWith(inner, {
+  #wrapSubscription(inner: Subscription): Subscription {
+    return overrideSubscription(inner, {
       acknowledge: async (ids) => {
-        this.calls.push('acknowledged');
-        if (!this.losesAcks) await inner.acknowledge(ids);
+        this.recordedCalls.push('acknowledged');
+        if (!this.shouldDropAcks) await inner.acknowledge(ids);
       },
     });
   }
 
-  #publisher(inner: Publisher): Publisher {
+  #wrapPublisher(inner: Publisher): Publisher {
     if (inner.topic !== this.#topic) return inner;
-    this.publisherCount += 1;
+    this.openedPublisherCount += 1;
     return {
       topic: inner.topic,
       nextSequenceId: () => inner.nextSequenceId(),
       publish: async (message, sequenceId) => {
-        if (this.failsPublishes) {
-          this.calls.push('failed');
+        if (this.shouldFailPublishes) {
+          this.recordedCalls.push('failed');
           throw new TransportError('CONNECTION_LOST', 'simulated publish failure', { retriable: true });
         }
         const receipt = await inner.publish(message, sequenceId);
-        this.calls.push('published');
+        this.recordedCalls.push('published');
         return receipt;
       },
       close: () => inner.close(),

@@ -9,24 +9,24 @@ import { Runtime } from '../../../runtime/runtime.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectTrue } from './expectations.js';
 
-export const SUBSCRIPTION = 'billing';
+export const TEST_SUBSCRIPTION_NAME = 'billing';
 
 const SILENT_LOGGER = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 
-export interface WatchedHandlerOptions extends HandlerOptions {
+export interface HandlerSpyOptions extends HandlerOptions {
   /** @default a new client */
   readonly transport?: Transport | undefined;
 }
 
 /** The handler function that a case supplies. */
-export type Handle = (delivery: Delivery) => Outcome | Promise<Outcome>;
+export type TestHandlerFunction = (delivery: Delivery) => Outcome | Promise<Outcome>;
 
 /** Starts a runtime with one handler on `topic`. The default is at most three attempts, 100 ms apart. */
 export async function startHandler(
   world: ConformanceWorld,
   topic: string,
-  handle: Handle,
-  { transport, ...options }: WatchedHandlerOptions = {},
+  handle: TestHandlerFunction,
+  { transport, ...options }: HandlerSpyOptions = {},
 ): Promise<Runtime> {
   const redelivery = { maxDeliveries: 3, backoff: fixedBackoff(100) };
   const starting = Runtime.start({
@@ -35,110 +35,117 @@ export async function startHandler(
     logger: SILENT_LOGGER,
     random: () => 0.5,
     handlers: [
-      defineHandler({ name: 'billing', source: topic, subscription: SUBSCRIPTION, redelivery, ...options, handle }),
+      defineHandler({
+        name: 'billing',
+        source: topic,
+        subscription: TEST_SUBSCRIPTION_NAME,
+        redelivery,
+        ...options,
+        handle,
+      }),
     ],
   });
   return world.until(starting, 'the start of the runtime');
 }
 
-export async function drain(world: ConformanceWorld, runtime: Runtime): Promise<void> {
+export async function drainRuntime(world: ConformanceWorld, runtime: Runtime): Promise<void> {
   await world.until(runtime.drain({ deadlineMs: Math.floor(world.timeoutMs * 0.75) }), 'runtime shutdown');
 }
 
 /** Asserts that the subscription has no unacknowledged messages. */
-export async function expectSettled(
+export async function expectNoUnackedMessages(
   world: ConformanceWorld,
   topic: string,
   options: Pick<HandlerOptions, 'type'> = {},
 ): Promise<void> {
   const type = options.type ?? 'shared';
-  const subscription = await world.subscribe(topic, { subscription: SUBSCRIPTION, type });
+  const subscription = await world.subscribe(topic, { subscription: TEST_SUBSCRIPTION_NAME, type });
   await subscription.expectQuiet();
 }
 
 /** A message whose payload is `value` as JSON, which is what handlers read by default. */
-export function json(value: unknown, more: Partial<EncodedMessage> = {}): Partial<EncodedMessage> {
+export function jsonMessage(value: unknown, more: Partial<EncodedMessage> = {}): Partial<EncodedMessage> {
   return { payload: new TextEncoder().encode(JSON.stringify(value)), ...more };
 }
 
 /** One run of a handler. */
-export interface Run {
+export interface RecordedHandlerRun {
   /** Payload and attempt: `a2` is the second attempt of "a". */
-  readonly name: string;
-  readonly atMs: number;
+  readonly payloadAndAttempt: string;
+  readonly startedAtMs: number;
   readonly delivery: Delivery;
 }
 
-export class WatchedHandler {
-  readonly runs: Run[] = [];
+export class HandlerSpy {
+  readonly runs: RecordedHandlerRun[] = [];
   readonly #world: ConformanceWorld;
-  readonly #outcomeOf: Handle;
+  readonly #handlerFunction: TestHandlerFunction;
   #runtime: Runtime | undefined;
 
-  private constructor(world: ConformanceWorld, outcomeOf: Handle) {
+  private constructor(world: ConformanceWorld, handlerFunction: TestHandlerFunction) {
     this.#world = world;
-    this.#outcomeOf = outcomeOf;
+    this.#handlerFunction = handlerFunction;
   }
 
   /** Payloads must be strings or numbers. @param outcomeOf By default, every run succeeds. */
   static async start(
     world: ConformanceWorld,
     topic: string,
-    options: WatchedHandlerOptions = {},
-    outcomeOf: Handle = () => success(),
-  ): Promise<WatchedHandler> {
-    const watched = new WatchedHandler(world, outcomeOf);
-    watched.#runtime = await startHandler(world, topic, (delivery) => watched.#run(delivery), options);
+    options: HandlerSpyOptions = {},
+    outcomeOf: TestHandlerFunction = () => success(),
+  ): Promise<HandlerSpy> {
+    const watched = new HandlerSpy(world, outcomeOf);
+    watched.#runtime = await startHandler(world, topic, (delivery) => watched.#recordAndHandle(delivery), options);
     return watched;
   }
 
   /** The names of the runs, in order. */
-  get runNames(): readonly string[] {
-    return this.runs.map(({ name }) => name);
+  get runLabels(): readonly string[] {
+    return this.runs.map(({ payloadAndAttempt }) => payloadAndAttempt);
   }
 
   /** Deliveries that wait for a due time. */
-  get waitingCount(): number {
+  get delayedMessageCount(): number {
     const [health] = this.#runtime?.health() ?? [];
     return (health?.held ?? 0) + (health?.kept ?? 0);
   }
 
   /** Returns the start time of the named run. */
-  atMs(name: string): number {
-    return this.runs.find((run) => run.name === name)?.atMs ?? Number.NaN;
+  runStartMsOf(name: string): number {
+    return this.runs.find((run) => run.payloadAndAttempt === name)?.startedAtMs ?? Number.NaN;
   }
 
   /** Waits for the named runs, in any order. Other runs are ignored. */
   async waitForRuns(...names: readonly string[]): Promise<void> {
-    const came = (): boolean => names.every((name) => this.runNames.includes(name));
+    const came = (): boolean => names.every((name) => this.runLabels.includes(name));
     await this.#world.eventually(came, `the runs ${names.join(', ')}`);
   }
 
   /** Asserts that exactly these runs happened, in any order. */
   expectRuns(...names: readonly string[]): void {
-    expectEqual([...this.runNames].sort(), [...names].sort(), 'the runs');
+    expectEqual([...this.runLabels].sort(), [...names].sort(), 'the runs');
   }
 
   /** Asserts that at least `minMs` passed between the starts of two runs. */
-  expectWait(earlier: string, later: string, minMs: number): void {
-    const waitedMs = this.atMs(later) - this.atMs(earlier);
+  expectMinDelayBetweenRuns(earlier: string, later: string, minMs: number): void {
+    const waitedMs = this.runStartMsOf(later) - this.runStartMsOf(earlier);
     const expected = minMs.toLocaleString('en-US');
     expectTrue(waitedMs >= minMs, `the handler ran again after ${waitedMs} ms, expected at least ${expected} ms`);
   }
 
   async drain(): Promise<void> {
-    if (this.#runtime !== undefined) await drain(this.#world, this.#runtime);
+    if (this.#runtime !== undefined) await drainRuntime(this.#world, this.#runtime);
   }
 
   /** Waits for the named runs, then shuts the runtime down. */
-  async drainAfter(...names: readonly string[]): Promise<void> {
+  async drainAfterRuns(...names: readonly string[]): Promise<void> {
     await this.waitForRuns(...names);
     await this.drain();
   }
 
-  #run(delivery: Delivery): Outcome | Promise<Outcome> {
+  #recordAndHandle(delivery: Delivery): Outcome | Promise<Outcome> {
     const name = `${String(delivery.payload)}${delivery.attempt}`;
-    this.runs.push({ name, atMs: this.#world.clock.now(), delivery });
-    return this.#outcomeOf(delivery);
+    this.runs.push({ payloadAndAttempt: name, startedAtMs: this.#world.clock.now(), delivery });
+    return this.#handlerFunction(delivery);
   }
 }

@@ -8,7 +8,7 @@ import type {
   WorkflowStore,
   WorkflowWrite,
 } from '../../../ports/workflow-store.js';
-import type { CaseNames } from '../case-titles.js';
+import type { CaseTitleFields } from '../case-titles.js';
 
 /** @advanced */
 export interface WorkflowStoreCase {
@@ -24,9 +24,9 @@ export interface WorkflowStoreCase {
 }
 
 /** A case as written in this folder. */
-export type StoreCase = Omit<WorkflowStoreCase, 'title'> & CaseNames;
+export type StoreCase = Omit<WorkflowStoreCase, 'title'> & CaseTitleFields;
 
-export const KEY: WorkflowKey = { name: 'fulfil', id: 'A-1' };
+export const WORKFLOW_KEY: WorkflowKey = { name: 'fulfil', id: 'A-1' };
 export const NEW_WORKFLOW: NewWorkflow = {
   version: 1,
   input: { order: 'A-1' },
@@ -36,16 +36,16 @@ export const NEW_WORKFLOW: NewWorkflow = {
 export const SIGNAL_RETENTION = { nowMs: 0, keepMs: 1_000 };
 export const LEASE_REQUEST = { owner: 'one', nowMs: 0, leaseMs: 1_000 };
 
-export function signal(eventId: string, payload?: unknown): WorkflowEvent {
+export function createSignalEvent(eventId: string, payload?: unknown): WorkflowEvent {
   return { eventId, kind: 'signal', name: 'packed', payload };
 }
 
-export function entry(at: number): JournalEntry {
+export function createStepJournalEntry(at: number): JournalEntry {
   return { kind: 'command', at, command: 'step', name: `step-${at}`, atMs: 0 };
 }
 
 /** Creates a write by the lease holder. Without `parts`, it changes only the version. */
-export function writeOf(
+export function createWorkflowWrite(
   { epoch, writeVersion }: Pick<AcquiredWorkflow, 'epoch' | 'writeVersion'>,
   parts: Partial<WorkflowWrite> = {},
 ): WorkflowWrite {
@@ -55,9 +55,9 @@ export function writeOf(
 }
 
 /** Creates a workflow and acquires its lease. */
-export async function startAndAcquire(
+export async function startAndAcquireLease(
   store: WorkflowStore,
-  key: WorkflowKey = KEY,
+  key: WorkflowKey = WORKFLOW_KEY,
   nowMs = 0,
 ): Promise<AcquiredWorkflow> {
   await store.start(key, NEW_WORKFLOW, nowMs);

@@ -10,7 +10,7 @@ export function expectEqual(got: unknown, expected: unknown): void {
   throw new Error(`expected ${JSON.stringify(expected)}, got ${JSON.stringify(got)}`);
 }
 
-export async function rejectsWith(code: string, call: Promise<unknown>): Promise<void> {
+export async function expectRejectedWithCode(code: string, call: Promise<unknown>): Promise<void> {
   const error: unknown = await call.then(
     (value) => ({ code: `the result ${JSON.stringify(value)}` }),
     (thrown: unknown) => thrown,

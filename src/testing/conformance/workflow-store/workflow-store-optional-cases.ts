@@ -1,39 +1,49 @@
 // Conformance cases for the optional members of WorkflowStore. A store without the member passes its case.
-import { newState } from '../../../ports/workflow-state.js';
+import { createInitialState } from '../../../ports/workflow-state.js';
 import type { WorkflowEvent } from '../../../ports/workflow-store.js';
 import {
   SIGNAL_RETENTION,
-  KEY,
+  WORKFLOW_KEY,
   LEASE_REQUEST,
   NEW_WORKFLOW,
-  startAndAcquire,
-  entry,
-  signal,
-  writeOf,
+  startAndAcquireLease,
+  createStepJournalEntry,
+  createSignalEvent,
+  createWorkflowWrite,
   type StoreCase,
 } from './workflow-store-case.js';
-import { expectEqual, expectThat, rejectsWith } from './workflow-store-expectations.js';
+import { expectEqual, expectThat, expectRejectedWithCode } from './workflow-store-expectations.js';
 
-const FAILING_WRITE = {
+const MARK_WORKFLOW_FAILED_WRITE = {
   change: { status: 'failed', error: { name: 'Error', message: 'down' } },
-  entries: [entry(0)],
+  entries: [createStepJournalEntry(0)],
 } as const;
 
-export const OPTIONAL_CASES: readonly StoreCase[] = [
+export const OPTIONAL_METHOD_CASES: readonly StoreCase[] = [
   {
     description: 'restore replaces an ended workflow once, and rejects writes from its earlier run',
     run: async (store) => {
       if (store.restore === undefined) return;
-      const held = await startAndAcquire(store);
-      const record = { ...newState(KEY, { ...NEW_WORKFLOW, seed: 'next' }, 0), run: 2, retries: 1 };
-      const next = { record, journal: [entry(5)], replacesSeed: NEW_WORKFLOW.seed };
+      const held = await startAndAcquireLease(store);
+      const record = { ...createInitialState(WORKFLOW_KEY, { ...NEW_WORKFLOW, seed: 'next' }, 0), run: 2, retries: 1 };
+      const next = { record, journal: [createStepJournalEntry(5)], replacesSeed: NEW_WORKFLOW.seed };
       expectEqual(await store.restore(next), false);
-      await store.write(KEY, writeOf(held, FAILING_WRITE));
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(held, MARK_WORKFLOW_FAILED_WRITE));
       expectEqual(await store.restore({ record, journal: [] }), false);
       expectEqual((await Promise.all([store.restore(next), store.restore(next)])).filter(Boolean), [true]);
-      expectEqual(await store.read(KEY), { record: { ...record, wakeMs: 0 }, journal: [entry(5)], inbox: [] });
-      await rejectsWith('WORKFLOW_LEASE_LOST', store.write(KEY, writeOf(held, FAILING_WRITE)));
-      expectThat(((await store.acquire(KEY, LEASE_REQUEST))?.epoch ?? 0) > held.epoch, 'the epoch keeps growing');
+      expectEqual(await store.read(WORKFLOW_KEY), {
+        record: { ...record, wakeMs: 0 },
+        journal: [createStepJournalEntry(5)],
+        inbox: [],
+      });
+      await expectRejectedWithCode(
+        'WORKFLOW_LEASE_LOST',
+        store.write(WORKFLOW_KEY, createWorkflowWrite(held, MARK_WORKFLOW_FAILED_WRITE)),
+      );
+      expectThat(
+        ((await store.acquire(WORKFLOW_KEY, LEASE_REQUEST))?.epoch ?? 0) > held.epoch,
+        'the epoch keeps growing',
+      );
     },
   },
   {
@@ -41,14 +51,15 @@ export const OPTIONAL_CASES: readonly StoreCase[] = [
     run: async (store) => {
       if (store.restore === undefined) return;
       const go = (eventId: string): WorkflowEvent => ({ kind: 'signal', name: 'go', eventId, payload: eventId });
-      const append = (eventId: string): Promise<string> => store.append(KEY, go(eventId), { nowMs: 0, keepMs: 0 });
-      const held = await startAndAcquire(store);
+      const append = (eventId: string): Promise<string> =>
+        store.append(WORKFLOW_KEY, go(eventId), { nowMs: 0, keepMs: 0 });
+      const held = await startAndAcquireLease(store);
       await append('a');
-      await store.write(KEY, writeOf(held, FAILING_WRITE));
-      const record = { ...newState(KEY, { ...NEW_WORKFLOW, seed: 'next' }, 0), run: 2, retries: 1 };
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(held, MARK_WORKFLOW_FAILED_WRITE));
+      const record = { ...createInitialState(WORKFLOW_KEY, { ...NEW_WORKFLOW, seed: 'next' }, 0), run: 2, retries: 1 };
       await store.restore({ record, journal: [], inbox: [go('b'), go('a')], replacesSeed: NEW_WORKFLOW.seed });
       expectEqual([await append('a'), await append('c')], ['known', 'added']);
-      const payloads = (await store.inbox(KEY, 0)).map(({ payload }) => payload);
+      const payloads = (await store.inbox(WORKFLOW_KEY, 0)).map(({ payload }) => payload);
       expectEqual(payloads, ['b', 'a', 'c']);
     },
   },
@@ -56,27 +67,27 @@ export const OPTIONAL_CASES: readonly StoreCase[] = [
     description: 'restore can keep the event ids of the workflow that it replaces',
     run: async (store) => {
       if (store.restore === undefined || store.capabilities?.keepsEventIds !== true) return;
-      const held = await startAndAcquire(store);
-      for (const id of ['a', 'b']) await store.append(KEY, signal(id), SIGNAL_RETENTION);
-      await store.write(KEY, writeOf(held, { ...FAILING_WRITE, keepsInbox: true }));
-      const record = { ...newState(KEY, { ...NEW_WORKFLOW, seed: 'next' }, 0), run: 2 };
+      const held = await startAndAcquireLease(store);
+      for (const id of ['a', 'b']) await store.append(WORKFLOW_KEY, createSignalEvent(id), SIGNAL_RETENTION);
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(held, { ...MARK_WORKFLOW_FAILED_WRITE, keepsInbox: true }));
+      const record = { ...createInitialState(WORKFLOW_KEY, { ...NEW_WORKFLOW, seed: 'next' }, 0), run: 2 };
       await store.restore({
         record,
         journal: [],
-        inbox: [signal('b')],
+        inbox: [createSignalEvent('b')],
         replacesSeed: NEW_WORKFLOW.seed,
         keepsEventIds: true,
       });
       expectEqual(
         [
-          await store.append(KEY, signal('a'), SIGNAL_RETENTION),
-          await store.append(KEY, signal('c'), SIGNAL_RETENTION),
+          await store.append(WORKFLOW_KEY, createSignalEvent('a'), SIGNAL_RETENTION),
+          await store.append(WORKFLOW_KEY, createSignalEvent('c'), SIGNAL_RETENTION),
         ],
         ['known', 'added'],
       );
       expectEqual(
-        (await store.inbox(KEY, 0)).map(({ eventId }) => eventId),
-        [signal('b').eventId, signal('c').eventId],
+        (await store.inbox(WORKFLOW_KEY, 0)).map(({ eventId }) => eventId),
+        [createSignalEvent('b').eventId, createSignalEvent('c').eventId],
       );
     },
   },
@@ -84,44 +95,51 @@ export const OPTIONAL_CASES: readonly StoreCase[] = [
     description: 'delete removes only an ended workflow, and frees its key',
     run: async (store) => {
       if (store.delete === undefined) return;
-      const held = await startAndAcquire(store);
-      expectEqual(await store.delete(KEY), false);
-      await store.write(KEY, writeOf(held, FAILING_WRITE));
-      expectEqual([await store.delete(KEY), await store.delete(KEY)], [true, false]);
-      expectEqual((await startAndAcquire(store)).journal, []);
+      const held = await startAndAcquireLease(store);
+      expectEqual(await store.delete(WORKFLOW_KEY), false);
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(held, MARK_WORKFLOW_FAILED_WRITE));
+      expectEqual([await store.delete(WORKFLOW_KEY), await store.delete(WORKFLOW_KEY)], [true, false]);
+      expectEqual((await startAndAcquireLease(store)).journal, []);
     },
   },
   {
     description: 'a new event rejects a conditional last write, which then changes nothing',
     run: async (store) => {
       if (store.capabilities?.guardsLastWrite !== true) return;
-      const held = await startAndAcquire(store);
-      await store.append(KEY, signal('a'), SIGNAL_RETENTION);
-      const last = (seen: number) => writeOf(held, { ...FAILING_WRITE, release: { seen }, unlessNewEvent: true });
-      const before = await store.read(KEY);
-      expectEqual(await store.write(KEY, last(0)), { writeVersion: held.writeVersion, released: false });
-      expectEqual(await store.read(KEY), before);
-      expectEqual((await store.write(KEY, last(before?.inbox[0]?.seq ?? 0))).released, true);
+      const held = await startAndAcquireLease(store);
+      await store.append(WORKFLOW_KEY, createSignalEvent('a'), SIGNAL_RETENTION);
+      const last = (seen: number) =>
+        createWorkflowWrite(held, { ...MARK_WORKFLOW_FAILED_WRITE, release: { seen }, unlessNewEvent: true });
+      const before = await store.read(WORKFLOW_KEY);
+      expectEqual(await store.write(WORKFLOW_KEY, last(0)), { writeVersion: held.writeVersion, released: false });
+      expectEqual(await store.read(WORKFLOW_KEY), before);
+      expectEqual((await store.write(WORKFLOW_KEY, last(before?.inbox[0]?.seq ?? 0))).released, true);
     },
   },
   {
     description: 'a last write that keeps the inbox reports late events and remembers event ids',
     run: async (store) => {
       if (store.capabilities?.guardsLastWrite !== true) return;
-      const append = (eventId: string): Promise<string> => store.append(KEY, signal(eventId), SIGNAL_RETENTION);
-      const held = await startAndAcquire(store);
+      const append = (eventId: string): Promise<string> =>
+        store.append(WORKFLOW_KEY, createSignalEvent(eventId), SIGNAL_RETENTION);
+      const held = await startAndAcquireLease(store);
       await append('read');
-      const seen = (await store.inbox(KEY, 0))[0]?.seq ?? 0;
+      const seen = (await store.inbox(WORKFLOW_KEY, 0))[0]?.seq ?? 0;
       await append('late');
-      const last = writeOf(held, { ...FAILING_WRITE, consumed: [seen], release: { seen }, keepsInbox: true });
-      expectThat(((await store.write(KEY, last)).inboxSeq ?? 0) > seen, 'the answer reports the late event');
+      const last = createWorkflowWrite(held, {
+        ...MARK_WORKFLOW_FAILED_WRITE,
+        consumed: [seen],
+        release: { seen },
+        keepsInbox: true,
+      });
+      expectThat(((await store.write(WORKFLOW_KEY, last)).inboxSeq ?? 0) > seen, 'the answer reports the late event');
       expectEqual([await append('read'), await append('late'), await append('new')], ['known', 'known', 'ended']);
-      const inbox = await store.inbox(KEY, 0);
-      expectEqual([inbox.map(({ eventId }) => eventId), (await store.read(KEY))?.inbox], [['late'], inbox]);
+      const inbox = await store.inbox(WORKFLOW_KEY, 0);
+      expectEqual([inbox.map(({ eventId }) => eventId), (await store.read(WORKFLOW_KEY))?.inbox], [['late'], inbox]);
       if (store.restore === undefined) return;
-      const record = { ...newState(KEY, { ...NEW_WORKFLOW, seed: 'next' }, 0), run: 2, retries: 1 };
-      await store.restore({ record, journal: [], inbox: [signal('late')], replacesSeed: NEW_WORKFLOW.seed });
-      expectEqual((await store.inbox(KEY, 0)).length, 1);
+      const record = { ...createInitialState(WORKFLOW_KEY, { ...NEW_WORKFLOW, seed: 'next' }, 0), run: 2, retries: 1 };
+      await store.restore({ record, journal: [], inbox: [createSignalEvent('late')], replacesSeed: NEW_WORKFLOW.seed });
+      expectEqual((await store.inbox(WORKFLOW_KEY, 0)).length, 1);
     },
   },
   {
@@ -129,7 +147,7 @@ export const OPTIONAL_CASES: readonly StoreCase[] = [
     run: async (store) => {
       if (store.capabilities?.updatesAttributes !== true) return;
       const attributes = { stage: 'paid' };
-      await store.write(KEY, writeOf(await startAndAcquire(store), { attributes }));
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(await startAndAcquireLease(store), { attributes }));
       expectEqual(
         (await store.list({ attributes, limit: 9 })).map((record) => record.attributes),
         [attributes],
@@ -142,7 +160,7 @@ export const OPTIONAL_CASES: readonly StoreCase[] = [
     run: async (store) => {
       if (store.capabilities?.listsNewestFirst !== true) return;
       for (const [id, nowMs] of Object.entries({ a: 2, b: 1, c: 1 }))
-        await store.start({ ...KEY, id }, NEW_WORKFLOW, nowMs);
+        await store.start({ ...WORKFLOW_KEY, id }, NEW_WORKFLOW, nowMs);
       const first = await store.list({ order: 'newest', limit: 2 });
       const second = await store.list({ order: 'newest', limit: 2, after: first.at(-1) });
       expectEqual(

@@ -1,26 +1,26 @@
 // Workflow store cases for queries and retention.
 import {
   SIGNAL_RETENTION,
-  KEY,
+  WORKFLOW_KEY,
   LEASE_REQUEST,
   NEW_WORKFLOW,
-  startAndAcquire,
-  entry,
-  signal,
-  writeOf,
+  startAndAcquireLease,
+  createStepJournalEntry,
+  createSignalEvent,
+  createWorkflowWrite,
   type StoreCase,
 } from './workflow-store-case.js';
 import { expectEqual } from './workflow-store-expectations.js';
 
-export const READING_CASES: readonly StoreCase[] = [
+export const QUERY_AND_RETENTION_CASES: readonly StoreCase[] = [
   {
     description: 'reads of a missing workflow return undefined or an empty list',
     releasedTitle: 'what is not there is undefined',
     run: async (store) => {
-      expectEqual(await store.get(KEY), undefined);
-      expectEqual(await store.read(KEY), undefined);
-      expectEqual(await store.acquire(KEY, LEASE_REQUEST), undefined);
-      expectEqual(await store.inbox(KEY, 0), []);
+      expectEqual(await store.get(WORKFLOW_KEY), undefined);
+      expectEqual(await store.read(WORKFLOW_KEY), undefined);
+      expectEqual(await store.acquire(WORKFLOW_KEY, LEASE_REQUEST), undefined);
+      expectEqual(await store.inbox(WORKFLOW_KEY, 0), []);
       expectEqual(await store.list({ limit: 5 }), []);
     },
   },
@@ -46,7 +46,7 @@ export const READING_CASES: readonly StoreCase[] = [
         ['b', 'ann', 1],
       ] as const)
         await store.start({ name: 'fulfil', id }, { ...NEW_WORKFLOW, attributes: { customer, kind: 'k' } }, nowMs);
-      await startAndAcquire(store, { name: 'other', id: 'x' }, 9);
+      await startAndAcquireLease(store, { name: 'other', id: 'x' }, 9);
       const ids = async (filter: object): Promise<readonly string[]> =>
         (await store.list({ limit: 10, ...filter })).map(({ id }) => id);
       expectEqual(await ids({}), ['a', 'b', 'c', 'x']);
@@ -62,9 +62,9 @@ export const READING_CASES: readonly StoreCase[] = [
     description: 'a listed workflow includes its error',
     releasedTitle: 'a list shows how each stands',
     run: async (store) => {
-      const held = await startAndAcquire(store);
+      const held = await startAndAcquireLease(store);
       const error = { name: 'E', message: 'recorded step "a", now step "b"' };
-      await store.write(KEY, writeOf(held, { change: { status: 'blocked', waits: [], error } }));
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(held, { change: { status: 'blocked', waits: [], error } }));
       const [found] = await store.list({ status: 'blocked', limit: 10 });
       expectEqual(found?.error, error);
     },
@@ -76,10 +76,13 @@ export const READING_CASES: readonly StoreCase[] = [
       const other = { name: 'other', id: 'x' };
       for (const id of ['a', 'b', 'c']) await store.start({ name: 'fulfil', id }, NEW_WORKFLOW, 0);
       await store.start({ name: 'unasked', id: 'y' }, NEW_WORKFLOW, 0);
-      const held = await startAndAcquire(store, other);
-      await store.write(other, writeOf(held, { change: { status: 'stuck', waits: [] } }));
+      const held = await startAndAcquireLease(store, other);
+      await store.write(other, createWorkflowWrite(held, { change: { status: 'stuck', waits: [] } }));
       const ended = await store.acquire({ name: 'fulfil', id: 'c' }, LEASE_REQUEST);
-      await store.write({ name: 'fulfil', id: 'c' }, writeOf(ended ?? held, { change: { status: 'completed' } }));
+      await store.write(
+        { name: 'fulfil', id: 'c' },
+        createWorkflowWrite(ended ?? held, { change: { status: 'completed' } }),
+      );
       const counts = await store.count(['fulfil', 'other', 'unknown']);
       expectEqual(
         [...counts].sort((a, b) => (a.name < b.name ? -1 : 1)),
@@ -95,44 +98,48 @@ export const READING_CASES: readonly StoreCase[] = [
     releasedTitle: 'what telemetry goes on from is kept with the workflow and its events, over all of its runs',
     run: async (store) => {
       const context = { traceparent: '00-1-2-01' };
-      await store.start(KEY, { ...NEW_WORKFLOW, context }, 0);
-      await store.append(KEY, { ...signal('e1'), context }, SIGNAL_RETENTION);
-      const held = await store.acquire(KEY, LEASE_REQUEST);
+      await store.start(WORKFLOW_KEY, { ...NEW_WORKFLOW, context }, 0);
+      await store.append(WORKFLOW_KEY, { ...createSignalEvent('e1'), context }, SIGNAL_RETENTION);
+      const held = await store.acquire(WORKFLOW_KEY, LEASE_REQUEST);
       expectEqual(held?.record.context, context);
       expectEqual(held?.inbox[0]?.context, context);
       if (held === undefined) return;
       const change = { status: 'continued', input: 'next', seed: 's2', version: 2 } as const;
-      await store.write(KEY, writeOf(held, { change }));
-      expectEqual((await store.get(KEY))?.context, context);
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(held, { change }));
+      expectEqual((await store.get(WORKFLOW_KEY))?.context, context);
     },
   },
   {
     description: 'an ended workflow keeps its journal until it is purged, and can then be started again',
     releasedTitle: 'an ended workflow keeps its journal until it is forgotten, and then may begin anew',
     run: async (store) => {
-      const held = await startAndAcquire(store);
+      const held = await startAndAcquireLease(store);
       await store.write(
-        KEY,
-        writeOf(held, { nowMs: 100, entries: [entry(0)], change: { status: 'completed', result: 1 } }),
+        WORKFLOW_KEY,
+        createWorkflowWrite(held, {
+          nowMs: 100,
+          entries: [createStepJournalEntry(0)],
+          change: { status: 'completed', result: 1 },
+        }),
       );
-      expectEqual((await store.read(KEY))?.journal, [entry(0)]);
-      expectEqual((await store.get(KEY))?.endedMs, 100);
+      expectEqual((await store.read(WORKFLOW_KEY))?.journal, [createStepJournalEntry(0)]);
+      expectEqual((await store.get(WORKFLOW_KEY))?.endedMs, 100);
       expectEqual(await store.purge({ nowMs: 101, endedBeforeMs: 100, limit: 9 }), 0);
       expectEqual(await store.purge({ nowMs: 101, endedBeforeMs: 101, limit: 9 }), 1);
-      expectEqual(await store.read(KEY), undefined);
-      expectEqual(await store.start(KEY, NEW_WORKFLOW, 200), true);
-      expectEqual((await store.read(KEY))?.journal, []);
+      expectEqual(await store.read(WORKFLOW_KEY), undefined);
+      expectEqual(await store.start(WORKFLOW_KEY, NEW_WORKFLOW, 200), true);
+      expectEqual((await store.read(WORKFLOW_KEY))?.journal, []);
     },
   },
   {
     description: 'purge keeps unfinished workflows and removes expired signals of workflows that never started',
     releasedTitle: 'what has not ended is never forgotten; signals for what never began are, after their time',
     run: async (store) => {
-      await startAndAcquire(store);
+      await startAndAcquireLease(store);
       const unborn = { name: 'fulfil', id: 'unborn' };
-      await store.append(unborn, signal('early'), SIGNAL_RETENTION);
+      await store.append(unborn, createSignalEvent('early'), SIGNAL_RETENTION);
       expectEqual(await store.purge({ nowMs: 2_000, endedBeforeMs: 2_000, limit: 9 }), 0);
-      expectEqual((await store.get(KEY))?.status, 'running');
+      expectEqual((await store.get(WORKFLOW_KEY))?.status, 'running');
       await store.start(unborn, NEW_WORKFLOW, 500);
       expectEqual((await store.read(unborn))?.inbox, []);
     },

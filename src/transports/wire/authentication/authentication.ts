@@ -32,7 +32,7 @@ export type Secret = string | (() => string | Promise<string>);
  * const authentication = tokenAuthentication(() => readFile('/run/secrets/pulsar-token', 'utf8'));
  */
 export function tokenAuthentication(token: Secret): Authentication {
-  const problem = secretProblem('token', token);
+  const problem = describeInvalidSecret('token', token);
   if (problem !== undefined) throw new ConfigurationError([`tokenAuthentication: ${problem}`]);
   return { method: 'token', data: async () => (await resolveSecret('token', token)).trim() };
 }
@@ -66,7 +66,7 @@ export interface BasicAuthenticationOptions {
  * const authentication = basicAuthentication({ username: 'billing', password });
  */
 export function basicAuthentication(options: BasicAuthenticationOptions): Authentication {
-  const { username, password } = validateBasicOptions(options);
+  const { username, password } = validateBasicAuthOptions(options);
   return {
     method: 'basic',
     data: async () => {
@@ -90,7 +90,7 @@ export function tlsAuthentication(): Authentication {
   return { method: 'tls', data: () => '' };
 }
 
-function validateBasicOptions(options: unknown): BasicAuthenticationOptions {
+function validateBasicAuthOptions(options: unknown): BasicAuthenticationOptions {
   const check = new OptionChecker('basicAuthentication');
   if (typeof options !== 'object' || options === null) {
     check.problem(`expected { username, password }, got ${describeValueType(options)}`);
@@ -98,7 +98,7 @@ function validateBasicOptions(options: unknown): BasicAuthenticationOptions {
   }
   const { username, password } = options as Record<string, unknown>;
   check.unknownOptions(options, ['username', 'password']);
-  for (const problem of [secretProblem('username', username), secretProblem('password', password)]) {
+  for (const problem of [describeInvalidSecret('username', username), describeInvalidSecret('password', password)]) {
     if (problem !== undefined) check.problem(problem);
   }
   if (typeof username === 'string' && username.includes(':')) check.problem('"username" must not contain ":"');
@@ -107,7 +107,7 @@ function validateBasicOptions(options: unknown): BasicAuthenticationOptions {
 }
 
 /** Describes why a secret is invalid, without revealing it. */
-export function secretProblem(name: string, secret: unknown): string | undefined {
+export function describeInvalidSecret(name: string, secret: unknown): string | undefined {
   if (typeof secret === 'function' || (typeof secret === 'string' && secret.trim() !== '')) return undefined;
   return `"${name}" must be a non-empty string or a function that returns one, got ${describeValueType(secret)}`;
 }

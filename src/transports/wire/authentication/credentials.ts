@@ -8,7 +8,7 @@ export interface Credentials {
 }
 
 /** @throws TransportError CREDENTIALS_UNAVAILABLE (retriable), AUTHENTICATION_FAILED, or the supplier's own. */
-export async function credentialsOf(
+export async function fetchCredentials(
   authentication: Authentication | undefined,
   signal: AbortSignal,
 ): Promise<Credentials> {
@@ -29,11 +29,11 @@ export async function credentialsOf(
 }
 
 /** Shorter strings would match parts of ordinary words. */
-const MIN_SECRET_LENGTH = 4;
+const MIN_REDACTED_SECRET_LENGTH = 4;
 
 /** Redacts `secrets` from a message that may echo them. */
-export function withoutSecrets(text: string, secrets: readonly string[]): string {
+export function redactSecrets(text: string, secrets: readonly string[]): string {
   return secrets
-    .filter((secret) => secret.length >= MIN_SECRET_LENGTH)
+    .filter((secret) => secret.length >= MIN_REDACTED_SECRET_LENGTH)
     .reduce((result, secret) => result.replaceAll(secret, '[redacted]'), text);
 }

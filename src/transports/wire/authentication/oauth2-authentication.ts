@@ -1,24 +1,29 @@
 // The OAuth2 client credentials flow. A token is fetched on first use and renewed before it expires. All connections
 // share one request. Errors never contain the client secret.
 import { TransportError, toError } from '../../../core/base/errors.js';
-import { causeChain, errorMessage } from '../../../core/outcome/failure-report.js';
+import { formatCauseChain, errorMessage } from '../../../core/outcome/failure-report.js';
 import type { HttpAnswer, HttpRequest } from '../../../ports/http.js';
 import type { Authentication } from './authentication.js';
-import { withoutSecrets } from './credentials.js';
-import { urlProblem, resolveOAuth2Options, type OAuth2Options, type ResolvedOAuth2Options } from './oauth2-options.js';
+import { redactSecrets } from './credentials.js';
+import {
+  describeUnsafeUrl,
+  resolveOAuth2Options,
+  type OAuth2Options,
+  type ResolvedOAuth2Options,
+} from './oauth2-options.js';
 import { SharedRequest } from './shared-request.js';
 
 /** Far larger than any token or discovery document. */
 const MAX_RESPONSE_BYTES = 1024 * 1024;
-const MAX_ERROR_LENGTH = 200;
+const MAX_ERROR_TEXT_LENGTH = 200;
 /** The fraction of its lifetime after which a token is renewed, so that it cannot expire in transit. */
-const RENEWAL_FRACTION = 0.9;
+const RENEW_AT_LIFETIME_FRACTION = 0.9;
 /** A rejected token younger than this is kept, because a new one would be rejected too. */
-const MIN_TOKEN_AGE_MS = 10_000;
+const MIN_TOKEN_AGE_TO_REFETCH_MS = 10_000;
 /** Transient HTTP statuses, in addition to 5xx. */
-const TRANSIENT_STATUSES: readonly number[] = [408, 425, 429];
+const TRANSIENT_HTTP_STATUSES: readonly number[] = [408, 425, 429];
 /** Statuses that reject the client or its request (RFC 6749, 5.2). */
-const REJECTED_STATUSES: readonly number[] = [400, 401, 403];
+const AUTH_REJECTED_HTTP_STATUSES: readonly number[] = [400, 401, 403];
 
 interface Token {
   readonly accessToken: string;
@@ -30,9 +35,9 @@ interface Token {
 interface TokenEndpoint {
   readonly url: string;
   /** Whether the client's credentials go in an HTTP Basic header instead of the body. */
-  readonly usesBasic: boolean;
+  readonly usesBasicAuth: boolean;
   /** Whether the issuer lists no methods, so that it may support only Basic (RFC 6749, 2.3.1). */
-  readonly mayNeedBasic: boolean;
+  readonly mayNeedBasicAuth: boolean;
 }
 
 /**
@@ -61,7 +66,7 @@ class OAuth2Authentication implements Authentication {
     const cached = this.#token;
     if (cached !== undefined && this.#options.clock.now() < cached.renewAtMs) return cached.accessToken;
     try {
-      return (await this.#tokenRequest.result(signal)).accessToken;
+      return (await this.#tokenRequest.startOrJoin(signal)).accessToken;
     } catch (error) {
       if (signal?.aborted === true) throw error;
       // During an issuer outage, keep using the cached token until it expires.
@@ -74,7 +79,8 @@ class OAuth2Authentication implements Authentication {
 
   refused(): boolean {
     const cached = this.#token;
-    if (cached === undefined || this.#options.clock.now() - cached.obtainedAtMs < MIN_TOKEN_AGE_MS) return false;
+    if (cached === undefined || this.#options.clock.now() - cached.obtainedAtMs < MIN_TOKEN_AGE_TO_REFETCH_MS)
+      return false;
     this.#token = undefined;
     return true;
   }
@@ -91,7 +97,7 @@ class OAuth2Authentication implements Authentication {
       // Rediscover the endpoint after any failure.
       this.#endpoint = undefined;
       if (abandoned.aborted || !timeout.signal.aborted) throw error;
-      throw this.#unavailableError(this.#options.issuerUrl, `timed out after ${requestTimeoutMs} ms`);
+      throw this.#tokenUnavailableError(this.#options.issuerUrl, `timed out after ${requestTimeoutMs} ms`);
     } finally {
       abandoned.removeEventListener('abort', abandon);
       timer.cancel();
@@ -99,25 +105,26 @@ class OAuth2Authentication implements Authentication {
   }
 
   async #fetchToken(signal: AbortSignal): Promise<Token> {
-    const { url, usesBasic, mayNeedBasic } = (this.#endpoint ??= await this.#findEndpoint(signal));
+    const { url, usesBasicAuth, mayNeedBasicAuth } = (this.#endpoint ??= await this.#discoverTokenEndpoint(signal));
     const obtainedAtMs = this.#options.clock.now();
-    let answer = await this.#requestToken(url, usesBasic, signal);
-    if (mayNeedBasic && answer.status === 401) {
+    let answer = await this.#requestToken(url, usesBasicAuth, signal);
+    if (mayNeedBasicAuth && answer.status === 401) {
       const second = await this.#requestToken(url, true, signal);
-      if (second.status === 200) [answer, this.#endpoint] = [second, { url, usesBasic: true, mayNeedBasic: false }];
+      if (second.status === 200)
+        [answer, this.#endpoint] = [second, { url, usesBasicAuth: true, mayNeedBasicAuth: false }];
     }
     const fields = parseJsonObject(answer.body);
-    if (REJECTED_STATUSES.includes(answer.status)) throw this.#rejectionError(url, answer.status, fields);
+    if (AUTH_REJECTED_HTTP_STATUSES.includes(answer.status)) throw this.#rejectionError(url, answer.status, fields);
     this.#checkStatus(url, answer.status);
     const { access_token: text, expires_in: expires } = fields;
     if (typeof text !== 'string' || text === '')
-      throw this.#unavailableError(url, 'the response has no "access_token"');
+      throw this.#tokenUnavailableError(url, 'the response has no "access_token"');
     // A token without `expires_in` is not reused.
     const lifetimeMs = Number.isFinite(Number(expires)) ? Math.max(0, Number(expires ?? 0)) * 1_000 : 0;
     return {
       accessToken: text,
       obtainedAtMs,
-      renewAtMs: obtainedAtMs + lifetimeMs * RENEWAL_FRACTION,
+      renewAtMs: obtainedAtMs + lifetimeMs * RENEW_AT_LIFETIME_FRACTION,
       expiresAtMs: obtainedAtMs + lifetimeMs,
     };
   }
@@ -133,21 +140,21 @@ class OAuth2Authentication implements Authentication {
     const headers = {
       'content-type': 'application/x-www-form-urlencoded',
       accept: 'application/json',
-      ...(usesBasic && { authorization: `Basic ${basicCredentials(this.#options)}` }),
+      ...(usesBasic && { authorization: `Basic ${encodeBasicAuthCredentials(this.#options)}` }),
     };
     return this.#send({ method: 'POST', url, headers, body: form.toString(), signal });
   }
 
-  async #findEndpoint(signal: AbortSignal): Promise<TokenEndpoint> {
+  async #discoverTokenEndpoint(signal: AbortSignal): Promise<TokenEndpoint> {
     const url = `${this.#options.issuerUrl.replace(/\/+$/, '')}/.well-known/openid-configuration`;
     const answer = await this.#send({ method: 'GET', url, headers: { accept: 'application/json' }, signal });
     this.#checkStatus(url, answer.status);
     const { token_endpoint: endpoint, token_endpoint_auth_methods_supported: methods } = parseJsonObject(answer.body);
-    const problem = urlProblem(endpoint);
-    if (problem !== undefined) throw this.#unavailableError(url, `its "token_endpoint" ${problem}`, false);
+    const problem = describeUnsafeUrl(endpoint);
+    if (problem !== undefined) throw this.#tokenUnavailableError(url, `its "token_endpoint" ${problem}`, false);
     const isListed = Array.isArray(methods);
     const usesBasic = isListed && methods.includes('client_secret_basic') && !methods.includes('client_secret_post');
-    return { url: endpoint as string, usesBasic, mayNeedBasic: !isListed };
+    return { url: endpoint as string, usesBasicAuth: usesBasic, mayNeedBasicAuth: !isListed };
   }
 
   async #send(request: Omit<HttpRequest, 'maxBytes'>): Promise<HttpAnswer> {
@@ -155,15 +162,19 @@ class OAuth2Authentication implements Authentication {
       return await this.#options.http({ ...request, maxBytes: MAX_RESPONSE_BYTES });
     } catch (error) {
       const failure = toError(error);
-      const causes = causeChain(failure);
+      const causes = formatCauseChain(failure);
       // Do not attach the cause: an HTTP client's error may hold the request, including the secret.
-      throw this.#unavailableError(request.url, `${errorMessage(failure)}${causes === '' ? '' : ` <- ${causes}`}`);
+      throw this.#tokenUnavailableError(request.url, `${errorMessage(failure)}${causes === '' ? '' : ` <- ${causes}`}`);
     }
   }
 
   #checkStatus(url: string, status: number): void {
     if (status >= 200 && status < 300) return;
-    throw this.#unavailableError(url, `status ${status}`, status >= 500 || TRANSIENT_STATUSES.includes(status));
+    throw this.#tokenUnavailableError(
+      url,
+      `status ${status}`,
+      status >= 500 || TRANSIENT_HTTP_STATUSES.includes(status),
+    );
   }
 
   #rejectionError(url: string, status: number, fields: Readonly<Record<string, unknown>>): TransportError {
@@ -173,7 +184,7 @@ class OAuth2Authentication implements Authentication {
     return new TransportError('AUTHENTICATION_FAILED', text, { retriable: false });
   }
 
-  #unavailableError(url: string, what: string, retriable = true): TransportError {
+  #tokenUnavailableError(url: string, what: string, retriable = true): TransportError {
     return new TransportError('CREDENTIALS_UNAVAILABLE', `oauth2: no token from ${url}: ${this.#redactSecrets(what)}`, {
       retriable,
     });
@@ -182,17 +193,21 @@ class OAuth2Authentication implements Authentication {
   /** Redacts and truncates external text that may echo the secret. */
   #redactSecrets(text: string): string {
     const { clientSecret } = this.#options;
-    const encodings = [formEncoded(clientSecret), encodeURIComponent(clientSecret), basicCredentials(this.#options)];
-    return withoutSecrets(text, [clientSecret, ...encodings]).slice(0, MAX_ERROR_LENGTH);
+    const encodings = [
+      formUrlEncode(clientSecret),
+      encodeURIComponent(clientSecret),
+      encodeBasicAuthCredentials(this.#options),
+    ];
+    return redactSecrets(text, [clientSecret, ...encodings]).slice(0, MAX_ERROR_TEXT_LENGTH);
   }
 }
 
-function formEncoded(text: string): string {
+function formUrlEncode(text: string): string {
   return new URLSearchParams({ s: text }).toString().slice(2);
 }
 
-function basicCredentials({ clientId, clientSecret }: ResolvedOAuth2Options): string {
-  return btoa(`${formEncoded(clientId)}:${formEncoded(clientSecret)}`);
+function encodeBasicAuthCredentials({ clientId, clientSecret }: ResolvedOAuth2Options): string {
+  return btoa(`${formUrlEncode(clientId)}:${formUrlEncode(clientSecret)}`);
 }
 
 /** Parses a JSON object. Any other input yields an empty object. */

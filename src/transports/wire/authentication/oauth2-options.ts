@@ -77,7 +77,7 @@ export function resolveOAuth2Options(options: OAuth2Options): ResolvedOAuth2Opti
   const clientSecret = options.clientSecret ?? file['client_secret'];
   checkStringOption('clientId', clientId, check);
   checkStringOption('clientSecret', clientSecret, check);
-  const issuerProblem = urlProblem(issuerUrl);
+  const issuerProblem = describeUnsafeUrl(issuerUrl);
   if (issuerProblem !== undefined) check.problem(`"issuerUrl" ${issuerProblem}`);
   check.nonEmptyString('audience', options.audience);
   check.nonEmptyString('scope', options.scope);
@@ -98,7 +98,7 @@ export function resolveOAuth2Options(options: OAuth2Options): ResolvedOAuth2Opti
 }
 
 /** Returns the reason why secrets must not be sent to `url`, or undefined if it is acceptable. */
-export function urlProblem(url: unknown): string | undefined {
+export function describeUnsafeUrl(url: unknown): string | undefined {
   let parsed: URL;
   try {
     parsed = new URL(String(url));

@@ -3,7 +3,7 @@
 interface InFlightRequest<T> {
   readonly result: Promise<T>;
   readonly controller: AbortController;
-  waiterCount: number;
+  waitingCallerCount: number;
 }
 
 export class SharedRequest<T> {
@@ -16,10 +16,10 @@ export class SharedRequest<T> {
   }
 
   /** @param signal cancels this caller's wait, rejecting with the abort reason. */
-  async result(signal?: AbortSignal): Promise<T> {
+  async startOrJoin(signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
     const request = (this.#inFlight ??= this.#startRequest());
-    request.waiterCount += 1;
+    request.waitingCallerCount += 1;
     let onAbort = (): void => undefined;
     const aborted = new Promise<never>((_, reject) => {
       onAbort = () => reject(signal?.reason as Error);
@@ -29,14 +29,14 @@ export class SharedRequest<T> {
       return await Promise.race([request.result, aborted]);
     } finally {
       signal?.removeEventListener('abort', onAbort);
-      request.waiterCount -= 1;
-      if (request.waiterCount === 0) this.#abortRequest(request);
+      request.waitingCallerCount -= 1;
+      if (request.waitingCallerCount === 0) this.#abortRequest(request);
     }
   }
 
   #startRequest(): InFlightRequest<T> {
     const controller = new AbortController();
-    return { result: this.#send(controller.signal), controller, waiterCount: 0 };
+    return { result: this.#send(controller.signal), controller, waitingCallerCount: 0 };
   }
 
   /** Called when the last waiter leaves. */

@@ -1,5 +1,5 @@
 // Asks the broker's HTTP admin API whether a subscription is blocked. The binary protocol does not expose this.
-import { getJson, topicPath } from '../network/broker-http.js';
+import { getJson, toTopicUrlPath } from '../network/broker-http.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
 
 interface TopicStats {
@@ -18,7 +18,7 @@ export interface StatsRequest {
 export async function isSubscriptionBlocked(request: StatsRequest, options: ResolvedWireOptions): Promise<boolean> {
   const { adminUrl, topic, subscription, signal } = request;
   const query = 'subscriptionBacklogSize=false&excludePublishers=true&excludeConsumers=true';
-  const url = new URL(`${adminUrl.replace(/\/$/, '')}/admin/v2/${topicPath(topic)}/stats?${query}`);
+  const url = new URL(`${adminUrl.replace(/\/$/, '')}/admin/v2/${toTopicUrlPath(topic)}/stats?${query}`);
   const stats = (await getJson(url, options, signal)) as TopicStats;
   return stats.subscriptions?.[subscription]?.blockedSubscriptionOnUnackedMsgs === true;
 }

@@ -4,13 +4,13 @@ import { minutes, type OptionChecker } from '../../../core/base/options.js';
 import type { KeyValue } from '../protocol/message-metadata.js';
 
 /** Matches the Java client's autoUpdatePartitionsInterval and patternAutoDiscoveryPeriod. */
-export const DEFAULT_UPDATE_INTERVAL_MS = minutes(1);
+export const DEFAULT_DISCOVERY_INTERVAL_MS = minutes(1);
 /** Polling faster would put needless load on the broker's metadata store. */
-const MIN_UPDATE_INTERVAL_MS = 100;
+const MIN_DISCOVERY_INTERVAL_MS = 100;
 
 /** An interval of at least 100 ms; 0 or false for never. */
-export function checkUpdateInterval(name: string, value: unknown, check: OptionChecker): void {
-  if (value !== false && value !== 0) check.durationMs(name, value, { minMs: MIN_UPDATE_INTERVAL_MS });
+export function checkDiscoveryInterval(name: string, value: unknown, check: OptionChecker): void {
+  if (value !== false && value !== 0) check.durationMs(name, value, { minMs: MIN_DISCOVERY_INTERVAL_MS });
 }
 
 /** Validates producer or consumer metadata, which must be a string map. */
@@ -29,6 +29,6 @@ export function toMetadataKeyValues(properties: Readonly<Record<string, string>>
 }
 
 /** Returns 0 if polling is disabled. */
-export function resolveUpdateIntervalMs(value: number | false | undefined): number {
-  return value === false ? 0 : (value ?? DEFAULT_UPDATE_INTERVAL_MS);
+export function resolveDiscoveryIntervalMs(value: number | false | undefined): number {
+  return value === false ? 0 : (value ?? DEFAULT_DISCOVERY_INTERVAL_MS);
 }

@@ -2,50 +2,50 @@
 // rapid disconnects cannot leak or duplicate a registration.
 import { TransportError, toError } from '../../../core/base/errors.js';
 import type { Timer } from '../../../ports/clock.js';
-import type { StallSlot } from '../../../ports/stall-slot.js';
+import type { OperationStallTracker } from '../../../ports/stall-slot.js';
 import type { Connection } from '../network/connection.js';
-import { isPermanent, reconnectBackoff, retryTransient, type RetryOptions } from '../network/retry-transient.js';
-import { alreadyClosed, connectionLost } from '../network/server-errors.js';
+import { isPermanent, createReconnectBackoff, retryTransient, type RetryOptions } from '../network/retry-transient.js';
+import { alreadyClosedError, connectionLostError } from '../network/server-errors.js';
 
-export interface AttachmentDependencies {
+export interface ReconnectorDependencies {
   /** For logs, e.g. `producer of persistent://…`. */
-  readonly subject: string;
+  readonly logLabel: string;
   /** Runs one attempt. Must undo partial work before it throws. */
-  attach(): Promise<void>;
-  /** Whether a reconnect error is permanent. If so, `failed` is called. */
-  givesUp(error: unknown): boolean;
-  failed(error: unknown): void;
+  attemptConnect(): Promise<void>;
+  /** Whether a reconnect error is permanent. If so, `onPermanentFailure` is called. */
+  isPermanentError(error: unknown): boolean;
+  onPermanentFailure(error: unknown): void;
   /** Whether a permanent error is part of normal operation, and needs no warning. */
   isExpected?(error: unknown): boolean;
   /** Set while the broker is silent, and from a loss until the next successful attempt. */
-  readonly stall?: StallSlot | undefined;
+  readonly stall?: OperationStallTracker | undefined;
   /** The connection of the attempt that has just succeeded. */
   connection?(): Connection | undefined;
 }
 
-export class Attachment {
-  readonly #deps: AttachmentDependencies;
+export class Reconnector {
+  readonly #deps: ReconnectorDependencies;
   readonly #options: RetryOptions;
-  readonly #backoff: (failures: number) => number;
-  #isAttaching = false;
+  readonly #backoffMsFor: (failures: number) => number;
+  #isConnecting = false;
   /** A disconnect happened during the current attempt, which may not have noticed it. */
-  #lostDuringAttempt = false;
-  #failures = 0;
+  #wasDisconnectedDuringAttempt = false;
+  #consecutiveFailureCount = 0;
   /** The backoff delay before the last successful attempt. */
   #lastBackoffMs = 0;
-  #attachedAtMs = 0;
-  #timer: Timer | undefined;
-  #watchedConnection: Connection | undefined;
+  #connectedAtMs = 0;
+  #reconnectTimer: Timer | undefined;
+  #connectionWatchedForSilence: Connection | undefined;
   #closed = false;
   readonly #onClientClosed = (): void => {
     this.close();
-    this.#deps.failed(alreadyClosed('the wire client'));
+    this.#deps.onPermanentFailure(alreadyClosedError('the wire client'));
   };
 
-  constructor(deps: AttachmentDependencies, options: RetryOptions) {
+  constructor(deps: ReconnectorDependencies, options: RetryOptions) {
     this.#deps = deps;
     this.#options = options;
-    this.#backoff = reconnectBackoff(options);
+    this.#backoffMsFor = createReconnectBackoff(options);
   }
 
   /**
@@ -54,92 +54,92 @@ export class Attachment {
    * @throws TransportError from the last attempt.
    */
   open(): Promise<void> {
-    const givesUp = (error: unknown): boolean => this.#closed || isPermanent(error) || isBusyError(error);
-    return retryTransient(() => this.#attemptAttach(), this.#options, givesUp);
+    const givesUp = (error: unknown): boolean => this.#closed || isPermanent(error) || isConsumerOrProducerBusy(error);
+    return retryTransient(() => this.#attemptConnect(), this.#options, givesUp);
   }
 
   /** Reports a disconnect and schedules a reconnect. */
-  onDisconnected(reason: Error = connectionLost(`${this.#deps.subject} is disconnected`)): void {
-    if (this.#watchedConnection !== undefined) this.#deps.stall?.set(reason);
-    this.#watchConnection(undefined);
-    if (this.#isAttaching) this.#lostDuringAttempt = true;
-    else this.#reconnectAfterLoss();
+  onDisconnected(reason: Error = connectionLostError(`${this.#deps.logLabel} is disconnected`)): void {
+    if (this.#connectionWatchedForSilence !== undefined) this.#deps.stall?.set(reason);
+    this.#watchForBrokerSilence(undefined);
+    if (this.#isConnecting) this.#wasDisconnectedDuringAttempt = true;
+    else this.#reconnectAfterDisconnect();
   }
 
   /** Resets the backoff after a receipt or a message. */
   resetBackoff(): void {
-    this.#failures = 0;
+    this.#consecutiveFailureCount = 0;
     this.#lastBackoffMs = 0;
   }
 
   close(): void {
     this.#closed = true;
-    this.#timer?.cancel();
+    this.#reconnectTimer?.cancel();
     this.#options.closed?.removeEventListener('abort', this.#onClientClosed);
-    this.#watchConnection(undefined);
+    this.#watchForBrokerSilence(undefined);
     this.#deps.stall?.clear();
   }
 
-  #watchConnection(connection: Connection | undefined): void {
+  #watchForBrokerSilence(connection: Connection | undefined): void {
     const { stall } = this.#deps;
     if (stall === undefined) return;
-    this.#watchedConnection?.silence.delete(stall);
-    this.#watchedConnection = connection;
+    this.#connectionWatchedForSilence?.silence.delete(stall);
+    this.#connectionWatchedForSilence = connection;
     connection?.silence.add(stall);
   }
 
-  async #attemptAttach(): Promise<void> {
-    this.#isAttaching = true;
-    this.#lostDuringAttempt = false;
+  async #attemptConnect(): Promise<void> {
+    this.#isConnecting = true;
+    this.#wasDisconnectedDuringAttempt = false;
     try {
-      await this.#deps.attach();
-      this.#attachedAtMs = this.#options.clock.now();
+      await this.#deps.attemptConnect();
+      this.#connectedAtMs = this.#options.clock.now();
     } finally {
-      this.#isAttaching = false;
+      this.#isConnecting = false;
     }
     if (this.#closed) return;
     this.#options.closed?.addEventListener('abort', this.#onClientClosed);
-    if (this.#wasDisconnected()) {
-      this.#reconnectAfterLoss();
+    if (this.#hasAttemptLostConnection()) {
+      this.#reconnectAfterDisconnect();
       return;
     }
     this.#deps.stall?.clear();
-    this.#watchConnection(this.#deps.connection?.());
+    this.#watchForBrokerSilence(this.#deps.connection?.());
   }
 
-  #wasDisconnected(): boolean {
-    return this.#lostDuringAttempt;
+  #hasAttemptLostConnection(): boolean {
+    return this.#wasDisconnectedDuringAttempt;
   }
 
   /**
    * A registration that made no progress and lasted less than its backoff delay counts as a failure. This avoids a
    * tight loop against a broker that accepts clients and then drops them, for example because it cannot write.
    */
-  #reconnectAfterLoss(): void {
-    const lastedMs = this.#options.clock.now() - this.#attachedAtMs;
-    if (lastedMs >= this.#lastBackoffMs) this.#failures = 0;
+  #reconnectAfterDisconnect(): void {
+    const lastedMs = this.#options.clock.now() - this.#connectedAtMs;
+    if (lastedMs >= this.#lastBackoffMs) this.#consecutiveFailureCount = 0;
     this.#scheduleReconnect();
   }
 
   #scheduleReconnect(): void {
     if (this.#closed) return;
-    this.#timer?.cancel();
+    this.#reconnectTimer?.cancel();
     this.#lastBackoffMs = this.#nextBackoffMs();
-    this.#timer = this.#options.clock.setTimer(this.#lastBackoffMs, () => void this.#reconnect());
+    this.#reconnectTimer = this.#options.clock.setTimer(this.#lastBackoffMs, () => void this.#reconnect());
   }
 
   async #reconnect(): Promise<void> {
     try {
-      await this.#attemptAttach();
+      await this.#attemptConnect();
     } catch (error) {
       if (this.#closed) return;
-      const givesUp = this.#deps.givesUp(error);
+      const givesUp = this.#deps.isPermanentError(error);
       const next = givesUp ? '; this producer is closed, and a runtime opens a new one for its next publish' : '';
       if (this.#deps.isExpected?.(error) !== true)
-        this.#options.logger?.warn(`${this.#deps.subject}: reconnect failed${next}`, { error, givesUp });
+        this.#options.logger?.warn(`${this.#deps.logLabel}: reconnect failed${next}`, { error, givesUp });
       if (givesUp) {
         this.#deps.stall?.clear();
-        this.#deps.failed(error);
+        this.#deps.onPermanentFailure(error);
       } else {
         this.#deps.stall?.set(toError(error));
         this.#scheduleReconnect();
@@ -148,11 +148,11 @@ export class Attachment {
   }
 
   #nextBackoffMs(): number {
-    this.#failures += 1;
-    return this.#backoff(this.#failures);
+    this.#consecutiveFailureCount += 1;
+    return this.#backoffMsFor(this.#consecutiveFailureCount);
   }
 }
 
-function isBusyError(error: unknown): boolean {
+function isConsumerOrProducerBusy(error: unknown): boolean {
   return error instanceof TransportError && (error.code === 'CONSUMER_BUSY' || error.code === 'PRODUCER_BUSY');
 }

@@ -1,15 +1,15 @@
 // Questions about a cluster that create no topic, subscription or transaction, and access to its admin API.
 import { TransportError, toError } from '../../../core/base/errors.js';
 import { isScalableTopic, partitionName } from '../../../core/message/topic-name.js';
-import { getJson, type HttpWrite } from '../network/broker-http.js';
+import { getJson, type HttpWriteRequest } from '../network/broker-http.js';
 import { retryTransient } from '../network/retry-transient.js';
 import { formatHostPort } from '../network/service-url.js';
-import { fetchLayout } from './layout-watch.js';
+import { fetchSegmentLayout } from './layout-watch.js';
 import { mayHaveSegments } from './layouts.js';
-import { lookupName } from './scalable-brokers.js';
-import { scalableCoordinatorCount } from './scalable-coordinators.js';
+import { placeholderLookupTopic } from './scalable-brokers.js';
+import { fetchScalableCoordinatorCount } from './scalable-coordinators.js';
 import { segmentsOf, type Segment } from './segments.js';
-import { isNotFound } from './missing-topic.js';
+import { brokerReportsTopicNotFound } from './missing-topic.js';
 import { COORDINATOR_TOPIC } from './transaction-coordinators.js';
 import type { WireContext } from './wire-context.js';
 
@@ -39,19 +39,19 @@ export class ClusterInspector {
 
   /** Connects once, without retries. @param topics needed to find a broker through an HTTP service URL. */
   async connect(topics: Iterable<string>): Promise<void> {
-    for (const topic of topics) this.#context.pool.discovery?.note(classicLookupName(topic));
+    for (const topic of topics) this.#context.pool.discovery?.note(toLookupTopicName(topic));
     await this.#context.pool.toService();
   }
 
   /** Connects to the address that the topic's broker advertises. */
-  async connectToOwner(topic: string): Promise<void> {
-    await retryTransient(() => this.#context.lookup.connectionFor(classicLookupName(topic)), this.#context.options);
+  async connectToTopicOwner(topic: string): Promise<void> {
+    await retryTransient(() => this.#context.lookup.connectionFor(toLookupTopicName(topic)), this.#context.options);
   }
 
   /** Undefined if the broker is too old to answer without creating the topic. @throws TransportError NOT_ALLOWED */
-  async exists(topic: string): Promise<boolean | undefined> {
+  async topicExists(topic: string): Promise<boolean | undefined> {
     const { pool, options } = this.#context;
-    pool.discovery?.note(classicLookupName(topic));
+    pool.discovery?.note(toLookupTopicName(topic));
     const { features } = await retryTransient(() => pool.toService(), options);
     if ((await this.segmentsOf(topic)) !== undefined) return true;
     if (isScalableTopic(topic)) return false;
@@ -66,36 +66,36 @@ export class ClusterInspector {
   async segmentsOf(topic: string): Promise<readonly Segment[] | undefined> {
     const { pool, options } = this.#context;
     if (!isScalableTopic(topic) && !(pool.hasScalableBroker && mayHaveSegments(topic))) return undefined;
-    pool.discovery?.note(classicLookupName(topic));
-    const layout = await retryTransient(() => fetchLayout(this.#context, topic), options);
+    pool.discovery?.note(toLookupTopicName(topic));
+    const layout = await retryTransient(() => fetchSegmentLayout(this.#context, topic), options);
     return layout && segmentsOf(topic, layout);
   }
 
   /** Whether the broker would not create the topic again after a deletion. Always true for a partitioned topic. */
   async isAutoCreationOff(topic: string): Promise<boolean> {
     // For the name of a partition, the broker applies its auto-creation policy to the answer but creates nothing.
-    return isNotFound(
+    return brokerReportsTopicNotFound(
       await this.#context.pool.toService(),
-      partitionName(classicLookupName(topic), NONEXISTENT_PARTITION_INDEX),
+      partitionName(toLookupTopicName(topic), NONEXISTENT_PARTITION_INDEX),
       true,
     );
   }
 
   /** True only if the broker says so. Only the text of its answer tells a missing namespace from a missing topic. */
   isNamespaceMissing(topic: string): Promise<boolean> {
-    return this.connectToOwner(topic).then(
+    return this.connectToTopicOwner(topic).then(
       () => false,
       (error: unknown) => /namespace (not found|does not exist)/i.test(toError(error).message),
     );
   }
 
-  async transactionCoordinators(isScalable = false): Promise<number> {
-    if (isScalable) return retryTransient(() => scalableCoordinatorCount(this.#context), this.#context.options);
+  async countTransactionCoordinators(isScalable = false): Promise<number> {
+    if (isScalable) return retryTransient(() => fetchScalableCoordinatorCount(this.#context), this.#context.options);
     return (await this.#fetchPartitionCount(COORDINATOR_TOPIC)) ?? 0;
   }
 
   /** Reads or writes a resource below `/admin/v2/`. @throws HttpStatusError, or the error of a failed request. */
-  async adminRequest(path: string, signal?: AbortSignal, write?: HttpWrite): Promise<unknown> {
+  async adminRequest(path: string, signal?: AbortSignal, write?: HttpWriteRequest): Promise<unknown> {
     signal?.throwIfAborted();
     const { options } = this.#context;
     const url = new URL(`${this.adminUrl?.replace(/\/$/, '')}/admin/v2/${path}`);
@@ -119,6 +119,6 @@ export class ClusterInspector {
 }
 
 /** Classic commands must not name a scalable topic. */
-function classicLookupName(topic: string): string {
-  return isScalableTopic(topic) ? lookupName(topic) : topic;
+function toLookupTopicName(topic: string): string {
+  return isScalableTopic(topic) ? placeholderLookupTopic(topic) : topic;
 }

@@ -6,7 +6,7 @@ import { isSchemaInfo, type SchemaInfo } from '../../../core/message/schema-info
 import { bytes, int32, messageType, optional, repeated, string } from '../protocol/message-type.js';
 import type { TopicSchema } from './topic-schema.js';
 
-const MAX_SCHEMA_VERSIONS = 100;
+const MAX_SCHEMA_VERSIONS_SEARCHED = 100;
 
 // The parts of descriptor.proto that give a payload its meaning.
 const FIELD_DESCRIPTOR = messageType('FieldDescriptorProto', {
@@ -44,7 +44,7 @@ export async function findEquivalentSchema(
   const latest = wanted === undefined ? undefined : await readSchema();
   if (latest?.version.length !== 8) return undefined;
   const newest = Number(Buffer.from(latest.version).readBigInt64BE());
-  for (let version = newest; version >= 0 && newest - version < MAX_SCHEMA_VERSIONS; version--) {
+  for (let version = newest; version >= 0 && newest - version < MAX_SCHEMA_VERSIONS_SEARCHED; version--) {
     const candidate = version === newest ? latest : await readSchema(version.toString(16).padStart(16, '0'));
     if (candidate !== undefined && isDeepStrictEqual(protobufStructureOf(candidate), wanted)) return candidate;
   }
@@ -54,27 +54,30 @@ export async function findEquivalentSchema(
 /** Undefined for a schema that is invalid or not Protobuf. */
 function protobufStructureOf({ type, definition, properties }: SchemaInfo): unknown {
   try {
-    if (type === 'protobuf-native') return referencedTypes(definition);
+    if (type === 'protobuf-native') return collectReferencedProtoTypes(definition);
     if (type !== 'protobuf') return undefined;
     const fields = JSON.parse(properties?.['__PARSING_INFO__'] ?? '') as { number: number; type: string }[];
-    return [fields.map((field) => [field.number, field.type]), withoutJavaNames(parseAvro(JSON.parse(definition)), [])];
+    return [
+      fields.map((field) => [field.number, field.type]),
+      avroStructureWithoutTypeNames(parseAvro(JSON.parse(definition)), []),
+    ];
   } catch {
     return undefined;
   }
 }
 
 /** @param records those already described, which are referred to by their index. */
-function withoutJavaNames(type: AvroType, records: AvroType[]): unknown {
-  if (type.type === 'union') return type.branches.map((branch) => withoutJavaNames(branch, records));
-  if ('items' in type) return { items: withoutJavaNames(type.items, records) };
+function avroStructureWithoutTypeNames(type: AvroType, records: AvroType[]): unknown {
+  if (type.type === 'union') return type.branches.map((branch) => avroStructureWithoutTypeNames(branch, records));
+  if ('items' in type) return { items: avroStructureWithoutTypeNames(type.items, records) };
   if (type.type !== 'record') return type.type === 'enum' ? type.symbols : type.type;
   if (records.includes(type)) return records.indexOf(type);
   records.push(type);
-  return type.fields.map((field) => [field.name, withoutJavaNames(field.type, records)]);
+  return type.fields.map((field) => [field.name, avroStructureWithoutTypeNames(field.type, records)]);
 }
 
 /** The root message of a PROTOBUF_NATIVE definition, and every type that it refers to. */
-function referencedTypes(definition: string): unknown[] {
+function collectReferencedProtoTypes(definition: string): unknown[] {
   const types = new Map<
     string,
     readonly { readonly number?: number | undefined; readonly typeName?: string | undefined }[]

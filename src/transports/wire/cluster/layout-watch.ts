@@ -3,30 +3,30 @@ import { TransportError, toError } from '../../../core/base/errors.js';
 import { minutes, seconds } from '../../../core/base/options.js';
 import { isScalableTopic } from '../../../core/message/topic-name.js';
 import type { Timer } from '../../../ports/clock.js';
-import { StallSlot, type StallReporter } from '../../../ports/stall-slot.js';
-import { reconnectBackoff, retryTransient, withJitter } from '../network/retry-transient.js';
-import { SERVER_ERROR, connectionLost, serverError } from '../network/server-errors.js';
+import { OperationStallTracker, type StallReporter } from '../../../ports/stall-slot.js';
+import { createReconnectBackoff, retryTransient, withJitter } from '../network/retry-transient.js';
+import { SERVER_ERROR_NUMBERS, connectionLostError, serverError } from '../network/server-errors.js';
 import type { CommandBody } from '../protocol/commands.js';
-import { askScalableBroker, openWatch, type BrokerWatch, type ClusterAccess } from './scalable-brokers.js';
-import { segmentsOf, type LayoutData, type Segment } from './segments.js';
+import { runOnScalableBroker, openWatch, type BrokerWatch, type ClusterRequestContext } from './scalable-brokers.js';
+import { segmentsOf, type SegmentLayoutData, type Segment } from './segments.js';
 
-type LayoutUpdate = CommandBody<'SCALABLE_TOPIC_UPDATE'>;
-export type LayoutContext = ClusterAccess & { readonly reports: StallReporter };
+type SegmentLayoutUpdate = CommandBody<'SCALABLE_TOPIC_UPDATE'>;
+export type LayoutContext = ClusterRequestContext & { readonly reports: StallReporter };
 
 /** A broker drops an update if it cannot look up a segment at that moment, so the watch is renewed at intervals. */
-const RENEW_INTERVAL_MS = { scalable: seconds(10), classic: minutes(1) } as const;
+const WATCH_RENEW_INTERVAL_MS = { scalable: seconds(10), classic: minutes(1) } as const;
 
-export class LayoutWatch {
+export class SegmentLayoutWatch {
   /** Undefined while the topic is a classic one. */
   segments: readonly Segment[] | undefined;
   readonly #context: LayoutContext;
   readonly #topic: string;
   readonly #createIfMissing: boolean;
   readonly #onChange: () => void;
-  readonly #stall: StallSlot;
-  #watch: BrokerWatch<LayoutUpdate> | undefined;
-  #timer: Timer | undefined;
-  #failures = 0;
+  readonly #connectionStall: OperationStallTracker;
+  #brokerWatch: BrokerWatch<SegmentLayoutUpdate> | undefined;
+  #renewalTimer: Timer | undefined;
+  #consecutiveFailureCount = 0;
   #isRenewing = false;
   #closed = false;
 
@@ -35,18 +35,18 @@ export class LayoutWatch {
     this.#topic = topic;
     this.#createIfMissing = createIfMissing;
     this.#onChange = onChange;
-    this.#stall = new StallSlot(context.reports, { kind: 'connection', topic });
+    this.#connectionStall = new OperationStallTracker(context.reports, { kind: 'connection', topic });
   }
 
   /** Whether a classic topic's watch has not started, because no broker had scalable topics. */
-  get isIdle(): boolean {
-    return this.#watch === undefined && !isScalableTopic(this.#topic);
+  get isWaitingForScalableBroker(): boolean {
+    return this.#brokerWatch === undefined && !isScalableTopic(this.#topic);
   }
 
   /** For a classic name, a failure is retried in the background instead. @throws TransportError */
   async open(): Promise<void> {
     if (!isScalableTopic(this.#topic)) return this.renew();
-    await retryTransient(() => this.#attach(), this.#context.options);
+    await retryTransient(() => this.#openBrokerWatch(), this.#context.options);
     this.#scheduleRenewal();
   }
 
@@ -55,9 +55,9 @@ export class LayoutWatch {
     if (this.#isRenewing || this.#closed || !this.#context.pool.hasScalableBroker) return;
     this.#isRenewing = true;
     try {
-      await this.#attach();
-      this.#failures = 0;
-      this.#stall.clear();
+      await this.#openBrokerWatch();
+      this.#consecutiveFailureCount = 0;
+      this.#connectionStall.clear();
     } catch (error) {
       this.#onFailure(toError(error));
     }
@@ -67,19 +67,19 @@ export class LayoutWatch {
 
   close(): void {
     this.#closed = true;
-    this.#timer?.cancel();
-    this.#watch?.close();
-    this.#stall.clear();
+    this.#renewalTimer?.cancel();
+    this.#brokerWatch?.close();
+    this.#connectionStall.clear();
   }
 
-  #attach(): Promise<void> {
+  #openBrokerWatch(): Promise<void> {
     const topic = this.#topic;
-    return askScalableBroker(this.#context, topic, async (broker) => {
-      this.#watch?.close();
+    return runOnScalableBroker(this.#context, topic, async (broker) => {
+      this.#brokerWatch?.close();
       if (this.#closed) return;
       // The first epoch of a watch may be lower than the last known one, if the topic was deleted and created again.
       let epoch = 0;
-      const updated = ({ layout }: LayoutUpdate): void => {
+      const updated = ({ layout }: SegmentLayoutUpdate): void => {
         if (layout === undefined || layout.epoch < epoch) return;
         epoch = layout.epoch;
         this.#applyUpdate(layout);
@@ -89,12 +89,17 @@ export class LayoutWatch {
         this.#scheduleRenewal();
       };
       const body = { topic, createIfMissing: this.#createIfMissing };
-      this.#watch = openWatch(this.#context, broker, { name: 'SCALABLE_TOPIC_LOOKUP', body }, { updated, detached });
-      layoutOf(topic, await this.#watch.answer);
+      this.#brokerWatch = openWatch(
+        this.#context,
+        broker,
+        { name: 'SCALABLE_TOPIC_LOOKUP', body },
+        { updated, detached },
+      );
+      layoutOrThrow(topic, await this.#brokerWatch.firstUpdate);
     });
   }
 
-  #applyUpdate(layout: LayoutData): void {
+  #applyUpdate(layout: SegmentLayoutData): void {
     const segments = segmentsOf(this.#topic, layout);
     if (segments === undefined || layoutFingerprint(segments) === layoutFingerprint(this.segments ?? [])) return;
     this.segments = segments;
@@ -102,30 +107,36 @@ export class LayoutWatch {
   }
 
   #onFailure(error: Error): void {
-    this.#failures += 1;
-    if (this.segments !== undefined && !this.#closed) this.#stall.set(error);
+    this.#consecutiveFailureCount += 1;
+    if (this.segments !== undefined && !this.#closed) this.#connectionStall.set(error);
   }
 
   #scheduleRenewal(): void {
     const { options } = this.#context;
-    this.#timer?.cancel();
+    this.#renewalTimer?.cancel();
     if (this.#closed || options.closed?.aborted === true) return;
     const everyMs = withJitter(
-      this.segments === undefined ? RENEW_INTERVAL_MS.classic : RENEW_INTERVAL_MS.scalable,
+      this.segments === undefined ? WATCH_RENEW_INTERVAL_MS.classic : WATCH_RENEW_INTERVAL_MS.scalable,
       options.random,
     );
-    const waitMs = this.#failures === 0 ? everyMs : Math.min(everyMs, reconnectBackoff(options)(this.#failures));
-    this.#timer = options.clock.setTimer(waitMs, () => void this.renew());
+    const waitMs =
+      this.#consecutiveFailureCount === 0
+        ? everyMs
+        : Math.min(everyMs, createReconnectBackoff(options)(this.#consecutiveFailureCount));
+    this.#renewalTimer = options.clock.setTimer(waitMs, () => void this.renew());
   }
 }
 
 /** Fetches a topic's layout once, without creating the topic. Undefined if it does not exist. @throws TransportError */
-export async function fetchLayout(context: ClusterAccess, topic: string): Promise<LayoutData | undefined> {
+export async function fetchSegmentLayout(
+  context: ClusterRequestContext,
+  topic: string,
+): Promise<SegmentLayoutData | undefined> {
   const body = { topic, createIfMissing: false };
   try {
-    return await askScalableBroker(context, topic, async (broker) => {
+    return await runOnScalableBroker(context, topic, async (broker) => {
       const watch = openWatch(context, broker, { name: 'SCALABLE_TOPIC_LOOKUP', body });
-      return layoutOf(topic, await watch.answer.finally(() => watch.close()));
+      return layoutOrThrow(topic, await watch.firstUpdate.finally(() => watch.close()));
     });
   } catch (error) {
     if (error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND') return undefined;
@@ -134,11 +145,14 @@ export async function fetchLayout(context: ClusterAccess, topic: string): Promis
 }
 
 /** @throws TransportError if the update reports an error. */
-function layoutOf(topic: string, { layout, error = SERVER_ERROR.unknown, message = '' }: LayoutUpdate): LayoutData {
+function layoutOrThrow(
+  topic: string,
+  { layout, error = SERVER_ERROR_NUMBERS.unknown, message = '' }: SegmentLayoutUpdate,
+): SegmentLayoutData {
   if (layout !== undefined) return layout;
   // The broker reports every failure as a missing topic, even an unreachable metadata store.
-  if (error === SERVER_ERROR.topicNotFound && !/not found|does not exist/i.test(message))
-    throw connectionLost(`lookup of the segments of ${topic}: ${message}`);
+  if (error === SERVER_ERROR_NUMBERS.topicNotFound && !/not found|does not exist/i.test(message))
+    throw connectionLostError(`lookup of the segments of ${topic}: ${message}`);
   throw serverError(`lookup of the segments of ${topic}`, error, message);
 }
 

@@ -6,7 +6,7 @@ import type { BrokerAddress, Connection } from '../network/connection.js';
 import type { ConnectionPool } from '../network/connection-pool.js';
 import type { Command, CommandBody } from '../protocol/commands.js';
 import { retryTransient, type RetryOptions } from '../network/retry-transient.js';
-import { connectionLost, serverError } from '../network/server-errors.js';
+import { connectionLostError, serverError } from '../network/server-errors.js';
 import { advertisedHost, formatHostPort, type HostPort } from '../network/service-url.js';
 
 type LookupBody = Omit<CommandBody<'LOOKUP'>, 'requestId'>;
@@ -36,14 +36,14 @@ export class Lookup {
    */
   partitions(topic: string): Promise<number> {
     return retryTransient(
-      () => this.#pool.askService((host) => this.#requestPartitions(host, topic, true)),
+      () => this.#pool.askService((host) => this.#requestPartitionCount(host, topic, true)),
       this.#options,
     );
   }
 
   /** Like `partitions`, without retries or auto-creation. @throws TransportError */
   partitionsNow(topic: string): Promise<number> {
-    return this.#pool.askService((host) => this.#requestPartitions(host, topic, false));
+    return this.#pool.askService((host) => this.#requestPartitionCount(host, topic, false));
   }
 
   /**
@@ -62,22 +62,22 @@ export class Lookup {
     return lookup;
   }
 
-  #requestWithinLimit(connection: Connection, request: () => Promise<Command>): Promise<Command> {
+  #requestWithConcurrencyLimit(connection: Connection, request: () => Promise<Command>): Promise<Command> {
     const limit = this.#concurrencyLimits.get(connection) ?? new ConcurrencyLimit(MAX_CONCURRENT_LOOKUPS);
     this.#concurrencyLimits.set(connection, limit);
     return limit.run(request);
   }
 
   #requestLookup(connection: Connection, body: LookupBody): Promise<Command> {
-    return this.#requestWithinLimit(connection, () => connection.request('LOOKUP', body, body.topic));
+    return this.#requestWithConcurrencyLimit(connection, () => connection.request('LOOKUP', body, body.topic));
   }
 
-  async #requestPartitions(connection: Connection, topic: string, create: boolean): Promise<number> {
+  async #requestPartitionCount(connection: Connection, topic: string, create: boolean): Promise<number> {
     // Older brokers ignore this field and may create the topic anyway.
     const disablesAutoCreation =
       !create && connection.features.supportsGetPartitionedMetadataWithoutAutoCreation === true;
     const body = disablesAutoCreation ? { topic, metadataAutoCreationEnabled: false } : { topic };
-    const answer = await this.#requestWithinLimit(connection, () =>
+    const answer = await this.#requestWithConcurrencyLimit(connection, () =>
       connection.request('PARTITIONED_METADATA', body, topic),
     );
     if (answer.name !== 'PARTITIONED_METADATA_RESPONSE') throw unexpectedResponseError(topic, answer.name);
@@ -95,7 +95,7 @@ export class Lookup {
       if (answer.name !== 'LOOKUP_RESPONSE') throw unexpectedResponseError(topic, answer.name);
       const { response, message } = answer.body;
       if (response === 2) throw serverError(`LOOKUP of ${topic}`, 0, message);
-      const broker = this.#brokerOf(topic, answer.body);
+      const broker = this.#parseAdvertisedBroker(topic, answer.body);
       if (response === 1)
         return this.#resolveBrokerAddress(connection, broker, answer.body.proxyThroughServiceUrl === true);
       authoritative = answer.body.authoritative === true;
@@ -105,7 +105,7 @@ export class Lookup {
     throw new TransportError('CONNECTION_LOST', text, { retriable: true });
   }
 
-  #brokerOf(topic: string, response: CommandBody<'LOOKUP_RESPONSE'>): HostPort {
+  #parseAdvertisedBroker(topic: string, response: CommandBody<'LOOKUP_RESPONSE'>): HostPort {
     const { tls } = this.#options.serviceUrl;
     const urls = { plain: response.brokerServiceUrl, tls: response.brokerServiceUrlTls };
     // A proxy names the address of its own connection to the broker, which may differ from the client's in its use of TLS.
@@ -113,7 +113,7 @@ export class Lookup {
     const host = advertisedHost(urls, tls) ?? (isProxied ? advertisedHost(urls, !tls) : undefined);
     if (host !== undefined) return host;
     const url = tls ? urls.tls : urls.plain;
-    throw connectionLost(
+    throw connectionLostError(
       `LOOKUP of ${topic}: the broker advertised no usable ${tls ? 'TLS ' : ''}address, "${url ?? ''}"`,
     );
   }
@@ -128,5 +128,5 @@ export class Lookup {
 }
 
 function unexpectedResponseError(topic: string, name: string): TransportError {
-  return connectionLost(`lookup of ${topic}: unexpected response ${name}`);
+  return connectionLostError(`lookup of ${topic}: unexpected response ${name}`);
 }

@@ -6,39 +6,39 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import { withoutPartition } from '../../../core/message/topic-name.js';
 import { formatHostPort, type HostPort } from '../network/service-url.js';
 
-type Cluster = readonly HostPort[];
+type ClusterHosts = readonly HostPort[];
 
-const MAX_MIGRATED_TOPICS = 100_000;
+const MAX_REMEMBERED_MIGRATED_TOPICS = 100_000;
 
-export class Migrations {
-  readonly #clusters: Map<string, Cluster> = new Map();
-  readonly #latest: Map<string, Cluster> = new Map();
+export class ClusterMigrations {
+  readonly #clustersByName: Map<string, ClusterHosts> = new Map();
+  readonly #latestClusterByTopic: Map<string, ClusterHosts> = new Map();
 
-  record(topic: string, cluster: Cluster): void {
-    this.#clusters.set(clusterName(cluster), cluster);
-    this.#latest.set(withoutPartition(topic), cluster);
-    evictOldest(this.#latest, MAX_MIGRATED_TOPICS);
+  record(topic: string, cluster: ClusterHosts): void {
+    this.#clustersByName.set(clusterName(cluster), cluster);
+    this.#latestClusterByTopic.set(withoutPartition(topic), cluster);
+    evictOldest(this.#latestClusterByTopic, MAX_REMEMBERED_MIGRATED_TOPICS);
   }
 
   /**
    * Splits a message's `schemaVersion` into the hexadecimal version and its cluster. The latest version is in the topic's
    * newest cluster. The cluster is undefined for that of the service URL.
    */
-  locateSchema(topic: string, schemaVersion: string | undefined): [string | undefined, Cluster | undefined] {
-    if (schemaVersion === undefined) return [undefined, this.#latest.get(withoutPartition(topic))];
+  locateSchema(topic: string, schemaVersion: string | undefined): [string | undefined, ClusterHosts | undefined] {
+    if (schemaVersion === undefined) return [undefined, this.#latestClusterByTopic.get(withoutPartition(topic))];
     const [version, cluster = ''] = schemaVersion.split('@');
-    return [version, this.#clusters.get(cluster)];
+    return [version, this.#clustersByName.get(cluster)];
   }
 }
 
 /** Appends the cluster that delivered the message to its `schemaVersion`. */
-export function withSchemaCluster(message: ReceivedMessage, cluster: Cluster): ReceivedMessage {
+export function appendClusterToSchemaVersion(message: ReceivedMessage, cluster: ClusterHosts): ReceivedMessage {
   const { schemaVersion } = message;
   return schemaVersion === undefined
     ? message
     : { ...message, schemaVersion: `${schemaVersion}@${clusterName(cluster)}` };
 }
 
-function clusterName(cluster: Cluster): string {
+function clusterName(cluster: ClusterHosts): string {
   return cluster.map(formatHostPort).join();
 }

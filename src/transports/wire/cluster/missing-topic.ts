@@ -5,14 +5,17 @@ import type { Connection } from '../network/connection.js';
 import type { WireContext } from './wire-context.js';
 
 /** @throws TransportError if the broker cannot be asked. */
-export async function isTopicMissing({ pool }: Pick<WireContext, 'pool'>, topic: string): Promise<boolean> {
+export async function isMissingAndNotAutoCreated({ pool }: Pick<WireContext, 'pool'>, topic: string): Promise<boolean> {
   const connection = await pool.toService();
   // For the name of a partition, the broker applies its auto-creation policy to the answer but creates nothing.
-  return (await isNotFound(connection, topic)) && isNotFound(connection, partitionName(topic, 0), true);
+  return (
+    (await brokerReportsTopicNotFound(connection, topic)) &&
+    brokerReportsTopicNotFound(connection, partitionName(topic, 0), true)
+  );
 }
 
 /** True only if the broker confirms that the topic does not exist. Never rejects. */
-export async function isNotFound(
+export async function brokerReportsTopicNotFound(
   connection: Connection,
   topic: string,
   metadataAutoCreationEnabled = false,

@@ -4,7 +4,7 @@ import type { Timer } from '../../../ports/clock.js';
 import { withJitter } from '../network/retry-transient.js';
 import type { WireContext } from './wire-context.js';
 
-export interface PartitionGrowthDependencies {
+export interface PartitionPollerDependencies {
   /** Full name without a partition. */
   readonly topic: string;
   /** The known partition count, which never decreases. */
@@ -15,14 +15,14 @@ export interface PartitionGrowthDependencies {
   readonly onPartitionsAdded: (from: number, to: number) => Promise<void>;
 }
 
-export class PartitionGrowth {
+export class PartitionPoller {
   readonly #context: Pick<WireContext, 'lookup' | 'options'>;
-  readonly #deps: PartitionGrowthDependencies;
+  readonly #deps: PartitionPollerDependencies;
   #partitionCount: number;
-  #timer: Timer | undefined;
+  #pollTimer: Timer | undefined;
   #closed = false;
 
-  constructor(context: Pick<WireContext, 'lookup' | 'options'>, deps: PartitionGrowthDependencies) {
+  constructor(context: Pick<WireContext, 'lookup' | 'options'>, deps: PartitionPollerDependencies) {
     this.#context = context;
     this.#deps = deps;
     this.#partitionCount = deps.partitionCount;
@@ -31,14 +31,14 @@ export class PartitionGrowth {
 
   close(): void {
     this.#closed = true;
-    this.#timer?.cancel();
+    this.#pollTimer?.cancel();
   }
 
   #schedulePoll(): void {
     const { clock, random } = this.#context.options;
     const { pollIntervalMs } = this.#deps;
     if (pollIntervalMs === 0 || this.#closed) return;
-    this.#timer = clock.setTimer(withJitter(pollIntervalMs, random), () => void this.#poll());
+    this.#pollTimer = clock.setTimer(withJitter(pollIntervalMs, random), () => void this.#poll());
   }
 
   async #poll(): Promise<void> {

@@ -3,14 +3,14 @@ import { TransportError } from '../../../core/base/errors.js';
 import { deferred } from '../../../core/base/waits.js';
 import type { Connection } from '../network/connection.js';
 import type { CommandBody } from '../protocol/commands.js';
-import { alreadyClosed } from '../network/server-errors.js';
+import { alreadyClosedError } from '../network/server-errors.js';
 import { formatHostPort, type HostPort } from '../network/service-url.js';
 import type { ConnectionPool } from '../network/connection-pool.js';
 import type { RetryOptions } from '../network/retry-transient.js';
 import type { Lookup } from './lookup.js';
 
 /** The part of `WireContext` that requests to the cluster need. */
-export interface ClusterAccess {
+export interface ClusterRequestContext {
   readonly options: RetryOptions;
   readonly pool: ConnectionPool;
   readonly lookup: Lookup;
@@ -22,15 +22,15 @@ export interface ClusterAccess {
  * @param topic any full name in a namespace that the client may use.
  * @throws TransportError NOT_SUPPORTED, or the error of `query`.
  */
-export function askScalableBroker<T>(
-  { pool, lookup }: ClusterAccess,
+export function runOnScalableBroker<T>(
+  { pool, lookup }: ClusterRequestContext,
   topic: string,
   query: (broker: Connection) => Promise<T>,
 ): Promise<T> {
   const ask = async (service: Connection): Promise<T> => {
     // Only a broker reports a size limit. A proxy answers nothing but classic lookups itself.
     const isProxy = service.maxMessageBytes === undefined;
-    const broker = isProxy ? await lookup.connectionFor(lookupName(topic)) : service;
+    const broker = isProxy ? await lookup.connectionFor(placeholderLookupTopic(topic)) : service;
     if (broker.features.supportsScalableTopics === true) return query(broker);
     const remedy = 'use Pulsar 5 with scalableTopicsEnabled=true, or a persistent:// topic';
     const text = `${topic}: the broker at ${broker.target.address} has no scalable topics; ${remedy}`;
@@ -40,42 +40,46 @@ export function askScalableBroker<T>(
 }
 
 /** A classic name in the topic's namespace. Looking it up finds a broker and creates nothing. */
-export function lookupName(topic: string): string {
+export function placeholderLookupTopic(topic: string): string {
   return `persistent://${topic.split('/').slice(2, 4).join('/')}/lookup`;
 }
 
 /** Connects to a broker that `source` named, through the proxy if `source` uses one. */
-export function connectToBrokerUrl({ pool }: ClusterAccess, source: Connection, broker: HostPort): Promise<Connection> {
+export function connectToBrokerUrl(
+  { pool }: ClusterRequestContext,
+  source: Connection,
+  broker: HostPort,
+): Promise<Connection> {
   const { physical, proxyToBroker } = source.target;
   return proxyToBroker === undefined ? pool.to(broker) : pool.to(physical, formatHostPort(broker));
 }
 
-const WATCH_COMMANDS = {
+const CLOSE_COMMAND_BY_WATCH_COMMAND = {
   SCALABLE_TOPIC_LOOKUP: 'SCALABLE_TOPIC_CLOSE',
   WATCH_TC_ASSIGNMENTS: 'WATCH_TC_ASSIGNMENTS_CLOSE',
 } as const;
 
-interface WatchUpdates {
+interface UpdateByWatchCommand {
   SCALABLE_TOPIC_LOOKUP: CommandBody<'SCALABLE_TOPIC_UPDATE'>;
   WATCH_TC_ASSIGNMENTS: CommandBody<'WATCH_TC_ASSIGNMENTS_UPDATE'>;
 }
 
 export interface BrokerWatch<Update> {
   /** The first update. @throws TransportError CALL_TIMED_OUT, CONNECTION_LOST. */
-  readonly answer: Promise<Update>;
+  readonly firstUpdate: Promise<Update>;
   close(): void;
 }
 
 /** Opens a watch. The listener receives every update, the first included. */
-export function openWatch<N extends keyof WatchUpdates>(
-  { options, nextId }: ClusterAccess,
+export function openWatch<N extends keyof UpdateByWatchCommand>(
+  { options, nextId }: ClusterRequestContext,
   connection: Connection,
   request: { readonly name: N; readonly body: Omit<CommandBody<N>, 'watchId'> },
-  listener?: { updated(update: WatchUpdates[N]): void; detached(reason: Error): void },
-): BrokerWatch<WatchUpdates[N]> {
+  listener?: { updated(update: UpdateByWatchCommand[N]): void; detached(reason: Error): void },
+): BrokerWatch<UpdateByWatchCommand[N]> {
   const { name, body } = request;
   const watchId = nextId();
-  const { promise, resolve, reject } = deferred<WatchUpdates[N]>();
+  const { promise, resolve, reject } = deferred<UpdateByWatchCommand[N]>();
   const timer = options.clock.setTimer(options.requestTimeoutMs, () => {
     const text = `${name}: timed out after ${options.requestTimeoutMs} ms`;
     reject(new TransportError('CALL_TIMED_OUT', text, { retriable: true }));
@@ -93,11 +97,12 @@ export function openWatch<N extends keyof WatchUpdates>(
   });
   connection.send(name, { ...body, watchId } as CommandBody<N>);
   return {
-    answer: promise.finally(() => timer.cancel()),
+    firstUpdate: promise.finally(() => timer.cancel()),
     close: () => {
-      const closeCommand: (typeof WATCH_COMMANDS)[keyof WatchUpdates] = WATCH_COMMANDS[name];
+      const closeCommand: (typeof CLOSE_COMMAND_BY_WATCH_COMMAND)[keyof UpdateByWatchCommand] =
+        CLOSE_COMMAND_BY_WATCH_COMMAND[name];
       if (connection.scalableWatches.delete(watchId)) connection.send(closeCommand, { watchId });
-      reject(alreadyClosed(name));
+      reject(alreadyClosedError(name));
     },
   };
 }

@@ -1,6 +1,6 @@
 // The statistics of a scalable topic in the admin API.
 import { withDomain } from '../../../core/message/topic-name.js';
-import { topicPath } from '../network/broker-http.js';
+import { toTopicUrlPath } from '../network/broker-http.js';
 import type { ClusterInspector } from './cluster-inspector.js';
 
 /** The broker updates the rates about once a minute. */
@@ -10,7 +10,7 @@ export interface ScalableStats {
 }
 
 export interface ScalableSubscriptionStats {
-  /** QUEUE if the subscription was registered as `registrationPath` does. */
+  /** QUEUE if the subscription was registered as `subscriptionAdminPath` does. */
   readonly type?: string | undefined;
   readonly msgBacklog: number;
   readonly msgRateOut: number;
@@ -20,5 +20,5 @@ export interface ScalableSubscriptionStats {
 
 /** @throws HttpStatusError, with the status 500 for a missing topic. */
 export async function fetchScalableStats(inspector: ClusterInspector, topic: string): Promise<ScalableStats> {
-  return (await inspector.adminRequest(`${topicPath(withDomain('topic', topic))}/stats`)) as ScalableStats;
+  return (await inspector.adminRequest(`${toTopicUrlPath(withDomain('topic', topic))}/stats`)) as ScalableStats;
 }

@@ -3,48 +3,48 @@
 import { deferred } from '../../../core/base/waits.js';
 import type { TransactionId } from '../../../core/message/transaction-id.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { Participant, TransactionParticipants } from './transaction-participants.js';
+import type { Participant, TransactionOutcomeSender } from './transaction-participants.js';
 
 /** Long enough for a closing partition to leave its broker. */
-const REPEAT_ABORT_DELAY_MS = 3_000;
+const ABORT_RESEND_DELAY_MS = 3_000;
 
-export class RepeatedAborts {
-  readonly #participants: TransactionParticipants;
+export class AbortResender {
+  readonly #outcomeSender: TransactionOutcomeSender;
   readonly #clock: Clock;
   /** Each abort that is not yet confirmed, with the function that cancels it. */
-  readonly #pendingAborts = new Map<Promise<unknown>, () => void>();
-  #isFinishing = false;
+  readonly #cancelByPendingResend = new Map<Promise<unknown>, () => void>();
+  #isClosing = false;
 
-  constructor(participants: TransactionParticipants, clock: Clock) {
-    this.#participants = participants;
+  constructor(outcomeSender: TransactionOutcomeSender, clock: Clock) {
+    this.#outcomeSender = outcomeSender;
     this.#clock = clock;
   }
 
   schedule(id: TransactionId, participants: readonly Participant[]): void {
     const partitions = participants.filter(({ subscription }) => subscription === undefined);
-    if (this.#isFinishing || partitions.length === 0) return;
+    if (this.#isClosing || partitions.length === 0) return;
     const { promise: ended, resolve } = deferred();
     const end = (): void => {
       timer.cancel();
-      this.#pendingAborts.delete(ended);
+      this.#cancelByPendingResend.delete(ended);
       resolve();
     };
-    const timer = this.#clock.setTimer(REPEAT_ABORT_DELAY_MS, () => {
+    const timer = this.#clock.setTimer(ABORT_RESEND_DELAY_MS, () => {
       void Promise.allSettled(
-        partitions.map((partition) => this.#participants.sendOutcome(id, 'abort', partition)),
+        partitions.map((partition) => this.#outcomeSender.sendOutcome(id, 'abort', partition)),
       ).then(end);
     });
-    this.#pendingAborts.set(ended, end);
+    this.#cancelByPendingResend.set(ended, end);
   }
 
   /** Accepts no more aborts, and resolves when the scheduled ones are confirmed or cancelled. */
-  async finish(): Promise<void> {
-    this.#isFinishing = true;
-    await Promise.all(this.#pendingAborts.keys());
+  async closeAndAwaitPending(): Promise<void> {
+    this.#isClosing = true;
+    await Promise.all(this.#cancelByPendingResend.keys());
   }
 
-  cancel(): void {
-    this.#isFinishing = true;
-    for (const end of this.#pendingAborts.values()) end();
+  closeAndCancelPending(): void {
+    this.#isClosing = true;
+    for (const end of this.#cancelByPendingResend.values()) end();
   }
 }

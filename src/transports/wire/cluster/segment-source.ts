@@ -1,9 +1,9 @@
 // Replaces each scalable topic of a source with its segments, and keeps the subscription registered with those topics.
 import { TransportError, toError } from '../../../core/base/errors.js';
 import { isScalableTopic, withDomain, withoutPartition } from '../../../core/message/topic-name.js';
-import { StallSlot } from '../../../ports/stall-slot.js';
-import { mayHaveSegments, type LayoutHandle } from './layouts.js';
-import { SubscriptionRegistration } from './subscription-registration.js';
+import { OperationStallTracker } from '../../../ports/stall-slot.js';
+import { mayHaveSegments, type SegmentLayoutHandle } from './layouts.js';
+import { ScalableSubscriptionRegistration } from './subscription-registration.js';
 import type { Segment } from './segments.js';
 import type { TopicSource } from './topic-source.js';
 import type { WireContext } from './wire-context.js';
@@ -15,98 +15,100 @@ export interface SegmentSourceOptions {
   /** False for a reader. */
   readonly isDurable: boolean;
   readonly isTransactional: boolean;
-  readonly createsTopics: boolean;
+  readonly createsMissingTopics: boolean;
 }
 
 interface WatchedTopic {
-  readonly layout: LayoutHandle;
-  readonly stall: StallSlot;
+  readonly layout: SegmentLayoutHandle;
+  readonly layoutErrorStall: OperationStallTracker;
   /** Undefined for a reader. */
-  readonly registration: SubscriptionRegistration | undefined;
+  readonly registration: ScalableSubscriptionRegistration | undefined;
   /** Undefined while the topic is consumed as a classic one. */
   segments: readonly Segment[] | undefined;
 }
 
 export class SegmentSource implements TopicSource {
   readonly #context: WireContext;
-  readonly #classicSource: TopicSource;
+  readonly #nonScalableSource: TopicSource;
   readonly #options: SegmentSourceOptions;
   readonly #watchedTopics = new Map<string, WatchedTopic>();
   #closed = false;
-  #classicTopics: readonly string[] = [];
+  #nonScalableTopics: readonly string[] = [];
   /** Undefined until `open` has listed the topics. */
   #onChange: ((topics: readonly string[]) => void) | undefined;
 
-  constructor(context: WireContext, classicSource: TopicSource, options: SegmentSourceOptions) {
+  constructor(context: WireContext, nonScalableSource: TopicSource, options: SegmentSourceOptions) {
     this.#context = context;
-    this.#classicSource = classicSource;
+    this.#nonScalableSource = nonScalableSource;
     this.#options = options;
   }
 
   get text(): string {
-    return this.#classicSource.text;
+    return this.#nonScalableSource.text;
   }
 
   /** The segments of each scalable topic. */
-  layouts(): readonly (readonly Segment[])[] {
+  segmentsPerTopic(): readonly (readonly Segment[])[] {
     return [...this.#watchedTopics.values()].flatMap(({ segments }) => (segments === undefined ? [] : [segments]));
   }
 
   /** The segments of the scalable topic that `name` belongs to. Empty for a classic topic. */
-  layoutOf(name: string): readonly Segment[] {
+  segmentsOfTopic(name: string): readonly Segment[] {
     return this.#watchedTopics.get(withoutPartition(name))?.segments ?? [];
   }
 
-  segment(name: string): Segment | undefined {
-    return this.layoutOf(name).find((segment) => segment.name === name);
+  findSegment(name: string): Segment | undefined {
+    return this.segmentsOfTopic(name).find((segment) => segment.name === name);
   }
 
   async open(changed: (topics: readonly string[]) => void): Promise<readonly string[]> {
     const named = [...new Set(this.#options.topics)].filter(mayHaveSegments);
-    await Promise.all(named.map((topic) => this.#watch(topic).opened));
+    await Promise.all(named.map((topic) => this.#watchSegmentLayout(topic).opened));
     for (const [topic, { layout }] of this.#watchedTopics)
-      if (layout.segments() !== undefined) this.#classicSource.exclude?.(topic);
-    this.#classicTopics = await this.#classicSource.open((topics) => this.#classicChanged(topics));
-    for (const [topic, watched] of this.#watchedTopics) this.#adoptLayout(topic, watched);
+      if (layout.segments() !== undefined) this.#nonScalableSource.exclude?.(topic);
+    this.#nonScalableTopics = await this.#nonScalableSource.open((topics) => this.#onNonScalableTopicsChanged(topics));
+    for (const [topic, watched] of this.#watchedTopics) this.#applySegmentLayout(topic, watched);
     this.#onChange = changed;
     this.#watchPatternMatches();
     return this.topics();
   }
 
   /** Call once the first consumers exist, because registering starts missing cursors at the earliest message. */
-  async register(): Promise<void> {
+  async registerSubscriptions(): Promise<void> {
     const scalable = [...this.#watchedTopics.values()].filter(({ segments }) => segments !== undefined);
     await Promise.all(scalable.map(async ({ registration }) => registration?.open()));
   }
 
   topics(): readonly string[] {
-    const segments = this.layouts().flat();
-    if (segments.length === 0) return this.#classicTopics;
-    const classic = this.#classicTopics.filter((topic) => this.layoutOf(topic).length === 0);
+    const segments = this.segmentsPerTopic().flat();
+    if (segments.length === 0) return this.#nonScalableTopics;
+    const classic = this.#nonScalableTopics.filter((topic) => this.segmentsOfTopic(topic).length === 0);
     return [...classic, ...segments.map(({ name }) => name)];
   }
 
   close(): void {
     this.#closed = true;
-    this.#classicSource.close();
-    for (const { layout, stall, registration } of this.#watchedTopics.values()) {
+    this.#nonScalableSource.close();
+    for (const { layout, layoutErrorStall, registration } of this.#watchedTopics.values()) {
       layout.close();
       registration?.close();
-      stall.clear();
+      layoutErrorStall.clear();
     }
   }
 
-  #watch(topic: string): LayoutHandle {
-    const { subscription, createsTopics, isDurable } = this.#options;
-    const layout = this.#context.layouts.watch(topic, createsTopics, () => this.#layoutChanged(topic));
-    const stall = new StallSlot(this.#context.reports, { kind: 'connection', topic, subscription });
-    const registration = isDurable ? new SubscriptionRegistration(this.#context, topic, subscription) : undefined;
-    this.#watchedTopics.set(topic, { layout, stall, registration, segments: undefined });
+  #watchSegmentLayout(topic: string): SegmentLayoutHandle {
+    const { subscription, createsMissingTopics, isDurable } = this.#options;
+    const layout = this.#context.layouts.watch(topic, createsMissingTopics, () => this.#onSegmentLayoutChanged(topic));
+    const stall = new OperationStallTracker(this.#context.reports, { kind: 'connection', topic, subscription });
+    const registration = isDurable
+      ? new ScalableSubscriptionRegistration(this.#context, topic, subscription)
+      : undefined;
+    this.#watchedTopics.set(topic, { layout, layoutErrorStall: stall, registration, segments: undefined });
     return layout;
   }
 
-  #classicChanged(topics: readonly string[]): void {
-    this.#classicTopics = topics;
+  #onNonScalableTopicsChanged(topics: readonly string[]): void {
+    this.#nonScalableTopics = topics;
     if (this.#onChange === undefined) return;
     this.#watchPatternMatches();
     this.#onChange(this.topics());
@@ -115,23 +117,24 @@ export class SegmentSource implements TopicSource {
   /** Watches the topics that match a pattern. A migrated topic stays, although it leaves the broker's list. */
   #watchPatternMatches(): void {
     if (this.#options.topics.length > 0 || this.#closed) return;
-    const matches = new Set(this.#classicTopics.map(withoutPartition).filter(mayHaveSegments));
+    const matches = new Set(this.#nonScalableTopics.map(withoutPartition).filter(mayHaveSegments));
     for (const [topic, { layout }] of this.#watchedTopics) {
       if (matches.delete(topic) || layout.segments() !== undefined) continue;
       layout.close();
       this.#watchedTopics.delete(topic);
     }
-    for (const topic of matches) void this.#watch(topic).opened.then(() => this.#layoutChanged(topic));
+    for (const topic of matches)
+      void this.#watchSegmentLayout(topic).opened.then(() => this.#onSegmentLayoutChanged(topic));
   }
 
-  #layoutChanged(topic: string): void {
+  #onSegmentLayoutChanged(topic: string): void {
     const watched = this.#watchedTopics.get(topic);
     if (this.#onChange === undefined || watched === undefined || this.#closed) return;
     const previous = watched.segments;
     try {
-      this.#adoptLayout(topic, watched);
+      this.#applySegmentLayout(topic, watched);
     } catch (error) {
-      return watched.stall.set(toError(error));
+      return watched.layoutErrorStall.set(toError(error));
     }
     if (watched.segments === previous) return;
     // No segment in common means a migration, or a topic that was deleted and created again.
@@ -141,7 +144,7 @@ export class SegmentSource implements TopicSource {
   }
 
   /** @throws TransportError NOT_SUPPORTED if a transactional consumer's classic topic has become scalable. */
-  #adoptLayout(topic: string, watched: WatchedTopic): void {
+  #applySegmentLayout(topic: string, watched: WatchedTopic): void {
     const segments = watched.layout.segments();
     if (segments !== undefined && watched.segments === undefined && !isScalableTopic(topic)) {
       const { subscription, isTransactional, isDurable, topics } = this.#options;
@@ -156,7 +159,7 @@ export class SegmentSource implements TopicSource {
       if (topics.length === 0)
         logger?.warn(`${text}; subscribe to it by name, because a restarted pattern will miss it`);
       else if (isDurable) logger?.info(text);
-      this.#classicSource.exclude?.(topic);
+      this.#nonScalableSource.exclude?.(topic);
     }
     watched.segments = segments;
   }

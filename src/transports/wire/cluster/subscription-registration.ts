@@ -7,91 +7,91 @@ import { TransportError, toError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
 import { withDomain } from '../../../core/message/topic-name.js';
 import type { Timer } from '../../../ports/clock.js';
-import { StallSlot } from '../../../ports/stall-slot.js';
-import { topicPath } from '../network/broker-http.js';
+import { OperationStallTracker } from '../../../ports/stall-slot.js';
+import { toTopicUrlPath } from '../network/broker-http.js';
 import type { Connection } from '../network/connection.js';
 import { retryTransient } from '../network/retry-transient.js';
 import { advertisedHost } from '../network/service-url.js';
 import { DEVELOPMENT_SERVER_VERSION } from '../protocol/connection-commands.js';
-import { REGISTRATION_MEMBER } from '../protocol/scalable-commands.js';
+import { SHARED_CONSUMER_GROUP_MEMBER_NAME } from '../protocol/scalable-commands.js';
 import { ClusterInspector } from './cluster-inspector.js';
-import { fetchLayout } from './layout-watch.js';
-import { askScalableBroker, connectToBrokerUrl } from './scalable-brokers.js';
-import type { LayoutData } from './segments.js';
+import { fetchSegmentLayout } from './layout-watch.js';
+import { runOnScalableBroker, connectToBrokerUrl } from './scalable-brokers.js';
+import type { SegmentLayoutData } from './segments.js';
 import type { WireContext } from './wire-context.js';
 
-const STREAM_CONSUMER = 0;
+const CONSUMER_TYPE_STREAM = 0;
 /** Leaves time to join the group instead, before the start of a runtime times out. */
-const ADMIN_TIMEOUT_MS = seconds(10);
+const ADMIN_API_TIMEOUT_MS = seconds(10);
 /** The member belongs to the worker that joined last. The others take it over well within its grace period. */
-const RENEW_INTERVAL_MS = { afterSuccess: seconds(15), afterFailure: seconds(2) } as const;
+const REGISTRATION_RENEW_INTERVAL_MS = { afterSuccess: seconds(15), afterFailure: seconds(2) } as const;
 
 /** The admin resource that registers a subscription. */
-export function registrationPath(topic: string, subscription: string): string {
-  return `${topicPath(withDomain('topic', topic))}/subscriptions/${encodeURIComponent(subscription)}?type=QUEUE`;
+export function subscriptionAdminPath(topic: string, subscription: string): string {
+  return `${toTopicUrlPath(withDomain('topic', topic))}/subscriptions/${encodeURIComponent(subscription)}?type=QUEUE`;
 }
 
-export class SubscriptionRegistration {
+export class ScalableSubscriptionRegistration {
   readonly #context: WireContext;
   readonly #topic: string;
   readonly #subscription: string;
   #consumerId: number | undefined;
-  readonly #stall: StallSlot;
-  readonly #closing = new AbortController();
-  #timer: Timer | undefined;
-  #hasWarned = false;
+  readonly #renewalFailureStall: OperationStallTracker;
+  readonly #closeController = new AbortController();
+  #renewalTimer: Timer | undefined;
+  #hasWarnedNotPermanent = false;
 
   /** @param topic the `topic://` name, or the classic name of a migrated topic. */
   constructor(context: WireContext, topic: string, subscription: string) {
     this.#context = context;
     this.#topic = withDomain('topic', topic);
     this.#subscription = subscription;
-    this.#stall = new StallSlot(context.reports, { kind: 'connection', topic, subscription });
+    this.#renewalFailureStall = new OperationStallTracker(context.reports, { kind: 'connection', topic, subscription });
   }
 
   /** Existing cursors do not move. @throws TransportError */
   async open(): Promise<void> {
     const isPermanent = await retryTransient(() => this.#register(), this.#context.options);
-    if (!isPermanent) this.#scheduleRenewal(RENEW_INTERVAL_MS.afterSuccess);
+    if (!isPermanent) this.#scheduleRenewal(REGISTRATION_RENEW_INTERVAL_MS.afterSuccess);
   }
 
   /** Registers in the background, and retries failures. */
   async renew(): Promise<void> {
     try {
       const isPermanent = await this.#register();
-      this.#stall.clear();
-      if (!isPermanent) this.#scheduleRenewal(RENEW_INTERVAL_MS.afterSuccess);
+      this.#renewalFailureStall.clear();
+      if (!isPermanent) this.#scheduleRenewal(REGISTRATION_RENEW_INTERVAL_MS.afterSuccess);
     } catch (error) {
-      if (!this.#closing.signal.aborted) this.#stall.set(toError(error));
-      this.#scheduleRenewal(RENEW_INTERVAL_MS.afterFailure);
+      if (!this.#closeController.signal.aborted) this.#renewalFailureStall.set(toError(error));
+      this.#scheduleRenewal(REGISTRATION_RENEW_INTERVAL_MS.afterFailure);
     }
   }
 
   /** Does not leave the group, because other workers rely on its only member. */
   close(): void {
-    this.#closing.abort();
-    this.#timer?.cancel();
-    this.#stall.clear();
+    this.#closeController.abort();
+    this.#renewalTimer?.cancel();
+    this.#renewalFailureStall.clear();
   }
 
   #scheduleRenewal(waitMs: number): void {
-    this.#timer?.cancel();
-    if (!this.#closing.signal.aborted)
-      this.#timer = this.#context.options.clock.setTimer(waitMs, () => void this.renew());
+    this.#renewalTimer?.cancel();
+    if (!this.#closeController.signal.aborted)
+      this.#renewalTimer = this.#context.options.clock.setTimer(waitMs, () => void this.renew());
   }
 
   /** Returns whether the registration is permanent. */
   async #register(): Promise<boolean> {
     const adminProblem = await this.#registerWithAdminApi();
     if (adminProblem === undefined) return true;
-    const controller = await this.#joinGroup();
+    const controller = await this.#joinConsumerGroup();
     if (controller.serverVersion === DEVELOPMENT_SERVER_VERSION) return true;
-    if (!this.#hasWarned) {
+    if (!this.#hasWarnedNotPermanent) {
       const risk = 'the broker can delete the backlog of a sealed segment while all workers are stopped';
       const text = `subscription "${this.#subscription}" on ${this.#topic} is registered only while a worker runs, because ${adminProblem}`;
       this.#context.options.logger?.warn(`${text}; unless "pulsework provision" has registered it, ${risk}`);
     }
-    this.#hasWarned = true;
+    this.#hasWarnedNotPermanent = true;
     return false;
   }
 
@@ -100,10 +100,10 @@ export class SubscriptionRegistration {
     const inspector = new ClusterInspector(this.#context);
     if (inspector.adminUrl === undefined) return '"adminUrl" (PULSAR_ADMIN_URL) is not set';
     const timeout = new AbortController();
-    const timer = this.#context.options.clock.setTimer(ADMIN_TIMEOUT_MS, () => timeout.abort());
+    const timer = this.#context.options.clock.setTimer(ADMIN_API_TIMEOUT_MS, () => timeout.abort());
     try {
-      const signal = AbortSignal.any([timeout.signal, this.#closing.signal]);
-      await inspector.adminRequest(registrationPath(this.#topic, this.#subscription), signal, { method: 'PUT' });
+      const signal = AbortSignal.any([timeout.signal, this.#closeController.signal]);
+      await inspector.adminRequest(subscriptionAdminPath(this.#topic, this.#subscription), signal, { method: 'PUT' });
       return undefined;
     } catch (error) {
       return `the admin API failed (${timeout.signal.aborted ? 'timeout' : toError(error).message})`;
@@ -112,21 +112,27 @@ export class SubscriptionRegistration {
     }
   }
 
-  async #joinGroup(): Promise<Connection> {
+  async #joinConsumerGroup(): Promise<Connection> {
     const topic = this.#topic;
     const about = `subscription "${this.#subscription}" on ${topic}`;
-    const layout = await fetchLayout(this.#context, topic);
+    const layout = await fetchSegmentLayout(this.#context, topic);
     if (layout === undefined)
       throw new TransportError('TOPIC_NOT_FOUND', `${about}: the topic was deleted`, { retriable: false });
-    const controller = await askScalableBroker(this.#context, topic, (broker) => this.#controllerOf(layout, broker));
+    const controller = await runOnScalableBroker(this.#context, topic, (broker) =>
+      this.#connectToControllerBroker(layout, broker),
+    );
     this.#consumerId ??= this.#context.nextId();
-    const member = { consumerId: this.#consumerId, consumerName: REGISTRATION_MEMBER, consumerType: STREAM_CONSUMER };
+    const member = {
+      consumerId: this.#consumerId,
+      consumerName: SHARED_CONSUMER_GROUP_MEMBER_NAME,
+      consumerType: CONSUMER_TYPE_STREAM,
+    };
     await controller.request('SCALABLE_TOPIC_SUBSCRIBE', { topic, subscription: this.#subscription, ...member }, about);
     return controller;
   }
 
   /** Without a controller, the broker that receives the request takes that role. */
-  async #controllerOf(layout: LayoutData, broker: Connection): Promise<Connection> {
+  async #connectToControllerBroker(layout: SegmentLayoutData, broker: Connection): Promise<Connection> {
     const urls = { plain: layout.controllerBrokerUrl, tls: layout.controllerBrokerUrlTls };
     const host = advertisedHost(urls, this.#context.options.serviceUrl.tls);
     if (host !== undefined) return connectToBrokerUrl(this.#context, broker, host);

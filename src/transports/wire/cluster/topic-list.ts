@@ -2,36 +2,40 @@
 // gaps: before the watch starts, after a disconnect, and on brokers without watchers.
 import { TransportError, toError } from '../../../core/base/errors.js';
 import type { Timer } from '../../../ports/clock.js';
-import { StallSlot } from '../../../ports/stall-slot.js';
-import { Attachment } from './attachment.js';
-import type { Connection, WatcherListener } from '../network/connection.js';
+import { OperationStallTracker } from '../../../ports/stall-slot.js';
+import { Reconnector, type ReconnectorDependencies } from './attachment.js';
+import type { Connection, TopicListListener } from '../network/connection.js';
 import { withJitter } from '../network/retry-transient.js';
 import type { CommandBody } from '../protocol/commands.js';
-import { alreadyClosed, connectionLost } from '../network/server-errors.js';
+import { alreadyClosedError, connectionLostError } from '../network/server-errors.js';
 import type { PatternDomain, TopicPattern } from '../../../core/message/topic-pattern.js';
 import type { WireContext } from './wire-context.js';
 
-const MODE_NUMBERS: Readonly<Record<PatternDomain, number>> = { persistent: 0, 'non-persistent': 1, all: 2 };
+const GET_TOPICS_MODE_BY_DOMAIN: Readonly<Record<PatternDomain, number>> = {
+  persistent: 0,
+  'non-persistent': 1,
+  all: 2,
+};
 
-export class TopicList implements WatcherListener {
+export class TopicListWatcher implements TopicListListener {
   readonly #context: WireContext;
   readonly #pattern: TopicPattern;
-  readonly #intervalMs: number;
+  readonly #pollIntervalMs: number;
   readonly #onTopicsChanged: (topics: ReadonlySet<string>) => void;
   readonly #watcherId: number;
-  readonly #attachment: Attachment;
+  readonly #reconnector: Reconnector;
   #topics: ReadonlySet<string> = new Set();
   /** Index into the pattern's `brokerPatterns` forms. The broker may reject a long form. */
-  #patternVariantIndex = 0;
+  #brokerPatternFallbackIndex = 0;
   /** The broker's hash of the current list. */
   #topicsHash: string | undefined;
   /** Updates received since the oldest pending list request, whose response may predate them. */
-  #recentUpdates: CommandBody<'WATCH_TOPIC_UPDATE'>[] = [];
-  #pendingRequests = 0;
+  #updatesDuringListRequests: CommandBody<'WATCH_TOPIC_UPDATE'>[] = [];
+  #pendingListRequestCount = 0;
   /** The connection that carries the watch. */
   #connection: Connection | undefined;
   #isOpen = false;
-  #timer: Timer | undefined;
+  #pollTimer: Timer | undefined;
   #closed = false;
 
   /**
@@ -46,18 +50,18 @@ export class TopicList implements WatcherListener {
   ) {
     this.#context = context;
     this.#pattern = pattern;
-    this.#intervalMs = everyMs;
+    this.#pollIntervalMs = everyMs;
     this.#onTopicsChanged = changed;
     this.#watcherId = context.nextId();
-    const parts = {
-      subject: `list of topics for pattern ${pattern.text}`,
-      attach: () => context.pool.askService((host) => this.#attach(host), { hedge: false }),
-      stall: new StallSlot(context.reports, { kind: 'connection' }),
+    const parts: ReconnectorDependencies = {
+      logLabel: `list of topics for pattern ${pattern.displayText}`,
+      attemptConnect: () => context.pool.askService((host) => this.#startWatcherAndFetchTopics(host), { hedge: false }),
+      stall: new OperationStallTracker(context.reports, { kind: 'connection' }),
       connection: () => this.#connection,
-      givesUp: () => false,
-      failed: () => undefined,
+      isPermanentError: () => false,
+      onPermanentFailure: () => undefined,
     };
-    this.#attachment = new Attachment(parts, context.options);
+    this.#reconnector = new Reconnector(parts, context.options);
   }
 
   /** The full names of matching topics, with each partition listed separately. */
@@ -67,31 +71,31 @@ export class TopicList implements WatcherListener {
 
   /** @throws TransportError */
   async open(): Promise<ReadonlySet<string>> {
-    await this.#attachment.open();
+    await this.#reconnector.open();
     this.#isOpen = true;
     this.#schedulePoll();
     return this.#topics;
   }
 
   topicsChanged(update: CommandBody<'WATCH_TOPIC_UPDATE'>): void {
-    if (this.#pendingRequests > 0) this.#recentUpdates.push(update);
+    if (this.#pendingListRequestCount > 0) this.#updatesDuringListRequests.push(update);
     this.#topicsHash = update.topicsHash;
-    this.#applyTopics(applyTopicUpdate([...this.#topics], update));
+    this.#setMatchingTopics(applyTopicUpdate([...this.#topics], update));
   }
 
   detached(reason: Error): void {
     this.#connection = undefined;
-    this.#attachment.onDisconnected(reason);
+    this.#reconnector.onDisconnected(reason);
   }
 
   close(): void {
     this.#closed = true;
-    this.#attachment.close();
-    this.#timer?.cancel();
+    this.#reconnector.close();
+    this.#pollTimer?.cancel();
     if (this.#connection !== undefined) this.#closeWatcher(this.#connection);
   }
 
-  async #attach(connection: Connection): Promise<void> {
+  async #startWatcherAndFetchTopics(connection: Connection): Promise<void> {
     if (this.#connection !== undefined) this.#closeWatcher(this.#connection);
     this.#checkOpen();
     const { domain } = this.#pattern;
@@ -108,26 +112,26 @@ export class TopicList implements WatcherListener {
   }
 
   #checkOpen(): void {
-    if (this.#closed) throw alreadyClosed(`pattern ${this.#pattern.text}`);
+    if (this.#closed) throw alreadyClosedError(`pattern ${this.#pattern.displayText}`);
   }
 
   async #startWatcher(connection: Connection): Promise<void> {
-    const { namespace, brokerPatterns, text } = this.#pattern;
-    const isRejected = this.#patternVariantIndex < brokerPatterns.length;
+    const { namespace, brokerPatterns, displayText } = this.#pattern;
+    const isRejected = this.#brokerPatternFallbackIndex < brokerPatterns.length;
     connection.watchers.set(this.#watcherId, this);
-    for (; this.#patternVariantIndex < brokerPatterns.length; this.#patternVariantIndex++) {
+    for (; this.#brokerPatternFallbackIndex < brokerPatterns.length; this.#brokerPatternFallbackIndex++) {
       const body = {
         watcherId: this.#watcherId,
         namespace,
-        topicsPattern: brokerPatterns[this.#patternVariantIndex] ?? '',
+        topicsPattern: brokerPatterns[this.#brokerPatternFallbackIndex] ?? '',
       };
       try {
-        const answer = await connection.request('WATCH_TOPIC_LIST', body, text);
+        const answer = await connection.request('WATCH_TOPIC_LIST', body, displayText);
         if (answer.name !== 'WATCH_TOPIC_LIST_SUCCESS')
-          throw connectionLost(`pattern ${text}: unexpected response ${answer.name}`);
+          throw connectionLostError(`pattern ${displayText}: unexpected response ${answer.name}`);
         this.#connection = connection;
         this.#topicsHash = answer.body.topicsHash;
-        this.#applyTopics(answer.body.topics ?? []);
+        this.#setMatchingTopics(answer.body.topics ?? []);
         return;
       } catch (error) {
         if (error instanceof TransportError && error.code === 'NOT_ALLOWED') continue;
@@ -138,37 +142,37 @@ export class TopicList implements WatcherListener {
     connection.watchers.delete(this.#watcherId);
     if (!isRejected) return;
     this.#context.options.logger?.info(
-      `topics for pattern ${text} will be polled, because the broker rejected the topic watcher`,
+      `topics for pattern ${displayText} will be polled, because the broker rejected the topic watcher`,
     );
   }
 
   /** Fetches the topic list, unless its hash is unchanged. @throws TransportError */
   async #fetchTopics(connection: Connection): Promise<void> {
-    const { namespace, domain, brokerPatterns, text } = this.#pattern;
-    const form = brokerPatterns[Math.min(this.#patternVariantIndex, brokerPatterns.length - 1)];
+    const { namespace, domain, brokerPatterns, displayText } = this.#pattern;
+    const form = brokerPatterns[Math.min(this.#brokerPatternFallbackIndex, brokerPatterns.length - 1)];
     const topicsPattern = domain === 'persistent' ? form : undefined;
-    const body = { namespace, mode: MODE_NUMBERS[domain], topicsPattern, topicsHash: this.#topicsHash };
-    const before = this.#recentUpdates.length;
-    this.#pendingRequests += 1;
+    const body = { namespace, mode: GET_TOPICS_MODE_BY_DOMAIN[domain], topicsPattern, topicsHash: this.#topicsHash };
+    const before = this.#updatesDuringListRequests.length;
+    this.#pendingListRequestCount += 1;
     try {
-      const answer = await connection.request('GET_TOPICS_OF_NAMESPACE', body, text);
+      const answer = await connection.request('GET_TOPICS_OF_NAMESPACE', body, displayText);
       if (answer.name !== 'GET_TOPICS_OF_NAMESPACE_RESPONSE') {
-        throw connectionLost(`topics for pattern ${text}: unexpected response ${answer.name}`);
+        throw connectionLostError(`topics for pattern ${displayText}: unexpected response ${answer.name}`);
       }
       const { topics = [], changed, topicsHash } = answer.body;
       if (changed === false) return;
-      const since = this.#recentUpdates.slice(before);
+      const since = this.#updatesDuringListRequests.slice(before);
       // The response's hash is stale if updates arrived meanwhile.
       this.#topicsHash = since.length === 0 ? topicsHash : undefined;
-      this.#applyTopics(since.reduce(applyTopicUpdate, topics));
+      this.#setMatchingTopics(since.reduce(applyTopicUpdate, topics));
     } finally {
-      this.#pendingRequests -= 1;
-      if (this.#pendingRequests === 0) this.#recentUpdates = [];
+      this.#pendingListRequestCount -= 1;
+      if (this.#pendingListRequestCount === 0) this.#updatesDuringListRequests = [];
     }
   }
 
   /** Always filters locally, because the broker ignores a pattern that is too long. */
-  #applyTopics(listed: readonly string[]): void {
+  #setMatchingTopics(listed: readonly string[]): void {
     const topics = new Set(listed.filter((topic) => this.#pattern.matches(topic)));
     const same = topics.size === this.#topics.size && [...topics].every((topic) => this.#topics.has(topic));
     this.#topics = topics;
@@ -177,8 +181,8 @@ export class TopicList implements WatcherListener {
 
   #schedulePoll(): void {
     const { clock, random } = this.#context.options;
-    if (this.#intervalMs === 0 || this.#closed) return;
-    this.#timer = clock.setTimer(withJitter(this.#intervalMs, random), () => void this.#poll());
+    if (this.#pollIntervalMs === 0 || this.#closed) return;
+    this.#pollTimer = clock.setTimer(withJitter(this.#pollIntervalMs, random), () => void this.#poll());
   }
 
   async #poll(): Promise<void> {
@@ -187,7 +191,7 @@ export class TopicList implements WatcherListener {
     } catch (error) {
       const { logger } = this.#context.options;
       logger?.warn(
-        `topics for pattern ${this.#pattern.text} could not be listed, will retry: ${toError(error).message}`,
+        `topics for pattern ${this.#pattern.displayText} could not be listed, will retry: ${toError(error).message}`,
         { error },
       );
     }
@@ -198,7 +202,7 @@ export class TopicList implements WatcherListener {
     if (connection.watchers.get(this.#watcherId) !== this) return;
     connection.watchers.delete(this.#watcherId);
     connection
-      .request('WATCH_TOPIC_LIST_CLOSE', { watcherId: this.#watcherId }, this.#pattern.text)
+      .request('WATCH_TOPIC_LIST_CLOSE', { watcherId: this.#watcherId }, this.#pattern.displayText)
       .catch(() => undefined);
   }
 }

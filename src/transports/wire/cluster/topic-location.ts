@@ -2,17 +2,17 @@
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { BrokerAddress, Connection } from '../network/connection.js';
 import type { HostPort } from '../network/service-url.js';
-import { withSchemaCluster } from './migrations.js';
+import { appendClusterToSchemaVersion } from './migrations.js';
 import type { WireContext } from './wire-context.js';
 
-export class TopicLocation {
+export class TopicBrokerLocator {
   readonly #topic: string;
   readonly #context: Pick<WireContext, 'lookup' | 'pool' | 'migrations'>;
   #assignedBroker: BrokerAddress | undefined;
   #migratedCluster: readonly HostPort[] | undefined;
   /** Follows `#migratedCluster` at the next connect. */
   #connectedCluster: readonly HostPort[] | undefined;
-  #rejectRegistration: (reason: Error) => void = () => undefined;
+  #rejectPendingResponse: (reason: Error) => void = () => undefined;
 
   constructor(context: Pick<WireContext, 'lookup' | 'pool' | 'migrations'>, topic: string) {
     this.#context = context;
@@ -22,12 +22,12 @@ export class TopicLocation {
   /** Call when the topic leaves its broker. @param assigned the new broker, if the old one named it. */
   onTopicUnloaded(reason: Error, assigned: BrokerAddress | undefined): void {
     this.#assignedBroker = assigned;
-    this.#rejectRegistration(reason);
+    this.#rejectPendingResponse(reason);
   }
 
   /** Awaits a registration response. Rejects if the topic moves first, because no response will follow. */
-  rejectIfMoved<T>(answer: Promise<T>): Promise<T> {
-    const moved = new Promise<never>((_, reject) => (this.#rejectRegistration = reject));
+  rejectIfTopicUnloaded<T>(answer: Promise<T>): Promise<T> {
+    const moved = new Promise<never>((_, reject) => (this.#rejectPendingResponse = reject));
     return Promise.race([answer, moved]);
   }
 
@@ -38,9 +38,9 @@ export class TopicLocation {
   }
 
   /** Marks the schema versions of messages that arrived from a cluster that the topic migrated to. */
-  withSchemaCluster(messages: readonly ReceivedMessage[]): readonly ReceivedMessage[] {
+  appendClusterToSchemaVersions(messages: readonly ReceivedMessage[]): readonly ReceivedMessage[] {
     const cluster = this.#connectedCluster;
-    return cluster === undefined ? messages : messages.map((message) => withSchemaCluster(message, cluster));
+    return cluster === undefined ? messages : messages.map((message) => appendClusterToSchemaVersion(message, cluster));
   }
 
   /** Tries an assigned broker once. Later attempts use a lookup. @throws TransportError */

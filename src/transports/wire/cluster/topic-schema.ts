@@ -3,8 +3,13 @@ import { describeValue, toError } from '../../../core/base/errors.js';
 import type { OptionChecker } from '../../../core/base/options.js';
 import type { Connection } from '../network/connection.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
-import { SERVER_ERROR, connectionLost, serverError } from '../network/server-errors.js';
-import { definitionBytes, definitionText, isSchemaInfo, type SchemaInfo } from '../../../core/message/schema-info.js';
+import { SERVER_ERROR_NUMBERS, connectionLostError, serverError } from '../network/server-errors.js';
+import {
+  encodeSchemaDefinition,
+  decodeSchemaDefinition,
+  isSchemaInfo,
+  type SchemaInfo,
+} from '../../../core/message/schema-info.js';
 import { parseAvro } from '../../../core/message/avro-schema.js';
 
 /** Indexed by the protocol's schema type. */
@@ -43,7 +48,7 @@ export function checkSchema(value: unknown, check: OptionChecker): void {
   check.unknownOptions(value, ['type', 'schema'], 'schema.');
   check.required(value, { type: 'one of bytes, string, json' }, 'schema.');
   check.oneOf('schema.type', type, ['bytes', 'string', 'json']);
-  if (type === 'json' && definitionOf(schema) === undefined) {
+  if (type === 'json' && serializeAvroRecordDefinition(schema) === undefined) {
     const rule =
       '"schema.schema" must be an Avro record definition, { type: \'record\', name, fields } as an object or its JSON';
     check.problem(`${rule}, got ${describeValue(schema)}`);
@@ -65,10 +70,19 @@ export function toSchemaData(schema: WireSchema | SchemaInfo | undefined): Schem
   if (schema === undefined || schema.type === 'bytes') return undefined;
   if (isSchemaInfo(schema)) {
     const properties = Object.entries(schema.properties ?? {}).map(([key, value]) => ({ key, value }));
-    return { name: '', schemaData: definitionBytes(schema), type: SCHEMA_TYPE_NAMES.indexOf(schema.type), properties };
+    return {
+      name: '',
+      schemaData: encodeSchemaDefinition(schema),
+      type: SCHEMA_TYPE_NAMES.indexOf(schema.type),
+      properties,
+    };
   }
   if (schema.type !== 'json') return { name: 'String', schemaData: Buffer.alloc(0), type: SCHEMA_TYPE_NUMBERS.string };
-  return { name: 'JSON', schemaData: Buffer.from(definitionOf(schema.schema) ?? ''), type: SCHEMA_TYPE_NUMBERS.json };
+  return {
+    name: 'JSON',
+    schemaData: Buffer.from(serializeAvroRecordDefinition(schema.schema) ?? ''),
+    type: SCHEMA_TYPE_NUMBERS.json,
+  };
 }
 
 /** A version (in hexadecimal) of a topic's schema, by default the latest. @param topic full name. @throws TransportError */
@@ -80,41 +94,41 @@ export async function fetchSchema(
   const wanted = version === undefined ? undefined : Buffer.from(version, 'hex');
   const answer = await connection.request('GET_SCHEMA', { topic, schemaVersion: wanted }, topic);
   if (answer.name !== 'GET_SCHEMA_RESPONSE')
-    throw connectionLost(`GET_SCHEMA of ${topic}: unexpected response ${answer.name}`);
+    throw connectionLostError(`GET_SCHEMA of ${topic}: unexpected response ${answer.name}`);
   const { errorCode, errorMessage, schema, schemaVersion } = answer.body;
-  if (errorCode === SERVER_ERROR.topicNotFound) return undefined;
+  if (errorCode === SERVER_ERROR_NUMBERS.topicNotFound) return undefined;
   if (errorCode !== undefined) throw serverError(`GET_SCHEMA of ${topic}`, errorCode, errorMessage);
   if (schema === undefined) return undefined;
-  return { ...schemaInfoOf(schema), version: Uint8Array.from(schemaVersion ?? []) };
+  return { ...fromSchemaData(schema), version: Uint8Array.from(schemaVersion ?? []) };
 }
 
-export function withoutVersion(found: TopicSchema | undefined): SchemaInfo | undefined {
+export function toSchemaInfo(found: TopicSchema | undefined): SchemaInfo | undefined {
   return found && { type: found.type, definition: found.definition, properties: found.properties };
 }
 
 /** The inverse of `schemaData`. */
-export function schemaInfoOf(schema: SchemaData): SchemaInfo {
+export function fromSchemaData(schema: SchemaData): SchemaInfo {
   const type = SCHEMA_TYPE_NAMES[schema.type] ?? `type ${schema.type}`;
   const properties = (schema.properties ?? []).map(({ key, value }) => [key, value] as const);
   return {
     type,
-    definition: definitionText(type, schema.schemaData),
+    definition: decodeSchemaDefinition(type, schema.schemaData),
     ...(properties.length > 0 && { properties: Object.fromEntries(properties) }),
   };
 }
 
 /** Returns a record definition as JSON, or undefined if it is invalid. Brokers never respond to an invalid one. */
-function definitionOf(schema: unknown): string | undefined {
+function serializeAvroRecordDefinition(schema: unknown): string | undefined {
   try {
     const text = typeof schema === 'string' ? schema : JSON.stringify(schema);
     const parsed: unknown = JSON.parse(text);
-    return isRecord(parsed) ? text : undefined;
+    return isAvroRecordDefinition(parsed) ? text : undefined;
   } catch {
     return undefined;
   }
 }
 
-function isRecord(value: unknown): boolean {
+function isAvroRecordDefinition(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
   const { type, name, fields } = value as Readonly<Record<string, unknown>>;
   return type === 'record' && typeof name === 'string' && Array.isArray(fields);

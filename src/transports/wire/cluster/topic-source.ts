@@ -1,8 +1,8 @@
 // Resolves a subscription's topics from names or a pattern, and follows new topics and partitions.
 import { partitionName, partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
 import { toError } from '../../../core/base/errors.js';
-import { PartitionGrowth } from './partition-growth.js';
-import { TopicList } from './topic-list.js';
+import { PartitionPoller } from './partition-growth.js';
+import { TopicListWatcher } from './topic-list.js';
 import type { TopicPattern } from '../../../core/message/topic-pattern.js';
 import type { WireContext } from './wire-context.js';
 
@@ -21,7 +21,7 @@ export interface TopicSource {
   close(): void;
 }
 
-export interface TopicUpdateIntervals {
+export interface TopicDiscoveryIntervals {
   /** Milliseconds; 0 for never. */
   readonly partitionsUpdateMs: number;
   readonly patternUpdateMs: number;
@@ -33,36 +33,36 @@ export async function partitionsOf(context: WireContext, topic: string): Promise
   return partitionNames(topic, await context.lookup.partitions(topic));
 }
 
-export class NamedTopics implements TopicSource {
+export class NamedTopicSource implements TopicSource {
   readonly #context: WireContext;
   readonly text: string;
-  #names: readonly string[];
-  readonly #intervals: TopicUpdateIntervals;
-  readonly #partitionPollers = new Map<string, PartitionGrowth>();
-  readonly #topics = new Set<string>();
+  #requestedTopicNames: readonly string[];
+  readonly #discoveryIntervals: TopicDiscoveryIntervals;
+  readonly #partitionPollers = new Map<string, PartitionPoller>();
+  readonly #resolvedTopics = new Set<string>();
   #closed = false;
 
   /** @param names the full names of topics or individual partitions. */
-  constructor(context: WireContext, names: readonly string[], intervals: TopicUpdateIntervals) {
+  constructor(context: WireContext, names: readonly string[], discoveryIntervals: TopicDiscoveryIntervals) {
     this.#context = context;
-    this.#names = [...new Set(names)];
-    this.#intervals = intervals;
-    this.text = this.#names.join(', ');
+    this.#requestedTopicNames = [...new Set(names)];
+    this.#discoveryIntervals = discoveryIntervals;
+    this.text = this.#requestedTopicNames.join(', ');
   }
 
   async open(changed: (topics: readonly string[]) => void): Promise<readonly string[]> {
-    const found = await Promise.all(this.#names.map((name) => partitionsOf(this.#context, name)));
-    for (const topic of found.flat()) this.#topics.add(topic);
-    if (this.#closed) return [...this.#topics];
-    for (const [index, name] of this.#names.entries()) {
+    const found = await Promise.all(this.#requestedTopicNames.map((name) => partitionsOf(this.#context, name)));
+    for (const topic of found.flat()) this.#resolvedTopics.add(topic);
+    if (this.#closed) return [...this.#resolvedTopics];
+    for (const [index, name] of this.#requestedTopicNames.entries()) {
       const count = (found[index] ?? []).filter((topic) => topic !== name).length;
       if (count > 0) this.#partitionPollers.set(name, this.#watchPartitionCount(name, count, changed));
     }
-    return [...this.#topics];
+    return [...this.#resolvedTopics];
   }
 
   exclude(topic: string): void {
-    this.#names = this.#names.filter((name) => name !== topic);
+    this.#requestedTopicNames = this.#requestedTopicNames.filter((name) => name !== topic);
     this.#partitionPollers.get(topic)?.close();
   }
 
@@ -71,70 +71,77 @@ export class NamedTopics implements TopicSource {
     for (const growth of this.#partitionPollers.values()) growth.close();
   }
 
-  #watchPartitionCount(topic: string, count: number, changed: (topics: readonly string[]) => void): PartitionGrowth {
+  #watchPartitionCount(topic: string, count: number, changed: (topics: readonly string[]) => void): PartitionPoller {
     const grew = (from: number, to: number): Promise<void> => {
-      for (const name of partitionNames(topic, to).slice(from)) this.#topics.add(name);
-      changed([...this.#topics]);
+      for (const name of partitionNames(topic, to).slice(from)) this.#resolvedTopics.add(name);
+      changed([...this.#resolvedTopics]);
       return Promise.resolve();
     };
-    return new PartitionGrowth(this.#context, {
+    return new PartitionPoller(this.#context, {
       topic,
       partitionCount: count,
-      pollIntervalMs: this.#intervals.partitionsUpdateMs,
+      pollIntervalMs: this.#discoveryIntervals.partitionsUpdateMs,
       onPartitionsAdded: grew,
     });
   }
 }
 
-export class PatternTopics implements TopicSource {
+export class PatternTopicSource implements TopicSource {
   readonly #context: WireContext;
   readonly #pattern: TopicPattern;
-  readonly #list: TopicList;
+  readonly #topicListWatcher: TopicListWatcher;
   /** Each topic's partition count, and how many partitions were listed when it was fetched. */
-  #partitionCounts = new Map<string, { readonly listed: number; readonly count: number }>();
+  #partitionCountsByTopic = new Map<string, { readonly listed: number; readonly count: number }>();
   #onTopicsChanged: (topics: readonly string[]) => void = () => undefined;
   /** Serializes updates, so that a slow partition lookup cannot restore an older list. */
   #updateChain: Promise<unknown> = Promise.resolve();
 
-  constructor(context: WireContext, pattern: TopicPattern, { patternUpdateMs }: TopicUpdateIntervals) {
+  constructor(context: WireContext, pattern: TopicPattern, { patternUpdateMs }: TopicDiscoveryIntervals) {
     this.#context = context;
     this.#pattern = pattern;
-    this.#list = new TopicList(context, pattern, patternUpdateMs, (listed) => void this.#onListChanged(listed));
+    this.#topicListWatcher = new TopicListWatcher(
+      context,
+      pattern,
+      patternUpdateMs,
+      (listed) => void this.#onListChanged(listed),
+    );
   }
 
   get text(): string {
-    return `pattern ${this.#pattern.text}`;
+    return `pattern ${this.#pattern.displayText}`;
   }
 
   async open(changed: (topics: readonly string[]) => void): Promise<readonly string[]> {
-    const topics = await this.#resolveTopics(await this.#list.open());
+    const topics = await this.#resolvePartitions(await this.#topicListWatcher.open());
     this.#onTopicsChanged = changed;
     // Report changes that happened while opening.
-    void this.#onListChanged(this.#list.topics);
+    void this.#onListChanged(this.#topicListWatcher.topics);
     return topics;
   }
 
   close(): void {
     this.#onTopicsChanged = () => undefined;
-    this.#list.close();
+    this.#topicListWatcher.close();
   }
 
   #onListChanged(listed: ReadonlySet<string>): Promise<unknown> {
     const snapshot = [...listed];
-    this.#updateChain = this.#updateChain.then(async () => this.#onTopicsChanged(await this.#resolveTopics(snapshot)));
+    this.#updateChain = this.#updateChain.then(async () =>
+      this.#onTopicsChanged(await this.#resolvePartitions(snapshot)),
+    );
     return this.#updateChain;
   }
 
-  async #resolveTopics(listed: Iterable<string>): Promise<readonly string[]> {
+  async #resolvePartitions(listed: Iterable<string>): Promise<readonly string[]> {
     const counts = new Map<string, { readonly listed: number; readonly count: number }>();
     await Promise.all(
       [...countListedPartitions(listed)].map(async ([base, now]) => {
-        const known = this.#partitionCounts.get(base);
+        const known = this.#partitionCountsByTopic.get(base);
         const count = known?.listed === now ? known.count : await this.#fetchPartitionCount(base, known?.count ?? 0);
         counts.set(base, { listed: count < now ? -1 : now, count });
       }),
     );
-    this.#partitionCounts = counts;
+    this.#partitionCountsByTopic = counts;
     return expandPartitions(listed, new Map([...counts].map(([base, { count }]) => [base, count])));
   }
 

@@ -1,51 +1,58 @@
 // Finds and calls transaction coordinators. A coordinator can move like a topic, and is then looked up again.
 import { TransportError } from '../../../core/base/errors.js';
-import { transactionText, type TransactionId } from '../../../core/message/transaction-id.js';
+import { formatTransactionId, type TransactionId } from '../../../core/message/transaction-id.js';
 import type { Connection } from '../network/connection.js';
 import type { Command } from '../protocol/commands.js';
 import { retryTransient } from '../network/retry-transient.js';
-import { connectionLost } from '../network/server-errors.js';
-import { TRANSACTION_ACTIONS, transactionBits, type TransactionAction } from '../protocol/transaction-commands.js';
-import type { CoordinatorCalls } from '../../../transactions/open-transaction.js';
-import { outcomeUnknown, transactionsUnavailable } from '../../../transactions/transaction-errors.js';
-import { connectToScalableCoordinator, scalableCoordinatorCount } from './scalable-coordinators.js';
+import { connectionLostError } from '../network/server-errors.js';
+import {
+  TRANSACTION_ACTIONS,
+  toTransactionIdFields,
+  type TransactionAction,
+} from '../protocol/transaction-commands.js';
+import type { CoordinatorClient } from '../../../transactions/open-transaction.js';
+import { outcomeUnknownError, transactionsUnavailableError } from '../../../transactions/transaction-errors.js';
+import { connectToScalableCoordinator, fetchScalableCoordinatorCount } from './scalable-coordinators.js';
 import type { WireContext } from './wire-context.js';
 
 /** The broker that owns partition N of this topic runs coordinator N. */
 export const COORDINATOR_TOPIC = 'persistent://pulsar/system/transaction_coordinator_assign';
 /** Part of the broker's InvalidTxnStatus message. COMMITTING and ABORTING are already irreversible. */
-const STATUS_IN_ERROR_PATTERN = /but it is in (COMMIT|ABORT)\w+ status|is (COMMIT|ABORT)\w+, cannot transition/;
+const TXN_STATUS_IN_ERROR_PATTERN = /but it is in (COMMIT|ABORT)\w+ status|is (COMMIT|ABORT)\w+, cannot transition/;
 
-export class TransactionCoordinators implements CoordinatorCalls {
+export class TransactionCoordinators implements CoordinatorClient {
   readonly #context: WireContext;
   /** Undefined for the classic coordinators, whose commands omit the field. */
-  readonly #scalable: true | undefined;
+  readonly #usesScalableCoordinators: true | undefined;
   #cachedCoordinatorCount: number | undefined;
   /** Round-robin counter for new transactions. */
   #roundRobinCounter = 0;
-  readonly #connections = new Map<number, Promise<Connection>>();
+  readonly #connectionsByCoordinatorId = new Map<number, Promise<Connection>>();
 
   constructor(context: WireContext, kind: 'classic' | 'scalable' = 'classic') {
     this.#context = context;
-    this.#scalable = kind === 'scalable' || undefined;
+    this.#usesScalableCoordinators = kind === 'scalable' || undefined;
   }
 
   /** Returns the coordinator for the next transaction. @throws TransportError TRANSACTIONS_UNAVAILABLE */
-  async choose(): Promise<number> {
-    const count = await this.#coordinatorCount();
+  async chooseCoordinatorId(): Promise<number> {
+    const count = await this.#fetchCoordinatorCount();
     return this.#roundRobinCounter++ % count;
   }
 
   /** @throws TransportError CALL_TIMED_OUT, also if the coordinator has too many transactions. */
-  async open(tcId: number, timeoutMs: number): Promise<{ readonly id: TransactionId; readonly deadlineMs: number }> {
+  async beginTransaction(
+    tcId: number,
+    timeoutMs: number,
+  ): Promise<{ readonly id: TransactionId; readonly deadlineMs: number }> {
     const { clock } = this.#context.options;
     let deadlineMs = 0;
-    const answer = await this.#request(tcId, (connection) => {
+    const answer = await this.#requestWithRetries(tcId, (connection) => {
       // Starting before the request ensures that the local deadline expires before the broker's.
       deadlineMs = clock.now() + timeoutMs;
       return connection.request(
         'NEW_TXN',
-        { tcId, txnTtlSeconds: timeoutMs, scalable: this.#scalable },
+        { tcId, txnTtlSeconds: timeoutMs, scalable: this.#usesScalableCoordinators },
         `coordinator ${tcId}`,
       );
     });
@@ -55,17 +62,21 @@ export class TransactionCoordinators implements CoordinatorCalls {
   }
 
   async addPartition(id: TransactionId, topic: string): Promise<void> {
-    const body = { ...transactionBits(id), partitions: [topic] };
-    const about = `${topic} to transaction ${transactionText(id)}`;
-    await this.#request(coordinatorOf(id), (connection) => connection.request('ADD_PARTITION_TO_TXN', body, about));
+    const body = { ...toTransactionIdFields(id), partitions: [topic] };
+    const about = `${topic} to transaction ${formatTransactionId(id)}`;
+    await this.#requestWithRetries(coordinatorIdOf(id), (connection) =>
+      connection.request('ADD_PARTITION_TO_TXN', body, about),
+    );
   }
 
   async addSubscription(id: TransactionId, topic: string, subscription: string): Promise<void> {
     // A segment registers itself with the transaction.
-    if (this.#scalable) return;
-    const body = { ...transactionBits(id), subscription: [{ topic, subscription }] };
-    const about = `${subscription} on ${topic} to transaction ${transactionText(id)}`;
-    await this.#request(coordinatorOf(id), (connection) => connection.request('ADD_SUBSCRIPTION_TO_TXN', body, about));
+    if (this.#usesScalableCoordinators) return;
+    const body = { ...toTransactionIdFields(id), subscription: [{ topic, subscription }] };
+    const about = `${subscription} on ${topic} to transaction ${formatTransactionId(id)}`;
+    await this.#requestWithRetries(coordinatorIdOf(id), (connection) =>
+      connection.request('ADD_SUBSCRIPTION_TO_TXN', body, about),
+    );
   }
 
   /**
@@ -75,9 +86,9 @@ export class TransactionCoordinators implements CoordinatorCalls {
   async commit(id: TransactionId): Promise<void> {
     const attempts = { mayHaveCommitted: false };
     try {
-      await this.#request(coordinatorOf(id), async (connection) => {
+      await this.#requestWithRetries(coordinatorIdOf(id), async (connection) => {
         try {
-          await this.#requestEnd(connection, id, 'commit');
+          await this.#sendEndTxn(connection, id, 'commit');
         } catch (error) {
           if (isTransient(error) || isTransactionEndedError(error)) attempts.mayHaveCommitted = true;
           throw error;
@@ -87,7 +98,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
     } catch (error) {
       const status = isTransactionEndedError(error) ? outcomeFromError(error) : undefined;
       if (status === 'commit') return;
-      throw attempts.mayHaveCommitted && status !== 'abort' ? outcomeUnknown(id, error) : error;
+      throw attempts.mayHaveCommitted && status !== 'abort' ? outcomeUnknownError(id, error) : error;
     }
   }
 
@@ -99,7 +110,7 @@ export class TransactionCoordinators implements CoordinatorCalls {
   /** Makes one attempt. Returns the transaction's outcome, or undefined if the coordinator has forgotten it. */
   async tryAbort(id: TransactionId): Promise<TransactionAction | undefined> {
     try {
-      await this.#requestOnce(coordinatorOf(id), (connection) => this.#requestEnd(connection, id, 'abort'));
+      await this.#requestOnce(coordinatorIdOf(id), (connection) => this.#sendEndTxn(connection, id, 'abort'));
       return 'abort';
     } catch (error) {
       if (!isTransactionEndedError(error)) throw error;
@@ -107,27 +118,34 @@ export class TransactionCoordinators implements CoordinatorCalls {
     }
   }
 
-  #requestEnd(connection: Connection, id: TransactionId, action: TransactionAction): Promise<Command> {
-    const body = { ...transactionBits(id), txnAction: TRANSACTION_ACTIONS[action], scalable: this.#scalable };
-    return connection.request('END_TXN', body, `transaction ${transactionText(id)}, ${action}`);
+  #sendEndTxn(connection: Connection, id: TransactionId, action: TransactionAction): Promise<Command> {
+    const body = {
+      ...toTransactionIdFields(id),
+      txnAction: TRANSACTION_ACTIONS[action],
+      scalable: this.#usesScalableCoordinators,
+    };
+    return connection.request('END_TXN', body, `transaction ${formatTransactionId(id)}, ${action}`);
   }
 
-  async #coordinatorCount(): Promise<number> {
+  async #fetchCoordinatorCount(): Promise<number> {
     if (this.#cachedCoordinatorCount !== undefined) return this.#cachedCoordinatorCount;
     const { lookup, options } = this.#context;
     const count = await retryTransient(
-      () => (this.#scalable ? scalableCoordinatorCount(this.#context) : lookup.partitionsNow(COORDINATOR_TOPIC)),
+      () =>
+        this.#usesScalableCoordinators
+          ? fetchScalableCoordinatorCount(this.#context)
+          : lookup.partitionsNow(COORDINATOR_TOPIC),
       options,
     ).catch(rethrowAsUnavailable);
     if (count === 0)
-      throw transactionsUnavailable(
+      throw transactionsUnavailableError(
         'the cluster has no transaction coordinators; set transactionCoordinatorEnabled=true on the brokers',
       );
     this.#cachedCoordinatorCount = count;
     return count;
   }
 
-  #request<T>(tcId: number, request: (connection: Connection) => Promise<T>): Promise<T> {
+  #requestWithRetries<T>(tcId: number, request: (connection: Connection) => Promise<T>): Promise<T> {
     return retryTransient(() => this.#requestOnce(tcId, request), this.#context.options);
   }
 
@@ -137,30 +155,30 @@ export class TransactionCoordinators implements CoordinatorCalls {
       return await request(connection);
     } catch (error) {
       // The coordinator may have moved.
-      if (isTransient(error)) this.#connections.delete(tcId);
+      if (isTransient(error)) this.#connectionsByCoordinatorId.delete(tcId);
       throw error;
     }
   }
 
   async #connectionTo(tcId: number): Promise<Connection> {
-    const known = this.#connections.get(tcId);
+    const known = this.#connectionsByCoordinatorId.get(tcId);
     if (known !== undefined) {
       const connection = await known;
       if (connection.isOpen) return connection;
-      if (this.#connections.get(tcId) === known) this.#connections.delete(tcId);
+      if (this.#connectionsByCoordinatorId.get(tcId) === known) this.#connectionsByCoordinatorId.delete(tcId);
       return this.#connectionTo(tcId);
     }
     const connecting = this.#connect(tcId).catch((error: unknown) => {
-      this.#connections.delete(tcId);
+      this.#connectionsByCoordinatorId.delete(tcId);
       throw error;
     });
-    this.#connections.set(tcId, connecting);
+    this.#connectionsByCoordinatorId.set(tcId, connecting);
     return connecting;
   }
 
   /** A broker may not load its coordinator until a client connects to it. */
   async #connect(tcId: number): Promise<Connection> {
-    const scalable = this.#scalable;
+    const scalable = this.#usesScalableCoordinators;
     const connection = await (scalable
       ? connectToScalableCoordinator(this.#context, tcId)
       : this.#context.lookup.connectionFor(`${COORDINATOR_TOPIC}-partition-${tcId}`));
@@ -172,11 +190,11 @@ export class TransactionCoordinators implements CoordinatorCalls {
 }
 
 function outcomeFromError({ message }: TransportError): TransactionAction | undefined {
-  const [, classic, scalable] = STATUS_IN_ERROR_PATTERN.exec(message) ?? [];
+  const [, classic, scalable] = TXN_STATUS_IN_ERROR_PATTERN.exec(message) ?? [];
   return (classic ?? scalable)?.toLowerCase() as TransactionAction | undefined;
 }
 
-function coordinatorOf({ mostBits }: TransactionId): number {
+function coordinatorIdOf({ mostBits }: TransactionId): number {
   return Number(BigInt.asUintN(64, mostBits));
 }
 
@@ -191,9 +209,9 @@ function isTransient(error: unknown): error is TransportError {
 /** Translates the errors that mean transactions are disabled or not permitted. */
 function rethrowAsUnavailable(error: unknown): never {
   const isRejection = error instanceof TransportError && ['TOPIC_NOT_FOUND', 'NOT_ALLOWED'].includes(error.code);
-  throw isRejection ? transactionsUnavailable(error.message, error) : error;
+  throw isRejection ? transactionsUnavailableError(error.message, error) : error;
 }
 
 function unexpectedResponseError(what: string, { name }: Command): TransportError {
-  return connectionLost(`${what}: unexpected response ${name}`);
+  return connectionLostError(`${what}: unexpected response ${name}`);
 }

@@ -10,27 +10,27 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 /** Transactions that begin within this time share a guard. */
 const GUARD_REUSE_WINDOW_MS = 2_000;
 
-export interface GuardCoordinatorCalls {
-  open(tcId: number, timeoutMs: number): Promise<{ readonly id: TransactionId }>;
+export interface GuardCoordinatorClient {
+  beginTransaction(tcId: number, timeoutMs: number): Promise<{ readonly id: TransactionId }>;
   abort(id: TransactionId, once: boolean): Promise<unknown>;
 }
 
-interface GuardTransaction {
-  readonly openResult: ReturnType<GuardCoordinatorCalls['open']>;
+interface LowWaterMarkGuard {
+  readonly beginPromise: ReturnType<GuardCoordinatorClient['beginTransaction']>;
   readonly reuseWindowTimer: Timer;
-  id: TransactionId | undefined;
+  transactionId: TransactionId | undefined;
   referenceCount: number;
 }
 
-export class TransactionGuards {
-  readonly #coordinatorCalls: GuardCoordinatorCalls;
+export class LowWaterMarkGuards {
+  readonly #coordinatorClient: GuardCoordinatorClient;
   readonly #clock: Clock;
   /** The guards that accept more transactions, by coordinator and duration. */
-  readonly #reusableGuards = new Map<string, GuardTransaction>();
-  readonly #openGuards = new Set<GuardTransaction>();
+  readonly #reusableGuards = new Map<string, LowWaterMarkGuard>();
+  readonly #openGuards = new Set<LowWaterMarkGuard>();
 
-  constructor(coordinatorCalls: GuardCoordinatorCalls, clock: Clock) {
-    this.#coordinatorCalls = coordinatorCalls;
+  constructor(coordinatorClient: GuardCoordinatorClient, clock: Clock) {
+    this.#coordinatorClient = coordinatorClient;
     this.#clock = clock;
   }
 
@@ -43,10 +43,10 @@ export class TransactionGuards {
     const key = `${tcId} ${durationMs}`;
     const guard =
       this.#reusableGuards.get(key) ??
-      this.#create(key, this.#coordinatorCalls.open(tcId, durationMs + GUARD_REUSE_WINDOW_MS));
+      this.#createGuard(key, this.#coordinatorClient.beginTransaction(tcId, durationMs + GUARD_REUSE_WINDOW_MS));
     guard.referenceCount += 1;
     try {
-      guard.id = (await guard.openResult).id;
+      guard.transactionId = (await guard.beginPromise).id;
     } catch (error) {
       guard.reuseWindowTimer.cancel();
       if (this.#reusableGuards.get(key) === guard) this.#reusableGuards.delete(key);
@@ -58,7 +58,7 @@ export class TransactionGuards {
       if (!isHeld) return;
       isHeld = false;
       guard.referenceCount -= 1;
-      if (this.#reusableGuards.get(key) !== guard) this.#endIfUnused(guard);
+      if (this.#reusableGuards.get(key) !== guard) this.#abortIfUnused(guard);
     };
   }
 
@@ -69,23 +69,32 @@ export class TransactionGuards {
     this.#reusableGuards.clear();
     for (const { reuseWindowTimer } of guards) reuseWindowTimer.cancel();
     await Promise.allSettled(
-      guards.flatMap(({ id }) => (id === undefined ? [] : [this.#coordinatorCalls.abort(id, true)])),
+      guards.flatMap(({ transactionId }) =>
+        transactionId === undefined ? [] : [this.#coordinatorClient.abort(transactionId, true)],
+      ),
     );
   }
 
-  #create(key: string, opened: GuardTransaction['openResult']): GuardTransaction {
+  #createGuard(key: string, opened: LowWaterMarkGuard['beginPromise']): LowWaterMarkGuard {
     const sharing = this.#clock.setTimer(GUARD_REUSE_WINDOW_MS, () => {
       this.#reusableGuards.delete(key);
-      this.#endIfUnused(guard);
+      this.#abortIfUnused(guard);
     });
-    const guard: GuardTransaction = { openResult: opened, reuseWindowTimer: sharing, id: undefined, referenceCount: 0 };
+    const guard: LowWaterMarkGuard = {
+      beginPromise: opened,
+      reuseWindowTimer: sharing,
+      transactionId: undefined,
+      referenceCount: 0,
+    };
     this.#reusableGuards.set(key, guard);
     this.#openGuards.add(guard);
     return guard;
   }
 
-  #endIfUnused(guard: GuardTransaction): void {
-    if (guard.referenceCount > 0 || guard.id === undefined || !this.#openGuards.has(guard)) return;
-    catchIfPromise(this.#coordinatorCalls.abort(guard.id, false).finally(() => this.#openGuards.delete(guard)));
+  #abortIfUnused(guard: LowWaterMarkGuard): void {
+    if (guard.referenceCount > 0 || guard.transactionId === undefined || !this.#openGuards.has(guard)) return;
+    catchIfPromise(
+      this.#coordinatorClient.abort(guard.transactionId, false).finally(() => this.#openGuards.delete(guard)),
+    );
   }
 }

@@ -1,19 +1,19 @@
 // State shared by all producers and consumers of a client.
-import { TransportReports } from '../../../system/transport-reports.js';
+import { TransportReporter } from '../../../system/transport-reports.js';
 import { ConnectionPool } from '../network/connection-pool.js';
-import { Layouts } from './layouts.js';
+import { SegmentLayoutWatches } from './layouts.js';
 import { Lookup } from './lookup.js';
-import { Migrations } from './migrations.js';
+import { ClusterMigrations } from './migrations.js';
 import type { RetryOptions } from '../network/retry-transient.js';
 import { createRateLimitedLogger } from '../network/wire-log.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
 
 /** The bytes of one client that wait for receipts. */
-export class PendingBytes {
+export class PendingPublishByteBudget {
   readonly max: number;
   used = 0;
   /** The publisher queues that are waiting for capacity. */
-  readonly waiting = new Set<{ admitWaiting(): void }>();
+  readonly waiting = new Set<{ sendQueuedMessages(): void }>();
 
   constructor(max: number) {
     this.max = max;
@@ -22,19 +22,19 @@ export class PendingBytes {
 
 export interface WireContext {
   readonly options: RetryOptions;
-  readonly reports: TransportReports;
+  readonly reports: TransportReporter;
   readonly pool: ConnectionPool;
   readonly lookup: Lookup;
-  readonly layouts: Layouts;
-  readonly migrations: Migrations;
+  readonly layouts: SegmentLayoutWatches;
+  readonly migrations: ClusterMigrations;
   /** The byte budget for unconfirmed messages across all publishers. */
-  readonly pendingBytes: PendingBytes;
+  readonly pendingBytes: PendingPublishByteBudget;
   /** Producer and consumer ids: one counter for the client, so that they are unique on each of its connections. */
   nextId(): number;
 }
 
 export function createWireContext(given: ResolvedWireOptions): WireContext {
-  const reports = new TransportReports(given.clock, given.logger);
+  const reports = new TransportReporter(given.clock, given.logger);
   const logger = given.logger ?? createRateLimitedLogger(reports.logger, given.clock);
   const pool = new ConnectionPool({ ...given, logger });
   const options = { ...given, logger, closed: pool.closed };
@@ -42,8 +42,8 @@ export function createWireContext(given: ResolvedWireOptions): WireContext {
   const access = { options, reports, pool, lookup: new Lookup(pool, options), nextId: () => ++lastId };
   return {
     ...access,
-    layouts: new Layouts(access),
-    migrations: new Migrations(),
-    pendingBytes: new PendingBytes(options.maxPendingBytes),
+    layouts: new SegmentLayoutWatches(access),
+    migrations: new ClusterMigrations(),
+    pendingBytes: new PendingPublishByteBudget(options.maxPendingBytes),
   };
 }

@@ -4,29 +4,29 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 
 const POLL_INTERVAL_MS = seconds(15);
 /** Polling stops when nothing has read the backlog for this long. */
-const IDLE_TIMEOUT_MS = minutes(5);
+const STOP_POLLING_AFTER_IDLE_MS = minutes(5);
 
 interface BacklogSource {
   readonly topic: string;
-  backlogEntries(): Promise<number | undefined>;
+  fetchBacklogEntryCount(): Promise<number | undefined>;
 }
 
 export class BacklogPoller {
   readonly #clock: Clock;
-  readonly #sources: () => readonly BacklogSource[];
+  readonly #getSources: () => readonly BacklogSource[];
   /** An unreachable partition keeps its last value, so that an outage does not look like an empty backlog. */
   #backlogByTopic: ReadonlyMap<string, number | undefined> | undefined;
   #lastReadMs = 0;
-  #timer: Timer | undefined;
+  #pollTimer: Timer | undefined;
   #state: 'idle' | 'polling' | 'closed' = 'idle';
 
-  constructor(clock: Clock, sources: () => readonly BacklogSource[]) {
+  constructor(clock: Clock, getSources: () => readonly BacklogSource[]) {
     this.#clock = clock;
-    this.#sources = sources;
+    this.#getSources = getSources;
   }
 
   /** The sum over the partitions that have answered. Undefined before the first answer. The first call starts the polling. */
-  read(): number | undefined {
+  readCachedBacklog(): number | undefined {
     this.#lastReadMs = this.#clock.elapsedMs();
     if (this.#state === 'idle') void this.#poll();
     if (this.#backlogByTopic === undefined) return undefined;
@@ -38,23 +38,23 @@ export class BacklogPoller {
 
   close(): void {
     this.#state = 'closed';
-    this.#timer?.cancel();
+    this.#pollTimer?.cancel();
   }
 
   async #poll(): Promise<void> {
     this.#state = 'polling';
-    const readings = this.#sources().map(async (source) => {
-      const entries = await source.backlogEntries().catch(() => undefined);
+    const readings = this.#getSources().map(async (source) => {
+      const entries = await source.fetchBacklogEntryCount().catch(() => undefined);
       return [source.topic, entries ?? this.#backlogByTopic?.get(source.topic)] as const;
     });
     this.#backlogByTopic = new Map(await Promise.all(readings));
-    this.#scheduleNext();
+    this.#scheduleNextPoll();
   }
 
-  #scheduleNext(): void {
+  #scheduleNextPoll(): void {
     if (this.#state === 'closed') return;
-    this.#timer = this.#clock.setTimer(POLL_INTERVAL_MS, () => {
-      if (this.#clock.elapsedMs() - this.#lastReadMs < IDLE_TIMEOUT_MS) void this.#poll();
+    this.#pollTimer = this.#clock.setTimer(POLL_INTERVAL_MS, () => {
+      if (this.#clock.elapsedMs() - this.#lastReadMs < STOP_POLLING_AFTER_IDLE_MS) void this.#poll();
       else this.#state = 'idle';
     });
   }

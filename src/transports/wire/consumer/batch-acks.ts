@@ -11,10 +11,10 @@ import { AckSet, MAX_BATCH_SIZE } from '../../../core/client/ack-set.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 
 /** How many partly acknowledged batches to remember that were returned or delivered to another consumer. */
-const MAX_NACKED_BATCHES = 1_000;
+const MAX_REMEMBERED_NACKED_BATCHES = 1_000;
 
 /** The acknowledgement state of one batch. */
-export class BatchEntry {
+export class BatchAckState {
   readonly position: EntryPosition;
   /** Deliverable messages. A message that the broker withholds may be redelivered if its transaction aborts. */
   deliverableIndexes: AckSet;
@@ -38,7 +38,7 @@ export class BatchEntry {
   }
 
   /** Builds an id that covers every acknowledgement so far. */
-  idData(): MessageIdData {
+  toMessageIdData(): MessageIdData {
     const { ledgerId, entryId } = this.position;
     if (this.unackedIndexes.isEmpty) return { ledgerId, entryId };
     return { ledgerId, entryId, ackSet: this.unackedIndexes.words(), batchSize: this.unackedIndexes.size };
@@ -46,16 +46,16 @@ export class BatchEntry {
 }
 
 /** The target of an acknowledgement: an entry, or a batch whose state is read at send time. */
-export type AckItem = MessageIdData | BatchEntry;
+export type AckItem = MessageIdData | BatchAckState;
 
-export function idDataOf(item: AckItem): MessageIdData {
-  return item instanceof BatchEntry ? item.idData() : item;
+export function ackItemToIdData(item: AckItem): MessageIdData {
+  return item instanceof BatchAckState ? item.toMessageIdData() : item;
 }
 
 export class BatchAcks {
-  readonly #activeBatches = new EntryMap<BatchEntry>();
+  readonly #receivedBatches = new EntryMap<BatchAckState>();
   /** Keyed by position, oldest first. */
-  readonly #nackedBatches = new Map<string, BatchEntry>();
+  readonly #nackedBatches = new Map<string, BatchAckState>();
   /** The `own` sets of partly acknowledged batches from earlier registrations. Keyed by position, oldest first. */
   readonly #ackSetsBeforeReconnect = new Map<string, AckSet>();
   /** Applies to the next registration only: after that, somebody else may have moved the cursor. */
@@ -66,41 +66,41 @@ export class BatchAcks {
    * @param deliverable the unacknowledged indexes according to the broker.
    * @param compacted the indexes removed by compaction.
    */
-  recordArrival(position: EntryPosition, deliverable: AckSet, compacted?: AckSet): BatchEntry {
-    let entry = this.#find(position);
+  recordReceivedBatch(position: EntryPosition, deliverable: AckSet, compacted?: AckSet): BatchAckState {
+    let entry = this.#findBatch(position);
     if (entry?.deliverableIndexes.size === deliverable.size) {
       deliverable.intersect(entry.unackedIndexes.words());
       entry.deliverableIndexes = deliverable;
-    } else entry = new BatchEntry(position, deliverable);
+    } else entry = new BatchAckState(position, deliverable);
     if (this.#ackSetsBeforeReconnect.size > 0) this.#restoreAckState(entry);
     if (compacted !== undefined) entry.unackedIndexes.subtract(compacted);
     if (this.#nackedBatches.size > 0) this.#nackedBatches.delete(positionKey(position));
-    this.#activeBatches.set(position, entry);
+    this.#receivedBatches.set(position, entry);
     return entry;
   }
 
   /** @throws PulseworkError MESSAGE_ID_INVALID for a message of a batch whose size is neither given nor known. */
   checkMessageId(id: MessageId): void {
     if (id.batchIndex < 0 || (id.batchSize > id.batchIndex && id.batchSize <= MAX_BATCH_SIZE)) return;
-    if (this.#find(id) !== undefined) return;
+    if (this.#findBatch(id) !== undefined) return;
     const rule = `message id ${formatMessageId(id)} refers to a batched message and needs a valid batchSize, got ${id.batchSize}`;
     throw new PulseworkError('MESSAGE_ID_INVALID', rule);
   }
 
   /** The size of the message's batch. `id` must have passed `checkMessageId`. */
   batchSizeOf(id: MessageId): number {
-    return this.#find(id)?.deliverableIndexes.size ?? id.batchSize;
+    return this.#findBatch(id)?.deliverableIndexes.size ?? id.batchSize;
   }
 
   /** The batch's ack set in wire format, or undefined for an unknown batch. */
   deliverableAckSetOf(position: EntryPosition): readonly bigint[] | undefined {
-    return this.#find(position)?.deliverableIndexes.words();
+    return this.#findBatch(position)?.deliverableIndexes.words();
   }
 
   /** Returns the item to send to acknowledge `id`, which must have passed `checkMessageId`. */
   acknowledge(id: MessageId): AckItem {
     if (id.batchIndex < 0) return this.#wholeEntryId(id);
-    const entry = this.#findOrCreate(id);
+    const entry = this.#findOrCreateBatch(id);
     entry.acknowledge(id.batchIndex);
     return entry;
   }
@@ -110,10 +110,10 @@ export class BatchAcks {
    * acknowledged first, because a broker without batch index tracking ignores a partial acknowledgement.
    */
   acknowledgeThrough(id: MessageId): readonly AckItem[] {
-    for (const entry of this.#activeBatches.values())
-      if (comparePositions(entry.position, id) < 0) this.#activeBatches.delete(entry.position);
+    for (const entry of this.#receivedBatches.values())
+      if (comparePositions(entry.position, id) < 0) this.#receivedBatches.delete(entry.position);
     if (id.batchIndex < 0) return [this.#wholeEntryId(id)];
-    const entry = this.#findOrCreate(id);
+    const entry = this.#findOrCreateBatch(id);
     entry.acknowledgeThrough(id.batchIndex);
     if (entry.unackedIndexes.isEmpty) return [entry];
     return [{ ledgerId: id.ledgerId, entryId: id.entryId - 1 }, entry];
@@ -121,19 +121,19 @@ export class BatchAcks {
 
   /** Call when the broker has confirmed `item`. */
   onAckConfirmed(item: AckItem): void {
-    if (item instanceof BatchEntry && item.deliverableIndexes.isEmpty) this.#forget(item);
+    if (item instanceof BatchAckState && item.deliverableIndexes.isEmpty) this.#removeBatch(item);
   }
 
   /** Call when an entry is returned to the broker, which may deliver it to another consumer. */
   markNacked(position: EntryPosition): void {
-    const entry = this.#activeBatches.get(position);
+    const entry = this.#receivedBatches.get(position);
     if (entry === undefined) return;
-    this.#activeBatches.delete(position);
+    this.#receivedBatches.delete(position);
     if (entry.unackedIndexes.count < entry.unackedIndexes.size) this.#rememberNacked(entry);
   }
 
   markAllNacked(): void {
-    for (const { position } of this.#activeBatches.values()) this.markNacked(position);
+    for (const { position } of this.#receivedBatches.values()) this.markNacked(position);
   }
 
   /** Call after a seek. A broker without batch index acknowledgement also sends the part of a batch before the target. */
@@ -144,18 +144,18 @@ export class BatchAcks {
   }
 
   /** Starts a new registration. */
-  clear(): void {
-    for (const { position, unackedIndexes } of [...this.#nackedBatches.values(), ...this.#activeBatches.values()]) {
+  resetAfterSubscribe(): void {
+    for (const { position, unackedIndexes } of [...this.#nackedBatches.values(), ...this.#receivedBatches.values()]) {
       const earlier = this.#ackSetsBeforeReconnect.get(positionKey(position));
       if (earlier !== undefined) earlier.intersect(unackedIndexes.words());
       else if (unackedIndexes.count < unackedIndexes.size)
         this.#ackSetsBeforeReconnect.set(positionKey(position), unackedIndexes);
     }
-    evictOldest(this.#ackSetsBeforeReconnect, MAX_NACKED_BATCHES);
-    this.#activeBatches.clear();
+    evictOldest(this.#ackSetsBeforeReconnect, MAX_REMEMBERED_NACKED_BATCHES);
+    this.#receivedBatches.clear();
     this.#nackedBatches.clear();
     if (this.#seekTarget !== undefined)
-      this.#findOrCreate(this.#seekTarget).acknowledgeThrough(this.#seekTarget.batchIndex - 1);
+      this.#findOrCreateBatch(this.#seekTarget).acknowledgeThrough(this.#seekTarget.batchIndex - 1);
     this.#seekTarget = undefined;
   }
 
@@ -163,7 +163,7 @@ export class BatchAcks {
    * A broker without batch index acknowledgement withholds committed messages, but still needs an acknowledgement of the
    * whole entry. Messages that it does redeliver are not restored, because the cursor may have been reset.
    */
-  #restoreAckState({ position, deliverableIndexes, unackedIndexes }: BatchEntry): void {
+  #restoreAckState({ position, deliverableIndexes, unackedIndexes }: BatchAckState): void {
     const earlier = this.#ackSetsBeforeReconnect.get(positionKey(position));
     this.#ackSetsBeforeReconnect.delete(positionKey(position));
     if (earlier?.size !== unackedIndexes.size) return;
@@ -171,23 +171,24 @@ export class BatchAcks {
       if (!earlier.has(index) && !deliverableIndexes.has(index)) unackedIndexes.clear(index);
   }
 
-  #find(position: EntryPosition): BatchEntry | undefined {
+  #findBatch(position: EntryPosition): BatchAckState | undefined {
     return (
-      this.#activeBatches.get(position) ??
+      this.#receivedBatches.get(position) ??
       (this.#nackedBatches.size === 0 ? undefined : this.#nackedBatches.get(positionKey(position)))
     );
   }
 
-  #findOrCreate(id: MessageId): BatchEntry {
+  #findOrCreateBatch(id: MessageId): BatchAckState {
     const { ledgerId, entryId, partition } = id;
     return (
-      this.#find(id) ?? this.#rememberNacked(new BatchEntry({ ledgerId, entryId, partition }, new AckSet(id.batchSize)))
+      this.#findBatch(id) ??
+      this.#rememberNacked(new BatchAckState({ ledgerId, entryId, partition }, new AckSet(id.batchSize)))
     );
   }
 
-  #rememberNacked(entry: BatchEntry): BatchEntry {
+  #rememberNacked(entry: BatchAckState): BatchAckState {
     this.#nackedBatches.set(positionKey(entry.position), entry);
-    evictOldest(this.#nackedBatches, MAX_NACKED_BATCHES);
+    evictOldest(this.#nackedBatches, MAX_REMEMBERED_NACKED_BATCHES);
     return entry;
   }
 
@@ -196,8 +197,8 @@ export class BatchAcks {
     return { ledgerId, entryId };
   }
 
-  #forget(entry: BatchEntry): void {
-    if (this.#activeBatches.get(entry.position) === entry) this.#activeBatches.delete(entry.position);
+  #removeBatch(entry: BatchAckState): void {
+    if (this.#receivedBatches.get(entry.position) === entry) this.#receivedBatches.delete(entry.position);
     if (this.#nackedBatches.size === 0) return;
     if (this.#nackedBatches.get(positionKey(entry.position)) === entry)
       this.#nackedBatches.delete(positionKey(entry.position));

@@ -7,18 +7,18 @@ import type { EntryPosition } from '../../../core/message/message-id.js';
 /** Includes the first delivery. */
 const MAX_CORRUPT_DELIVERIES = 3;
 /** The oldest entries are evicted beyond this limit. */
-const MAX_ENTRIES = 10_000;
+const MAX_TRACKED_ENTRIES = 10_000;
 
 export class CorruptEntries {
   /** By position as text, oldest first. `counted` is how many requests raised the broker's redelivery count. */
-  readonly #entries = new Map<string, { arrivals: number; counted: number }>();
+  readonly #deliveryCountsByPosition = new Map<string, { arrivals: number; counted: number }>();
 
   /** @param counts whether the broker would count the request. @returns whether to request the entry again. */
   recordCorruptDelivery(position: EntryPosition, counts: boolean): boolean {
     const key = positionKey(position);
-    const entry = this.#entries.get(key) ?? { arrivals: 0, counted: 0 };
-    this.#entries.set(key, entry);
-    evictOldest(this.#entries, MAX_ENTRIES);
+    const entry = this.#deliveryCountsByPosition.get(key) ?? { arrivals: 0, counted: 0 };
+    this.#deliveryCountsByPosition.set(key, entry);
+    evictOldest(this.#deliveryCountsByPosition, MAX_TRACKED_ENTRIES);
     entry.arrivals += 1;
     if (entry.arrivals >= MAX_CORRUPT_DELIVERIES) return false;
     if (counts) entry.counted += 1;
@@ -26,7 +26,9 @@ export class CorruptEntries {
   }
 
   /** The redeliveries requested because of a bad checksum, which must not count as handler failures. */
-  checksumRedeliveries(position: EntryPosition): number {
-    return this.#entries.size === 0 ? 0 : (this.#entries.get(positionKey(position))?.counted ?? 0);
+  checksumRedeliveryCount(position: EntryPosition): number {
+    return this.#deliveryCountsByPosition.size === 0
+      ? 0
+      : (this.#deliveryCountsByPosition.get(positionKey(position))?.counted ?? 0);
   }
 }

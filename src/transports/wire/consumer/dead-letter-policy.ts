@@ -2,7 +2,11 @@
 // acknowledged. If it is due for redelivery instead, it is published to the dead letter topic.
 import type { OptionChecker } from '../../../core/base/options.js';
 import { EntryMap } from '../../../core/client/entry-map.js';
-import { CopyPublisher, copyOf, type CopyTransport } from '../../../core/client/message-copies.js';
+import {
+  MessageCopyPublisher,
+  copyMessageWithContent,
+  type MessageCopyTransport,
+} from '../../../core/client/message-copies.js';
 import { WriterSchemas } from '../../../core/client/writer-schemas.js';
 import { formatMessageId, type MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
@@ -43,23 +47,23 @@ export function checkDeadLetterPolicy(
     );
 }
 
-export interface ConsumerDeadLettersOptions {
+export interface DeadLetterRouterOptions {
   readonly policy: DeadLetterPolicy;
   readonly subscription: string;
-  readonly transport: CopyTransport;
+  readonly transport: MessageCopyTransport;
   readonly acknowledge: (id: MessageId) => Promise<void>;
 }
 
-export class ConsumerDeadLetters {
-  readonly #options: ConsumerDeadLettersOptions;
+export class DeadLetterRouter {
+  readonly #options: DeadLetterRouterOptions;
   /** Unacknowledged messages on their last delivery, by entry and batch index. */
   readonly #messagesOnLastDelivery: EntryMap<Map<number, ReceivedMessage>> = new EntryMap();
-  readonly #copyPublisher: CopyPublisher;
+  readonly #deadLetterPublisher: MessageCopyPublisher;
   readonly #schemas: WriterSchemas;
 
-  constructor(options: ConsumerDeadLettersOptions) {
+  constructor(options: DeadLetterRouterOptions) {
     this.#options = options;
-    this.#copyPublisher = new CopyPublisher(options.transport);
+    this.#deadLetterPublisher = new MessageCopyPublisher(options.transport);
     this.#schemas = new WriterSchemas(options.transport);
   }
 
@@ -106,9 +110,13 @@ export class ConsumerDeadLetters {
     const properties = copyProperties(message.properties);
     properties['REAL_TOPIC'] ??= withoutPartition(id.topic);
     properties['ORIGIN_MESSAGE_ID'] ??= formatMessageId(id);
-    const schema = await this.#schemas.of(message);
-    const copy = copyOf(message, { payload, key, schema: schema === 'deleted' ? undefined : schema }, properties);
-    const publish = await this.#copyPublisher.prepare(topic, copy, {
+    const schema = await this.#schemas.schemaOfMessage(message);
+    const copy = copyMessageWithContent(
+      message,
+      { payload, key, schema: schema === 'deleted' ? undefined : schema },
+      properties,
+    );
+    const publish = await this.#deadLetterPublisher.preparePublish(topic, copy, {
       subscription: initial === false ? undefined : initial,
     });
     await publish();
@@ -117,6 +125,6 @@ export class ConsumerDeadLetters {
 
   async close(): Promise<void> {
     this.#messagesOnLastDelivery.clear();
-    await this.#copyPublisher.close();
+    await this.#deadLetterPublisher.close();
   }
 }

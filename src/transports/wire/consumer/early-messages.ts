@@ -7,16 +7,16 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 
 /** The same defaults as a handler's `maxHeld` and `maxHeldBytes`. */
-const MAX_MESSAGES = 40_000;
-const MAX_BYTES = 64 * 1024 * 1024;
+const MAX_BUFFERED_MESSAGES = 40_000;
+const MAX_BUFFERED_BYTES = 64 * 1024 * 1024;
 
 export class DelayedDeliveryBuffer {
   readonly #clock: Clock;
-  readonly #timers = new Map<ReceivedMessage, Timer>();
+  readonly #dueTimerByMessage = new Map<ReceivedMessage, Timer>();
   /** In the order of their delivery times. */
   readonly #dueMessages = new Set<ReceivedMessage>();
   #bufferedBytes = 0;
-  #onChange: (() => void) | undefined;
+  #wakePendingReceive: (() => void) | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -32,9 +32,9 @@ export class DelayedDeliveryBuffer {
       if (due !== undefined) return this.#remove(due);
       const interruption = new AbortController();
       const interrupt = (): void => interruption.abort();
-      this.#onChange = interrupt;
+      this.#wakePendingReceive = interrupt;
       signal.addEventListener('abort', interrupt);
-      const isFull = this.#timers.size >= MAX_MESSAGES || this.#bufferedBytes >= MAX_BYTES;
+      const isFull = this.#dueTimerByMessage.size >= MAX_BUFFERED_MESSAGES || this.#bufferedBytes >= MAX_BUFFERED_BYTES;
       const arrival = isFull ? whenAborted(interruption.signal) : receive(interruption.signal);
       const message = await arrival.finally(() => signal.removeEventListener('abort', interrupt));
       if (message === undefined ? !interruption.signal.aborted : !this.#bufferIfNotDue(message)) return message;
@@ -45,7 +45,9 @@ export class DelayedDeliveryBuffer {
   /** Whether a cumulative acknowledgement of `id` would include a message that has not been delivered. */
   hasBefore(id: MessageId): boolean {
     const isOfTopic = (topic: string): boolean => id.topic === '' || topic === id.topic;
-    return [...this.#timers.keys()].some((early) => isOfTopic(early.id.topic) && comparePositions(early.id, id) <= 0);
+    return [...this.#dueTimerByMessage.keys()].some(
+      (early) => isOfTopic(early.id.topic) && comparePositions(early.id, id) <= 0,
+    );
   }
 
   /** Drops the messages of entries that the broker redelivers. */
@@ -54,8 +56,8 @@ export class DelayedDeliveryBuffer {
   }
 
   drop(matches: (id: MessageId) => boolean): void {
-    for (const message of this.#timers.keys()) if (matches(message.id)) this.#remove(message);
-    this.#onChange?.();
+    for (const message of this.#dueTimerByMessage.keys()) if (matches(message.id)) this.#remove(message);
+    this.#wakePendingReceive?.();
   }
 
   #bufferIfNotDue(message: ReceivedMessage): boolean {
@@ -63,16 +65,16 @@ export class DelayedDeliveryBuffer {
     if (delayMs <= 0) return false;
     const timer = this.#clock.setTimer(delayMs, () => {
       this.#dueMessages.add(message);
-      this.#onChange?.();
+      this.#wakePendingReceive?.();
     });
-    this.#timers.set(message, timer);
+    this.#dueTimerByMessage.set(message, timer);
     this.#bufferedBytes += message.payload?.length ?? 0;
     return true;
   }
 
   #remove(message: ReceivedMessage): ReceivedMessage {
-    this.#timers.get(message)?.cancel();
-    this.#timers.delete(message);
+    this.#dueTimerByMessage.get(message)?.cancel();
+    this.#dueTimerByMessage.delete(message);
     this.#dueMessages.delete(message);
     this.#bufferedBytes -= message.payload?.length ?? 0;
     return message;

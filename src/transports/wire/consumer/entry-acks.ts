@@ -1,7 +1,7 @@
 // Maps message ids to the units that the broker settles: an entry, part of a batch, or the chunks of a message.
 import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
-import { BatchAcks, idDataOf, type AckItem as BatchAckItem } from './batch-acks.js';
-import { ChunkedAcks, ChunkedMessage } from '../../../chunks/chunked-acks.js';
+import { BatchAcks, ackItemToIdData, type AckItem as BatchAckItem } from './batch-acks.js';
+import { ChunkedMessageAckTracker, ChunkedMessage } from '../../../chunks/chunked-acks.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
 
@@ -9,22 +9,22 @@ import type { SeekTarget } from '../../../core/client/topic-parts.js';
 export type AckItem = BatchAckItem | ChunkedMessage;
 
 /** Estimates how many ids an item adds to a command. */
-export function idCount(item: AckItem): number {
+export function countMessageIds(item: AckItem): number {
   return item instanceof ChunkedMessage ? item.entries.length : 1;
 }
 
-export function idDataOfAll(items: Iterable<AckItem>): readonly MessageIdData[] {
+export function ackItemsToIdData(items: Iterable<AckItem>): readonly MessageIdData[] {
   const ids: MessageIdData[] = [];
   for (const item of items) {
-    if (item instanceof ChunkedMessage) ids.push(...item.entriesToAcknowledge().map(entryIdData));
-    else ids.push(idDataOf(item));
+    if (item instanceof ChunkedMessage) ids.push(...item.entriesToAcknowledge().map(toEntryIdData));
+    else ids.push(ackItemToIdData(item));
   }
   return ids;
 }
 
 export class EntryAcks {
   readonly batchAcks = new BatchAcks();
-  readonly chunkedAcks = new ChunkedAcks();
+  readonly chunkedAcks = new ChunkedMessageAckTracker();
 
   /** @throws PulseworkError MESSAGE_ID_INVALID when `id` cannot be acknowledged. */
   checkMessageId(id: MessageId): void {
@@ -58,15 +58,15 @@ export class EntryAcks {
   }
 
   /** Builds the ids of failed messages. A batched message includes its index and the batch's ack set (K-21). */
-  nackIdData(ids: readonly MessageId[]): readonly MessageIdData[] {
+  toNackIdData(ids: readonly MessageId[]): readonly MessageIdData[] {
     return ids.map((id) => {
-      if (id.batchIndex < 0) return entryIdData(id);
-      return { ...entryIdData(id), batchIndex: id.batchIndex, ackSet: this.batchAcks.deliverableAckSetOf(id) };
+      if (id.batchIndex < 0) return toEntryIdData(id);
+      return { ...toEntryIdData(id), batchIndex: id.batchIndex, ackSet: this.batchAcks.deliverableAckSetOf(id) };
     });
   }
 
   /** Adds the first chunk's position if the id of a chunked message lacks it. */
-  seekTarget(to: SeekTarget): SeekTarget {
+  resolveSeekTarget(to: SeekTarget): SeekTarget {
     if (typeof to !== 'object' || to instanceof Date) return to;
     return { ...to, firstChunk: to.firstChunk ?? this.chunkedAcks.get(to)?.first };
   }
@@ -78,12 +78,12 @@ export class EntryAcks {
 
   /** Call on each new registration, after which the broker redelivers everything. */
   onSubscribed(): void {
-    this.batchAcks.clear();
+    this.batchAcks.resetAfterSubscribe();
     this.chunkedAcks.onSubscribed();
   }
 }
 
 /** Omits the partition, which the broker knows from the topic. */
-export function entryIdData({ ledgerId, entryId }: EntryPosition): MessageIdData {
+export function toEntryIdData({ ledgerId, entryId }: EntryPosition): MessageIdData {
   return { ledgerId, entryId };
 }

@@ -3,28 +3,28 @@
 import type { MessageCrypto } from '../encryption/message-crypto.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import { decodeReceivedEntry, type ReceivedEntry, type DecodedEntry } from './entry-decoder.js';
-import { EntryIntake, type EntryIntakeDependencies, type EntryVerdict } from './entry-intake.js';
+import { EntryRouter, type EntryRouterDependencies, type EntryAction } from './entry-intake.js';
 import { Fifo } from '../producer/fifo.js';
 import type { CommandBody } from '../protocol/commands.js';
 
 /** Permits count messages, so without this limit a prefetch of small entries could expand to gigabytes. */
 const MAX_DECOMPRESSION_GROWTH_BYTES = 64 * 1024 * 1024;
 
-export interface EntryDecodeQueueDependencies extends Omit<EntryIntakeDependencies, 'onVerdict'> {
+export interface EntryDecodeQueueDependencies extends Omit<EntryRouterDependencies, 'applyEntryAction'> {
   readonly partition: number;
   readonly maxDecompressedBytes: number;
   readonly encryption?: MessageCrypto | undefined;
   /** Whether the entry predates a full redelivery request, or now belongs to another consumer. */
-  readonly isStale: (message: CommandBody<'MESSAGE'>) => boolean;
+  readonly isFromStaleDelivery: (message: CommandBody<'MESSAGE'>) => boolean;
   /** @param permitsUsed the permits that the entry used, or 0 for a verdict reached after its arrival. */
-  readonly onVerdict: (verdict: EntryVerdict, permitsUsed: number) => void;
+  readonly applyEntryAction: (verdict: EntryAction, permitsUsed: number) => void;
 }
 
-const IGNORE_VERDICT: EntryVerdict = { kind: 'ignore' };
+const IGNORE_ENTRY_ACTION: EntryAction = { kind: 'ignore' };
 
 export class EntryDecodeQueue {
   readonly #deps: EntryDecodeQueueDependencies;
-  readonly #intake: EntryIntake;
+  readonly #entryRouter: EntryRouter;
   readonly #undecodedEntries = new Fifo<ReceivedEntry>();
   /** The entry whose codec is loading. */
   #entryAwaitingCodec: ReceivedEntry | undefined;
@@ -33,30 +33,30 @@ export class EntryDecodeQueue {
 
   constructor(deps: EntryDecodeQueueDependencies) {
     this.#deps = deps;
-    this.#intake = new EntryIntake({
+    this.#entryRouter = new EntryRouter({
       ...deps,
       canReceive: () => this.#undecodedEntries.size === 0 && deps.canReceive(),
-      onVerdict: (verdict) => deps.onVerdict(verdict, 0),
+      applyEntryAction: (verdict) => deps.applyEntryAction(verdict, 0),
     });
   }
 
   /** @param section a view of the bytes after the command. @param connection the generation of the registration. */
   enqueue(position: EntryPosition, message: CommandBody<'MESSAGE'>, section: Buffer, connection: number): void {
     const { topic, partition, chunkLimits, maxDecompressedBytes, encryption } = this.#deps;
-    const redeliveryCount = this.#intake.redeliveryCount(position, message.redeliveryCount ?? 0);
+    const redeliveryCount = this.#entryRouter.subtractChecksumRedeliveries(position, message.redeliveryCount ?? 0);
     const maxChunkedMessageBytes = chunkLimits.maxMessageBytes;
     const context = {
       topic,
       partition,
       redeliveryCount,
-      connection,
+      connectionGeneration: connection,
       maxDecompressedBytes,
       maxChunkedMessageBytes,
       encryption,
     };
     if (this.#undecodedEntries.size === 0 && this.#canDecode)
-      this.#decode({ position, message, entryBytes: section, context });
-    else this.#undecodedEntries.push({ position, message, entryBytes: Buffer.from(section), context });
+      this.#decode({ position, messageCommand: message, entryBytes: section, context });
+    else this.#undecodedEntries.push({ position, messageCommand: message, entryBytes: Buffer.from(section), context });
   }
 
   /** The receive queue holds no more messages of this topic. */
@@ -76,12 +76,12 @@ export class EntryDecodeQueue {
 
   /** Discards incomplete chunked messages. The broker redelivers their chunks to this or another consumer. */
   discardIncompleteChunks(): void {
-    this.#intake.discardIncompleteChunks();
+    this.#entryRouter.discardIncompleteChunks();
   }
 
   /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
   checkCumulativeAck(id: EntryPosition): void {
-    this.#intake.checkCumulativeAck(id);
+    this.#entryRouter.checkCumulativeAck(id);
   }
 
   get #canDecode(): boolean {
@@ -97,7 +97,7 @@ export class EntryDecodeQueue {
   }
 
   #decode(arrival: ReceivedEntry): void {
-    const decoded = decodeReceivedEntry(arrival.message, arrival.entryBytes, arrival.context);
+    const decoded = decodeReceivedEntry(arrival.messageCommand, arrival.entryBytes, arrival.context);
     if (!(decoded instanceof Promise)) return this.#routeDecodedEntry(arrival, decoded);
     this.#entryAwaitingCodec = arrival;
     void decoded.then((entry) => {
@@ -109,13 +109,15 @@ export class EntryDecodeQueue {
   }
 
   #routeDecodedEntry(arrival: ReceivedEntry, decoded: DecodedEntry): void {
-    const { isStale, onVerdict } = this.#deps;
-    const verdict = isStale(arrival.message) ? IGNORE_VERDICT : this.#intake.decide(arrival, decoded);
+    const { isFromStaleDelivery, applyEntryAction } = this.#deps;
+    const verdict = isFromStaleDelivery(arrival.messageCommand)
+      ? IGNORE_ENTRY_ACTION
+      : this.#entryRouter.decideAction(arrival, decoded);
     if (verdict.kind === 'deliver') {
       let bytes = 0;
       for (const { payload } of verdict.messages) bytes += payload?.length ?? 0;
       this.#decompressionGrowthBytes += Math.max(0, bytes - arrival.entryBytes.length);
     }
-    onVerdict(verdict, decoded.permitsUsed);
+    applyEntryAction(verdict, decoded.permitsUsed);
   }
 }

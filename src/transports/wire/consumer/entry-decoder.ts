@@ -5,11 +5,11 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import { AckSet, MAX_BATCH_SIZE } from '../../../core/client/ack-set.js';
 import { validateChunk, type Chunk } from '../../../chunks/chunk.js';
-import { ENTRY_PROPERTY, markUnreadable } from '../../../chunks/unreadable-message.js';
-import { copyBytes, keyOf, propertiesOf, optionalTimestamp } from '../protocol/message-fields.js';
+import { ENTRY_METADATA_PROPERTY, markUnreadable } from '../../../chunks/unreadable-message.js';
+import { copyBytes, keyOf, propertiesOf, timestampUnlessZero } from '../protocol/message-fields.js';
 import { decodeBatch, type BatchedMessage } from '../protocol/batch.js';
 import type { CommandBody } from '../protocol/commands.js';
-import { decompress, loadCodec, loadedCodec } from '../protocol/compression.js';
+import { decompress, loadCodec, getCodecIfLoaded } from '../protocol/compression.js';
 import { VALIDATION_ERRORS, decodeEntry, type Entry } from '../protocol/frames.js';
 import { WireFormatError } from '../protocol/wire-format-error.js';
 
@@ -21,9 +21,9 @@ export type DecodedEntry =
       /** The permits that the entry used. */
       readonly permitsUsed: number;
       /** The unacknowledged indexes, if the entry is a batch. */
-      readonly deliverable: AckSet | undefined;
+      readonly deliverableIndexes: AckSet | undefined;
       /** Indexes removed by compaction. They are never acknowledged, so they must not hold back the entry. */
-      readonly compacted: AckSet | undefined;
+      readonly compactedIndexes: AckSet | undefined;
     }
   /** A part of a message: see `decodeChunkedMessage`. */
   | {
@@ -44,19 +44,19 @@ export interface EntryContext {
   readonly partition: number;
   /** The broker's count, minus redeliveries that the client requested for its own reasons. */
   readonly redeliveryCount: number;
-  readonly connection: number;
+  readonly connectionGeneration: number;
   readonly maxDecompressedBytes: number;
   /** The size limit for a chunked message. */
   readonly maxChunkedMessageBytes: number;
   readonly encryption?: MessageCrypto | undefined;
   /** Set once the entry is decrypted. Every message built from its clear text must carry this. */
-  readonly producer?: ReceivedMessage['producer'];
+  readonly producerEncryptionOptions?: ReceivedMessage['producer'];
 }
 
 /** An entry as the broker sent it. */
 export interface ReceivedEntry {
   readonly position: EntryPosition;
-  readonly message: CommandBody<'MESSAGE'>;
+  readonly messageCommand: CommandBody<'MESSAGE'>;
   readonly entryBytes: Buffer;
   readonly context: EntryContext;
 }
@@ -68,7 +68,7 @@ export function decodeReceivedEntry(
   context: EntryContext,
 ): DecodedEntry | Promise<DecodedEntry> {
   const entry = decodeEntry(section);
-  const inexact = roundedIdReason(message);
+  const inexact = describeUnsafeIntegerId(message);
   if ('reason' in entry) {
     const isPermanent = inexact !== undefined || entry.validationError !== VALIDATION_ERRORS.checksum;
     return isPermanent
@@ -85,13 +85,13 @@ export function decodeReceivedEntry(
   if (metadata.markerType !== undefined && inexact === undefined) return { kind: 'marker', permitsUsed };
   const decrypted = inexact ?? decryptEntry(entry, context);
   if (typeof decrypted === 'string') return { kind: 'unreadable', permitsUsed, reason: decrypted };
-  const chunk = chunkOf(decrypted.entry, context.maxChunkedMessageBytes);
+  const chunk = parseChunk(decrypted.entry, context.maxChunkedMessageBytes);
   if (typeof chunk === 'string') return { kind: 'unreadable', permitsUsed, reason: chunk };
-  return decodeWithCodec({
+  return loadCompressionCodecAndDecode({
     entry: decrypted.entry,
-    message,
+    messageCommand: message,
     context: decrypted.context,
-    deliverable,
+    deliverableIndexes: deliverable,
     permitsUsed,
     chunk,
   });
@@ -105,17 +105,21 @@ function corruptEntryResult({ ackSet }: CommandBody<'MESSAGE'>, section: Buffer,
 }
 
 /** The whole entry as one message with its stored payload. If even the metadata is unreadable, the payload includes it. */
-export function unreadableMessage({ message, entryBytes, context }: ReceivedEntry, reason: string): ReceivedMessage {
+export function toUnreadableMessage(
+  { messageCommand, entryBytes, context }: ReceivedEntry,
+  reason: string,
+): ReceivedMessage {
   const entry = decodeEntry(entryBytes, false);
-  if (!('reason' in entry)) return withStoredPayload({ entry, message, context }, Buffer.from(entry.payload), reason);
+  if (!('reason' in entry))
+    return toUnreadableWithRawPayload({ entry, messageCommand, context }, Buffer.from(entry.payload), reason);
   const bare = { metadata: { producerName: '', sequenceId: 0, publishTime: 0 }, payload: entryBytes };
-  return markUnreadable(singleMessage({ entry: bare, message, context }, entryBytes), reason, {
-    [ENTRY_PROPERTY]: 'null',
+  return markUnreadable(toUnbatchedMessage({ entry: bare, messageCommand, context }, entryBytes), reason, {
+    [ENTRY_METADATA_PROPERTY]: 'null',
   });
 }
 
 /** An unreadable message with the fields of an entry, and with the metadata that is needed to decode `payload`. */
-export function withStoredPayload(from: UnbatchedEntry, payload: Buffer, reason: string): ReceivedMessage {
+export function toUnreadableWithRawPayload(from: UnbatchedEntry, payload: Buffer, reason: string): ReceivedMessage {
   const { metadata } = from.entry;
   const base64 = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString('base64');
   const { compression, uncompressedSize, numMessagesInBatch, compactedBatchIndexes, encryptionAlgo } = metadata;
@@ -127,14 +131,14 @@ export function withStoredPayload(from: UnbatchedEntry, payload: Buffer, reason:
     encryptionParam: base64(metadata.encryptionParam),
     schemaVersion: base64(metadata.schemaVersion),
   });
-  return markUnreadable({ ...singleMessage(from, NO_BYTES), payload, deliverAtMs: undefined }, reason, {
-    [ENTRY_PROPERTY]: json,
+  return markUnreadable({ ...toUnbatchedMessage(from, NO_BYTES), payload, deliverAtMs: undefined }, reason, {
+    [ENTRY_METADATA_PROPERTY]: json,
   });
 }
 
-function decodeWithCodec(whole: ReadableEntry): DecodedEntry | Promise<DecodedEntry> {
+function loadCompressionCodecAndDecode(whole: ReadableEntry): DecodedEntry | Promise<DecodedEntry> {
   const codecNumber = whole.entry.metadata.compression ?? 0;
-  if (codecNumber === 0 || loadedCodec(codecNumber) !== undefined) return decodeReadableEntry(whole);
+  if (codecNumber === 0 || getCodecIfLoaded(codecNumber) !== undefined) return decodeReadableEntry(whole);
   return loadCodec(codecNumber).then(
     () => decodeReadableEntry(whole),
     (error: unknown) => ({ kind: 'unreadable', permitsUsed: whole.permitsUsed, reason: toError(error).message }),
@@ -142,7 +146,9 @@ function decodeWithCodec(whole: ReadableEntry): DecodedEntry | Promise<DecodedEn
 }
 
 /** Detects an id that was rounded. Settling it would affect a different entry. */
-export function roundedIdReason({ messageId: { ledgerId, entryId } }: CommandBody<'MESSAGE'>): string | undefined {
+export function describeUnsafeIntegerId({
+  messageId: { ledgerId, entryId },
+}: CommandBody<'MESSAGE'>): string | undefined {
   if (Number.isSafeInteger(ledgerId) && Number.isSafeInteger(entryId)) return undefined;
   return 'its ledger id or entry id exceeds 2^53-1';
 }
@@ -152,24 +158,27 @@ function decryptEntry(entry: Entry, context: EntryContext): Pick<ReadableEntry, 
   if (entry.metadata.encryptionKeys === undefined) return { entry, context };
   const result = context.encryption?.decrypt(entry) ?? 'it is encrypted';
   if (typeof result === 'string') return result;
-  return { entry: result.entry, context: { ...context, producer: { encryptWith: result.encryptWith } } };
+  return {
+    entry: result.entry,
+    context: { ...context, producerEncryptionOptions: { encryptWith: result.encryptWith } },
+  };
 }
 
 /** A readable entry and its delivery details. */
 export interface ReadableEntry {
   readonly entry: Entry;
-  readonly message: CommandBody<'MESSAGE'>;
+  readonly messageCommand: CommandBody<'MESSAGE'>;
   readonly context: EntryContext;
-  readonly deliverable: AckSet | undefined;
+  readonly deliverableIndexes: AckSet | undefined;
   readonly permitsUsed: number;
   readonly chunk: Chunk | undefined;
 }
 
 function decodeReadableEntry(whole: ReadableEntry): DecodedEntry {
-  const { entry, deliverable, permitsUsed, context, chunk } = whole;
+  const { entry, deliverableIndexes, permitsUsed, context, chunk } = whole;
   if (chunk !== undefined) return { kind: 'chunk', permitsUsed, chunk, readableEntry: whole };
   const size = entry.metadata.uncompressedSize ?? 0;
-  const codec = loadedCodec(entry.metadata.compression ?? 0);
+  const codec = getCodecIfLoaded(entry.metadata.compression ?? 0);
   if (codec !== undefined && size > context.maxDecompressedBytes) {
     return {
       kind: 'unreadable',
@@ -179,15 +188,20 @@ function decodeReadableEntry(whole: ReadableEntry): DecodedEntry {
   }
   try {
     const payload = codec === undefined ? entry.payload : decompress(codec, entry.payload, size);
-    if (deliverable === undefined)
+    if (deliverableIndexes === undefined)
       return {
         kind: 'messages',
-        messages: [singleMessage(whole, payload)],
+        messages: [toUnbatchedMessage(whole, payload)],
         permitsUsed,
-        deliverable,
-        compacted: undefined,
+        deliverableIndexes,
+        compactedIndexes: undefined,
       };
-    return { kind: 'messages', ...batchMessages(whole, payload, deliverable), permitsUsed, deliverable };
+    return {
+      kind: 'messages',
+      ...decodeBatchMessages(whole, payload, deliverableIndexes),
+      permitsUsed,
+      deliverableIndexes,
+    };
   } catch (error) {
     if (!(error instanceof WireFormatError)) throw error;
     return { kind: 'unreadable', permitsUsed, reason: error.message };
@@ -200,7 +214,7 @@ function decodeReadableEntry(whole: ReadableEntry): DecodedEntry {
  * @param joined its `clientRedeliveries` counts redeliveries that were not caused by failures.
  */
 export function decodeChunkedMessage(
-  { entry, message, context }: ReadableEntry,
+  { entry, messageCommand, context }: ReadableEntry,
   payload: Buffer,
   joined: { readonly first: EntryPosition; readonly last: EntryPosition; readonly clientRedeliveries: number },
 ): ReceivedMessage {
@@ -216,26 +230,29 @@ export function decodeChunkedMessage(
     firstChunk: joined.first,
   };
   try {
-    const codec = loadedCodec(metadata.compression ?? 0);
+    const codec = getCodecIfLoaded(metadata.compression ?? 0);
     const decompressed = codec === undefined ? payload : decompress(codec, payload, metadata.uncompressedSize ?? 0);
     return {
-      ...singleMessage({ entry, message, context }, NO_BYTES),
+      ...toUnbatchedMessage({ entry, messageCommand, context }, NO_BYTES),
       id,
       payload: metadata.nullValue === true ? null : decompressed,
       redeliveryCount: Math.max(0, context.redeliveryCount - joined.clientRedeliveries),
     };
   } catch (error) {
     if (!(error instanceof WireFormatError)) throw error;
-    return { ...withStoredPayload({ entry, message, context }, payload, error.message), id };
+    return { ...toUnreadableWithRawPayload({ entry, messageCommand, context }, payload, error.message), id };
   }
 }
 
 const NO_BYTES = Buffer.alloc(0);
 
-type UnbatchedEntry = Pick<ReadableEntry, 'entry' | 'message' | 'context'>;
+type UnbatchedEntry = Pick<ReadableEntry, 'entry' | 'messageCommand' | 'context'>;
 
-function singleMessage({ entry: { metadata }, message, context }: UnbatchedEntry, payload: Buffer): ReceivedMessage {
-  const { ledgerId, entryId } = message.messageId;
+function toUnbatchedMessage(
+  { entry: { metadata }, messageCommand, context }: UnbatchedEntry,
+  payload: Buffer,
+): ReceivedMessage {
+  const { ledgerId, entryId } = messageCommand.messageId;
   const { partition, topic } = context;
   return {
     id: { ledgerId, entryId, partition, batchIndex: -1, batchSize: 0, topic },
@@ -243,14 +260,14 @@ function singleMessage({ entry: { metadata }, message, context }: UnbatchedEntry
     key: keyOf(metadata),
     orderingKey: copyBytes(metadata.orderingKey),
     properties: propertiesOf(metadata.properties),
-    eventTimeMs: optionalTimestamp(metadata.eventTime),
+    eventTimeMs: timestampUnlessZero(metadata.eventTime),
     deliverAtMs: metadata.deliverAtTime,
     publishTimeMs: metadata.publishTime,
     redeliveryCount: context.redeliveryCount,
     producerName: metadata.producerName,
     schemaVersion: schemaVersionOf(metadata),
-    producer: context.producer,
-    connection: context.connection,
+    producer: context.producerEncryptionOptions,
+    connection: context.connectionGeneration,
   };
 }
 
@@ -259,54 +276,54 @@ function schemaVersionOf({ schemaVersion }: Entry['metadata']): string | undefin
   return schemaVersion?.length === 8 ? Buffer.from(schemaVersion).toString('hex') : undefined;
 }
 
-function batchMessages(
+function decodeBatchMessages(
   whole: ReadableEntry,
   payload: Buffer,
   deliverable: AckSet,
-): { readonly messages: ReceivedMessage[]; readonly compacted: AckSet | undefined } {
+): { readonly messages: ReceivedMessage[]; readonly compactedIndexes: AckSet | undefined } {
   const { compactedBatchIndexes } = whole.entry.metadata;
   const messages: ReceivedMessage[] = [];
-  const compacted = new AckSet(deliverable.size);
+  const compactedIndexes = new AckSet(deliverable.size);
   const schemaVersion = schemaVersionOf(whole.entry.metadata);
   const copier = new BlockCopier(payload);
   for (const member of decodeBatch(payload, deliverable.size, compactedBatchIndexes)) {
     if (member.metadata.compactedOut === true) continue;
-    compacted.clear(member.index);
+    compactedIndexes.clear(member.index);
     if (deliverable.has(member.index))
-      messages.push(batchedMessage(whole, member, deliverable.size, copier, schemaVersion));
+      messages.push(toBatchedMessage(whole, member, deliverable.size, copier, schemaVersion));
   }
-  deliverable.subtract(compacted);
-  return { messages, compacted: compacted.isEmpty ? undefined : compacted };
+  deliverable.subtract(compactedIndexes);
+  return { messages, compactedIndexes: compactedIndexes.isEmpty ? undefined : compactedIndexes };
 }
 
 /** Hot path: uses one object literal and no spread. */
-function batchedMessage(
-  { message, context, entry }: ReadableEntry,
-  { index: batchIndex, metadata, start, end }: BatchedMessage,
+function toBatchedMessage(
+  { messageCommand, context, entry }: ReadableEntry,
+  { index: batchIndex, metadata, payloadStart, payloadEnd }: BatchedMessage,
   batchSize: number,
   copier: BlockCopier,
   schemaVersion: string | undefined,
 ): ReceivedMessage {
-  const { ledgerId, entryId } = message.messageId;
+  const { ledgerId, entryId } = messageCommand.messageId;
   return {
     id: { ledgerId, entryId, partition: context.partition, batchIndex, batchSize, topic: context.topic },
-    payload: metadata.nullValue === true ? null : copier.copy(start, end),
+    payload: metadata.nullValue === true ? null : copier.copy(payloadStart, payloadEnd),
     key: keyOf(metadata),
     orderingKey: copyBytes(metadata.orderingKey),
     properties: propertiesOf(metadata.properties),
-    eventTimeMs: optionalTimestamp(metadata.eventTime),
+    eventTimeMs: timestampUnlessZero(metadata.eventTime),
     deliverAtMs: entry.metadata.deliverAtTime,
     publishTimeMs: entry.metadata.publishTime,
     redeliveryCount: context.redeliveryCount,
     producerName: entry.metadata.producerName,
     schemaVersion,
-    producer: context.producer,
-    connection: context.connection,
+    producer: context.producerEncryptionOptions,
+    connection: context.connectionGeneration,
   };
 }
 
 /** @returns the chunk, the reason why it is invalid, or undefined if the entry is not a chunk. */
-function chunkOf({ metadata, payload }: Entry, maxMessageBytes: number): Chunk | string | undefined {
+function parseChunk({ metadata, payload }: Entry, maxMessageBytes: number): Chunk | string | undefined {
   const { numChunksFromMsg: count = 1, chunkId: index = -1, totalChunkMsgSize: totalBytes = -1, uuid = '' } = metadata;
   if (count <= 1) return undefined;
   if (metadata.numMessagesInBatch !== undefined) {
@@ -318,7 +335,7 @@ function chunkOf({ metadata, payload }: Entry, maxMessageBytes: number): Chunk |
 }
 
 /** The most extra memory that one message can retain. Matches Node's buffer pool size. */
-const BLOCK_BYTES = 8 * 1024;
+const COPY_BLOCK_BYTES = 8 * 1024;
 
 /**
  * Copies ranges of a buffer into small shared blocks. A view would let one message retain megabytes, and a separate
@@ -337,7 +354,7 @@ class BlockCopier {
   /** Copies `source[start, end)`. Ranges must be requested in ascending order. */
   copy(start: number, end: number): Buffer {
     if (end > this.#blockOffset + this.#block.length) {
-      const blockEnd = Math.max(end, start + BLOCK_BYTES);
+      const blockEnd = Math.max(end, start + COPY_BLOCK_BYTES);
       this.#block = Buffer.from(this.#source.subarray(start, blockEnd));
       this.#blockOffset = start;
     }

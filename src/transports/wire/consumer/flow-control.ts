@@ -14,18 +14,18 @@ import type { TopicConsumer } from './topic-consumer.js';
 import type { TopicConsumers } from './topic-consumers.js';
 
 /** Unused permits above this multiple of `prefetch` are worth a new consumer. */
-const EXCESS_PERMIT_FACTOR = 2;
+const MAX_UNUSED_PERMITS_PER_PREFETCH = 2;
 
 export class FlowControl implements PrefetchControl {
-  readonly canReturnWithoutSideEffects = false;
+  readonly returnKeepsCountsAndOrder = false;
   readonly #spec: ConsumerSpec;
   readonly #consumers: TopicConsumers;
   readonly #queue: ReceiveQueue;
   readonly #adaptivePrefetch: AdaptivePrefetch | undefined;
   readonly #permitRationing: PermitRationing<TopicConsumer>;
   /** Acts as the worker until a runtime attaches. */
-  readonly #surplusMonitor: SurplusPrefetchMonitor | undefined;
-  #consumedCount = 0;
+  readonly #surplusPrefetchMonitor: SurplusPrefetchMonitor | undefined;
+  #consumedMessageCount = 0;
   #paused = false;
 
   constructor(spec: ConsumerSpec, consumers: TopicConsumers, queue: ReceiveQueue, clock: Clock) {
@@ -36,19 +36,19 @@ export class FlowControl implements PrefetchControl {
       spec.adaptivePrefetch === true && spec.prefetch > 0 ? new AdaptivePrefetch(clock) : undefined;
     this.#permitRationing = new PermitRationing({
       clock,
-      isStarved: () => queue.hasWaiter && !this.#paused,
+      isReceiveWaiting: () => queue.hasWaiter && !this.#paused,
       topicCount: () => consumers.size,
-      grant: (consumer, limit) => consumer.grantPermitsUpTo(Math.min(limit, this.#prefetchPerTopic)),
+      grantPermits: (consumer, limit) => consumer.grantPermitsUpTo(Math.min(limit, this.#prefetchPerTopic)),
     });
     if (spec.type !== 'shared' || spec.prefetch === 0) return;
-    this.#permitRationing.worker = this.#surplusMonitor = new SurplusPrefetchMonitor({
+    this.#permitRationing.worker = this.#surplusPrefetchMonitor = new SurplusPrefetchMonitor({
       prefetch: spec.prefetch,
-      isAdaptive: this.#adaptivePrefetch !== undefined,
+      isPrefetchAdaptive: this.#adaptivePrefetch !== undefined,
       consumers,
       queue,
       clock,
       isPaused: () => this.#paused,
-      consumedCount: () => this.#consumedCount,
+      consumedCount: () => this.#consumedMessageCount,
       replaceConsumer: ({ topic }, isAllowed) => this.replaceConsumer(topic, isAllowed),
     });
   }
@@ -58,48 +58,48 @@ export class FlowControl implements PrefetchControl {
     this.grantPermitsToAll();
   }
 
-  readAhead(): void {
-    this.#adaptivePrefetch?.readAhead();
+  useMaxPrefetch(): void {
+    this.#adaptivePrefetch?.useMaxPrefetch();
   }
 
   grantPermits(consumer: TopicConsumer): void {
     this.#updatePermits(consumer);
-    this.#permitRationing.grantIfStarved();
+    this.#permitRationing.grantIfReceiveWaiting();
   }
 
   grantPermitsToAll(): void {
     for (const consumer of this.#consumers.values()) this.#updatePermits(consumer);
-    this.#permitRationing.grantIfStarved();
+    this.#permitRationing.grantIfReceiveWaiting();
   }
 
   /** Call when a `receive` starts to wait. */
-  onReceiveBlocked(): void {
+  onReceiveWaiting(): void {
     // Otherwise most topics have permits already, and there may be thousands of topics.
     if (this.#spec.prefetch === 0) this.grantPermitsToAll();
-    else this.#permitRationing.grantIfStarved();
+    else this.#permitRationing.grantIfReceiveWaiting();
   }
 
   /** Call after messages have entered the queue. */
   onMessagesQueued(messages: readonly ReceivedMessage[]): void {
     if (this.#adaptivePrefetch !== undefined)
-      for (const { payload } of messages) this.#adaptivePrefetch.recordArrival(payload?.length ?? 0);
-    this.#permitRationing.worker?.messagesQueued();
+      for (const { payload } of messages) this.#adaptivePrefetch.recordMessageSize(payload?.length ?? 0);
+    this.#permitRationing.worker?.onMessagesQueued();
   }
 
   /** Call after the application has taken a message of `consumer`. */
   onMessageConsumed(consumer: TopicConsumer): void {
-    this.#consumedCount++;
+    this.#consumedMessageCount++;
     if (!this.#paused)
       this.#updatePermits(consumer, this.#adaptivePrefetch?.recordConsumed(consumer, this.#consumers.size));
   }
 
   close(): void {
     this.#permitRationing.close();
-    this.#surplusMonitor?.close();
+    this.#surplusPrefetchMonitor?.close();
   }
 
   attach(worker: PrefetchWorker): void {
-    this.#surplusMonitor?.close();
+    this.#surplusPrefetchMonitor?.close();
     this.#permitRationing.worker = worker;
   }
 
@@ -108,11 +108,11 @@ export class FlowControl implements PrefetchControl {
   }
 
   overRequestedTopics(): readonly string[] {
-    const limit = EXCESS_PERMIT_FACTOR * Math.max(1, this.#spec.prefetch);
+    const limit = MAX_UNUSED_PERMITS_PER_PREFETCH * Math.max(1, this.#spec.prefetch);
     return this.#consumers.all().flatMap(({ topic, unusedPermits }) => (unusedPermits > limit ? [topic] : []));
   }
 
-  returnEntries(ids: readonly MessageId[]): void {
+  returnEntriesToBroker(ids: readonly MessageId[]): void {
     for (const [consumer, entries] of groupIdsByTopic(ids, ({ topic }) => this.#consumers.get(topic))) {
       if (consumer?.canSettle !== true) continue; // The broker redelivers everything anyway.
       consumer.grantPermitsUpTo(0);
@@ -123,7 +123,7 @@ export class FlowControl implements PrefetchControl {
 
   async replaceConsumer(topic: string, isAllowed: () => boolean): Promise<boolean> {
     const consumer = this.#consumers.get(topic);
-    if (consumer === undefined || !(await consumer.replaceOnBroker(isAllowed))) return false;
+    if (consumer === undefined || !(await consumer.resubscribeWithNewConsumerId(isAllowed))) return false;
     this.grantPermits(consumer);
     return true;
   }
@@ -134,7 +134,7 @@ export class FlowControl implements PrefetchControl {
   }
 
   #updatePermits(consumer: TopicConsumer, adapted = 0): void {
-    if (consumer.isWithheld) return;
+    if (consumer.isWaitingForOlderSegments) return;
     consumer.grantPermitsUpTo(
       this.#permitRationing.shouldWithholdPermits(consumer) ? 0 : Math.max(this.#prefetchPerTopic, adapted),
     );

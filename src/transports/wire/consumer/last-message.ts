@@ -1,9 +1,9 @@
 // Requests a topic's last message id and the subscription's mark-delete position.
 import { checkMessageId, type EntryPosition, type MessageId } from '../../../core/message/message-id.js';
 import type { Connection } from '../network/connection.js';
-import { connectionLost } from '../network/server-errors.js';
+import { connectionLostError } from '../network/server-errors.js';
 
-export interface LastMessage {
+export interface LastMessageIdResponse {
   /** Undefined if the topic is empty. */
   readonly last: MessageId | undefined;
   /** The mark-delete position, after which delivery starts. Undefined if the broker omits it. */
@@ -18,11 +18,14 @@ export interface ConsumerIdentity {
 }
 
 /** @throws TransportError; PulseworkError MESSAGE_ID_INVALID above 2^53-1. */
-export async function requestLastMessage(connection: Connection, consumer: ConsumerIdentity): Promise<LastMessage> {
+export async function requestLastMessageId(
+  connection: Connection,
+  consumer: ConsumerIdentity,
+): Promise<LastMessageIdResponse> {
   const { topic, partition, consumerId } = consumer;
   const response = await connection.request('GET_LAST_MESSAGE_ID', { consumerId }, topic);
   if (response.name !== 'GET_LAST_MESSAGE_ID_RESPONSE') {
-    throw connectionLost(`cannot get the last message id of ${topic}: unexpected response ${response.name}`);
+    throw connectionLostError(`cannot get the last message id of ${topic}: unexpected response ${response.name}`);
   }
   const { lastMessageId, consumerMarkDeletePosition: markDeletePosition } = response.body;
   const { ledgerId, entryId, batchIndex = -1 } = lastMessageId;

@@ -15,7 +15,7 @@ type OrderedNackOption = Pick<SubscriptionSpec, 'orderedNegativeAck'>;
 const MAX_IDS_PER_COMMAND = 1_000;
 
 /** Failed ids go first, so that the broker blocks their keys before it can redeliver the returned messages. */
-export function orderedNegativeAcks(
+export function buildOrderedNackCommands(
   consumerId: number,
   failed: readonly MessageIdData[],
   returned: readonly MessageIdData[],
@@ -46,7 +46,7 @@ export function lacksRequiredOrderedNacks({ orderedNegativeAck }: OrderedNackOpt
 }
 
 /** The error for a subscription that cannot keep order. @param isEnabledOnClient whether the client option is set. */
-export function orderUnsupportedError(topic: string, isEnabledOnClient: boolean): TransportError {
+export function orderedNackUnsupportedError(topic: string, isEnabledOnClient: boolean): TransportError {
   const reason = isEnabledOnClient
     ? 'the broker does not support it'
     : 'the client option "experimentalOrderedNegativeAck" is not set';
@@ -55,7 +55,7 @@ export function orderUnsupportedError(topic: string, isEnabledOnClient: boolean)
 }
 
 /** Logs each suspended topic at most once a minute. Close it with its subscription. */
-export class SuspensionLog {
+export class SuspendedSubscriptionLogger {
   readonly #logger: LimitedLogger | undefined;
 
   constructor(logger: Logger | undefined, clock: Clock) {

@@ -1,13 +1,13 @@
 // Groups the acknowledgements of one event loop turn into one command and reports the result to each caller. All
 // pending acknowledgements fail when the consumer disconnects.
 import type { Clock } from '../../../ports/clock.js';
-import { idDataOfAll, idCount, type AckItem } from './entry-acks.js';
+import { ackItemsToIdData, countMessageIds, type AckItem } from './entry-acks.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 
 /** The same per-command limit as in other clients. */
 const MAX_IDS_PER_COMMAND = 1_000;
 /** The weight of the newest sample in the moving average. */
-const ROUND_TRIP_SMOOTHING = 1 / 8;
+const ROUND_TRIP_EWMA_WEIGHT = 1 / 8;
 
 export type AckType = 'individual' | 'cumulative';
 
@@ -16,7 +16,7 @@ interface AckGroup {
   readonly items: Set<AckItem>;
   /** An estimate of the extra ids that chunked messages add. */
   extraChunkIdCount: number;
-  readonly receipt: Promise<void>;
+  readonly receiptPromise: Promise<void>;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
@@ -28,7 +28,7 @@ export class PendingAcks {
   readonly #onConfirmed: (items: Iterable<AckItem>) => void;
   readonly #clock: Clock;
   readonly #deferToEndOfTick: (run: () => void) => void;
-  #openGroup: AckGroup | undefined;
+  #unsentGroup: AckGroup | undefined;
   readonly #inFlightGroups = new Set<AckGroup>();
   #roundTripMs = 0;
 
@@ -50,8 +50,8 @@ export class PendingAcks {
   }
 
   /** Whether every acknowledgement has been answered. */
-  get isIdle(): boolean {
-    return this.#openGroup === undefined && this.#inFlightGroups.size === 0;
+  get isEmpty(): boolean {
+    return this.#unsentGroup === undefined && this.#inFlightGroups.size === 0;
   }
 
   /**
@@ -59,11 +59,11 @@ export class PendingAcks {
    * @throws the broker's error, or the error passed to `failAll`.
    */
   add(item: AckItem): Promise<void> {
-    const group = this.#openGroup ?? this.#startGroup();
+    const group = this.#unsentGroup ?? this.#startGroup();
     group.items.add(item);
-    group.extraChunkIdCount += idCount(item) - 1;
+    group.extraChunkIdCount += countMessageIds(item) - 1;
     if (group.items.size + group.extraChunkIdCount >= MAX_IDS_PER_COMMAND) this.flush();
-    return group.receipt;
+    return group.receiptPromise;
   }
 
   /** Flushes, then sends a cumulative acknowledgement as a separate command. */
@@ -72,29 +72,29 @@ export class PendingAcks {
     const group = createAckGroup();
     group.items.add(item);
     this.#sendGroup(group, 'cumulative');
-    return group.receipt;
+    return group.receiptPromise;
   }
 
   /** Sends the open group without waiting for the end of the event loop turn. */
   flush(): void {
-    const group = this.#openGroup;
+    const group = this.#unsentGroup;
     if (group === undefined) return;
-    this.#openGroup = undefined;
+    this.#unsentGroup = undefined;
     this.#sendGroup(group, 'individual');
   }
 
   failAll(error: Error): void {
-    this.#openGroup?.reject(error);
-    this.#openGroup = undefined;
+    this.#unsentGroup?.reject(error);
+    this.#unsentGroup = undefined;
     for (const group of this.#inFlightGroups) group.reject(error);
     this.#inFlightGroups.clear();
   }
 
   #startGroup(): AckGroup {
     const group = createAckGroup();
-    this.#openGroup = group;
+    this.#unsentGroup = group;
     this.#deferToEndOfTick(() => {
-      if (this.#openGroup === group) this.flush();
+      if (this.#unsentGroup === group) this.flush();
     });
     return group;
   }
@@ -102,9 +102,9 @@ export class PendingAcks {
   #sendGroup(group: AckGroup, type: AckType): void {
     this.#inFlightGroups.add(group);
     const sentMs = this.#clock.elapsedMs();
-    void this.#send(type, idDataOfAll(group.items))
+    void this.#send(type, ackItemsToIdData(group.items))
       .then(() => {
-        this.#roundTripMs += (this.#clock.elapsedMs() - sentMs - this.#roundTripMs) * ROUND_TRIP_SMOOTHING;
+        this.#roundTripMs += (this.#clock.elapsedMs() - sentMs - this.#roundTripMs) * ROUND_TRIP_EWMA_WEIGHT;
         this.#onConfirmed(group.items);
       })
       .then(group.resolve, group.reject)
@@ -119,5 +119,5 @@ function createAckGroup(): AckGroup {
     resolve = onResolve;
     reject = onReject;
   });
-  return { items: new Set(), extraChunkIdCount: 0, receipt: settled, resolve, reject };
+  return { items: new Set(), extraChunkIdCount: 0, receiptPromise: settled, resolve, reject };
 }

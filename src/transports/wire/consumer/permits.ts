@@ -6,49 +6,49 @@ const MAX_PERMITS_PER_FLOW = 2 ** 31 - 1;
 
 export class Permits {
   /** Permits granted minus permits used. A large batch can make this negative. */
-  #brokerPermits = 0;
+  #availableAtBroker = 0;
   /** Messages in the receive queue. */
-  #queuedMessages = 0;
+  #queuedMessageCount = 0;
 
   /** Whether the broker may send something now. */
   get areAvailable(): boolean {
-    return this.#brokerPermits > 0;
+    return this.#availableAtBroker > 0;
   }
 
-  get brokerPermits(): number {
-    return this.#brokerPermits;
+  get availableAtBroker(): number {
+    return this.#availableAtBroker;
   }
 
-  get queuedMessages(): number {
-    return this.#queuedMessages;
+  get queuedMessageCount(): number {
+    return this.#queuedMessageCount;
   }
 
   /** A new registration starts with no permits. */
   reset(): void {
-    this.#brokerPermits = 0;
-    this.#queuedMessages = 0;
+    this.#availableAtBroker = 0;
+    this.#queuedMessageCount = 0;
   }
 
   /** Records an entry that used `charged` permits and added `kept` messages to the queue. */
-  recordArrival(permitsUsed: number, queued: number): void {
-    this.#brokerPermits -= permitsUsed;
-    this.#queuedMessages += queued;
+  recordReceivedEntry(permitsUsed: number, queued: number): void {
+    this.#availableAtBroker -= permitsUsed;
+    this.#queuedMessageCount += queued;
   }
 
   /** Returns one permit to grant beyond the target. The next `topUpTo` makes up for it. */
   grantExtraPermit(): number {
-    this.#brokerPermits += 1;
+    this.#availableAtBroker += 1;
     return 1;
   }
 
   /** Adopts the broker's own count. */
   syncWithBroker(atBroker: number): void {
-    this.#brokerPermits = atBroker;
+    this.#availableAtBroker = atBroker;
   }
 
   /** Records messages that left the receive queue, whether delivered or dropped. */
   recordDequeued(messages: number): void {
-    this.#queuedMessages -= messages;
+    this.#queuedMessageCount -= messages;
   }
 
   /**
@@ -56,9 +56,9 @@ export class Permits {
    * until half the target is missing, to send fewer commands (S-10).
    */
   topUpTo(target: number): number {
-    const missing = Math.min(target - this.#queuedMessages - this.#brokerPermits, MAX_PERMITS_PER_FLOW);
+    const missing = Math.min(target - this.#queuedMessageCount - this.#availableAtBroker, MAX_PERMITS_PER_FLOW);
     if (missing < 1 || missing < Math.floor(target / 2)) return 0;
-    this.#brokerPermits += missing;
+    this.#availableAtBroker += missing;
     return missing;
   }
 }

@@ -11,14 +11,14 @@ export class SeekQueue {
   }
 
   /** Runs `seek` after all earlier seeks have succeeded or failed. */
-  async run(seek: () => Promise<void>): Promise<void> {
+  async enqueue(seek: () => Promise<void>): Promise<void> {
     const result = this.#lastQueuedSeek.then(seek);
     this.#lastQueuedSeek = result.catch(() => undefined);
     await result;
   }
 
   /** Tracks a seek request. On success, calls `moved` before other waiters resume. @throws if `answer` rejects. */
-  async track(response: Promise<unknown>, onSuccess: () => void): Promise<void> {
+  async trackInFlightSeek(response: Promise<unknown>, onSuccess: () => void): Promise<void> {
     this.#inFlightSeek = response;
     try {
       await response;

@@ -3,9 +3,9 @@
 import { TransportError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
 import type { Timer } from '../../../ports/clock.js';
-import { StallSlot } from '../../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../../ports/stall-slot.js';
 import type { SegmentSource } from '../cluster/segment-source.js';
-import { precedes, type Segment } from '../cluster/segments.js';
+import { mayHoldEarlierMessagesOfKeys, type Segment } from '../cluster/segments.js';
 import type { WireContext } from '../cluster/wire-context.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import type { TopicConsumer } from './topic-consumer.js';
@@ -14,27 +14,27 @@ import type { TopicConsumers } from './topic-consumers.js';
 /** The broker announces a drained segment only to consumers that were attached before, so the backlog is polled. */
 const BACKLOG_POLL_INTERVAL_MS = { min: 50, max: seconds(2) } as const;
 /** A backlog that has not shrunk for this long is reported, if newer messages wait behind it. */
-const STALL_AFTER_MS = seconds(5);
+const BACKLOG_STALL_THRESHOLD_MS = seconds(5);
 /** A migration seals the classic topic in the layout before it rejects publishes, so an empty backlog is not yet final. */
-const MIGRATION_GRACE_MS = seconds(10);
+const MIGRATION_LATE_PUBLISH_GRACE_MS = seconds(10);
 
 export interface SegmentGateDependencies {
   readonly source: SegmentSource;
   readonly consumers: TopicConsumers;
   /** Called when a withheld consumer may request messages. */
-  readonly onReleased: (consumer: TopicConsumer) => void;
-  /** Called when `isFinished` has changed for a segment. */
-  readonly onFinished: () => void;
+  readonly onConsumerReleased: (consumer: TopicConsumer) => void;
+  /** Called when `isSegmentFinished` has changed for a segment. */
+  readonly onSegmentFinished: () => void;
 }
 
 interface SealedSegment {
-  readonly stall: StallSlot;
+  readonly stall: OperationStallTracker;
   readonly firstSeenMs: number;
   /** The last backlog, and when it was first seen. */
-  progress: { readonly backlog: number | undefined; readonly atMs: number };
+  lastBacklogChange: { readonly backlog: number | undefined; readonly atMs: number };
   /** `finished` adds that this consumer expects no more receipts. */
   state: 'draining' | 'drained' | 'finished';
-  timer: Timer | undefined;
+  pollTimer: Timer | undefined;
 }
 
 export class SegmentGate {
@@ -43,38 +43,39 @@ export class SegmentGate {
   readonly #deps: SegmentGateDependencies;
   /** By identity. */
   readonly #sealedSegments = new Map<string, SealedSegment>();
-  readonly #keepsOrder: boolean;
+  readonly #requiresKeyOrder: boolean;
 
   constructor(context: WireContext, spec: ConsumerSpec, deps: SegmentGateDependencies) {
     this.#context = context;
     this.#spec = spec;
     this.#deps = deps;
     // A reader acknowledges nothing, so its backlog never shrinks.
-    this.#keepsOrder = spec.type !== 'shared' && spec.startOf === undefined;
+    this.#requiresKeyOrder = spec.type !== 'shared' && spec.startOf === undefined;
   }
 
   /** Whether the consumer of this topic must not request messages yet. */
-  withholds(topic: string): boolean {
+  mustWaitForOlderSegments(topic: string): boolean {
     const { source } = this.#deps;
-    const segment = this.#keepsOrder ? source.segment(topic) : undefined;
+    const segment = this.#requiresKeyOrder ? source.findSegment(topic) : undefined;
     const isDraining = (older: Segment): boolean =>
       (this.#sealedSegments.get(older.identity)?.state ?? 'draining') === 'draining';
     return (
-      segment !== undefined && source.layoutOf(topic).some((older) => precedes(older, segment) && isDraining(older))
+      segment !== undefined &&
+      source.segmentsOfTopic(topic).some((older) => mayHoldEarlierMessagesOfKeys(older, segment) && isDraining(older))
     );
   }
 
   /** Whether the topic is a segment that needs no consumer any more. */
-  isFinished(topic: string): boolean {
-    const segment = this.#deps.source.segment(topic);
+  isSegmentFinished(topic: string): boolean {
+    const segment = this.#deps.source.findSegment(topic);
     return segment !== undefined && this.#sealedSegments.get(segment.identity)?.state === 'finished';
   }
 
   /** @throws TransportError NOT_SUPPORTED if a transactional consumer would receive messages from before a migration. */
-  async checkTransactions(): Promise<void> {
+  async checkNoPreMigrationBacklog(): Promise<void> {
     if (this.#spec.transactionalAcks !== true) return;
-    for (const { name, brokerName, isLegacy } of this.#deps.source.layouts().flat()) {
-      if (!isLegacy || ((await this.#deps.consumers.get(name)?.backlogEntries()) ?? 0) === 0) continue;
+    for (const { name, brokerName, isLegacy } of this.#deps.source.segmentsPerTopic().flat()) {
+      if (!isLegacy || ((await this.#deps.consumers.get(name)?.fetchBacklogEntryCount()) ?? 0) === 0) continue;
       const problem = `subscription "${this.#spec.subscription}" has a backlog in ${brokerName} from before the migration`;
       const text = `${problem}, which a scalable transaction cannot acknowledge; run the handler without "transactional" until it is empty`;
       throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
@@ -82,10 +83,10 @@ export class SegmentGate {
   }
 
   /** Call after each change of a layout. */
-  update(): void {
+  onLayoutChanged(): void {
     if (this.#spec.startOf !== undefined) return;
     const sealed = this.#deps.source
-      .layouts()
+      .segmentsPerTopic()
       .flat()
       .filter(({ isSealed }) => isSealed);
     const current = new Set(sealed.map(({ identity }) => identity));
@@ -102,15 +103,15 @@ export class SegmentGate {
     const { options, reports } = this.#context;
     const nowMs = options.clock.now();
     const sealed: SealedSegment = {
-      stall: new StallSlot(reports, {
+      stall: new OperationStallTracker(reports, {
         kind: 'unacked-limit',
         topic: segment.name,
         subscription: this.#spec.subscription,
       }),
       firstSeenMs: nowMs,
-      progress: { backlog: undefined, atMs: nowMs },
+      lastBacklogChange: { backlog: undefined, atMs: nowMs },
       state: 'draining',
-      timer: undefined,
+      pollTimer: undefined,
     };
     this.#sealedSegments.set(segment.identity, sealed);
     void this.#pollBacklog(segment, sealed);
@@ -118,7 +119,7 @@ export class SegmentGate {
 
   #untrackSegment(identity: string): void {
     const sealed = this.#sealedSegments.get(identity);
-    sealed?.timer?.cancel();
+    sealed?.pollTimer?.cancel();
     sealed?.stall.clear();
     this.#sealedSegments.delete(identity);
   }
@@ -129,11 +130,11 @@ export class SegmentGate {
     const consumer = this.#deps.consumers.get(segment.name);
     const isFinal = this.#isBacklogFinal(segment, sealed, consumer);
     // A disconnected consumer reports its own stall.
-    const backlog = await consumer?.backlogEntries().catch(() => undefined);
-    if (backlog !== sealed.progress.backlog) sealed.progress = { backlog, atMs: clock.now() };
-    const idleMs = clock.now() - sealed.progress.atMs;
-    const isStuck = consumer !== undefined && (backlog ?? 0) > 0 && idleMs >= STALL_AFTER_MS;
-    const problem = isStuck ? await this.#stuckError(segment, consumer).catch(() => undefined) : undefined;
+    const backlog = await consumer?.fetchBacklogEntryCount().catch(() => undefined);
+    if (backlog !== sealed.lastBacklogChange.backlog) sealed.lastBacklogChange = { backlog, atMs: clock.now() };
+    const idleMs = clock.now() - sealed.lastBacklogChange.atMs;
+    const isStuck = consumer !== undefined && (backlog ?? 0) > 0 && idleMs >= BACKLOG_STALL_THRESHOLD_MS;
+    const problem = isStuck ? await this.#diagnoseStuckSegment(segment, consumer).catch(() => undefined) : undefined;
     if (!isCurrent()) return;
     if (problem === undefined) sealed.stall.clear();
     else sealed.stall.set(problem);
@@ -142,42 +143,48 @@ export class SegmentGate {
       this.#releaseSuccessors();
       // A classic topic keeps its consumer until the broker removes it, in case a late publish still arrives.
       if (segment.isLegacy) return;
-      if (consumer?.isSettled === true) {
+      if (consumer?.hasNoPendingAcks === true) {
         sealed.state = 'finished';
-        this.#deps.onFinished();
+        this.#deps.onSegmentFinished();
         return;
       }
     }
-    const waitMs = this.#keepsOrder
+    const waitMs = this.#requiresKeyOrder
       ? Math.min(BACKLOG_POLL_INTERVAL_MS.max, Math.max(BACKLOG_POLL_INTERVAL_MS.min, idleMs / 4))
       : BACKLOG_POLL_INTERVAL_MS.max;
-    sealed.timer = clock.setTimer(waitMs, () => void this.#pollBacklog(segment, sealed));
+    sealed.pollTimer = clock.setTimer(waitMs, () => void this.#pollBacklog(segment, sealed));
   }
 
   #isBacklogFinal(segment: Segment, { firstSeenMs }: SealedSegment, consumer: TopicConsumer | undefined): boolean {
     if (!segment.isLegacy || consumer?.hasReachedEnd === true) return true;
     return (
-      this.#context.options.clock.now() - Math.min(firstSeenMs, segment.sealedAtMs ?? Infinity) >= MIGRATION_GRACE_MS
+      this.#context.options.clock.now() - Math.min(firstSeenMs, segment.sealedAtMs ?? Infinity) >=
+      MIGRATION_LATE_PUBLISH_GRACE_MS
     );
   }
 
   #releaseSuccessors(): void {
     for (const consumer of this.#deps.consumers.values()) {
-      if (!consumer.isWithheld || this.withholds(consumer.topic)) continue;
-      consumer.isWithheld = false;
-      this.#deps.onReleased(consumer);
+      if (!consumer.isWaitingForOlderSegments || this.mustWaitForOlderSegments(consumer.topic)) continue;
+      consumer.isWaitingForOlderSegments = false;
+      this.#deps.onConsumerReleased(consumer);
     }
   }
 
   /** Undefined if the segment waits for an older one itself, or if no message waits for it. */
-  async #stuckError(segment: Segment, consumer: TopicConsumer): Promise<Error | undefined> {
-    if (!this.#keepsOrder || consumer.isWithheld) return undefined;
+  async #diagnoseStuckSegment(segment: Segment, consumer: TopicConsumer): Promise<Error | undefined> {
+    if (!this.#requiresKeyOrder || consumer.isWaitingForOlderSegments) return undefined;
     const { source, consumers } = this.#deps;
-    const successors = source.layoutOf(segment.name).filter((newer) => precedes(segment, newer));
-    const backlogs = await Promise.all(successors.map(async ({ name }) => consumers.get(name)?.backlogEntries()));
+    const successors = source
+      .segmentsOfTopic(segment.name)
+      .filter((newer) => mayHoldEarlierMessagesOfKeys(segment, newer));
+    const backlogs = await Promise.all(
+      successors.map(async ({ name }) => consumers.get(name)?.fetchBacklogEntryCount()),
+    );
     const waiting = backlogs.reduce<number>((sum, backlog) => sum + (backlog ?? 0), 0);
     if (waiting === 0) return undefined;
-    const { last, markDeletePosition: acknowledged = { ledgerId: -1, entryId: -1 } } = await consumer.lastMessage();
+    const { last, markDeletePosition: acknowledged = { ledgerId: -1, entryId: -1 } } =
+      await consumer.fetchLastMessage();
     const { ledgerId, entryId } = acknowledged;
     // Only within the last ledger is the next entry certain to exist.
     const message =

@@ -6,13 +6,13 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 import type { TopicConsumer } from './topic-consumer.js';
 import type { TopicConsumers } from './topic-consumers.js';
 
-const CHECK_INTERVAL_MS = 1_000;
+const SURPLUS_CHECK_INTERVAL_MS = 1_000;
 /** Messages that will be taken within this many intervals are not worth returning. */
-const MAX_BUFFERED_INTERVALS = 5;
+const CHECK_INTERVALS_OF_PREFETCH_TO_KEEP = 5;
 
 export interface SurplusPrefetchMonitorOptions {
   readonly prefetch: number;
-  readonly isAdaptive: boolean;
+  readonly isPrefetchAdaptive: boolean;
   readonly consumers: TopicConsumers;
   readonly queue: ReceiveQueue;
   readonly clock: Clock;
@@ -26,22 +26,25 @@ export class SurplusPrefetchMonitor implements PrefetchWorker {
   readonly #options: SurplusPrefetchMonitorOptions;
   #timer: Timer | undefined;
   /** After a return, topics take turns until the application has taken this many messages. */
-  #rationUntilConsumedCount = 0;
+  #limitPrefetchUntilConsumedCount = 0;
 
   constructor(options: SurplusPrefetchMonitorOptions) {
     this.#options = options;
   }
 
-  freeSlots(): number | undefined {
+  freeHandlerSlotCount(): number | undefined {
     const { prefetch, consumedCount } = this.#options;
-    return consumedCount() < this.#rationUntilConsumedCount ? prefetch : undefined;
+    return consumedCount() < this.#limitPrefetchUntilConsumedCount ? prefetch : undefined;
   }
 
-  messagesQueued(): void {
-    const { prefetch, isAdaptive, consumers, queue, clock, consumedCount } = this.#options;
-    if (this.#timer !== undefined || queue.length <= prefetch || (!isAdaptive && consumers.size === 1)) return;
+  onMessagesQueued(): void {
+    const { prefetch, isPrefetchAdaptive, consumers, queue, clock, consumedCount } = this.#options;
+    if (this.#timer !== undefined || queue.length <= prefetch || (!isPrefetchAdaptive && consumers.size === 1)) return;
     const takenBefore = consumedCount();
-    this.#timer = clock.setTimer(CHECK_INTERVAL_MS, () => void this.#checkForSurplus(consumedCount() - takenBefore));
+    this.#timer = clock.setTimer(
+      SURPLUS_CHECK_INTERVAL_MS,
+      () => void this.#checkForSurplus(consumedCount() - takenBefore),
+    );
   }
 
   close(): void {
@@ -51,19 +54,23 @@ export class SurplusPrefetchMonitor implements PrefetchWorker {
   async #checkForSurplus(takenInInterval: number): Promise<void> {
     const { prefetch, consumers, queue, isPaused, consumedCount, replaceConsumer } = this.#options;
     for (const consumer of consumers.all()) {
-      const { queuedMessages } = consumer;
-      const keep = isPaused() ? 0 : Math.max(prefetch, takenInInterval * MAX_BUFFERED_INTERVALS);
-      if (queuedMessages === 0 || queue.length - queuedMessages < keep || consumer.topic.startsWith('non-persistent:'))
+      const { queuedMessageCount } = consumer;
+      const keep = isPaused() ? 0 : Math.max(prefetch, takenInInterval * CHECK_INTERVALS_OF_PREFETCH_TO_KEEP);
+      if (
+        queuedMessageCount === 0 ||
+        queue.length - queuedMessageCount < keep ||
+        consumer.topic.startsWith('non-persistent:')
+      )
         continue;
       const taken = consumedCount();
-      if ((await consumer.unacknowledgedAtBroker()) !== queuedMessages) continue;
+      if ((await consumer.fetchUnackedCount()) !== queuedMessageCount) continue;
       await replaceConsumer(consumer, () => {
         if (consumedCount() !== taken) return false;
-        this.#rationUntilConsumedCount = taken + consumers.size;
+        this.#limitPrefetchUntilConsumedCount = taken + consumers.size;
         return true;
       });
     }
     this.#timer = undefined;
-    this.messagesQueued();
+    this.onMessagesQueued();
   }
 }

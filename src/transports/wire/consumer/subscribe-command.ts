@@ -36,7 +36,7 @@ const SUBSCRIPTION_TYPE_NUMBERS: Readonly<Record<SubscriptionType, number>> = {
 };
 const INITIAL_POSITION_NUMBERS = { latest: 0, earliest: 1 } as const;
 
-export function subscribeBody(
+export function buildSubscribeCommand(
   spec: ConsumerSpec,
   consumer: { readonly topic: string; readonly consumerId: number; readonly consumerEpoch: number },
 ): Omit<CommandBody<'SUBSCRIBE'>, 'requestId'> {

@@ -9,41 +9,41 @@ import { supportsIndividualRedelivery } from '../../../core/message/subscription
 import { partitionOf } from '../../../core/message/topic-name.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
-import { StallSlot } from '../../../ports/stall-slot.js';
-import { Attachment } from '../cluster/attachment.js';
+import { OperationStallTracker } from '../../../ports/stall-slot.js';
+import { Reconnector, type ReconnectorDependencies } from '../cluster/attachment.js';
 import type { BrokerAddress, Connection, ConsumerListener } from '../network/connection.js';
 import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
-import { DispatchWatch } from './dispatch-watch.js';
-import { EntryAcks, entryIdData } from './entry-acks.js';
+import { DispatchWatchdog } from './dispatch-watch.js';
+import { EntryAcks, toEntryIdData } from './entry-acks.js';
 import { EntryDecodeQueue } from './entry-arrivals.js';
-import type { EntryVerdict } from './entry-intake.js';
-import { requestLastMessage, type LastMessage } from './last-message.js';
+import type { EntryAction } from './entry-intake.js';
+import { requestLastMessageId, type LastMessageIdResponse } from './last-message.js';
 import {
   usesOrderedNacks,
   lacksRequiredOrderedNacks,
-  orderUnsupportedError,
-  orderedNegativeAcks,
+  orderedNackUnsupportedError,
+  buildOrderedNackCommands,
 } from './ordered-negative-ack.js';
 import { PendingAcks, type AckType } from './pending-acks.js';
 import { Permits } from './permits.js';
 import type { CommandBody } from '../protocol/commands.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 import { SeekQueue } from './seek-queue.js';
-import { seekPosition } from './seek-position.js';
+import { toSeekCommandFields } from './seek-position.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
-import { alreadyClosed, connectionLost } from '../network/server-errors.js';
+import { alreadyClosedError, connectionLostError } from '../network/server-errors.js';
 import type { HostPort } from '../network/service-url.js';
-import { subscribeBody, type ConsumerSpec } from './subscribe-command.js';
-import { TopicLocation } from '../cluster/topic-location.js';
+import { buildSubscribeCommand, type ConsumerSpec } from './subscribe-command.js';
+import { TopicBrokerLocator } from '../cluster/topic-location.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 import { TransactionalAcks } from './transactional-acks.js';
-import { UnackedWatch } from './unacked-watch.js';
-import { WithheldMessages } from './withheld-messages.js';
+import { UnackedLimitMonitor } from './unacked-watch.js';
+import { PartialBatchCompleter } from './withheld-messages.js';
 import type { WireContext } from '../cluster/wire-context.js';
 
 const ACK_TYPE_NUMBERS: Readonly<Record<AckType, number>> = { individual: 0, cumulative: 1 };
 /** A grant of this size is flushed immediately. */
-const IMMEDIATE_FLUSH_PERMITS = 100;
+const MIN_PERMITS_TO_FLUSH_IMMEDIATELY = 100;
 
 /** Callbacks from a consumer to its subscription. */
 export interface ConsumerOwner {
@@ -64,24 +64,24 @@ export class TopicConsumer implements ConsumerListener {
   /** Full name, with its partition. */
   readonly topic: string;
   /** Whether older segments must be drained before this one may request messages. */
-  isWithheld = false;
-  readonly #brokerName: string;
+  isWaitingForOlderSegments = false;
+  readonly #brokerTopicName: string;
   readonly #context: WireContext;
   readonly #spec: ConsumerSpec;
   readonly #owner: ConsumerOwner;
   /** Changes when the broker's consumer is replaced. */
   #consumerId: number;
   readonly #partition: number;
-  readonly #attachment: Attachment;
+  readonly #brokerAttachment: Reconnector;
   readonly #permits = new Permits();
   readonly #entryAcks = new EntryAcks();
   readonly #decodeQueue: EntryDecodeQueue;
   readonly #pendingAcks: PendingAcks;
   readonly #transactionalAcks: TransactionalAcks;
   #connection: Connection | undefined;
-  #unackedWatch: UnackedWatch | undefined;
-  readonly #dispatchWatch: DispatchWatch | undefined;
-  #withheldMessages: WithheldMessages | undefined;
+  #unackedLimitMonitor: UnackedLimitMonitor | undefined;
+  readonly #dispatchWatch: DispatchWatchdog | undefined;
+  #partialBatchCompleter: PartialBatchCompleter | undefined;
   #connectionGeneration = 0;
   #state: SubscriptionState['state'] = 'lost';
   /** The Failover status that the broker reported for this registration. */
@@ -92,8 +92,8 @@ export class TopicConsumer implements ConsumerListener {
   #prefetchTarget = 0;
   /** Reconnecting waits for any seek in flight. */
   readonly #seekQueue = new SeekQueue();
-  #nextRegistration = deferred();
-  readonly #location: TopicLocation;
+  #nextSubscribeDeferred = deferred();
+  readonly #location: TopicBrokerLocator;
 
   #isPartitionMissing = false;
   #endReached = false;
@@ -102,23 +102,23 @@ export class TopicConsumer implements ConsumerListener {
   /** @param brokerName the name in commands, which differs for a segment. */
   constructor(context: WireContext, topic: string, spec: ConsumerSpec, owner: ConsumerOwner, brokerName = topic) {
     this.topic = topic;
-    this.#brokerName = brokerName;
+    this.#brokerTopicName = brokerName;
     this.#context = context;
     this.#spec = spec;
     this.#owner = owner;
     this.#consumerId = context.nextId();
     this.#partition = partitionOf(topic);
-    this.#location = new TopicLocation(context, brokerName);
+    this.#location = new TopicBrokerLocator(context, brokerName);
     const { clock, logger, maxDecompressedBytes, encryption } = context.options;
     this.#decodeQueue = new EntryDecodeQueue({
       ...{ topic, partition: this.#partition, acks: this.#entryAcks, clock, logger },
       ...{ spec, stallReporter: context.reports, maxDecompressedBytes, encryption },
       chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
-      isStale: ({ consumerEpoch = this.#consumerEpoch }) =>
+      isFromStaleDelivery: ({ consumerEpoch = this.#consumerEpoch }) =>
         consumerEpoch < this.#consumerEpoch || this.#isActiveConsumer === false,
-      canReceive: () => this.#permits.areAvailable && this.#unackedWatch?.isBlocked !== true,
-      onPartialBatch: (batch) => this.#withheldMessages?.recordPartialBatch(batch),
-      onVerdict: (verdict, permitsUsed) => this.#applyVerdict(verdict, permitsUsed),
+      canReceive: () => this.#permits.areAvailable && this.#unackedLimitMonitor?.isBlocked !== true,
+      onPartlyAckedBatch: (batch) => this.#partialBatchCompleter?.recordPartialBatch(batch),
+      applyEntryAction: (verdict, permitsUsed) => this.#handleDecodedEntry(verdict, permitsUsed),
     });
     this.#pendingAcks = new PendingAcks(
       clock,
@@ -128,16 +128,16 @@ export class TopicConsumer implements ConsumerListener {
     );
     const settling = { spec, consumerId: () => this.#consumerId, entryAcks: this.#entryAcks, acks: this.#pendingAcks };
     this.#transactionalAcks = new TransactionalAcks(this, settling);
-    const parts = {
-      subject: `subscription "${spec.subscription}" on ${topic}`,
-      attach: () => this.#attach(),
+    const parts: ReconnectorDependencies = {
+      logLabel: `subscription "${spec.subscription}" on ${topic}`,
+      attemptConnect: () => this.#connectAndSubscribe(),
       // A subscription retries forever, because a deleted topic or revoked permission may be restored.
-      stall: new StallSlot(context.reports, { kind: 'connection', topic, subscription: spec.subscription }),
+      stall: new OperationStallTracker(context.reports, { kind: 'connection', topic, subscription: spec.subscription }),
       connection: () => this.#connection,
-      givesUp: () => false,
-      failed: () => undefined,
+      isPermanentError: () => false,
+      onPermanentFailure: () => undefined,
     };
-    this.#attachment = new Attachment(parts, context.options);
+    this.#brokerAttachment = new Reconnector(parts, context.options);
     this.#dispatchWatch = this.#createDispatchWatch();
   }
 
@@ -148,16 +148,16 @@ export class TopicConsumer implements ConsumerListener {
 
   /** @throws TransportError */
   open(): Promise<void> {
-    return this.#attachment.open();
+    return this.#brokerAttachment.open();
   }
 
   /** This topic's messages in the receive queue. */
-  get queuedMessages(): number {
-    return this.#permits.queuedMessages;
+  get queuedMessageCount(): number {
+    return this.#permits.queuedMessageCount;
   }
 
   /** How many messages the broker has sent this consumer without an acknowledgement. Undefined if it cannot be asked. */
-  async unacknowledgedAtBroker(): Promise<number | undefined> {
+  async fetchUnackedCount(): Promise<number | undefined> {
     if (!this.canSettle) return undefined;
     const request = this.#connection?.request('CONSUMER_STATS', { consumerId: this.#consumerId }, this.topic);
     const stats = await request?.catch(() => undefined);
@@ -165,7 +165,7 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   get unusedPermits(): number {
-    return this.#permits.brokerPermits;
+    return this.#permits.availableAtBroker;
   }
 
   /** False while it is disconnected or seeking. */
@@ -174,8 +174,8 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /** Whether every acknowledgement has its receipt, and its transaction has ended. */
-  get isSettled(): boolean {
-    return this.#pendingAcks.isIdle && this.#transactionalAcks.isIdle;
+  get hasNoPendingAcks(): boolean {
+    return this.#pendingAcks.isEmpty && this.#transactionalAcks.isIdle;
   }
 
   get roundTripMs(): number {
@@ -186,16 +186,20 @@ export class TopicConsumer implements ConsumerListener {
    * See `PrefetchControl.replaceConsumer`. The new consumer registers first, because a broker forgets all redelivery counts
    * when its last consumer leaves.
    */
-  async replaceOnBroker(isAllowed: () => boolean): Promise<boolean> {
+  async resubscribeWithNewConsumerId(isAllowed: () => boolean): Promise<boolean> {
     const { topic } = this;
     const connection = this.#connection;
     // An aborted transaction gives its messages back to the consumer that held them.
     if (connection === undefined || this.#seekQueue.isInFlight || !this.#transactionalAcks.isIdle) return false;
     const generation = this.#connectionGeneration;
     const consumerId = this.#context.nextId();
-    const body = subscribeBody(this.#spec, { topic: this.#brokerName, consumerId, consumerEpoch: this.#consumerEpoch });
+    const body = buildSubscribeCommand(this.#spec, {
+      topic: this.#brokerTopicName,
+      consumerId,
+      consumerEpoch: this.#consumerEpoch,
+    });
     const accepted = await connection.request('SUBSCRIBE', body, topic).catch(() => undefined);
-    const isUnchanged = this.#connectionGeneration === generation && this.canSettle && this.#pendingAcks.isIdle;
+    const isUnchanged = this.#connectionGeneration === generation && this.canSettle && this.#pendingAcks.isEmpty;
     if (accepted === undefined || !isUnchanged || !isAllowed()) {
       this.#closeOnBroker(connection, consumerId);
       return false;
@@ -205,7 +209,7 @@ export class TopicConsumer implements ConsumerListener {
     this.#consumerId = consumerId;
     this.#prefetchTarget = 0;
     connection.consumers.set(consumerId, this);
-    this.#unackedWatch?.close();
+    this.#unackedLimitMonitor?.close();
     this.#decodeQueue.reset();
     this.#dropQueuedMessages(() => true);
     this.#changeState('lost');
@@ -221,13 +225,13 @@ export class TopicConsumer implements ConsumerListener {
     if (messagePermits < 1) return;
     this.#connection.send('FLOW', { consumerId: this.#consumerId, messagePermits });
     // This event loop turn may last until the queue is empty. Flush so that the broker can refill it meanwhile.
-    if (messagePermits >= IMMEDIATE_FLUSH_PERMITS) this.#connection.flush();
+    if (messagePermits >= MIN_PERMITS_TO_FLUSH_IMMEDIATELY) this.#connection.flush();
   }
 
   /** Records messages that left the receive queue, whether delivered or dropped. */
   recordDequeued(messages: number): void {
     this.#permits.recordDequeued(messages);
-    if (this.#permits.queuedMessages <= 0) this.#decodeQueue.onReceiveQueueEmpty();
+    if (this.#permits.queuedMessageCount <= 0) this.#decodeQueue.onReceiveQueueEmpty();
   }
 
   /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */
@@ -236,7 +240,7 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /** @throws PulseworkError MESSAGE_ID_INVALID when `id` cannot be acknowledged. */
-  checkId(id: MessageId): void {
+  checkAckableId(id: MessageId): void {
     this.#entryAcks.checkMessageId(id);
   }
 
@@ -258,11 +262,15 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /** Resolves once the acknowledgements are part of `transaction`. @throws TransportError, see `TransactionalAcks`. */
-  acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
+  acknowledgeInTransaction(
+    transaction: OpenTransaction,
+    ids: readonly MessageId[],
+    sending: () => void,
+  ): Promise<void> {
     return this.#transactionalAcks.acknowledge(transaction, ids, sending);
   }
 
-  acknowledgeCumulativeIn(transaction: OpenTransaction, id: MessageId, sending: () => void): Promise<void> {
+  acknowledgeCumulativeInTransaction(transaction: OpenTransaction, id: MessageId, sending: () => void): Promise<void> {
     return this.#transactionalAcks.acknowledgeCumulative(transaction, id, sending);
   }
 
@@ -276,7 +284,7 @@ export class TopicConsumer implements ConsumerListener {
   redeliver(ids: readonly MessageId[]): void {
     const connection = this.checkCanSettle();
     this.#pendingAcks.flush();
-    const messageIds = this.#releaseEntries(ids);
+    const messageIds = this.#prepareEntriesForRedelivery(ids);
     connection.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', { consumerId: this.#consumerId, messageIds });
     this.grantPermitsUpTo(this.#prefetchTarget);
   }
@@ -287,10 +295,10 @@ export class TopicConsumer implements ConsumerListener {
     if (connection === undefined || this.#seekQueue.isInFlight) return; // The broker redelivers everything anyway.
     if (!usesOrderedNacks(this.#spec, connection)) return returned.length === 0 ? undefined : this.redeliver(returned);
     this.#pendingAcks.flush();
-    const commands = orderedNegativeAcks(
+    const commands = buildOrderedNackCommands(
       this.#consumerId,
-      this.#entryAcks.nackIdData(nacked),
-      this.#releaseEntries(returned),
+      this.#entryAcks.toNackIdData(nacked),
+      this.#prepareEntriesForRedelivery(returned),
     );
     for (const command of commands) connection.send('NEGATIVE_ACK', command);
     this.grantPermitsUpTo(this.#prefetchTarget);
@@ -298,11 +306,11 @@ export class TopicConsumer implements ConsumerListener {
 
   /** Requests redelivery of all unacknowledged messages. */
   redeliverAll(): void {
-    this.#rewind();
+    this.#requestFullRedelivery();
     this.#dispatchWatch?.start();
   }
 
-  #rewind(): void {
+  #requestFullRedelivery(): void {
     const connection = this.checkCanSettle();
     this.#pendingAcks.flush();
     this.#consumerEpoch += 1;
@@ -317,13 +325,13 @@ export class TopicConsumer implements ConsumerListener {
 
   /** Seeks, then waits up to `requestTimeoutMs` for the consumer to reconnect. */
   seek(to: SeekTarget): Promise<void> {
-    return this.#seekQueue.run(() => this.#seekNow(to));
+    return this.#seekQueue.enqueue(() => this.#seekNow(to));
   }
 
   /** @throws TransportError; PulseworkError MESSAGE_ID_INVALID above 2^53-1. */
-  async lastMessage(): Promise<LastMessage> {
+  async fetchLastMessage(): Promise<LastMessageIdResponse> {
     const { topic } = this;
-    return requestLastMessage(this.checkConnected(), {
+    return requestLastMessageId(this.checkConnected(), {
       topic,
       partition: this.#partition,
       consumerId: this.#consumerId,
@@ -331,13 +339,13 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /** @throws TransportError */
-  async backlogExtent(): Promise<BacklogExtent> {
-    const { last } = await this.lastMessage();
-    return { last, entries: await this.backlogEntries() };
+  async fetchBacklogExtent(): Promise<BacklogExtent> {
+    const { last } = await this.fetchLastMessage();
+    return { last, entries: await this.fetchBacklogEntryCount() };
   }
 
   /** The unacknowledged entries of the whole subscription. @throws TransportError */
-  async backlogEntries(): Promise<number | undefined> {
+  async fetchBacklogEntryCount(): Promise<number | undefined> {
     const stats = await this.checkCanSettle().request('CONSUMER_STATS', { consumerId: this.#consumerId }, this.topic);
     return stats.name === 'CONSUMER_STATS_RESPONSE' ? stats.body.msgBacklog : undefined;
   }
@@ -350,10 +358,10 @@ export class TopicConsumer implements ConsumerListener {
   /** Flushes acknowledgements and closes the consumer. Idempotent. */
   async close(): Promise<void> {
     this.#closed = true;
-    this.#attachment.close();
+    this.#brokerAttachment.close();
     this.#dispatchWatch?.stop();
-    this.#unackedWatch?.close();
-    this.#nextRegistration.resolve();
+    this.#unackedLimitMonitor?.close();
+    this.#nextSubscribeDeferred.resolve();
     this.#decodeQueue.reset();
     const connection = this.#connection;
     if (connection === undefined) return;
@@ -361,14 +369,14 @@ export class TopicConsumer implements ConsumerListener {
     this.#connection = undefined;
     connection.consumers.delete(this.#consumerId);
     await connection.request('CLOSE_CONSUMER', { consumerId: this.#consumerId }, this.topic).catch(() => undefined);
-    this.#pendingAcks.failAll(alreadyClosed(`subscription "${this.#spec.subscription}"`));
+    this.#pendingAcks.failAll(alreadyClosedError(`subscription "${this.#spec.subscription}"`));
   }
 
   message(message: CommandBody<'MESSAGE'>, section: Buffer): void {
-    this.#attachment.resetBackoff();
+    this.#brokerAttachment.resetBackoff();
     const { ledgerId, entryId } = message.messageId;
     const position = { ledgerId, entryId, partition: this.#partition };
-    this.#unackedWatch?.recordArrival(position);
+    this.#unackedLimitMonitor?.recordReceivedEntry(position);
     if (this.#dispatchWatch !== undefined && (message.consumerEpoch ?? this.#consumerEpoch) >= this.#consumerEpoch) {
       if (this.#isActiveConsumer === false && this.#dispatchWatch.hasRequestedRedelivery) this.activeChanged(true);
       if (this.#isActiveConsumer !== false) this.#dispatchWatch.stop();
@@ -391,7 +399,7 @@ export class TopicConsumer implements ConsumerListener {
 
   endReached(): void {
     this.#endReached = true;
-    if (this.#brokerName !== this.topic) return;
+    if (this.#brokerTopicName !== this.topic) return;
     this.#context.options.logger?.info(
       `subscription "${this.#spec.subscription}" reached the end of the terminated topic ${this.topic}`,
     );
@@ -399,16 +407,16 @@ export class TopicConsumer implements ConsumerListener {
 
   detached(reason: Error, assigned?: BrokerAddress): void {
     this.#connection = undefined;
-    this.#unackedWatch?.close();
+    this.#unackedLimitMonitor?.close();
     this.#dispatchWatch?.stop();
     this.#location.onTopicUnloaded(reason, assigned);
     this.#decodeQueue.reset();
-    const lost = connectionLost(`subscription "${this.#spec.subscription}": ${reason.message}`, reason);
+    const lost = connectionLostError(`subscription "${this.#spec.subscription}": ${reason.message}`, reason);
     this.#pendingAcks.failAll(lost);
     this.#transactionalAcks.failAll(lost);
     this.#dropQueuedMessages(() => true);
     if (this.#state !== 'lost') this.#changeState('lost');
-    this.#attachment.onDisconnected(reason);
+    this.#brokerAttachment.onDisconnected(reason);
   }
 
   migrated(cluster: readonly HostPort[]): void {
@@ -418,19 +426,21 @@ export class TopicConsumer implements ConsumerListener {
   /** @throws TransportError ALREADY_CLOSED, CONNECTION_LOST. */
   checkConnected(): Connection {
     const { subscription } = this.#spec;
-    if (this.#closed) throw alreadyClosed(`subscription "${subscription}"`);
+    if (this.#closed) throw alreadyClosedError(`subscription "${subscription}"`);
     if (this.#connection !== undefined) return this.#connection;
-    throw connectionLost(`subscription "${subscription}" lost its connection for ${this.topic} and is reconnecting`);
+    throw connectionLostError(
+      `subscription "${subscription}" lost its connection for ${this.topic} and is reconnecting`,
+    );
   }
 
   /** Like `checkConnected`, but also throws during a seek, when settling could affect replayed messages. */
   checkCanSettle(): Connection {
     const connection = this.checkConnected();
     if (!this.#seekQueue.isInFlight) return connection;
-    throw connectionLost(`subscription "${this.#spec.subscription}" on ${this.topic} has a seek in progress`);
+    throw connectionLostError(`subscription "${this.#spec.subscription}" on ${this.topic} has a seek in progress`);
   }
 
-  async #attach(): Promise<void> {
+  async #connectAndSubscribe(): Promise<void> {
     await this.#seekQueue.whenIdle();
     // Reconnecting must not create a partition, so it first tries without. A partition can exist in metadata only.
     const isReconnectToPartition = this.#connectionGeneration > 0 && this.#partition >= 0;
@@ -442,15 +452,15 @@ export class TopicConsumer implements ConsumerListener {
     this.#checkOpen();
     // Opening fails; later the topic is suspended instead (K-50).
     if (lacksRequiredOrderedNacks(this.#spec, connection) && !this.#owner.isOpen()) {
-      throw orderUnsupportedError(this.topic, this.#context.options.experimentalOrderedNegativeAck);
+      throw orderedNackUnsupportedError(this.topic, this.#context.options.experimentalOrderedNegativeAck);
     }
     this.#isActiveConsumer = undefined;
     this.#endReached = false;
     connection.consumers.set(this.#consumerId, this);
     try {
-      const parts = { topic: this.#brokerName, consumerId: this.#consumerId, consumerEpoch: this.#consumerEpoch };
-      const response = connection.request('SUBSCRIBE', subscribeBody(spec, parts), this.topic);
-      await this.#location.rejectIfMoved(response);
+      const parts = { topic: this.#brokerTopicName, consumerId: this.#consumerId, consumerEpoch: this.#consumerEpoch };
+      const response = connection.request('SUBSCRIBE', buildSubscribeCommand(spec, parts), this.topic);
+      await this.#location.rejectIfTopicUnloaded(response);
     } catch (error) {
       connection.consumers.delete(this.#consumerId);
       const code = error instanceof TransportError ? error.code : undefined;
@@ -463,9 +473,9 @@ export class TopicConsumer implements ConsumerListener {
       }
       throw error;
     }
-    this.#undoRegistrationIfClosed(connection);
+    this.#undoSubscribeIfClosed(connection);
     if (!connection.isOpen || connection.consumers.get(this.#consumerId) !== this) {
-      throw connectionLost(`subscription on ${this.topic}: disconnected while registering with the broker`);
+      throw connectionLostError(`subscription on ${this.topic}: disconnected while registering with the broker`);
     }
     this.#onSubscribed(connection);
   }
@@ -473,38 +483,38 @@ export class TopicConsumer implements ConsumerListener {
   #onSubscribed(connection: Connection): void {
     this.#connection = connection;
     const generation = ++this.#connectionGeneration;
-    this.#withheldMessages = new WithheldMessages({
+    this.#partialBatchCompleter = new PartialBatchCompleter({
       ...{ topic: this.topic, subscription: this.#spec.subscription, connection, logger: this.#context.options.logger },
-      isRegistrationCurrent: () =>
+      isStillSubscribed: () =>
         this.#connectionGeneration === generation && this.#connection !== undefined && !this.#seekQueue.isInFlight,
       acknowledge: (batch) => catchIfPromise(this.#pendingAcks.add(batch)),
     });
     this.#permits.reset();
     this.#entryAcks.onSubscribed();
     this.#dispatchWatch?.start();
-    this.#watchUnacked(connection);
+    this.#startUnackedLimitMonitor(connection);
     this.#changeState(lacksRequiredOrderedNacks(this.#spec, connection) ? 'suspended' : 'connected');
     if (this.#isActiveConsumer !== undefined) this.#changeState(this.#isActiveConsumer ? 'active' : 'standby');
     this.#transactionalAcks.reacknowledgeCommitted();
     this.grantPermitsUpTo(this.#prefetchTarget);
-    this.#nextRegistration.resolve();
-    this.#nextRegistration = deferred();
+    this.#nextSubscribeDeferred.resolve();
+    this.#nextSubscribeDeferred = deferred();
   }
 
   /** A seek makes the broker disconnect consumers, before or after it responds (G-03). They then reconnect. */
   async #seekNow(to: SeekTarget): Promise<void> {
     const connection = this.checkConnected();
     this.#pendingAcks.flush();
-    const position = seekPosition(this.#entryAcks.seekTarget(to));
+    const position = toSeekCommandFields(this.#entryAcks.resolveSeekTarget(to));
     const response = connection.request('SEEK', { consumerId: this.#consumerId, ...position }, this.topic);
-    await this.#seekQueue.track(response, () => {
+    await this.#seekQueue.trackInFlightSeek(response, () => {
       this.#entryAcks.batchAcks.onSeekCompleted(to, this.#partition);
       if (this.#connection !== connection) return;
       // Queued and in-flight messages predate the seek. Only a new registration separates them from new ones.
       this.#resubscribe('reconnecting after a seek');
     });
     const { clock, requestTimeoutMs } = this.#context.options;
-    await endsWithin(clock, this.#nextRegistration.promise, requestTimeoutMs);
+    await endsWithin(clock, this.#nextSubscribeDeferred.promise, requestTimeoutMs);
   }
 
   #resubscribe(reason: string): void {
@@ -513,11 +523,11 @@ export class TopicConsumer implements ConsumerListener {
     this.#pendingAcks.flush();
     connection.consumers.delete(this.#consumerId);
     this.#closeOnBroker(connection);
-    this.detached(connectionLost(reason));
+    this.detached(connectionLostError(reason));
   }
 
   /** A reader or a compacted view can rightly leave messages after its mark-delete position undelivered. */
-  #createDispatchWatch(): DispatchWatch | undefined {
+  #createDispatchWatch(): DispatchWatchdog | undefined {
     const { type, subscription, startOf, readCompacted = false } = this.#spec;
     const { topic } = this;
     if (
@@ -527,23 +537,24 @@ export class TopicConsumer implements ConsumerListener {
       topic.startsWith('non-persistent:')
     )
       return undefined;
-    return new DispatchWatch(this.#context, {
+    return new DispatchWatchdog(this.#context, {
       topic,
       subscription,
-      wantsMessages: () => this.#connection !== undefined && this.#permits.areAvailable && !this.#seekQueue.isInFlight,
+      isReadyForMessages: () =>
+        this.#connection !== undefined && this.#permits.areAvailable && !this.#seekQueue.isInFlight,
       isStandby: () => this.#isActiveConsumer === false,
-      lastMessage: () => this.lastMessage(),
-      redeliverAll: () => this.#rewind(),
+      fetchLastMessageId: () => this.fetchLastMessage(),
+      redeliverAll: () => this.#requestFullRedelivery(),
     });
   }
 
   /** Brokers limit unacknowledged messages only on Shared and Key_Shared subscriptions of persistent topics. */
-  #watchUnacked(connection: Connection): void {
+  #startUnackedLimitMonitor(connection: Connection): void {
     const { type, subscription } = this.#spec;
     if (!supportsIndividualRedelivery(type) || this.topic.startsWith('non-persistent:')) return;
-    this.#unackedWatch = new UnackedWatch(this.#context, {
+    this.#unackedLimitMonitor = new UnackedLimitMonitor(this.#context, {
       ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#consumerId, connection },
-      isStarved: () => this.#permits.areAvailable && this.#permits.queuedMessages === 0,
+      isStarved: () => this.#permits.areAvailable && this.#permits.queuedMessageCount === 0,
       isSeeking: () => this.#seekQueue.isInFlight,
       // Pulsar 4.0.7 can skip a Key_Shared replay and then wait for the next publish. Any grant makes it read again.
       onIdleWithBacklog: () => {
@@ -558,11 +569,11 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   #checkOpen(): void {
-    if (this.#closed) throw alreadyClosed(`subscription "${this.#spec.subscription}"`);
+    if (this.#closed) throw alreadyClosedError(`subscription "${this.#spec.subscription}"`);
   }
 
   /** Undoes a registration that completed after `close()`, so that it does not hold messages. */
-  #undoRegistrationIfClosed(connection: Connection): void {
+  #undoSubscribeIfClosed(connection: Connection): void {
     if (!this.#closed) return;
     connection.consumers.delete(this.#consumerId);
     this.#closeOnBroker(connection);
@@ -573,22 +584,22 @@ export class TopicConsumer implements ConsumerListener {
     connection.request('CLOSE_CONSUMER', { consumerId }, this.topic).catch(() => undefined);
   }
 
-  #applyVerdict(verdict: EntryVerdict, permitsUsed: number): void {
-    const messages = verdict.kind === 'deliver' ? this.#location.withSchemaCluster(verdict.messages) : [];
-    this.#permits.recordArrival(permitsUsed, messages.length);
-    if (permitsUsed > 0) this.#unackedWatch?.recordEntrySize(permitsUsed);
+  #handleDecodedEntry(verdict: EntryAction, permitsUsed: number): void {
+    const messages = verdict.kind === 'deliver' ? this.#location.appendClusterToSchemaVersions(verdict.messages) : [];
+    this.#permits.recordReceivedEntry(permitsUsed, messages.length);
+    if (permitsUsed > 0) this.#unackedLimitMonitor?.recordEntrySize(permitsUsed);
     if (messages.length > 0) this.#owner.onMessages(this, messages);
     else this.grantPermitsUpTo(this.#prefetchTarget);
-    if (verdict.kind === 'discard') this.#discardEntries(verdict.entries);
+    if (verdict.kind === 'discard') this.#ackDiscardedEntries(verdict.entries);
     if (verdict.kind === 'resubscribe') this.#resubscribe('a corrupt entry is requested again');
     if (verdict.kind === 'redeliver') this.#requestRedelivery(verdict.entries);
   }
 
-  #discardEntries(entries: readonly EntryPosition[]): void {
+  #ackDiscardedEntries(entries: readonly EntryPosition[]): void {
     const body = {
       consumerId: this.#consumerId,
       ackType: ACK_TYPE_NUMBERS.individual,
-      messageId: entries.map(entryIdData),
+      messageId: entries.map(toEntryIdData),
     };
     this.#connection?.send('ACK', body);
   }
@@ -596,13 +607,13 @@ export class TopicConsumer implements ConsumerListener {
   #requestRedelivery(entries: readonly EntryPosition[]): void {
     if (this.#seekQueue.isInFlight) return; // The broker redelivers everything anyway.
     if (!supportsIndividualRedelivery(this.#spec.type)) return this.redeliverAll();
-    const body = { consumerId: this.#consumerId, messageIds: entries.map(entryIdData) };
+    const body = { consumerId: this.#consumerId, messageIds: entries.map(toEntryIdData) };
     this.#connection?.send('REDELIVER_UNACKNOWLEDGED_MESSAGES', body);
   }
 
   #sendAcks(type: AckType, messageId: readonly MessageIdData[]): Promise<unknown> {
     if (this.#connection === undefined) {
-      return Promise.reject(connectionLost(`cannot acknowledge on ${this.topic}: the connection was lost`));
+      return Promise.reject(connectionLostError(`cannot acknowledge on ${this.topic}: the connection was lost`));
     }
     return this.#connection.requestAck(
       { consumerId: this.#consumerId, ackType: ACK_TYPE_NUMBERS[type], messageId },
@@ -611,12 +622,12 @@ export class TopicConsumer implements ConsumerListener {
   }
 
   /** Releases messages locally and returns their entry ids for the broker. */
-  #releaseEntries(ids: readonly MessageId[]): readonly MessageIdData[] {
+  #prepareEntriesForRedelivery(ids: readonly MessageId[]): readonly MessageIdData[] {
     const partitionIds = ids.map((id) => ({ ...id, partition: this.#partition }));
     const entries = new Set(ids.map(({ ledgerId, entryId }) => `${ledgerId}:${entryId}`));
     // Drop queued copies first, or they would be delivered in addition to the redelivered ones (N-33).
     this.#dropQueuedMessages(({ id }) => entries.has(`${id.ledgerId}:${id.entryId}`));
-    return this.#entryAcks.markNacked(partitionIds).map(entryIdData);
+    return this.#entryAcks.markNacked(partitionIds).map(toEntryIdData);
   }
 
   #dropQueuedMessages(drop: (message: ReceivedMessage) => boolean): void {

@@ -4,22 +4,22 @@ import { evictOldest } from '../../../core/base/bounded.js';
 import { TransportError, toError } from '../../../core/base/errors.js';
 import { partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
 import type { Timer } from '../../../ports/clock.js';
-import type { StallSlot } from '../../../ports/stall-slot.js';
+import type { OperationStallTracker } from '../../../ports/stall-slot.js';
 import { ConcurrencyLimit } from '../cluster/concurrency-limit.js';
-import { reconnectBackoff } from '../network/retry-transient.js';
+import { createReconnectBackoff } from '../network/retry-transient.js';
 import type { TopicConsumer } from './topic-consumer.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
 
 /** Limits concurrent registrations, so that a broker does not have to open thousands of ledgers at once. */
 const MAX_CONCURRENT_SUBSCRIBES = 50;
 /** How many removed topics to remember, because their messages may still be settled. */
-const MAX_REMOVED_TOPICS = 1_000;
+const MAX_REMEMBERED_REMOVED_TOPICS = 1_000;
 
 export interface TopicConsumersDependencies {
   /** For logs. */
   readonly logLabel: string;
   /** Set while a new topic or partition has no consumer. */
-  readonly stall: StallSlot;
+  readonly stall: OperationStallTracker;
   /** @param isNewPartition whether other partitions of the topic are already being consumed. */
   readonly create: (topic: string, isNewPartition: boolean) => TopicConsumer;
   /** Whether to skip a topic that was deleted after it was listed. */
@@ -39,8 +39,8 @@ export class TopicConsumers {
   /** The desired topics, or undefined if no change is pending. */
   #desiredTopics: readonly string[] | undefined;
   #isUpdating = false;
-  #failures = 0;
-  #timer: Timer | undefined;
+  #consecutiveFailureCount = 0;
+  #retryTimer: Timer | undefined;
   #closed = false;
 
   constructor(deps: TopicConsumersDependencies, options: ResolvedWireOptions) {
@@ -79,24 +79,24 @@ export class TopicConsumers {
   /** Sets the desired topics and applies the change in the background. */
   setTopics(topics: readonly string[]): void {
     this.#desiredTopics = topics;
-    if (!this.#isUpdating) void this.#applyChanges();
+    if (!this.#isUpdating) void this.#applyDesiredTopics();
   }
 
   async close(): Promise<void> {
     this.#closed = true;
     this.#deps.stall.clear();
-    this.#timer?.cancel();
+    this.#retryTimer?.cancel();
     await Promise.all(this.all().map((consumer) => consumer.close()));
   }
 
-  async #applyChanges(): Promise<void> {
+  async #applyDesiredTopics(): Promise<void> {
     this.#isUpdating = true;
-    this.#timer?.cancel();
+    this.#retryTimer?.cancel();
     while (this.#desiredTopics !== undefined && !this.#closed) {
       const wanted = this.#desiredTopics;
       this.#desiredTopics = undefined;
       const failed = await this.#reconcileTopics(new Set(wanted));
-      if (failed === 0) this.#failures = 0;
+      if (failed === 0) this.#consecutiveFailureCount = 0;
       else if ((this.#desiredTopics as readonly string[] | undefined) === undefined) {
         this.#scheduleRetry(wanted);
         break;
@@ -111,7 +111,7 @@ export class TopicConsumers {
     const obsolete = this.all().filter(({ topic }) => !wanted.has(topic));
     await Promise.all(obsolete.map((consumer) => this.#remove(consumer)));
     const added = [...wanted].filter((topic) => !this.#byTopic.has(topic));
-    if (added.length > 0 && this.#failures === 0 && !this.#closed)
+    if (added.length > 0 && this.#consecutiveFailureCount === 0 && !this.#closed)
       this.#deps.stall.set(new Error(`${this.#deps.logLabel}: the broker has not accepted a consumer on a new topic`));
     const additions = added.map(async (topic) => {
       const consumer = await this.#add(topic, partitionOf(topic) >= 0 && subscribed.has(withoutPartition(topic)));
@@ -146,15 +146,15 @@ export class TopicConsumers {
   async #remove(consumer: TopicConsumer): Promise<void> {
     this.#byTopic.delete(consumer.topic);
     this.#removedTopics.add(consumer.topic);
-    evictOldest(this.#removedTopics, MAX_REMOVED_TOPICS);
+    evictOldest(this.#removedTopics, MAX_REMEMBERED_REMOVED_TOPICS);
     await consumer.close();
     this.#deps.onRemoved(consumer);
   }
 
   #scheduleRetry(wanted: readonly string[]): void {
-    this.#failures += 1;
-    const waitMs = reconnectBackoff(this.#options)(this.#failures);
-    this.#timer = this.#options.clock.setTimer(waitMs, () => this.setTopics(this.#desiredTopics ?? wanted));
+    this.#consecutiveFailureCount += 1;
+    const waitMs = createReconnectBackoff(this.#options)(this.#consecutiveFailureCount);
+    this.#retryTimer = this.#options.clock.setTimer(waitMs, () => this.setTopics(this.#desiredTopics ?? wanted));
   }
 
   #reportFailure(count: number, reason: unknown): void {

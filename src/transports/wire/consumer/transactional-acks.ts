@@ -4,7 +4,7 @@ import { deferred } from '../../../core/base/waits.js';
 import { catchIfPromise } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { AckSet } from '../../../core/client/ack-set.js';
-import { BatchEntry } from './batch-acks.js';
+import { BatchAckState } from './batch-acks.js';
 import type { Connection } from '../network/connection.js';
 import type { EntryAcks } from './entry-acks.js';
 import type { PendingAcks } from './pending-acks.js';
@@ -13,18 +13,18 @@ import type { ConsumerSpec } from './subscribe-command.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 
 const INDIVIDUAL_ACK_TYPE = 0;
-const CUMULATIVE = 1;
+const CUMULATIVE_ACK_TYPE = 1;
 
 interface AckRequest {
   readonly ackType: number;
   /** Called at send time. */
-  readonly idData: () => readonly MessageIdData[];
+  readonly buildMessageIds: () => readonly MessageIdData[];
   /** @param hasDisconnected whether the consumer lost its connection while the transaction was open. */
-  readonly committed: (hasDisconnected: boolean) => void;
+  readonly onCommitted: (hasDisconnected: boolean) => void;
 }
 
 /** The part of `TopicConsumer` that this class uses. */
-export interface SettlingConsumer {
+export interface AcknowledgingConsumer {
   readonly topic: string;
   /** @throws TransportError while nothing can be settled. */
   checkCanSettle(): Connection;
@@ -40,23 +40,23 @@ export interface TransactionalAcksDependencies {
 }
 
 export class TransactionalAcks {
-  readonly #consumer: SettlingConsumer;
+  readonly #consumer: AcknowledgingConsumer;
   readonly #deps: TransactionalAcksDependencies;
   /** Reject callbacks of the pending requests. */
   readonly #pendingRejecters = new Set<(error: Error) => void>();
   /** Committed acknowledgements whose repeat the broker has not confirmed yet. */
-  readonly #idsToReacknowledge = new Set<() => Promise<void>>();
+  readonly #pendingReackCallbacks = new Set<() => Promise<void>>();
   #disconnectCount = 0;
-  #openTransactionAcks = 0;
+  #openTransactionAckCount = 0;
 
-  constructor(consumer: SettlingConsumer, deps: TransactionalAcksDependencies) {
+  constructor(consumer: AcknowledgingConsumer, deps: TransactionalAcksDependencies) {
     this.#consumer = consumer;
     this.#deps = deps;
   }
 
   /** Whether every acknowledgement's transaction is known to have ended. */
   get isIdle(): boolean {
-    return this.#openTransactionAcks === 0;
+    return this.#openTransactionAckCount === 0;
   }
 
   /**
@@ -67,17 +67,17 @@ export class TransactionalAcks {
   acknowledge(transaction: OpenTransaction, ids: readonly MessageId[], sending: () => void): Promise<void> {
     return this.#send(transaction, sending, {
       ackType: INDIVIDUAL_ACK_TYPE,
-      idData: () => this.#toAckIdData(ids),
-      committed: (hasDisconnected) => (hasDisconnected ? this.#reacknowledge(ids) : this.#onCommitted(ids)),
+      buildMessageIds: () => this.#toAckIdData(ids),
+      onCommitted: (hasDisconnected) => (hasDisconnected ? this.#reacknowledge(ids) : this.#onCommitted(ids)),
     });
   }
 
   /** Like `acknowledge`, for all messages up to and including `id`. */
   acknowledgeCumulative(transaction: OpenTransaction, id: MessageId, sending: () => void): Promise<void> {
     return this.#send(transaction, sending, {
-      ackType: CUMULATIVE,
-      idData: () => [this.#cumulativeId(id)],
-      committed: (hasDisconnected) => {
+      ackType: CUMULATIVE_ACK_TYPE,
+      buildMessageIds: () => [this.#toCumulativeAckIdData(id)],
+      onCommitted: (hasDisconnected) => {
         // Only this consumer may know that the rest of the batch is acknowledged.
         if (hasDisconnected || id.batchIndex >= 0)
           this.#repeatUntilConfirmed(() => this.#consumer.acknowledgeCumulative(id));
@@ -93,18 +93,21 @@ export class TransactionalAcks {
     transaction.checkAcceptsOperations();
     const connection = this.#consumer.checkCanSettle();
     const disconnects = this.#disconnectCount;
-    this.#openTransactionAcks += 1;
+    this.#openTransactionAckCount += 1;
     const committed = (): void => {
-      this.#openTransactionAcks -= 1;
-      request.committed(disconnects !== this.#disconnectCount);
+      this.#openTransactionAckCount -= 1;
+      request.onCommitted(disconnects !== this.#disconnectCount);
     };
     // If the broker does not redeliver after an abort, the port requires the caller to request it (T-17).
-    transaction.join({ committed, aborted: () => void (this.#openTransactionAcks -= 1) });
+    transaction.addOutcomeListener({
+      onCommitted: committed,
+      onAborted: () => void (this.#openTransactionAckCount -= 1),
+    });
     const { mostBits: txnidMostBits, leastBits: txnidLeastBits } = transaction.id;
     const body = {
       consumerId: this.#deps.consumerId(),
       ackType: request.ackType,
-      messageId: request.idData(),
+      messageId: request.buildMessageIds(),
       txnidLeastBits,
       txnidMostBits,
     };
@@ -123,7 +126,7 @@ export class TransactionalAcks {
    * commit but later abort its acknowledgement and redeliver the message. Call after each reconnect to retry the failed ones.
    */
   reacknowledgeCommitted(): void {
-    for (const acknowledge of this.#idsToReacknowledge) this.#repeatUntilConfirmed(acknowledge);
+    for (const acknowledge of this.#pendingReackCallbacks) this.#repeatUntilConfirmed(acknowledge);
   }
 
   #reacknowledge(ids: readonly MessageId[]): void {
@@ -131,8 +134,8 @@ export class TransactionalAcks {
   }
 
   #repeatUntilConfirmed(acknowledge: () => Promise<void>): void {
-    this.#idsToReacknowledge.add(acknowledge);
-    catchIfPromise(acknowledge().then(() => this.#idsToReacknowledge.delete(acknowledge)));
+    this.#pendingReackCallbacks.add(acknowledge);
+    catchIfPromise(acknowledge().then(() => this.#pendingReackCallbacks.delete(acknowledge)));
   }
 
   async #rejectOnDisconnect(response: Promise<unknown>): Promise<void> {
@@ -148,7 +151,7 @@ export class TransactionalAcks {
   #toAckIdData(ids: readonly MessageId[]): readonly MessageIdData[] {
     const { chunkedAcks, batchAcks } = this.#deps.entryAcks;
     const data: MessageIdData[] = [];
-    const parts = new Map<string, BatchEntry>();
+    const parts = new Map<string, BatchAckState>();
     for (const id of ids) {
       const entries = chunkedAcks.get(id)?.entries;
       if (entries !== undefined || id.batchIndex < 0) {
@@ -156,19 +159,22 @@ export class TransactionalAcks {
         continue;
       }
       const key = `${id.ledgerId}:${id.entryId}`;
-      const part = parts.get(key) ?? new BatchEntry(id, new AckSet(batchAcks.batchSizeOf(id)));
+      const part = parts.get(key) ?? new BatchAckState(id, new AckSet(batchAcks.batchSizeOf(id)));
       part.acknowledge(id.batchIndex);
       parts.set(key, part);
     }
     // A transactional acknowledgement needs the batch size even when it covers the whole batch.
-    return [...data, ...[...parts.values()].map((part) => ({ ...part.idData(), batchSize: part.unackedIndexes.size }))];
+    return [
+      ...data,
+      ...[...parts.values()].map((part) => ({ ...part.toMessageIdData(), batchSize: part.unackedIndexes.size })),
+    ];
   }
 
-  #cumulativeId(id: MessageId): MessageIdData {
+  #toCumulativeAckIdData(id: MessageId): MessageIdData {
     if (id.batchIndex < 0) return { ledgerId: id.ledgerId, entryId: id.entryId };
-    const part = new BatchEntry(id, new AckSet(this.#deps.entryAcks.batchAcks.batchSizeOf(id)));
+    const part = new BatchAckState(id, new AckSet(this.#deps.entryAcks.batchAcks.batchSizeOf(id)));
     part.acknowledgeThrough(id.batchIndex);
-    return part.idData();
+    return part.toMessageIdData();
   }
 
   /**
@@ -182,7 +188,7 @@ export class TransactionalAcks {
       if (chunked !== undefined) entryAcks.onAcksConfirmed([chunked]);
       else if (id.batchIndex >= 0) {
         const item = entryAcks.acknowledge(id);
-        if (item instanceof BatchEntry && item.unackedIndexes.isEmpty) acks.add(item).catch(() => undefined);
+        if (item instanceof BatchAckState && item.unackedIndexes.isEmpty) acks.add(item).catch(() => undefined);
       }
     }
   }

@@ -9,15 +9,15 @@ import type { EntryPosition } from '../../../core/message/message-id.js';
 import { minutes } from '../../../core/base/options.js';
 import { unackedLimitError } from '../../../core/client/unacked-limit.js';
 import type { Timer } from '../../../ports/clock.js';
-import { StallSlot } from '../../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../../ports/stall-slot.js';
 import { isSubscriptionBlocked } from '../cluster/admin-stats.js';
 import type { Connection } from '../network/connection.js';
-import { requestLastMessage } from './last-message.js';
+import { requestLastMessageId } from './last-message.js';
 import type { WireContext } from '../cluster/wire-context.js';
-import { isSegmentPart } from '../../../core/message/topic-name.js';
+import { hasSegmentSuffix } from '../../../core/message/topic-name.js';
 
 /** Two intervals plus the runtime's grace period stay below 10 s. */
-const CHECK_INTERVAL_MS = 1_500;
+const UNACKED_LIMIT_CHECK_INTERVAL_MS = 1_500;
 const WARNING_INTERVAL_MS = minutes(10);
 /**
  * Without the admin API, a blocked subscription is suspected after this many checks in a row, with this many messages held
@@ -29,7 +29,7 @@ const LIKELY_BLOCK_THRESHOLDS = { backlog: 200_000, unacked: 1_000 } as const;
 /** Averages follow about this many of the latest values. */
 const MOVING_AVERAGE_SAMPLES = 32;
 
-export interface UnackedWatchDependencies {
+export interface UnackedLimitMonitorDependencies {
   readonly topic: string;
   readonly partition: number;
   readonly subscription: string;
@@ -45,20 +45,20 @@ export interface UnackedWatchDependencies {
 }
 
 /** Watches one registration of a Shared or Key_Shared consumer. */
-export class UnackedWatch {
+export class UnackedLimitMonitor {
   readonly #context: WireContext;
-  readonly #deps: UnackedWatchDependencies;
-  readonly #stall: StallSlot;
+  readonly #deps: UnackedLimitMonitorDependencies;
+  readonly #stall: OperationStallTracker;
   #timer: Timer | undefined;
-  #adminRequest: AbortController | undefined;
+  #adminRequestController: AbortController | undefined;
   /** Redeliveries continue while a subscription is blocked, so only a newer entry is progress. */
   #newestPosition: EntryPosition | undefined;
   /** The distance between the entries that arrive here: 1 for the only consumer, about 2 for one of two. */
-  readonly #averageEntryGap: MovingAverage = new MovingAverage();
+  readonly #averageEntryIdGap: MovingAverage = new MovingAverage();
   readonly #messagesPerEntry: MovingAverage = new MovingAverage();
-  #receivedNewerEntry = false;
-  #arrivalCount = 0;
-  #arrivalCountAtIdle = 0;
+  #hasNewEntrySinceLastCheck = false;
+  #receivedEntryCount = 0;
+  #receivedEntryCountAtIdle = 0;
   /** Whether the consumer may hold enough unacknowledged messages for a check to find something. */
   #mayHoldUnacked = false;
   #blocked = false;
@@ -66,11 +66,11 @@ export class UnackedWatch {
   #lastWarningMs = -Infinity;
   #closed = false;
 
-  constructor(context: WireContext, deps: UnackedWatchDependencies) {
+  constructor(context: WireContext, deps: UnackedLimitMonitorDependencies) {
     this.#context = context;
     this.#deps = deps;
     const { topic, subscription } = deps;
-    this.#stall = new StallSlot(context.reports, { kind: 'unacked-limit', topic, subscription });
+    this.#stall = new OperationStallTracker(context.reports, { kind: 'unacked-limit', topic, subscription });
     this.#scheduleCheck();
   }
 
@@ -78,14 +78,14 @@ export class UnackedWatch {
     return this.#blocked;
   }
 
-  recordArrival(position: EntryPosition): void {
+  recordReceivedEntry(position: EntryPosition): void {
     this.#mayHoldUnacked = true;
-    this.#arrivalCount += 1;
+    this.#receivedEntryCount += 1;
     if (this.#newestPosition === undefined || comparePositions(position, this.#newestPosition) > 0) {
       if (this.#newestPosition?.ledgerId === position.ledgerId)
-        this.#averageEntryGap.add(position.entryId - this.#newestPosition.entryId);
+        this.#averageEntryIdGap.add(position.entryId - this.#newestPosition.entryId);
       this.#newestPosition = position;
-      this.#receivedNewerEntry = true;
+      this.#hasNewEntrySinceLastCheck = true;
     }
     if (this.#timer === undefined) this.#scheduleCheck();
   }
@@ -98,21 +98,24 @@ export class UnackedWatch {
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
-    this.#adminRequest?.abort();
+    this.#adminRequestController?.abort();
     this.#stall.clear();
   }
 
   #scheduleCheck(): void {
     const { clock, adminUrl } = this.#context.options;
     const isNeeded = !this.#closed && (this.#mayHoldUnacked || adminUrl !== undefined);
-    this.#timer = isNeeded ? clock.setTimer(CHECK_INTERVAL_MS, () => void this.#checkIfBlocked()) : undefined;
+    this.#timer = isNeeded
+      ? clock.setTimer(UNACKED_LIMIT_CHECK_INTERVAL_MS, () => void this.#checkIfBlocked())
+      : undefined;
   }
 
   async #checkIfBlocked(): Promise<void> {
     // After a pause of this process, the broker's notice of a removal may still be unread.
     await new Promise<void>((resolve) => this.#context.options.clock.nextTurn(resolve));
-    const isQuiet = !this.#receivedNewerEntry && this.#isRegistered() && (this.#blocked || this.#deps.isStarved());
-    this.#receivedNewerEntry = false;
+    const isQuiet =
+      !this.#hasNewEntrySinceLastCheck && this.#isOpenAndNotSeeking() && (this.#blocked || this.#deps.isStarved());
+    this.#hasNewEntrySinceLastCheck = false;
     if (!isQuiet) this.#suspectedBlockCount = 0;
     // A failing connection is reported elsewhere.
     const cause = isQuiet ? await this.#findBlockCause().catch(() => undefined) : undefined;
@@ -123,34 +126,39 @@ export class UnackedWatch {
     this.#scheduleCheck();
   }
 
-  #isRegistered(): boolean {
+  #isOpenAndNotSeeking(): boolean {
     return !this.#closed && !this.#deps.isSeeking();
   }
 
   async #findBlockCause(): Promise<Error | undefined> {
     const { connection, consumerId, topic } = this.#deps;
-    const arrivals = this.#arrivalCount;
+    const arrivals = this.#receivedEntryCount;
     const answer = await connection.request('CONSUMER_STATS', { consumerId }, topic);
     if (answer.name !== 'CONSUMER_STATS_RESPONSE' || answer.body.errorCode !== undefined) return undefined;
     const { blockedConsumerOnUnackedMsgs, unackedMessages: unacked = 0, msgBacklog: backlog = 0 } = answer.body;
     if (blockedConsumerOnUnackedMsgs === true)
       return unackedLimitError('consumer', topic, 'maxUnackedMessagesPerConsumer');
-    if (arrivals === this.#arrivalCount) this.#applyBrokerCounts(unacked, answer.body.availablePermits);
+    if (arrivals === this.#receivedEntryCount) this.#applyConsumerStats(unacked, answer.body.availablePermits);
     if (backlog === 0) return undefined;
     if (backlog > unacked) this.#reportIdle(arrivals);
-    const isBlocked = await this.#queryAdminApi();
+    const isBlocked = await this.#isBlockedPerAdminApi();
     if (isBlocked === undefined) return this.#inferUnackedLimitError(unacked, backlog);
     return isBlocked ? unackedLimitError('subscription', topic, 'maxUnackedMessagesPerSubscription') : undefined;
   }
 
   #reportIdle(arrivals: number): void {
-    if (arrivals !== this.#arrivalCount || arrivals === this.#arrivalCountAtIdle || !this.#isRegistered()) return;
-    this.#arrivalCountAtIdle = arrivals;
+    if (
+      arrivals !== this.#receivedEntryCount ||
+      arrivals === this.#receivedEntryCountAtIdle ||
+      !this.#isOpenAndNotSeeking()
+    )
+      return;
+    this.#receivedEntryCountAtIdle = arrivals;
     if (this.#deps.isStarved()) this.#deps.onIdleWithBacklog();
   }
 
   /** Uses the broker's counts. No entry arrived while they were requested. */
-  #applyBrokerCounts(unacked: number, permits: number | undefined): void {
+  #applyConsumerStats(unacked: number, permits: number | undefined): void {
     // Only another arrival can take the consumer to its own limit.
     if (unacked < SUSPECTED_BLOCK_THRESHOLDS.unacked) this.#mayHoldUnacked = false;
     if (permits !== undefined && permits <= 0 && !this.#closed && this.#deps.isStarved())
@@ -158,11 +166,11 @@ export class UnackedWatch {
   }
 
   /** Undefined if the admin API is not configured or fails, and for a segment. */
-  async #queryAdminApi(): Promise<boolean | undefined> {
+  async #isBlockedPerAdminApi(): Promise<boolean | undefined> {
     const { options } = this.#context;
     const { adminUrl } = options;
-    if (adminUrl === undefined || this.#closed || isSegmentPart(this.#deps.topic)) return undefined;
-    const request = (this.#adminRequest = new AbortController());
+    if (adminUrl === undefined || this.#closed || hasSegmentSuffix(this.#deps.topic)) return undefined;
+    const request = (this.#adminRequestController = new AbortController());
     const timeout = options.clock.setTimer(options.requestTimeoutMs, () => request.abort());
     try {
       return await isSubscriptionBlocked({ ...this.#deps, adminUrl, signal: request.signal }, options);
@@ -178,7 +186,7 @@ export class UnackedWatch {
 
   /** Over the binary protocol, a blocked subscription looks like one whose newer messages are delayed or held elsewhere. */
   async #inferUnackedLimitError(unacked: number, backlog: number): Promise<Error | undefined> {
-    const newer = unacked >= SUSPECTED_BLOCK_THRESHOLDS.unacked ? await this.#countNewerEntries() : 0;
+    const newer = unacked >= SUSPECTED_BLOCK_THRESHOLDS.unacked ? await this.#countEntriesAfterLastReceived() : 0;
     const isSuspect = newer > 0 && this.#suggestsUnackedLimit(unacked, backlog, newer);
     this.#suspectedBlockCount = isSuspect ? this.#suspectedBlockCount + 1 : 0;
     if (!isSuspect) return undefined;
@@ -193,15 +201,15 @@ export class UnackedWatch {
   #suggestsUnackedLimit(unacked: number, backlog: number, newer: number): boolean {
     const size = this.#messagesPerEntry.value;
     if (backlog * size >= LIKELY_BLOCK_THRESHOLDS.backlog && unacked >= LIKELY_BLOCK_THRESHOLDS.unacked) return true;
-    const stride = this.#averageEntryGap.value;
+    const stride = this.#averageEntryIdGap.value;
     // Assumes that the other consumers hold the same part of their entries as this one.
     const undelivered = Math.min(newer, backlog - (unacked / size) * stride);
     return undelivered / stride > SUSPECTED_BLOCK_THRESHOLDS.missed;
   }
 
   /** The number of entries after the newest that arrived. Across ledgers, this is a lower bound. */
-  async #countNewerEntries(): Promise<number> {
-    const { last } = await requestLastMessage(this.#deps.connection, this.#deps);
+  async #countEntriesAfterLastReceived(): Promise<number> {
+    const { last } = await requestLastMessageId(this.#deps.connection, this.#deps);
     const newest = this.#newestPosition;
     if (last === undefined || newest === undefined || comparePositions(last, newest) <= 0) return 0;
     return last.entryId - (last.ledgerId === newest.ledgerId ? newest.entryId : -1);
@@ -218,10 +226,10 @@ export class UnackedWatch {
 
 class MovingAverage {
   value = 1;
-  #count = 0;
+  #sampleCount = 0;
 
   add(value: number): void {
-    this.#count = Math.min(this.#count + 1, MOVING_AVERAGE_SAMPLES);
-    this.value += (value - this.value) / this.#count;
+    this.#sampleCount = Math.min(this.#sampleCount + 1, MOVING_AVERAGE_SAMPLES);
+    this.value += (value - this.value) / this.#sampleCount;
   }
 }

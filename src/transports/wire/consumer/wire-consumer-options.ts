@@ -13,14 +13,14 @@ import { fullTopicName, isScalableTopic } from '../../../core/message/topic-name
 import { MIN_ACK_TIMEOUT_MS } from '../../../redelivery/ack-timeout-tracker.js';
 import {
   checkMetadataProperties,
-  checkUpdateInterval,
+  checkDiscoveryInterval,
   toMetadataKeyValues,
-  resolveUpdateIntervalMs,
+  resolveDiscoveryIntervalMs,
 } from '../cluster/attachment-options.js';
 import { DEFAULT_CHUNK_LIMITS, type ChunkLimits } from '../../../chunks/chunk.js';
 import { checkDeadLetterPolicy, type DeadLetterPolicy } from './dead-letter-policy.js';
 import type { ConsumerSpec } from './subscribe-command.js';
-import { checkSubscriptionSpec, type ExtraOptions } from './subscription-checks.js';
+import { checkSubscriptionSpec, type ExtraOptionChecks } from './subscription-checks.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
 import {
   PATTERN_DOMAINS,
@@ -29,7 +29,7 @@ import {
   type TopicPattern,
 } from '../../../core/message/topic-pattern.js';
 import { checkSchema, toSchemaData, type WireSchema } from '../cluster/topic-schema.js';
-import type { TopicUpdateIntervals } from '../cluster/topic-source.js';
+import type { TopicDiscoveryIntervals } from '../cluster/topic-source.js';
 import type { SchemaInfo } from '../../../core/message/schema-info.js';
 import { checkScalableConsumer } from '../../../core/message/scalable-topic-options.js';
 
@@ -196,7 +196,7 @@ const REDELIVERY_OPTIONS = [
 ] as const satisfies readonly (keyof WireConsumerOptions)[];
 
 /** Validated subscription options. */
-export interface ResolvedSubscription extends TopicUpdateIntervals {
+export interface ResolvedSubscriptionOptions extends TopicDiscoveryIntervals {
   readonly spec: ConsumerSpec;
   /** If set, `spec.topics` is empty. */
   readonly pattern: TopicPattern | undefined;
@@ -206,7 +206,10 @@ export interface ResolvedSubscription extends TopicUpdateIntervals {
  * Validates options and expands topic names.
  * @throws ConfigurationError with every problem; PulseworkError TOPIC_NAME_INVALID.
  */
-export function resolveSubscribeOptions(options: OrderedSubscribeOptions, random: () => number): ResolvedSubscription {
+export function resolveSubscribeOptions(
+  options: OrderedSubscribeOptions,
+  random: () => number,
+): ResolvedSubscriptionOptions {
   const check = (checker: OptionChecker): void => checkOrderedNegativeAck(options, checker);
   const resolved = resolveSubscription(options, random, { names: ['orderedNegativeAck'], check });
   return withOrderedNackMode(resolved, options.orderedNegativeAck);
@@ -214,27 +217,27 @@ export function resolveSubscribeOptions(options: OrderedSubscribeOptions, random
 
 /** Ordered negative acknowledgements apply only to Key_Shared. */
 function withOrderedNackMode(
-  resolved: ResolvedSubscription,
+  resolved: ResolvedSubscriptionOptions,
   mode: OrderedNegativeAckMode | undefined,
-): ResolvedSubscription {
+): ResolvedSubscriptionOptions {
   const orderedNegativeAck = resolved.spec.type === 'key-shared' ? mode : undefined;
   return { ...resolved, spec: { ...resolved.spec, orderedNegativeAck } };
 }
 
-export interface ResolvedConsumer extends ResolvedSubscription {
+export interface ResolvedConsumerOptions extends ResolvedSubscriptionOptions {
   readonly redelivery: RedeliveryOptions;
-  readonly hasAdmission: boolean;
+  readonly usesOrderedProcessingAdmission: boolean;
   readonly delaysDeliveryInClient: boolean;
   readonly deadLetterPolicy: DeadLetterPolicy | undefined;
 }
 
 /** Like `resolveSubscribeOptions`, including the redelivery options. */
-export function resolveConsumerOptions(options: WireConsumerOptions, client: ClientOptions): ResolvedConsumer {
+export function resolveConsumerOptions(options: WireConsumerOptions, client: ClientOptions): ResolvedConsumerOptions {
   const check = (checker: OptionChecker): void => {
-    checkRedelivery(options, checker);
+    checkRedeliveryOptions(options, checker);
     checkDeadLetterPolicy(options.deadLetterPolicy, options.type ?? DEFAULT_WIRE_SUBSCRIPTION.type, checker);
     checkOrderedNegativeAck(options, checker);
-    checkAdmission(options, client, checker);
+    checkOrderedProcessingAdmission(options, client, checker);
     checker.oneOf('delayedDelivery', options.delayedDelivery, ['broker', 'client']);
   };
   const names = [
@@ -246,7 +249,7 @@ export function resolveConsumerOptions(options: WireConsumerOptions, client: Cli
   ];
   const resolved = withOrderedNackMode(
     resolveSubscription(options, client.random, { names, check }),
-    orderedNackMode(options, client),
+    resolveOrderedNackMode(options, client),
   );
   const { negativeAckRedeliveryDelayMs, negativeAckBackoff, ackTimeoutMs, ackTimeoutBackoff } = options;
   const redelivery = { negativeAckRedeliveryDelayMs, negativeAckBackoff, ackTimeoutMs, ackTimeoutBackoff };
@@ -258,7 +261,7 @@ export function resolveConsumerOptions(options: WireConsumerOptions, client: Cli
     pattern,
     deadLetterPolicy,
     redelivery,
-    hasAdmission: options.orderedProcessingAdmission === true,
+    usesOrderedProcessingAdmission: options.orderedProcessingAdmission === true,
     delaysDeliveryInClient: options.delayedDelivery === 'client',
   };
 }
@@ -266,16 +269,16 @@ export function resolveConsumerOptions(options: WireConsumerOptions, client: Cli
 function resolveSubscription(
   options: WireSubscribeOptions,
   random: () => number,
-  extra: ExtraOptions,
-): ResolvedSubscription {
+  extra: ExtraOptionChecks,
+): ResolvedSubscriptionOptions {
   const objectCheck = new OptionChecker('subscribe');
   if (!objectCheck.object('options', options)) throw new ConfigurationError(objectCheck.problems);
   let pattern: TopicPattern | undefined;
   const all = withDefaults(options, random);
   const check = (checker: OptionChecker): void => {
     pattern = parseTopicPattern(options, checker);
-    checkUpdateInterval('patternUpdateMs', options.patternUpdateMs, checker);
-    checkUpdateInterval('partitionsUpdateMs', options.partitionsUpdateMs, checker);
+    checkDiscoveryInterval('patternUpdateMs', options.patternUpdateMs, checker);
+    checkDiscoveryInterval('partitionsUpdateMs', options.partitionsUpdateMs, checker);
     checkMetadataProperties(options.properties, checker);
     checkChunkLimits(options, checker);
     checkSchema(options.schema, checker);
@@ -284,7 +287,7 @@ function resolveSubscription(
   checkSubscriptionSpec(all, {
     names: [...SUBSCRIBE_OPTIONS, ...extra.names],
     check,
-    hasTopics: options.pattern === undefined,
+    requiresTopics: options.pattern === undefined,
   });
   const { subscription, type, initialPosition, prefetch, consumerName } = all;
   const topics = (options.topics ?? []).map((topic) => fullTopicName(topic));
@@ -308,8 +311,8 @@ function resolveSubscription(
       schema: toSchemaData(options.schema),
     },
     pattern,
-    patternUpdateMs: resolveUpdateIntervalMs(options.patternUpdateMs),
-    partitionsUpdateMs: resolveUpdateIntervalMs(options.partitionsUpdateMs),
+    patternUpdateMs: resolveDiscoveryIntervalMs(options.patternUpdateMs),
+    partitionsUpdateMs: resolveDiscoveryIntervalMs(options.partitionsUpdateMs),
   };
 }
 
@@ -366,23 +369,30 @@ function checkOrderedNegativeAck({ type, orderedNegativeAck }: OrderedSubscribeO
   check.problem('"orderedNegativeAck" can only be "required" with the type "key-shared"');
 }
 
-function orderedNackMode({ orderedNegativeAck }: WireConsumerOptions, client: ClientOptions): OrderedNegativeAckMode {
+function resolveOrderedNackMode(
+  { orderedNegativeAck }: WireConsumerOptions,
+  client: ClientOptions,
+): OrderedNegativeAckMode {
   return orderedNegativeAck ?? (client.experimentalOrderedNegativeAck ? 'best-effort' : 'disabled');
 }
 
 /** Admission requires a subscription that can keep key order. */
-function checkAdmission(options: WireConsumerOptions, client: ClientOptions, check: OptionChecker): void {
+function checkOrderedProcessingAdmission(
+  options: WireConsumerOptions,
+  client: ClientOptions,
+  check: OptionChecker,
+): void {
   check.boolean('orderedProcessingAdmission', options.orderedProcessingAdmission);
   if (options.orderedProcessingAdmission !== true) return;
   if (options.type !== 'key-shared') check.problem('"orderedProcessingAdmission" needs the type "key-shared"');
-  if (orderedNackMode(options, client) !== 'disabled') return;
+  if (resolveOrderedNackMode(options, client) !== 'disabled') return;
   const remedy = client.experimentalOrderedNegativeAck ? '' : '; set "experimentalOrderedNegativeAck" on the client';
   check.problem(`"orderedProcessingAdmission" needs an "orderedNegativeAck" that is not "disabled"${remedy}`);
 }
 
 type SubscriptionDefaults = Omit<SubscriptionSpec, 'topics' | 'pattern' | 'schema'>;
 
-function checkRedelivery(options: RedeliveryOptions, check: OptionChecker): void {
+function checkRedeliveryOptions(options: RedeliveryOptions, check: OptionChecker): void {
   const { ackTimeoutMs } = options;
   check.durationMs('negativeAckRedeliveryDelayMs', options.negativeAckRedeliveryDelayMs);
   check.function('negativeAckBackoff', options.negativeAckBackoff);

@@ -7,9 +7,9 @@ import type { SubscriptionState } from '../../../ports/transport.js';
 import { KeyGuards, type KeyedMessage } from '../../../redelivery/key-guards.js';
 import { OrderedAdmission, type Admission } from '../../../redelivery/ordered-admission.js';
 import type { ConsumerRedelivery } from './wire-consumer-redelivery.js';
-import type { MessageWatch, WireSubscription } from './wire-subscription.js';
+import type { ReceiveQueueObserver, WireSubscription } from './wire-subscription.js';
 
-export interface ConsumerOrderDependencies {
+export interface ConsumerKeyOrderingDependencies {
   readonly subscription: Pick<WireSubscription, 'negativeAcknowledgeOrdered' | 'queued'>;
   /** Notified of messages that this consumer no longer holds. */
   readonly redelivery: Pick<ConsumerRedelivery, 'redeliveryRequested' | 'discarded'>;
@@ -18,23 +18,23 @@ export interface ConsumerOrderDependencies {
   readonly hasAdmission: boolean;
 }
 
-export class ConsumerOrder implements MessageWatch {
-  readonly #deps: ConsumerOrderDependencies;
+export class ConsumerKeyOrdering implements ReceiveQueueObserver {
+  readonly #deps: ConsumerKeyOrderingDependencies;
   readonly #keyGuards: KeyGuards;
-  readonly #admission: OrderedAdmission | undefined;
+  readonly #orderedAdmission: OrderedAdmission | undefined;
   /** Topics whose broker keeps the order of a key that failed. */
   readonly #orderedNackTopics = new Set<string>();
 
-  constructor(deps: ConsumerOrderDependencies) {
+  constructor(deps: ConsumerKeyOrderingDependencies) {
     this.#deps = deps;
     this.#keyGuards = new KeyGuards(deps.clock);
     if (deps.hasAdmission)
-      this.#admission = new OrderedAdmission({ giveBack: ({ id }) => this.#requestRedelivery([id]) });
+      this.#orderedAdmission = new OrderedAdmission({ giveBack: ({ id }) => this.#requestRedelivery([id]) });
   }
 
   /** Whether there is no state for an acknowledgement to update. */
   get isIdle(): boolean {
-    return this.#keyGuards.size === 0 && (this.#admission?.isEmpty ?? true);
+    return this.#keyGuards.size === 0 && (this.#orderedAdmission?.isEmpty ?? true);
   }
 
   /**
@@ -45,10 +45,10 @@ export class ConsumerOrder implements MessageWatch {
     const { id } = message;
     const delayMs = Math.max(0, dueMs - this.#deps.clock.now());
     if (!this.#orderedNackTopics.has(id.topic) || !this.#keyGuards.add(message, delayMs)) {
-      this.#admission?.failed(id, false);
+      this.#orderedAdmission?.failed(id, false);
       return;
     }
-    this.#admission?.failed(id, true);
+    this.#orderedAdmission?.failed(id, true);
     // Exclude the failed entry itself. Returning it would skip its retry delay.
     const isBehind = (queued: ReceivedMessage): boolean =>
       !sameEntry(queued.id, id) && this.#keyGuards.turnsBack(queued);
@@ -60,7 +60,7 @@ export class ConsumerOrder implements MessageWatch {
   /** Call just before delivery. @returns true if the message was returned to the broker instead. */
   returnIfKeyBlocked(message: ReceivedMessage): boolean {
     if (!this.#keyGuards.turnsBack(message)) return false;
-    this.#admission?.wentBack(message.id);
+    this.#orderedAdmission?.wentBack(message.id);
     this.#requestRedelivery([message.id]);
     return true;
   }
@@ -69,26 +69,26 @@ export class ConsumerOrder implements MessageWatch {
   acknowledged(ids: readonly MessageId[]): void {
     for (const id of ids) {
       this.#keyGuards.acknowledged(id);
-      this.#admission?.acknowledged(id);
+      this.#orderedAdmission?.acknowledged(id);
     }
   }
 
   /** Records a redelivery request. An id without a batch index covers the whole entry. */
   redeliveryRequested(ids: readonly MessageId[]): void {
-    for (const id of ids) this.#admission?.askedBack(id);
+    for (const id of ids) this.#orderedAdmission?.askedBack(id);
   }
 
   /** Returns undefined unless `hasAdmission` is set. */
   acquire(message: ReceivedMessage): Admission | undefined {
-    const admission = this.#admission?.acquire(message);
-    if (admission?.outcome === 'returned' && this.#admission?.isHere(message.id) === false) {
+    const admission = this.#orderedAdmission?.acquire(message);
+    if (admission?.outcome === 'returned' && this.#orderedAdmission?.isHere(message.id) === false) {
       this.#deps.redelivery.discarded(message.id);
     }
     return admission;
   }
 
   arrived(messages: readonly ReceivedMessage[]): void {
-    this.#admission?.arrived(messages);
+    this.#orderedAdmission?.arrived(messages);
     const id = messages[0]?.id;
     if (id === undefined || id.batchIndex < 0 || this.#keyGuards.size === 0) return;
     const unacknowledged = messages.map((queued) => queued.id.batchIndex);
@@ -96,10 +96,10 @@ export class ConsumerOrder implements MessageWatch {
   }
 
   dropped(messages: readonly ReceivedMessage[]): void {
-    if (this.#admission === undefined) return;
+    if (this.#orderedAdmission === undefined) return;
     for (const [at, { id }] of messages.entries()) {
       const before = messages[at - 1]?.id;
-      if (before === undefined || !sameEntry(before, id)) this.#admission.wentBack(id);
+      if (before === undefined || !sameEntry(before, id)) this.#orderedAdmission.wentBack(id);
     }
   }
 
@@ -107,17 +107,17 @@ export class ConsumerOrder implements MessageWatch {
     if (state === 'lost') {
       this.#orderedNackTopics.delete(topic);
       this.#keyGuards.connectionLost(topic);
-      this.#admission?.connectionLost(topic);
+      this.#orderedAdmission?.connectionLost(topic);
       return;
     }
     if (orderedNegativeAck) this.#orderedNackTopics.add(topic);
-    this.#admission?.connected(topic, connection, orderedNegativeAck);
+    this.#orderedAdmission?.connected(topic, connection, orderedNegativeAck);
   }
 
   close(): void {
     this.#orderedNackTopics.clear();
     this.#keyGuards.clear();
-    this.#admission?.clear();
+    this.#orderedAdmission?.clear();
   }
 
   #requestRedelivery(ids: readonly MessageId[]): void {

@@ -7,7 +7,7 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
 import { AckTimeoutTracker } from '../../../redelivery/ack-timeout-tracker.js';
 import { NegativeAckTracker, type NackedMessage } from '../../../redelivery/negative-ack-tracker.js';
-import type { ConsumerDeadLetters } from './dead-letter-policy.js';
+import type { DeadLetterRouter } from './dead-letter-policy.js';
 import type { RedeliveryOptions } from './wire-consumer-options.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
 
@@ -15,7 +15,7 @@ const DEAD_LETTER_RETRY_MS = 5_000;
 
 export interface ConsumerRedeliveryDependencies {
   /** Undefined without `deadLetterPolicy`. */
-  readonly deadLetters?: ConsumerDeadLetters | undefined;
+  readonly deadLetters?: DeadLetterRouter | undefined;
   /** Undefined unless the client delays messages. */
   readonly early?: DelayedDeliveryBuffer | undefined;
   readonly subscription: Pick<Subscription, 'redeliver'>;
@@ -41,7 +41,7 @@ export class ConsumerRedelivery {
   readonly #nacks: NegativeAckTracker;
   readonly #ackTimeouts: AckTimeoutTracker | undefined;
   /** The connection generation of each topic that this consumer is active on. */
-  readonly #generationByTopic = new Map<string, number>();
+  readonly #connectionGenerationByTopic = new Map<string, number>();
 
   constructor(deps: ConsumerRedeliveryDependencies, options: RedeliveryOptions, clientOptions: ResolvedWireOptions) {
     this.#deps = deps;
@@ -121,7 +121,7 @@ export class ConsumerRedelivery {
 
   /** Cancels the timers of returned entries, including other messages of the same batches. */
   redeliveryRequested(ids: readonly MessageId[]): void {
-    if (!this.#deps.redeliversIndividually) return this.#clearTopic();
+    if (!this.#deps.redeliversIndividually) return this.#clearPendingRedeliveries();
     this.#deps.early?.dropEntries(ids);
     this.acknowledged(ids.map((id) => ({ ...id, batchIndex: -1 })));
   }
@@ -129,11 +129,11 @@ export class ConsumerRedelivery {
   /** On disconnect or standby, the broker takes back unacknowledged messages without counting it. */
   stateChanged({ topic, connection, state }: SubscriptionState): void {
     if (state !== 'lost' && state !== 'standby') {
-      this.#generationByTopic.set(topic, connection);
+      this.#connectionGenerationByTopic.set(topic, connection);
       return;
     }
-    this.#generationByTopic.delete(topic);
-    this.#clearTopic(topic);
+    this.#connectionGenerationByTopic.delete(topic);
+    this.#clearPendingRedeliveries(topic);
   }
 
   async close(): Promise<void> {
@@ -174,12 +174,12 @@ export class ConsumerRedelivery {
 
   #isFromCurrentConnection({ id, connection }: NackedDelivery): boolean {
     const { topic } = id;
-    if (topic === '') return this.#generationByTopic.size > 0; // Valid only on a single-topic subscription.
-    const now = this.#generationByTopic.get(topic);
+    if (topic === '') return this.#connectionGenerationByTopic.size > 0; // Valid only on a single-topic subscription.
+    const now = this.#connectionGenerationByTopic.get(topic);
     return now !== undefined && (connection === undefined || connection === now);
   }
 
-  #clearTopic(topic?: string): void {
+  #clearPendingRedeliveries(topic?: string): void {
     this.#nacks.clear(topic);
     this.#deps.early?.drop((id) => topic === undefined || id.topic === topic);
     this.#deps.deadLetters?.clear(topic);

@@ -1,15 +1,15 @@
 // The standalone consumer: a subscription plus negative acknowledgement backoff (PIP-106) and an ack timeout. The
 // runtime manages its own delays and uses `WireSubscription` directly.
-import { signalProblem } from '../../../core/client/receive-queue.js';
+import { invalidAbortSignalError } from '../../../core/client/receive-queue.js';
 import type { DelayedDeliveryBuffer } from './early-messages.js';
-import { PulseworkError, TransportError, markNotSent } from '../../../core/base/errors.js';
+import { PulseworkError, TransportError, copyErrorAsNotSent } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { checkMessageId, type MessageId } from '../../../core/message/message-id.js';
 import { StateListener } from '../../../core/client/state-listener.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
 import type { Admission } from '../../../redelivery/ordered-admission.js';
-import { transactionOf } from '../../../transactions/open-transaction.js';
-import type { ConsumerOrder } from './wire-consumer-order.js';
+import { transactionFromOptions } from '../../../transactions/open-transaction.js';
+import type { ConsumerKeyOrdering } from './wire-consumer-order.js';
 import type { ConsumerRedelivery, NackedDelivery } from './wire-consumer-redelivery.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import type { InTransaction } from '../../../ports/transaction.js';
@@ -20,7 +20,7 @@ export type { Admission, ReturnReason } from '../../../redelivery/ordered-admiss
 export interface WireConsumerDependencies {
   readonly redelivery: ConsumerRedelivery;
   /** Undefined if ordered negative acknowledgements are disabled. */
-  readonly order: ConsumerOrder | undefined;
+  readonly order: ConsumerKeyOrdering | undefined;
   /** Undefined unless the client delays messages. */
   readonly early: DelayedDeliveryBuffer | undefined;
   /** Called once at close. */
@@ -30,7 +30,7 @@ export interface WireConsumerDependencies {
 export class WireConsumer implements Subscription {
   readonly #subscription: WireSubscription;
   readonly #redelivery: ConsumerRedelivery;
-  readonly #keyOrdering: ConsumerOrder | undefined;
+  readonly #keyOrdering: ConsumerKeyOrdering | undefined;
   readonly #delayedMessages: DelayedDeliveryBuffer | undefined;
   readonly #onClosed: (closed: WireConsumer) => void;
   readonly #stateListener = new StateListener<SubscriptionState>();
@@ -126,15 +126,15 @@ export class WireConsumer implements Subscription {
    */
   async acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void> {
     try {
-      this.#checkCumulative(id);
+      this.#checkCumulativeAck(id);
     } catch (error) {
-      throw markNotSent(error);
+      throw copyErrorAsNotSent(error);
     }
     this.#redelivery.acknowledgedThrough(id);
     await this.#subscription.acknowledgeCumulative(id, options);
   }
 
-  #checkCumulative(id: MessageId): void {
+  #checkCumulativeAck(id: MessageId): void {
     this.#subscription.checkCumulative(id);
     if (this.#delayedMessages?.hasBefore(id) === true) {
       const text =
@@ -197,12 +197,12 @@ export class WireConsumer implements Subscription {
   }
 
   #receiveNext(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
-    if (this.#delayedMessages === undefined || signalProblem(signal) !== undefined)
+    if (this.#delayedMessages === undefined || invalidAbortSignalError(signal) !== undefined)
       return this.#subscription.receive(signal);
     return this.#delayedMessages.next((interruption) => this.#subscription.receive(interruption), signal);
   }
 
-  #shouldWithhold(message: ReceivedMessage): boolean {
+  #tryRedeliverOrDeadLetter(message: ReceivedMessage): boolean {
     return this.#keyOrdering?.returnIfKeyBlocked(message) === true || this.#redelivery.deadLetterIfOverLimit(message);
   }
 
@@ -211,7 +211,7 @@ export class WireConsumer implements Subscription {
     signal: AbortSignal,
   ): Promise<ReceivedMessage | undefined> {
     let message = await first;
-    while (message !== undefined && this.#shouldWithhold(message)) message = await this.#receiveNext(signal);
+    while (message !== undefined && this.#tryRedeliverOrDeadLetter(message)) message = await this.#receiveNext(signal);
     if (message !== undefined) this.#redelivery.delivered(message);
     return message;
   }
@@ -221,7 +221,7 @@ export class WireConsumer implements Subscription {
     try {
       this.#subscription.checkIds(ids);
     } catch (error) {
-      throw markNotSent(error);
+      throw copyErrorAsNotSent(error);
     }
     this.#redelivery.acknowledged(ids);
     const receipt = this.#subscription.acknowledge(ids, options);
@@ -232,10 +232,13 @@ export class WireConsumer implements Subscription {
   /** Unblocks keys synchronously. Waiting for the receipt would bounce the messages that the broker sends next. */
   #unblockKeys(ids: readonly MessageId[], options: InTransaction | undefined): void {
     if (this.#keyOrdering === undefined) return;
-    const transaction = transactionOf(options);
+    const transaction = transactionFromOptions(options);
     if (transaction === undefined) return this.#keyOrdering.acknowledged(ids);
     // Keys stay blocked until the commit, because an abort redelivers these messages.
-    transaction.join({ committed: () => this.#keyOrdering?.acknowledged(ids), aborted: () => undefined });
+    transaction.addOutcomeListener({
+      onCommitted: () => this.#keyOrdering?.acknowledged(ids),
+      onAborted: () => undefined,
+    });
   }
 
   #onStateChanged(state: SubscriptionState): void {

@@ -6,12 +6,12 @@ import type { SubscriptionSpec } from '../../../core/message/subscription-spec.j
 import { fullTopicName, partitionOf } from '../../../core/message/topic-name.js';
 import {
   checkMetadataProperties,
-  checkUpdateInterval,
+  checkDiscoveryInterval,
   toMetadataKeyValues,
-  resolveUpdateIntervalMs,
+  resolveDiscoveryIntervalMs,
 } from '../cluster/attachment-options.js';
 import type { ConsumerSpec } from './subscribe-command.js';
-import type { TopicUpdateIntervals } from '../cluster/topic-source.js';
+import type { TopicDiscoveryIntervals } from '../cluster/topic-source.js';
 
 export interface WireReaderOptions {
   /** A short or full topic name. All partitions are read, unless the name ends in `-partition-N`. */
@@ -39,7 +39,7 @@ export interface WireReaderOptions {
   readonly partitionsUpdateMs?: number | false | undefined;
 }
 
-export interface ResolvedReaderOptions extends TopicUpdateIntervals {
+export interface ResolvedReaderOptions extends TopicDiscoveryIntervals {
   /** Full name. */
   readonly topic: string;
   readonly start: 'earliest' | 'latest' | MessageId | Date;
@@ -67,13 +67,13 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
   check.unknownOptions(options, OPTION_NAMES);
   check.required(options, { topic: 'the name of a topic', start: 'earliest, latest, a message id or a Date' });
   check.nonEmptyString('topic', options.topic);
-  checkStart(options.start, check);
+  checkStartPosition(options.start, check);
   check.boolean('startInclusive', options.startInclusive);
   check.positiveInteger('prefetch', options.prefetch);
   check.boolean('deliverUnreadable', options.deliverUnreadable);
   check.nonEmptyString('readerName', options.readerName);
   checkMetadataProperties(options.properties, check);
-  checkUpdateInterval('partitionsUpdateMs', options.partitionsUpdateMs, check);
+  checkDiscoveryInterval('partitionsUpdateMs', options.partitionsUpdateMs, check);
   check.throwIfAny();
   const topic = resolveTopic(options);
   const name = `pulsework-reader-${random().toString(36).slice(2, 12)}`;
@@ -91,12 +91,12 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
     start: options.start,
     startInclusive: options.startInclusive ?? false,
     spec: { ...spec, properties: toMetadataKeyValues(options.properties) },
-    partitionsUpdateMs: resolveUpdateIntervalMs(options.partitionsUpdateMs),
+    partitionsUpdateMs: resolveDiscoveryIntervalMs(options.partitionsUpdateMs),
     patternUpdateMs: 0,
   };
 }
 
-function checkStart(start: unknown, check: OptionChecker): void {
+function checkStartPosition(start: unknown, check: OptionChecker): void {
   if (start === undefined || start === 'earliest' || start === 'latest') return;
   if (start instanceof Date && !Number.isNaN(start.getTime())) return;
   if (typeof start === 'object' && start !== null && !(start instanceof Date))

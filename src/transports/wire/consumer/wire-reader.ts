@@ -2,12 +2,12 @@
 import { ConfigurationError } from '../../../core/base/errors.js';
 import { compareMessageIds, sameEntry, type MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import type { LastMessage } from './last-message.js';
+import type { LastMessageIdResponse } from './last-message.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
-import { EARLIEST, LATEST } from './seek-position.js';
+import { EARLIEST_MESSAGE_ID, LATEST_MESSAGE_ID } from './seek-position.js';
 import type { ConsumerSpec } from './subscribe-command.js';
-import { NamedTopics } from '../cluster/topic-source.js';
+import { NamedTopicSource } from '../cluster/topic-source.js';
 import type { WireContext } from '../cluster/wire-context.js';
 import type { ResolvedReaderOptions } from './wire-reader-options.js';
 import { WireSubscription } from './wire-subscription.js';
@@ -16,7 +16,7 @@ import { WireSubscription } from './wire-subscription.js';
 type ReadPosition =
   | { readonly from: 'earliest' }
   /** The first message published at or after `ms`. Messages up to `behind` are known to be too early. */
-  | { readonly from: 'time'; readonly ms: number; readonly skippedThrough?: MessageId }
+  | { readonly from: 'time'; readonly minPublishTimeMs: number; readonly skippedThrough?: MessageId }
   | { readonly from: 'message'; readonly id: MessageId; readonly inclusive: boolean };
 
 const FROM_EARLIEST: ReadPosition = { from: 'earliest' };
@@ -24,9 +24,9 @@ const FROM_EARLIEST: ReadPosition = { from: 'earliest' };
 export class WireReader {
   readonly #subscription: WireSubscription;
   /** By full topic name; a topic that is not in it is read from its first message. */
-  readonly #positions: Map<string, ReadPosition>;
+  readonly #positionByTopic: Map<string, ReadPosition>;
   /** By topic, the last connection generation before a seek. Messages up to that generation are stale. */
-  readonly #generationBeforeSeek = new Map<string, number>();
+  readonly #staleConnectionGenerationByTopic = new Map<string, number>();
 
   readonly #onClosed: (closed: WireReader) => void;
 
@@ -36,7 +36,7 @@ export class WireReader {
     forget: (closed: WireReader) => void,
   ) {
     this.#subscription = subscription;
-    this.#positions = positions;
+    this.#positionByTopic = positions;
     this.#onClosed = forget;
   }
 
@@ -57,7 +57,7 @@ export class WireReader {
       ...options.spec,
       startOf: (name) => startMessageIdOf(positions.get(name), isPositioned ? 'earliest' : start),
     };
-    const source = new NamedTopics(context, [topic], options);
+    const source = new NamedTopicSource(context, [topic], options);
     const subscription = await WireSubscription.open(context, spec, { source, forget: () => undefined, paused: true });
     const reader = new WireReader(subscription, positions, forget);
     try {
@@ -84,7 +84,7 @@ export class WireReader {
       const message = await this.#subscription.receive(signal);
       if (message === undefined) return undefined;
       if (!this.#shouldSkip(message)) {
-        this.#positions.set(message.id.topic, { from: 'message', id: message.id, inclusive: false });
+        this.#positionByTopic.set(message.id.topic, { from: 'message', id: message.id, inclusive: false });
         return message;
       }
       this.#recordSkipped(message);
@@ -97,7 +97,7 @@ export class WireReader {
    */
   async hasMessageAvailable(): Promise<boolean> {
     for (const [topic, { last, markDeletePosition }] of await this.#subscription.lastMessages()) {
-      const position = this.#positions.get(topic) ?? FROM_EARLIEST;
+      const position = this.#positionByTopic.get(topic) ?? FROM_EARLIEST;
       if (last !== undefined && isUnread(last, position, markDeletePosition)) return true;
     }
     return false;
@@ -108,20 +108,22 @@ export class WireReader {
    * @throws TransportError; PulseworkError MESSAGE_ID_INVALID for an invalid target.
    */
   async seek(to: SeekTarget): Promise<void> {
-    const positions = await this.#positionsFor(to);
-    const before = [...positions.keys()].map((topic) => [topic, this.#positions.get(topic) ?? FROM_EARLIEST] as const);
+    const positions = await this.#resolveSeekPositions(to);
+    const before = [...positions.keys()].map(
+      (topic) => [topic, this.#positionByTopic.get(topic) ?? FROM_EARLIEST] as const,
+    );
     const generations = new Map(this.#subscription.states().map(({ topic, connection }) => [topic, connection]));
     // Update first, so that a reconnect during the seek starts at the new position.
     for (const [topic, position] of positions) {
-      this.#positions.set(topic, position);
-      this.#generationBeforeSeek.set(topic, generations.get(topic) ?? 0);
+      this.#positionByTopic.set(topic, position);
+      this.#staleConnectionGenerationByTopic.set(topic, generations.get(topic) ?? 0);
     }
     try {
       await this.#subscription.seek(to);
     } catch (error) {
       for (const [topic, position] of before) {
-        this.#positions.set(topic, position);
-        this.#generationBeforeSeek.delete(topic);
+        this.#positionByTopic.set(topic, position);
+        this.#staleConnectionGenerationByTopic.delete(topic);
       }
       throw error;
     }
@@ -147,18 +149,19 @@ export class WireReader {
 
   async #pinStartToLatest(inclusive: boolean): Promise<void> {
     const last = await this.#subscription.lastMessageIds();
-    for (const [topic, id] of last) this.#positions.set(topic, positionAfter(id));
+    for (const [topic, id] of last) this.#positionByTopic.set(topic, positionAfter(id));
     if (!inclusive) return;
     for (const id of last.values()) if (id !== undefined) await this.seek(id);
   }
 
-  async #positionsFor(to: SeekTarget): Promise<ReadonlyMap<string, ReadPosition>> {
+  async #resolveSeekPositions(to: SeekTarget): Promise<ReadonlyMap<string, ReadPosition>> {
     const topics = this.topics();
     if (to === 'latest') {
       return new Map([...(await this.#subscription.lastMessageIds())].map(([topic, id]) => [topic, positionAfter(id)]));
     }
     if (to === 'earliest') return new Map(topics.map((topic) => [topic, FROM_EARLIEST]));
-    if (to instanceof Date) return new Map(topics.map((topic) => [topic, { from: 'time', ms: to.getTime() }]));
+    if (to instanceof Date)
+      return new Map(topics.map((topic) => [topic, { from: 'time', minPublishTimeMs: to.getTime() }]));
     // The subscription rejects an invalid target.
     if (typeof to !== 'object' || (to as unknown) === null) return new Map();
     const topic = to.topic === '' ? (topics[0] ?? '') : to.topic;
@@ -167,19 +170,19 @@ export class WireReader {
 
   /** Detects messages to skip. The broker resumes with the whole entry that was last read. */
   #shouldSkip({ id, publishTimeMs, connection }: ReceivedMessage): boolean {
-    if (connection <= (this.#generationBeforeSeek.get(id.topic) ?? 0)) return true;
-    const position = this.#positions.get(id.topic) ?? FROM_EARLIEST;
+    if (connection <= (this.#staleConnectionGenerationByTopic.get(id.topic) ?? 0)) return true;
+    const position = this.#positionByTopic.get(id.topic) ?? FROM_EARLIEST;
     if (position.from === 'earliest') return false;
-    if (position.from === 'time') return publishTimeMs < position.ms;
+    if (position.from === 'time') return publishTimeMs < position.minPublishTimeMs;
     const order = compareToPosition(id, position.id);
     return order < 0 || (order === 0 && !position.inclusive);
   }
 
   /** Records progress past messages published before the target time. */
   #recordSkipped({ id, connection }: ReceivedMessage): void {
-    const position = this.#positions.get(id.topic);
-    if (position?.from !== 'time' || connection <= (this.#generationBeforeSeek.get(id.topic) ?? 0)) return;
-    this.#positions.set(id.topic, { ...position, skippedThrough: id });
+    const position = this.#positionByTopic.get(id.topic);
+    if (position?.from !== 'time' || connection <= (this.#staleConnectionGenerationByTopic.get(id.topic) ?? 0)) return;
+    this.#positionByTopic.set(id.topic, { ...position, skippedThrough: id });
   }
 }
 
@@ -187,7 +190,7 @@ export class WireReader {
 function isUnread(
   last: MessageId,
   position: ReadPosition,
-  markDeletePosition: LastMessage['markDeletePosition'],
+  markDeletePosition: LastMessageIdResponse['markDeletePosition'],
 ): boolean {
   if (position.from === 'earliest') return true;
   if (position.from === 'time') {
@@ -211,8 +214,8 @@ function positionAfter(last: MessageId | undefined): ReadPosition {
 
 /** The inclusive start entry for SUBSCRIBE. Until `latest` is resolved to an id, it means the end of the topic. */
 function startMessageIdOf(position: ReadPosition | undefined, start: SeekTarget): MessageIdData {
-  if (position === undefined) return start === 'latest' ? LATEST : EARLIEST;
-  if (position.from !== 'message') return EARLIEST;
+  if (position === undefined) return start === 'latest' ? LATEST_MESSAGE_ID : EARLIEST_MESSAGE_ID;
+  if (position.from !== 'message') return EARLIEST_MESSAGE_ID;
   const { ledgerId, entryId } = position.id.firstChunk ?? position.id;
   return { ledgerId, entryId };
 }

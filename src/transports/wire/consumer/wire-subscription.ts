@@ -3,14 +3,14 @@ import type { PrefetchControl } from '../../../ports/prefetch-control.js';
 import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { checkMessageIdList, type MessageId } from '../../../core/message/message-id.js';
-import { ReceiveQueue, signalProblem } from '../../../core/client/receive-queue.js';
+import { ReceiveQueue, invalidAbortSignalError } from '../../../core/client/receive-queue.js';
 import { StateListener } from '../../../core/client/state-listener.js';
 import { supportsIndividualRedelivery } from '../../../core/message/subscription-spec.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
 import { MAX_BATCH_SIZE } from '../../../core/client/ack-set.js';
 import { BacklogPoller } from './backlog-poller.js';
 import { FlowControl } from './flow-control.js';
-import type { LastMessage } from './last-message.js';
+import type { LastMessageIdResponse } from './last-message.js';
 import {
   groupIdsByTopic,
   foreignMessageIdError,
@@ -18,19 +18,19 @@ import {
   isMessageIdTarget,
   type SeekTarget,
 } from '../../../core/client/topic-parts.js';
-import { alreadyClosed } from '../network/server-errors.js';
+import { alreadyClosedError } from '../network/server-errors.js';
 import type { ConsumerSpec } from './subscribe-command.js';
-import { SuspensionLog } from './ordered-negative-ack.js';
+import { SuspendedSubscriptionLogger } from './ordered-negative-ack.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
-import { StallSlot } from '../../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../../ports/stall-slot.js';
 import { TopicConsumer, type ConsumerOwner } from './topic-consumer.js';
 import { TopicConsumers, type TopicConsumersDependencies } from './topic-consumers.js';
 import type { TopicSource } from '../cluster/topic-source.js';
 import { acknowledgeInTransaction } from '../../../transactions/acknowledging-in.js';
-import { transactionOf, type OpenTransaction } from '../../../transactions/open-transaction.js';
+import { transactionFromOptions, type OpenTransaction } from '../../../transactions/open-transaction.js';
 import type { InTransaction } from '../../../ports/transaction.js';
 import type { WireContext } from '../cluster/wire-context.js';
-import { isSegmentPart } from '../../../core/message/topic-name.js';
+import { hasSegmentSuffix } from '../../../core/message/topic-name.js';
 import { SegmentSource } from '../cluster/segment-source.js';
 import { SegmentGate } from './segment-gate.js';
 
@@ -44,7 +44,7 @@ export interface WireSubscriptionDependencies {
 }
 
 /** Observes messages as they enter and leave the receive queue. */
-export interface MessageWatch {
+export interface ReceiveQueueObserver {
   /** Called with an entry's unacknowledged messages before any of them is delivered. */
   arrived(messages: readonly ReceivedMessage[]): void;
   /** Called with messages removed from the queue undelivered. The broker will redeliver them. */
@@ -58,12 +58,12 @@ export class WireSubscription implements Subscription {
   /** Keyed by the full name of the topic or partition. */
   readonly #consumers: TopicConsumers;
   readonly #stateListener = new StateListener<SubscriptionState>();
-  readonly #suspensionLog: SuspensionLog;
-  #messageWatch: MessageWatch | undefined;
+  readonly #suspensionLog: SuspendedSubscriptionLogger;
+  #queueObserver: ReceiveQueueObserver | undefined;
   readonly #flowControl: FlowControl;
   readonly #backlogPoller: BacklogPoller;
-  readonly #source: SegmentSource;
-  readonly #gate: SegmentGate;
+  readonly #segmentSource: SegmentSource;
+  readonly #segmentGate: SegmentGate;
   #isOpen = false;
   #closed = false;
   /** Identifies the client whose transactions this subscription accepts. */
@@ -73,26 +73,26 @@ export class WireSubscription implements Subscription {
     this.#context = context;
     this.#spec = spec;
     this.#deps = parts;
-    this.#suspensionLog = new SuspensionLog(context.options.logger, context.options.clock);
+    this.#suspensionLog = new SuspendedSubscriptionLogger(context.options.logger, context.options.clock);
     const owner: ConsumerOwner = {
       onMessages: (_consumer, messages) => this.#onMessages(messages),
       dropQueued: (consumer, drop) => this.#dropQueued(consumer, drop),
       onStateChanged: ({ state }) => this.#onStateChanged(state),
       isOpen: () => this.#isOpen,
     };
-    this.#source = new SegmentSource(context, parts.source, {
+    this.#segmentSource = new SegmentSource(context, parts.source, {
       topics: spec.topics,
       subscription: spec.subscription,
       isDurable: spec.startOf === undefined,
       isTransactional: spec.transactionalAcks === true,
-      createsTopics: spec.createTopics !== false,
+      createsMissingTopics: spec.createTopics !== false,
     });
     const consumers: TopicConsumersDependencies = {
       logLabel: `subscription "${spec.subscription}" on ${parts.source.text}`,
-      stall: new StallSlot(context.reports, { kind: 'connection', subscription: spec.subscription }),
+      stall: new OperationStallTracker(context.reports, { kind: 'connection', subscription: spec.subscription }),
       create: (topic, isNewPartition) => this.#createConsumer(topic, isNewPartition, owner),
       skipsMissingTopics: (topic) => {
-        const segment = this.#source.segment(topic);
+        const segment = this.#segmentSource.findSegment(topic);
         // A sealed segment may have been removed just now. If it stays in the layout, a later attempt reports it.
         return segment === undefined ? spec.createTopics === false : segment.isSealed && !this.#isOpen;
       },
@@ -101,11 +101,11 @@ export class WireSubscription implements Subscription {
     };
     this.#consumers = new TopicConsumers(consumers, context.options);
     this.#flowControl = new FlowControl(spec, this.#consumers, this.#queue, context.options.clock);
-    this.#gate = new SegmentGate(context, spec, {
-      source: this.#source,
+    this.#segmentGate = new SegmentGate(context, spec, {
+      source: this.#segmentSource,
       consumers: this.#consumers,
-      onReleased: (consumer) => this.#flowControl.grantPermits(consumer),
-      onFinished: () => this.#topicsChanged(),
+      onConsumerReleased: (consumer) => this.#flowControl.grantPermits(consumer),
+      onSegmentFinished: () => this.#onTopicsChanged(),
     });
     this.#backlogPoller = new BacklogPoller(context.options.clock, () => this.#consumers.all());
     this.#flowControl.setPaused(parts.paused === true);
@@ -128,27 +128,29 @@ export class WireSubscription implements Subscription {
   }
 
   async #open(): Promise<void> {
-    const topics = await this.#source.open(() => this.#topicsChanged());
+    const topics = await this.#segmentSource.open(() => this.#onTopicsChanged());
     await this.#consumers.open(topics);
-    await this.#source.register();
-    await this.#gate.checkTransactions();
+    await this.#segmentSource.registerSubscriptions();
+    await this.#segmentGate.checkNoPreMigrationBacklog();
     this.#isOpen = true;
     this.#flowControl.grantPermitsToAll();
-    this.#topicsChanged();
+    this.#onTopicsChanged();
   }
 
-  #topicsChanged(): void {
+  #onTopicsChanged(): void {
     if (!this.#isOpen || this.#closed) return;
-    this.#gate.update();
-    this.#consumers.setTopics(this.#source.topics().filter((topic) => !this.#gate.isFinished(topic)));
+    this.#segmentGate.onLayoutChanged();
+    this.#consumers.setTopics(
+      this.#segmentSource.topics().filter((topic) => !this.#segmentGate.isSegmentFinished(topic)),
+    );
   }
 
   /** A new partition or segment holds only new messages, so it is read from the start regardless of `initialPosition`. */
   #createConsumer(topic: string, isNewPartition: boolean, owner: ConsumerOwner): TopicConsumer {
-    const segment = this.#source.segment(topic);
+    const segment = this.#segmentSource.findSegment(topic);
     // A migration gives the new segments no cursors, not even for existing subscriptions.
     const followsMigration =
-      segment?.isLegacy === false && this.#source.layoutOf(topic).some(({ isLegacy }) => isLegacy);
+      segment?.isLegacy === false && this.#segmentSource.segmentsOfTopic(topic).some(({ isLegacy }) => isLegacy);
     const isNew = isNewPartition || followsMigration || (segment !== undefined && this.#isOpen);
     const spec: ConsumerSpec = {
       ...this.#spec,
@@ -157,12 +159,12 @@ export class WireSubscription implements Subscription {
       ...(segment !== undefined && { createTopics: !segment.isLegacy }),
     };
     const consumer = new TopicConsumer(this.#context, topic, spec, owner, segment?.brokerName);
-    consumer.isWithheld = this.#gate.withholds(topic);
+    consumer.isWaitingForOlderSegments = this.#segmentGate.mustWaitForOlderSegments(topic);
     return consumer;
   }
 
   receive(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
-    const problem = signalProblem(signal);
+    const problem = invalidAbortSignalError(signal);
     if (problem !== undefined) return Promise.reject(problem);
     if (this.#closed || signal.aborted) return Promise.resolve(undefined);
     const message = this.#queue.take();
@@ -174,21 +176,21 @@ export class WireSubscription implements Subscription {
   /** Acknowledges messages, on commit if `options` has a transaction. See `WireConsumer.acknowledge`. */
   acknowledge(ids: readonly MessageId[], options?: InTransaction): Promise<void> {
     try {
-      const transaction = transactionOf(options, this.#context);
-      if (transaction !== undefined) return this.#acknowledgeIn(transaction, ids);
+      const transaction = transactionFromOptions(options, this.#context);
+      if (transaction !== undefined) return this.#acknowledgeInTransaction(transaction, ids);
       this.#checkOpen();
       checkMessageIdList(ids);
       // Validate all ids before acknowledging any.
-      const only = this.#singleConsumerOf(ids);
+      const only = this.#commonConsumerOf(ids);
       if (only !== undefined) return only.acknowledge(ids);
-      const byConsumer = groupIdsByTopic(ids, (id) => this.#checkedConsumerOf(id));
+      const byConsumer = groupIdsByTopic(ids, (id) => this.#checkIdAndGetConsumer(id));
       const receipts = [...byConsumer].map(([consumer, consumerIds]) => consumer.acknowledge(consumerIds));
       return Promise.all(receipts).then(() => undefined);
     } catch (error) {
       const isRemoved = error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND';
       // A drained segment has no consumer, and all its messages are acknowledged already.
       const remaining = isRemoved
-        ? ids.filter(({ topic }) => !isSegmentPart(topic) || !this.#consumers.wasRemoved(topic))
+        ? ids.filter(({ topic }) => !hasSegmentSuffix(topic) || !this.#consumers.wasRemoved(topic))
         : ids;
       return !isRemoved || remaining.length === ids.length
         ? Promise.reject(toError(error))
@@ -196,24 +198,24 @@ export class WireSubscription implements Subscription {
     }
   }
 
-  #acknowledgeIn(transaction: OpenTransaction, ids: readonly MessageId[]): Promise<void> {
+  #acknowledgeInTransaction(transaction: OpenTransaction, ids: readonly MessageId[]): Promise<void> {
     return acknowledgeInTransaction(transaction, () => {
       this.checkIds(ids);
       return [...this.#groupByConsumer(ids)].map(
         ([consumer, consumerIds]) =>
           (sending) =>
-            consumer.acknowledgeIn(transaction, consumerIds, sending),
+            consumer.acknowledgeInTransaction(transaction, consumerIds, sending),
       );
     });
   }
 
   async acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void> {
-    const transaction = transactionOf(options, this.#context);
+    const transaction = transactionFromOptions(options, this.#context);
     if (transaction !== undefined) {
       return acknowledgeInTransaction(transaction, () => {
         this.checkCumulative(id);
         const consumer = this.#consumerOf(id);
-        return [(sending) => consumer.acknowledgeCumulativeIn(transaction, id, sending)];
+        return [(sending) => consumer.acknowledgeCumulativeInTransaction(transaction, id, sending)];
       });
     }
     this.checkCumulative(id);
@@ -243,7 +245,7 @@ export class WireSubscription implements Subscription {
   /** @throws PulseworkError MESSAGE_ID_INVALID when one of `ids` cannot be acknowledged here; TransportError ALREADY_CLOSED. */
   checkIds(ids: readonly MessageId[]): void {
     checkMessageIdList(ids);
-    for (const id of ids) this.#checkedConsumerOf(id);
+    for (const id of ids) this.#checkIdAndGetConsumer(id);
   }
 
   /**
@@ -255,7 +257,7 @@ export class WireSubscription implements Subscription {
       const text = `subscription "${this.#spec.subscription}" is ${this.#spec.type}: cumulative acknowledgement needs exclusive or failover`;
       throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
     }
-    this.#checkedConsumerOf(id).checkCumulativeAck(id);
+    this.#checkIdAndGetConsumer(id).checkCumulativeAck(id);
   }
 
   /**
@@ -273,7 +275,7 @@ export class WireSubscription implements Subscription {
 
   /** Raises an adaptive prefetch to its limit, regardless of how fast messages are taken. */
   readAhead(): void {
-    this.#flowControl.readAhead();
+    this.#flowControl.useMaxPrefetch();
   }
 
   pause(): void {
@@ -299,22 +301,24 @@ export class WireSubscription implements Subscription {
   }
 
   /** Like `lastMessageIds`, including each mark-delete position. */
-  async lastMessages(): Promise<ReadonlyMap<string, LastMessage>> {
+  async lastMessages(): Promise<ReadonlyMap<string, LastMessageIdResponse>> {
     this.#checkOpen();
     const consumers = this.#consumers.all();
-    return new Map(await Promise.all(consumers.map(async (one) => [one.topic, await one.lastMessage()] as const)));
+    return new Map(await Promise.all(consumers.map(async (one) => [one.topic, await one.fetchLastMessage()] as const)));
   }
 
   /** The unacknowledged entries across all consumers, as of the last poll. The first call starts the polling. */
   backlog(): number | undefined {
-    return this.#backlogPoller.read();
+    return this.#backlogPoller.readCachedBacklog();
   }
 
   /** The last message and the number of unacknowledged entries of each topic or partition. */
   async backlogExtents(): Promise<ReadonlyMap<string, BacklogExtent>> {
     this.#checkOpen();
     const consumers = this.#consumers.all();
-    return new Map(await Promise.all(consumers.map(async (one) => [one.topic, await one.backlogExtent()] as const)));
+    return new Map(
+      await Promise.all(consumers.map(async (one) => [one.topic, await one.fetchBacklogExtent()] as const)),
+    );
   }
 
   /** The full names of the subscribed topics, with each partition listed separately. */
@@ -325,7 +329,7 @@ export class WireSubscription implements Subscription {
   /** Whether all topics are terminated and fully acknowledged, so that no more messages will arrive. */
   hasReachedEnd(): boolean {
     const consumers = this.#consumers.all();
-    const isScalable = this.#source.layouts().length > 0;
+    const isScalable = this.#segmentSource.segmentsPerTopic().length > 0;
     return !isScalable && consumers.length > 0 && consumers.every((consumer) => consumer.hasReachedEnd);
   }
 
@@ -341,8 +345,8 @@ export class WireSubscription implements Subscription {
   }
 
   /** Sets the message observer. Call it in the event loop turn that opened the subscription, before messages arrive. */
-  watchMessages(watch: MessageWatch): void {
-    this.#messageWatch = watch;
+  watchMessages(watch: ReceiveQueueObserver): void {
+    this.#queueObserver = watch;
   }
 
   /** Returns the queued messages that match `wanted`, in order. */
@@ -358,15 +362,15 @@ export class WireSubscription implements Subscription {
     this.#flowControl.close();
     this.#backlogPoller.close();
     this.#deps.forget(this);
-    this.#source.close();
-    this.#gate.close();
+    this.#segmentSource.close();
+    this.#segmentGate.close();
     this.#suspensionLog.close();
     await this.#consumers.close();
   }
 
   async #receiveNext(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
     const next = this.#queue.wait(signal);
-    this.#flowControl.onReceiveBlocked();
+    this.#flowControl.onReceiveWaiting();
     if (this.#spec.prefetch > 0) return next;
     const message = await next;
     // Reset the target, so that a reconnecting topic requests nothing. Permits already granted remain.
@@ -375,24 +379,24 @@ export class WireSubscription implements Subscription {
   }
 
   /** Validates ids that all belong to one consumer, and returns it. Otherwise returns undefined. */
-  #singleConsumerOf(ids: readonly MessageId[]): TopicConsumer | undefined {
+  #commonConsumerOf(ids: readonly MessageId[]): TopicConsumer | undefined {
     let only: TopicConsumer | undefined;
     for (const id of ids) {
-      const consumer = this.#checkedConsumerOf(id);
+      const consumer = this.#checkIdAndGetConsumer(id);
       only ??= consumer;
       if (consumer !== only) return undefined;
     }
     return only;
   }
 
-  #checkedConsumerOf(id: MessageId): TopicConsumer {
+  #checkIdAndGetConsumer(id: MessageId): TopicConsumer {
     const consumer = this.#consumerOf(id);
-    consumer.checkId(id);
+    consumer.checkAckableId(id);
     return consumer;
   }
 
   #onMessages(messages: readonly ReceivedMessage[]): void {
-    this.#messageWatch?.arrived(messages);
+    this.#queueObserver?.arrived(messages);
     for (const message of messages) this.#queue.push(message);
     this.#flowControl.onMessagesQueued(messages);
     if (!this.#queue.hasWaiter) return;
@@ -411,7 +415,7 @@ export class WireSubscription implements Subscription {
 
   #dropQueued({ topic }: TopicConsumer, drop: (message: ReceivedMessage) => boolean): number {
     const dropped = this.#queue.remove((message) => message.id.topic === topic && drop(message));
-    if (dropped.length > 0) this.#messageWatch?.dropped(dropped);
+    if (dropped.length > 0) this.#queueObserver?.dropped(dropped);
     return dropped.length;
   }
 
@@ -422,7 +426,7 @@ export class WireSubscription implements Subscription {
 
   #onConsumerRemoved(consumer: TopicConsumer): void {
     this.#dropQueued(consumer, () => true);
-    const isSegment = this.#source.layoutOf(consumer.topic).length > 0;
+    const isSegment = this.#segmentSource.segmentsOfTopic(consumer.topic).length > 0;
     this.#stateListener.notify({ ...consumer.state, state: 'lost', ...(isSegment && { isFinished: true }) });
     if (!this.#closed) this.#flowControl.grantPermitsToAll();
   }
@@ -472,7 +476,7 @@ export class WireSubscription implements Subscription {
 
   #consumersToSeek(to: SeekTarget): readonly TopicConsumer[] {
     this.#checkOpen();
-    if (this.#spec.startOf === undefined && this.#source.layouts().length > 0) {
+    if (this.#spec.startOf === undefined && this.#segmentSource.segmentsPerTopic().length > 0) {
       const remedy = 'stop the workers and move the subscription with the admin API';
       const text = `subscription "${this.#spec.subscription}" cannot seek on a scalable topic; ${remedy}`;
       throw new TransportError('NOT_SUPPORTED', text, { retriable: false });
@@ -481,6 +485,6 @@ export class WireSubscription implements Subscription {
   }
 
   #checkOpen(): void {
-    if (this.#closed) throw alreadyClosed(`subscription "${this.#spec.subscription}"`);
+    if (this.#closed) throw alreadyClosedError(`subscription "${this.#spec.subscription}"`);
   }
 }

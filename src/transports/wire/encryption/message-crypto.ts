@@ -8,7 +8,7 @@ import type { KeyPair, KeyRing } from './key-ring.js';
 import { unwrapKey, wrapKey } from './key-wrapping.js';
 
 const IV_BYTES = 12;
-const TAG_BYTES = 16;
+const AUTH_TAG_BYTES = 16;
 /** As in the Java client. It keeps the number of random IVs per key within GCM's limit. */
 const DATA_KEY_LIFETIME_MS = hours(4);
 const MAX_CACHED_KEYS = 1_000;
@@ -105,7 +105,7 @@ function newDataKey(recipients: readonly (readonly [string, KeyPair])[], nowMs: 
 function decryptPayload(payload: Buffer, dataKey: Buffer, iv: Uint8Array): Buffer {
   // A JVM with restricted cryptography uses 128-bit keys.
   const algorithm = dataKey.length === 16 ? 'aes-128-gcm' : 'aes-256-gcm';
-  const decipher = createDecipheriv(algorithm, dataKey, iv, { authTagLength: TAG_BYTES });
-  decipher.setAuthTag(payload.subarray(-TAG_BYTES));
-  return Buffer.concat([decipher.update(payload.subarray(0, -TAG_BYTES)), decipher.final()]);
+  const decipher = createDecipheriv(algorithm, dataKey, iv, { authTagLength: AUTH_TAG_BYTES });
+  decipher.setAuthTag(payload.subarray(-AUTH_TAG_BYTES));
+  return Buffer.concat([decipher.update(payload.subarray(0, -AUTH_TAG_BYTES)), decipher.final()]);
 }

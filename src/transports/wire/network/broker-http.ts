@@ -2,7 +2,7 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { text } from 'node:stream/consumers';
-import { credentialsOf } from '../authentication/credentials.js';
+import { fetchCredentials } from '../authentication/credentials.js';
 import { tlsConnectionOptions } from './tls-options.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
@@ -18,13 +18,13 @@ export class HttpStatusError extends Error {
   }
 }
 
-export interface HttpWrite {
+export interface HttpWriteRequest {
   readonly method: 'PUT' | 'POST';
   readonly json?: string | undefined;
 }
 
 /** A full topic name as a part of a URL. */
-export function topicPath(topic: string): string {
+export function toTopicUrlPath(topic: string): string {
   const [domain = '', tenant = '', namespace = '', ...name] = topic.replace('://', '/').split('/');
   return [domain === 'topic' ? 'scalable' : domain, tenant, namespace, name.join('/')]
     .map(encodeURIComponent)
@@ -39,11 +39,11 @@ export async function getJson(
   first: URL,
   options: ResolvedWireOptions,
   signal: AbortSignal,
-  write?: HttpWrite,
+  write?: HttpWriteRequest,
 ): Promise<unknown> {
   let url = first;
   for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
-    const response = await send(url, options, signal, write);
+    const response = await sendHttpRequest(url, options, signal, write);
     const { statusCode, headers } = response;
     if (statusCode === 200 || statusCode === 204) {
       const body = await text(response);
@@ -59,13 +59,13 @@ export async function getJson(
   throw new Error(`${url.origin} redirected more than ${MAX_REDIRECTS} times`);
 }
 
-async function send(
+async function sendHttpRequest(
   url: URL,
   options: ResolvedWireOptions,
   signal: AbortSignal,
-  write: HttpWrite | undefined,
+  write: HttpWriteRequest | undefined,
 ): Promise<IncomingMessage> {
-  const { authMethodName, authData = [] } = await credentialsOf(options.authentication, signal);
+  const { authMethodName, authData = [] } = await fetchCredentials(options.authentication, signal);
   const headers: Record<string, string> = {};
   if (authMethodName === 'token') headers['authorization'] = `Bearer ${Buffer.from(authData).toString()}`;
   if (authMethodName === 'basic') headers['authorization'] = `Basic ${Buffer.from(authData).toString('base64')}`;

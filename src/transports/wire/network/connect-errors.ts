@@ -1,10 +1,10 @@
 // Classifies socket errors by their Node or OpenSSL code, never by their text. Certificate errors are permanent.
 import { TransportError, isError, type ErrorCode } from '../../../core/base/errors.js';
-import { connectionLost } from './server-errors.js';
+import { connectionLostError } from './server-errors.js';
 import type { ResolvedTls } from './tls-options.js';
 
 /** Node's "X509 certificate error codes" for an invalid server certificate. */
-const CERTIFICATE_CODES: Readonly<Record<string, ErrorCode>> = {
+const ERROR_CODE_BY_X509_CODE: Readonly<Record<string, ErrorCode>> = {
   CERT_HAS_EXPIRED: 'CERTIFICATE_EXPIRED',
   CERT_NOT_YET_VALID: 'CERTIFICATE_EXPIRED',
   ERR_TLS_CERT_ALTNAME_INVALID: 'CERTIFICATE_NAME_MISMATCH',
@@ -27,7 +27,7 @@ const CERTIFICATE_CODES: Readonly<Record<string, ErrorCode>> = {
 };
 
 /** TLS alerts that reject the client certificate (RFC 8446, 6.2). The prefix varies by OpenSSL version. */
-const CLIENT_CERTIFICATE_REJECTED =
+const CLIENT_CERT_REJECTED_PATTERN =
   /^ERR_SSL_.*ALERT_(BAD_CERTIFICATE|UNSUPPORTED_CERTIFICATE|CERTIFICATE_(REVOKED|EXPIRED|UNKNOWN|REQUIRED)|UNKNOWN_CA|ACCESS_DENIED)$/;
 
 /** OpenSSL's codes for a first answer that is not a TLS record. */
@@ -35,14 +35,15 @@ const NOT_TLS_CODE_PATTERN = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_L
 const USE_PLAINTEXT_HINT = "use pulsar:// or the broker's TLS port, usually 6651";
 const SET_CA_HINT = `set "tls.caFile" or PULSAR_TLS_CA_FILE to the PEM file of the broker's certificate authority`;
 const CHECK_CA_HINT = `"tls.ca" must be the PEM text of the broker's certificate authority, not a file path; for a file, use "tls.caFile" or PULSAR_TLS_CA_FILE instead`;
-const TLS_ALERT = 0x15;
+const TLS_ALERT_RECORD_TYPE = 0x15;
 const TLS_MAJOR_VERSION = 3;
 
 /** Names the protocol of a server's first bytes, if it is a known one other than Pulsar's. */
 export function detectWrongProtocol(first: Buffer): string | undefined {
   if (first.toString('latin1', 0, 4) === 'HTTP')
     return 'this port speaks HTTP; use the broker port, usually 6650 (6651 with TLS)';
-  if (first[0] === TLS_ALERT && first[1] === TLS_MAJOR_VERSION) return 'this port speaks TLS; use pulsar+ssl://';
+  if (first[0] === TLS_ALERT_RECORD_TYPE && first[1] === TLS_MAJOR_VERSION)
+    return 'this port speaks TLS; use pulsar+ssl://';
   return undefined;
 }
 
@@ -55,9 +56,9 @@ export function describeEarlyClose(usesTls: boolean): string {
 export function tlsHandshakeError(what: string, error: Error, tls: ResolvedTls | undefined): TransportError {
   const code = errorCode(error);
   if (NOT_TLS_CODE_PATTERN.test(code))
-    return connectionLost(`${what}: this port does not speak TLS; ${USE_PLAINTEXT_HINT}`, error);
+    return connectionLostError(`${what}: this port does not speak TLS; ${USE_PLAINTEXT_HINT}`, error);
   if (code !== 'ECONNRESET') return socketError(what, error, tls);
-  return connectionLost(
+  return connectionLostError(
     `${what}: closed during the TLS handshake; if this port does not speak TLS, ${USE_PLAINTEXT_HINT}`,
     error,
   );
@@ -66,14 +67,14 @@ export function tlsHandshakeError(what: string, error: Error, tls: ResolvedTls |
 /** @param what e.g. `cannot connect to broker:6651`. */
 export function socketError(what: string, error: Error, tls?: ResolvedTls): TransportError {
   const code = errorCode(error);
-  const certificateCode = Object.hasOwn(CERTIFICATE_CODES, code) ? CERTIFICATE_CODES[code] : undefined;
+  const certificateCode = Object.hasOwn(ERROR_CODE_BY_X509_CODE, code) ? ERROR_CODE_BY_X509_CODE[code] : undefined;
   const text = `${what}: ${describeError(error)}`;
   if (certificateCode !== undefined) {
     const remedy =
       certificateCode === 'CERTIFICATE_UNTRUSTED' ? `; ${tls?.hasInlineCa === true ? CHECK_CA_HINT : SET_CA_HINT}` : '';
     return new TransportError(certificateCode, `${text} (${code})${remedy}`, { retriable: false, cause: error });
   }
-  if (!CLIENT_CERTIFICATE_REJECTED.test(code)) return connectionLost(text, error);
+  if (!CLIENT_CERT_REJECTED_PATTERN.test(code)) return connectionLostError(text, error);
   const message = `${what}: the broker rejected the client certificate (${code})`;
   return new TransportError('AUTHENTICATION_FAILED', message, { retriable: false, cause: error });
 }

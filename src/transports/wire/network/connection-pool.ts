@@ -8,12 +8,12 @@ import { Connection } from './connection.js';
 import { HostRotation, type HostAttemptOptions } from './host-rotation.js';
 import { HttpDiscovery } from './http-discovery.js';
 import { isPermanent } from './retry-transient.js';
-import { alreadyClosed, connectionLost } from './server-errors.js';
+import { alreadyClosedError, connectionLostError } from './server-errors.js';
 import { formatHostPort, type HostPort } from './service-url.js';
 import { tlsConnectionOptions } from './tls-options.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
-interface QueryOptions extends HostAttemptOptions {
+interface ServiceRequestOptions extends HostAttemptOptions {
   /** The hosts of the cluster that a topic migrated to. @default those of the service URL */
   readonly cluster?: readonly HostPort[] | undefined;
 }
@@ -23,7 +23,7 @@ export class ConnectionPool {
   readonly #connections = new Map<string, Promise<Connection>>();
   readonly #serviceHosts: HostRotation;
   /** Callbacks that abort connection attempts in progress. */
-  readonly #connectAborters = new Set<(reason: Error) => void>();
+  readonly #connectAbortCallbacks = new Set<(reason: Error) => void>();
   readonly #sockets = new Set<Socket>();
   readonly #closeController = new AbortController();
   /** Aborts when the pool closes. */
@@ -31,9 +31,9 @@ export class ConnectionPool {
   /** Set for an `http(s)://` service URL. */
   readonly discovery: HttpDiscovery | undefined;
   /** The connection to the broker that each HTTP host named, until it closes. */
-  readonly #discoveredConnections = new Map<HostPort, Promise<Connection>>();
+  readonly #connectionByHttpHost = new Map<HostPort, Promise<Connection>>();
   #maxMessageBytes: number | undefined;
-  #hasScalableBroker = false;
+  #hasSeenScalableTopicSupport = false;
   /** Called when `hasScalableBroker` becomes true. */
   onScalableBroker: (() => void) | undefined;
 
@@ -52,7 +52,7 @@ export class ConnectionPool {
 
   /** Whether any broker so far has advertised scalable topics. */
   get hasScalableBroker(): boolean {
-    return this.#hasScalableBroker;
+    return this.#hasSeenScalableTopicSupport;
   }
 
   /** A connection to one of the hosts of the service URL. @throws TransportError, see `HostRotation`. */
@@ -62,11 +62,11 @@ export class ConnectionPool {
 
   #connectToServiceHost(host: HostPort): Promise<Connection> {
     if (this.discovery === undefined) return this.to(host);
-    const known = this.#discoveredConnections.get(host);
+    const known = this.#connectionByHttpHost.get(host);
     if (known !== undefined) return known;
     const opening = this.discovery.connect(host, (address) => this.to(address));
-    this.#discoveredConnections.set(host, opening);
-    const forget = (): void => void this.#discoveredConnections.delete(host);
+    this.#connectionByHttpHost.set(host, opening);
+    const forget = (): void => void this.#connectionByHttpHost.delete(host);
     opening.then((connection) => connection.closed.then(forget), forget);
     return opening;
   }
@@ -74,7 +74,7 @@ export class ConnectionPool {
   /** Runs `query` on a host of the service, and on the next host after a transient error. @throws TransportError */
   async askService<T>(
     query: (connection: Connection) => Promise<T>,
-    { cluster, hedge }: QueryOptions = {},
+    { cluster, hedge }: ServiceRequestOptions = {},
   ): Promise<T> {
     const hosts = cluster === undefined ? this.#serviceHosts : new HostRotation(cluster, this.#options.clock, () => 0);
     const queryHost = async (host: HostPort): Promise<{ readonly answer: Promise<T> }> => {
@@ -95,11 +95,11 @@ export class ConnectionPool {
    * @throws TransportError CONNECTION_LOST, CERTIFICATE_..., ALREADY_CLOSED, or the broker's rejection.
    */
   to(physical: HostPort, proxyToBroker?: string): Promise<Connection> {
-    if (this.closed.aborted) return Promise.reject(alreadyClosed('the wire client'));
+    if (this.closed.aborted) return Promise.reject(alreadyClosedError('the wire client'));
     const key = `${formatHostPort(physical)} ${proxyToBroker ?? ''}`;
     const known = this.#connections.get(key);
     if (known !== undefined) return known;
-    const opening = this.#open(physical, proxyToBroker);
+    const opening = this.#openWithAuthRetry(physical, proxyToBroker);
     this.#connections.set(key, opening);
     const forget = (reason: Error): void => {
       if (this.#connections.get(key) === opening) this.#connections.delete(key);
@@ -115,8 +115,8 @@ export class ConnectionPool {
   /** Also aborts connection attempts, so that an unresponsive host cannot keep the client open. */
   async close(): Promise<void> {
     this.#closeController.abort();
-    const reason = alreadyClosed('the wire client');
-    for (const abort of this.#connectAborters) abort(reason);
+    const reason = alreadyClosedError('the wire client');
+    for (const abort of this.#connectAbortCallbacks) abort(reason);
     const opened = await Promise.allSettled(this.#connections.values());
     for (const result of opened) if (result.status === 'fulfilled') result.value.close(reason);
   }
@@ -128,46 +128,46 @@ export class ConnectionPool {
   }
 
   /** Retries once with fresh credentials if the broker rejects cached ones. */
-  async #open(physical: HostPort, proxyToBroker: string | undefined): Promise<Connection> {
+  async #openWithAuthRetry(physical: HostPort, proxyToBroker: string | undefined): Promise<Connection> {
     try {
-      return await this.#openOnce(physical, proxyToBroker);
+      return await this.#openConnection(physical, proxyToBroker);
     } catch (error) {
       const isRejected = error instanceof TransportError && error.code === 'AUTHENTICATION_FAILED';
       if (!isRejected || this.#options.authentication?.refused?.() !== true) throw error;
-      return this.#openOnce(physical, proxyToBroker);
+      return this.#openConnection(physical, proxyToBroker);
     }
   }
 
-  async #openOnce(physical: HostPort, proxyToBroker: string | undefined): Promise<Connection> {
-    const socket = await this.#connect(physical);
+  async #openConnection(physical: HostPort, proxyToBroker: string | undefined): Promise<Connection> {
+    const socket = await this.#connectSocket(physical);
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
     const target = { physical, address: formatHostPort(physical), proxyToBroker };
     const connection = new Connection(socket, target, this.#options);
     const abort = (reason: Error): void => connection.close(reason);
-    this.#connectAborters.add(abort);
+    this.#connectAbortCallbacks.add(abort);
     try {
-      if (this.closed.aborted) abort(alreadyClosed('the wire client'));
+      if (this.closed.aborted) abort(alreadyClosedError('the wire client'));
       await connection.handshake();
     } finally {
-      this.#connectAborters.delete(abort);
+      this.#connectAbortCallbacks.delete(abort);
     }
     this.#maxMessageBytes = connection.maxMessageBytes ?? this.#maxMessageBytes;
-    if (connection.features.supportsScalableTopics === true && !this.#hasScalableBroker) {
-      this.#hasScalableBroker = true;
+    if (connection.features.supportsScalableTopics === true && !this.#hasSeenScalableTopicSupport) {
+      this.#hasSeenScalableTopicSupport = true;
       this.onScalableBroker?.();
     }
     return connection;
   }
 
-  #connect(physical: HostPort): Promise<Socket> {
+  #connectSocket(physical: HostPort): Promise<Socket> {
     const { tls, connectTimeoutMs, clock } = this.#options;
     const what = `cannot connect to ${formatHostPort(physical)}`;
     return new Promise((resolve, reject) => {
       const socket = tls === undefined ? connectPlain(physical) : connectTls(tlsConnectionOptions(physical, tls));
       const abort = (reason: Error): void => {
         timer.cancel();
-        this.#connectAborters.delete(abort);
+        this.#connectAbortCallbacks.delete(abort);
         // A late socket error must not crash the process.
         socket.on('error', () => undefined);
         socket.destroy();
@@ -175,13 +175,13 @@ export class ConnectionPool {
       };
       const failed = (error: Error): void =>
         abort(tls === undefined ? socketError(what, error) : tlsHandshakeError(what, error, tls));
-      const onTimeout = (): void => abort(connectionLost(`${what}: timed out after ${connectTimeoutMs} ms`));
+      const onTimeout = (): void => abort(connectionLostError(`${what}: timed out after ${connectTimeoutMs} ms`));
       const timer = clock.setTimer(connectTimeoutMs, onTimeout);
-      this.#connectAborters.add(abort);
+      this.#connectAbortCallbacks.add(abort);
       socket.once('error', failed);
       socket.once(tls === undefined ? 'connect' : 'secureConnect', () => {
         timer.cancel();
-        this.#connectAborters.delete(abort);
+        this.#connectAbortCallbacks.delete(abort);
         socket.off('error', failed);
         socket.setNoDelay(true);
         resolve(socket);

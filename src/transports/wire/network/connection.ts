@@ -3,7 +3,7 @@
 import type { Socket } from 'node:net';
 import { PulseworkError, isClosedError, isPermanentError, toError, isError } from '../../../core/base/errors.js';
 import { VERSION } from '../../../core/base/version.js';
-import { credentialsOf, withoutSecrets, type Credentials } from '../authentication/credentials.js';
+import { fetchCredentials, redactSecrets, type Credentials } from '../authentication/credentials.js';
 import { describeEarlyClose, socketError, detectWrongProtocol } from './connect-errors.js';
 import { KeepAlive } from './keep-alive.js';
 import type { Command, CommandBody, CommandName } from '../protocol/commands.js';
@@ -11,9 +11,9 @@ import { FrameReader } from '../protocol/frame-reader.js';
 import { decodeFrame, encodeCommand } from '../protocol/frames.js';
 import { WireFormatError } from '../protocol/wire-format-error.js';
 import { RequestTable } from './request-table.js';
-import { connectionLost, serverError } from './server-errors.js';
+import { connectionLostError, serverError } from './server-errors.js';
 import { advertisedHost, formatHostPort, parseServiceUrl, type HostPort } from './service-url.js';
-import { SilenceWatch } from './silence-watch.js';
+import { BrokerSilenceMonitor } from './silence-watch.js';
 import { SocketWriter } from './socket-writer.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 import type { RequestId } from '../protocol/request-id.js';
@@ -24,7 +24,7 @@ const CLIENT_VERSION = `pulsework-${VERSION}`;
 /** Pulsar's default, used until a broker reports its limit. */
 export const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
 /** Brokers allow a frame to exceed the message limit by this much, to fit the command. */
-const FRAME_MARGIN_BYTES = 10 * 1024;
+const FRAME_OVERHEAD_BYTES = 10 * 1024;
 
 /** Broker events for a producer on this connection. */
 export interface ProducerListener {
@@ -52,7 +52,7 @@ export interface ConsumerListener {
 }
 
 /** Broker events for a watcher of a namespace's topic list. */
-export interface WatcherListener {
+export interface TopicListListener {
   topicsChanged(update: CommandBody<'WATCH_TOPIC_UPDATE'>): void;
   /** The connection was lost, which ends the watch. */
   detached(reason: Error): void;
@@ -82,7 +82,7 @@ export interface ConnectionTarget extends BrokerAddress {
 
 export type BrokerFeatures = NonNullable<CommandBody<'CONNECTED'>['featureFlags']>;
 
-interface AssignedUrls {
+interface AssignedBrokerUrls {
   readonly assignedBrokerServiceUrl?: string | undefined;
   readonly assignedBrokerServiceUrlTls?: string | undefined;
 }
@@ -93,9 +93,9 @@ export class Connection {
   readonly closed: Promise<Error>;
   readonly producers = new Map<number, ProducerListener>();
   readonly consumers = new Map<number, ConsumerListener>();
-  readonly watchers = new Map<number, WatcherListener>();
+  readonly watchers = new Map<number, TopicListListener>();
   readonly scalableWatches = new Map<number, ScalableWatchListener>();
-  readonly silence: SilenceWatch;
+  readonly silence: BrokerSilenceMonitor;
   /** Set by the handshake. */
   serverVersion = '';
   #hasReceivedData = false;
@@ -115,7 +115,7 @@ export class Connection {
   #resolveClosed: (reason: Error) => void = () => undefined;
   #resolveHandshake: ((answer: CommandBody<'CONNECTED'>) => void) | undefined;
 
-  readonly #handlers: { readonly [N in CommandName]?: (body: CommandBody<N>) => void } = {
+  readonly #commandHandlers: { readonly [N in CommandName]?: (body: CommandBody<N>) => void } = {
     CONNECTED: (answer) => this.#resolveHandshake?.(answer),
     PING: () => this.send('PONG', {}),
     PONG: () => undefined,
@@ -141,8 +141,10 @@ export class Connection {
     this.#socket = socket;
     this.#writer = new SocketWriter(socket, options.clock);
     this.#requests = new RequestTable(options.clock);
-    this.#reader = new FrameReader(DEFAULT_MAX_MESSAGE_BYTES + FRAME_MARGIN_BYTES, (frame) => this.#onFrame(frame));
-    this.silence = new SilenceWatch(options.clock, target.proxyToBroker ?? target.address, () => this.send('PING', {}));
+    this.#reader = new FrameReader(DEFAULT_MAX_MESSAGE_BYTES + FRAME_OVERHEAD_BYTES, (frame) => this.#onFrame(frame));
+    this.silence = new BrokerSilenceMonitor(options.clock, target.proxyToBroker ?? target.address, () =>
+      this.send('PING', {}),
+    );
     this.closed = new Promise((resolve) => (this.#resolveClosed = resolve));
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('error', (error) => this.#closeWithError(socketError(`connection to ${target.address}`, error)));
@@ -181,7 +183,7 @@ export class Connection {
     );
     try {
       const connected = new Promise<CommandBody<'CONNECTED'>>((resolve) => (this.#resolveHandshake = resolve));
-      const credentials = authentication === undefined ? {} : await this.#credentials();
+      const credentials = authentication === undefined ? {} : await this.#fetchCredentials();
       if (this.#closeReason !== undefined) throw this.#closeReason;
       this.send('CONNECT', {
         clientVersion: CLIENT_VERSION,
@@ -197,7 +199,7 @@ export class Connection {
       if (isError(answer)) throw answer;
       this.#onConnected(answer);
     } catch (error) {
-      this.close(error instanceof PulseworkError ? error : connectionLost(toError(error).message, error));
+      this.close(error instanceof PulseworkError ? error : connectionLostError(toError(error).message, error));
       throw this.#closeReason ?? error;
     } finally {
       timer.cancel();
@@ -268,14 +270,14 @@ export class Connection {
     this.#socket.destroySoon();
     this.#requests.failAll(asTransient(reason));
     const tables = [this.producers, this.consumers, this.watchers, this.scalableWatches];
-    for (const listener of tables.flatMap((table) => Array.from<Pick<WatcherListener, 'detached'>>(table.values())))
+    for (const listener of tables.flatMap((table) => Array.from<Pick<TopicListListener, 'detached'>>(table.values())))
       listener.detached(reason);
     for (const table of tables) table.clear();
     this.#resolveClosed(reason);
   }
 
   #onConnectionLost(what: string, cause?: unknown): void {
-    this.#closeWithError(connectionLost(`connection to ${this.target.address}: ${what}`, cause));
+    this.#closeWithError(connectionLostError(`connection to ${this.target.address}: ${what}`, cause));
   }
 
   #closeWithError(reason: Error): void {
@@ -288,7 +290,7 @@ export class Connection {
     this.#maxMessageBytes = answer.maxMessageSize;
     this.serverVersion = answer.serverVersion;
     this.#features = answer.featureFlags ?? {};
-    this.#reader.maxFrameBytes = (answer.maxMessageSize ?? DEFAULT_MAX_MESSAGE_BYTES) + FRAME_MARGIN_BYTES;
+    this.#reader.maxFrameBytes = (answer.maxMessageSize ?? DEFAULT_MAX_MESSAGE_BYTES) + FRAME_OVERHEAD_BYTES;
     if ((answer.protocolVersion ?? 0) < 1) return; // Version 0 has no PING.
     const { clock, keepAliveMs } = this.#options;
     const onTimeout = (): void => this.#onConnectionLost(`no response to a ping within ${keepAliveMs} ms`);
@@ -296,8 +298,8 @@ export class Connection {
   }
 
   /** Stops waiting when the connection closes, because the supplier may never return. */
-  async #credentials(): Promise<Credentials> {
-    const credentials = credentialsOf(this.#options.authentication, this.#closeController.signal);
+  async #fetchCredentials(): Promise<Credentials> {
+    const credentials = fetchCredentials(this.#options.authentication, this.#closeController.signal);
     const first = await Promise.race([credentials, this.closed]);
     if (isError(first)) throw first;
     this.#lastCredentials = Buffer.from(first.authData ?? []).toString();
@@ -328,16 +330,20 @@ export class Connection {
 
   /** Dispatches a command to its handler, or else to the pending request. */
   #dispatch(command: Command): void {
-    const handle = this.#handlers[command.name] as ((body: unknown) => void) | undefined;
+    const handle = this.#commandHandlers[command.name] as ((body: unknown) => void) | undefined;
     if (handle === undefined) this.#settleRequest(command);
     else handle(command.body);
   }
 
-  #onClosedByBroker(listeners: Map<number, ProducerListener | ConsumerListener>, id: number, urls: AssignedUrls): void {
+  #onClosedByBroker(
+    listeners: Map<number, ProducerListener | ConsumerListener>,
+    id: number,
+    urls: AssignedBrokerUrls,
+  ): void {
     const listener = listeners.get(id);
     listeners.delete(id);
     const reason = `the broker at ${this.target.address} closed the producer or consumer, e.g. to unload the topic`;
-    listener?.detached(connectionLost(reason), this.#assignedBrokerOf(urls));
+    listener?.detached(connectionLostError(reason), this.#assignedBrokerOf(urls));
   }
 
   #onTopicMigrated({ resourceId, resourceType, ...urls }: CommandBody<'TOPIC_MIGRATED'>): void {
@@ -352,11 +358,11 @@ export class Connection {
 
   /** A producer that waits for exclusive access gets a second response when it is ready. */
   #onProducerSuccess(answer: CommandBody<'PRODUCER_SUCCESS'>): void {
-    if (answer.producerReady === false) this.#requests.markQueued(answer.requestId);
+    if (answer.producerReady === false) this.#requests.markQueuedByBroker(answer.requestId);
     else this.#settleRequest({ name: 'PRODUCER_SUCCESS', body: answer });
   }
 
-  #assignedBrokerOf({ assignedBrokerServiceUrl: plain, assignedBrokerServiceUrlTls: tls }: AssignedUrls) {
+  #assignedBrokerOf({ assignedBrokerServiceUrl: plain, assignedBrokerServiceUrlTls: tls }: AssignedBrokerUrls) {
     const broker = advertisedHost({ plain, tls }, this.#options.serviceUrl.tls);
     if (broker === undefined) return undefined;
     const { physical, proxyToBroker } = this.target;
@@ -369,7 +375,7 @@ export class Connection {
     if (subject !== undefined) return this.#requests.fail(requestId, serverError(subject, error, message));
     if (requestId !== -1) return;
     // For basic authentication, also redact the password on its own.
-    const redacted = withoutSecrets(message, [
+    const redacted = redactSecrets(message, [
       this.#lastCredentials,
       this.#lastCredentials.slice(this.#lastCredentials.indexOf(':') + 1),
     ]);
@@ -393,7 +399,7 @@ export class Connection {
     const timer = clock.setTimer(connectTimeoutMs, late);
     try {
       authentication?.refused?.();
-      const { authMethodName, authData } = await this.#credentials();
+      const { authMethodName, authData } = await this.#fetchCredentials();
       this.send('AUTH_RESPONSE', {
         clientVersion: CLIENT_VERSION,
         response: { authMethodName: authMethodName ?? 'none', authData: authData ?? Buffer.alloc(0) },
@@ -413,5 +419,5 @@ export class Connection {
  */
 function asTransient(reason: Error): Error {
   if (!(reason instanceof PulseworkError) || isClosedError(reason)) return reason;
-  return isPermanentError(reason) ? connectionLost(reason.message, reason) : reason;
+  return isPermanentError(reason) ? connectionLostError(reason.message, reason) : reason;
 }

@@ -5,10 +5,10 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 import { formatHostPort, type HostPort } from './service-url.js';
 
 /** Client-side errors, which another host cannot fix. */
-const CLIENT_SIDE_CODES: readonly ErrorCode[] = ['ALREADY_CLOSED', 'CREDENTIALS_UNAVAILABLE'];
+const CLIENT_SIDE_ERROR_CODES: readonly ErrorCode[] = ['ALREADY_CLOSED', 'CREDENTIALS_UNAVAILABLE'];
 
 /** How long a host may take before the next one is asked as well. */
-const HEDGE_AFTER_MS = 2_000;
+const TRY_NEXT_HOST_AFTER_MS = 2_000;
 
 export interface HostAttemptOptions {
   /** False for work that must not run on two hosts at once. @default true */
@@ -51,7 +51,7 @@ export class HostRotation {
         return ended.value;
       }
       const { host, error } = ended;
-      if (!(error instanceof TransportError) || CLIENT_SIDE_CODES.includes(error.code)) throw error;
+      if (!(error instanceof TransportError) || CLIENT_SIDE_ERROR_CODES.includes(error.code)) throw error;
       pending.delete(host);
       failures.set(host, error);
       if (error.retriable) queue.push(host);
@@ -64,7 +64,7 @@ export class HostRotation {
     if (!hedge) return Promise.race(attempts);
     let timer: Timer | undefined;
     const slow = new Promise<undefined>(
-      (resolve) => (timer = this.#clock.setTimer(HEDGE_AFTER_MS, () => resolve(undefined))),
+      (resolve) => (timer = this.#clock.setTimer(TRY_NEXT_HOST_AFTER_MS, () => resolve(undefined))),
     );
     return Promise.race([...attempts, slow]).finally(() => timer?.cancel());
   }

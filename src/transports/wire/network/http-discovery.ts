@@ -1,14 +1,14 @@
 // Finds the binary address of a broker or proxy through an `http(s)://` service URL. All else uses the binary protocol.
 import { evictOldest } from '../../../core/base/bounded.js';
 import { PulseworkError, TransportError, toError } from '../../../core/base/errors.js';
-import { HttpStatusError, getJson, topicPath } from './broker-http.js';
+import { HttpStatusError, getJson, toTopicUrlPath } from './broker-http.js';
 import { socketError, tlsHandshakeError } from './connect-errors.js';
 import type { Connection } from './connection.js';
-import { alreadyClosed, connectionLost } from './server-errors.js';
+import { alreadyClosedError, connectionLostError } from './server-errors.js';
 import { PLAIN_PORT, TLS_PORT, advertisedHost, formatHostPort, type HostPort } from './service-url.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
-const MAX_LOOKUP_TOPICS = 32;
+const MAX_LOOKUP_CANDIDATE_TOPICS = 32;
 
 interface LookupResponse {
   readonly brokerUrl?: string;
@@ -19,7 +19,7 @@ export class HttpDiscovery {
   readonly #options: ResolvedWireOptions;
   readonly #closeSignal: AbortSignal;
   /** Without admin rights, a broker reveals its address only in the lookup of a topic that the client may use. */
-  readonly #lookupTopics: Set<string> = new Set();
+  readonly #lookupCandidateTopics: Set<string> = new Set();
   /** The hosts that are known to be proxies in front of unreachable brokers. */
   readonly #proxies: Set<HostPort> = new Set();
 
@@ -30,8 +30,8 @@ export class HttpDiscovery {
 
   /** Records the full name of a topic that the client uses. */
   note(topic: string): void {
-    this.#lookupTopics.add(topic);
-    evictOldest(this.#lookupTopics, MAX_LOOKUP_TOPICS);
+    this.#lookupCandidateTopics.add(topic);
+    evictOldest(this.#lookupCandidateTopics, MAX_LOOKUP_CANDIDATE_TOPICS);
   }
 
   /**
@@ -58,10 +58,10 @@ export class HttpDiscovery {
     const remedy = `if its binary port is not ${proxy.port}, use its ${scheme}:// URL as "serviceUrl"`;
     const connection = await open(proxy).catch((error: unknown) => {
       if (!(error instanceof TransportError && error.code === 'CONNECTION_LOST')) throw error;
-      throw connectionLost(`${problem}, and ${error.message}; ${remedy}`, error);
+      throw connectionLostError(`${problem}, and ${error.message}; ${remedy}`, error);
     });
     // Only a broker reports a limit here, and it may belong to another cluster.
-    if (connection.maxMessageBytes !== undefined) throw connectionLost(`${problem}; ${remedy}`);
+    if (connection.maxMessageBytes !== undefined) throw connectionLostError(`${problem}; ${remedy}`);
     this.#proxies.add(host);
     return connection;
   }
@@ -76,8 +76,8 @@ export class HttpDiscovery {
 
   /** Undefined if the broker has no address with the client's use of TLS. */
   async #findBroker(origin: string): Promise<HostPort | undefined> {
-    let failure: PulseworkError = connectionLost(`no topic to look up at ${origin}`);
-    for (const topic of this.#lookupTopics) {
+    let failure: PulseworkError = connectionLostError(`no topic to look up at ${origin}`);
+    for (const topic of this.#lookupCandidateTopics) {
       try {
         return await this.#lookUp(origin, topic);
       } catch (error) {
@@ -90,7 +90,7 @@ export class HttpDiscovery {
 
   async #lookUp(origin: string, topic: string): Promise<HostPort | undefined> {
     const { listenerName, serviceUrl } = this.#options;
-    const url = new URL(`/lookup/v2/topic/${topicPath(topic)}`, origin);
+    const url = new URL(`/lookup/v2/topic/${toTopicUrlPath(topic)}`, origin);
     if (listenerName !== undefined) url.searchParams.set('listenerName', listenerName);
     const answer = (await this.#get(url)) as LookupResponse | null;
     return advertisedHost({ plain: answer?.brokerUrl, tls: answer?.brokerUrlTls }, serviceUrl.tls);
@@ -107,9 +107,9 @@ export class HttpDiscovery {
 
   #toPulseworkError(what: string, error: Error): PulseworkError {
     const { serviceUrl, requestTimeoutMs, tls } = this.#options;
-    if (this.#closeSignal.aborted) return alreadyClosed('the wire client');
+    if (this.#closeSignal.aborted) return alreadyClosedError('the wire client');
     if (error instanceof PulseworkError) return error;
-    if (error.name === 'AbortError') return connectionLost(`${what}: timed out after ${requestTimeoutMs} ms`);
+    if (error.name === 'AbortError') return connectionLostError(`${what}: timed out after ${requestTimeoutMs} ms`);
     if (!(error instanceof HttpStatusError))
       return (serviceUrl.tls ? tlsHandshakeError : socketError)(what, error, tls);
     const text = `${what}: HTTP ${error.status}`;
@@ -118,7 +118,7 @@ export class HttpDiscovery {
       return new TransportError('AUTHENTICATION_FAILED', `${text}; check the credentials`, permanent);
     if (error.status === 403)
       return new TransportError('NOT_ALLOWED', `${text}; check the role's permissions`, permanent);
-    if (error.status !== 404) return connectionLost(text);
+    if (error.status !== 404) return connectionLostError(text);
     return new TransportError('TOPIC_NOT_FOUND', `${text}; create the topic or use a pulsar:// URL`, permanent);
   }
 }

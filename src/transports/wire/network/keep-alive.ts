@@ -3,14 +3,14 @@
 import type { Clock, Timer } from '../../../ports/clock.js';
 
 /** One event loop turn would be enough to read buffered data. The rest allows for a loaded machine. */
-const GRACE_MS = 1_000;
+const PING_TIMEOUT_GRACE_MS = 1_000;
 
 export class KeepAlive {
   readonly #clock: Clock;
   readonly #intervalMs: number;
   readonly #ping: () => void;
   readonly #onTimeout: () => void;
-  #receivedData = true;
+  #hasReceivedDataSincePing = true;
   #timer: Timer;
 
   constructor(clock: Clock, intervalMs: number, ping: () => void, onTimeout: () => void) {
@@ -18,29 +18,29 @@ export class KeepAlive {
     this.#intervalMs = intervalMs;
     this.#ping = ping;
     this.#onTimeout = onTimeout;
-    this.#timer = clock.setTimer(intervalMs, () => this.#tick());
+    this.#timer = clock.setTimer(intervalMs, () => this.#checkLiveness());
   }
 
   /** Any command counts, not only an answer to the ping. */
   onCommandReceived(): void {
-    this.#receivedData = true;
+    this.#hasReceivedDataSincePing = true;
   }
 
   stop(): void {
     this.#timer.cancel();
   }
 
-  #tick(): void {
-    if (this.#receivedData) this.#scheduleTick();
+  #checkLiveness(): void {
+    if (this.#hasReceivedDataSincePing) this.#pingAndScheduleCheck();
     else
-      this.#timer = this.#clock.setTimer(GRACE_MS, () =>
-        this.#receivedData ? this.#scheduleTick() : this.#onTimeout(),
+      this.#timer = this.#clock.setTimer(PING_TIMEOUT_GRACE_MS, () =>
+        this.#hasReceivedDataSincePing ? this.#pingAndScheduleCheck() : this.#onTimeout(),
       );
   }
 
-  #scheduleTick(): void {
-    this.#receivedData = false;
+  #pingAndScheduleCheck(): void {
+    this.#hasReceivedDataSincePing = false;
     this.#ping();
-    this.#timer = this.#clock.setTimer(this.#intervalMs, () => this.#tick());
+    this.#timer = this.#clock.setTimer(this.#intervalMs, () => this.#checkLiveness());
   }
 }

@@ -9,7 +9,7 @@ interface PendingRequest {
   readonly resolve: (answer: Command) => void;
   readonly reject: (error: Error) => void;
   readonly timer: Timer;
-  readonly onQueued: (() => void) | undefined;
+  readonly onQueuedByBroker: (() => void) | undefined;
 }
 
 export class RequestTable {
@@ -37,7 +37,7 @@ export class RequestTable {
         const text = `${subject}: timed out after ${timeoutMs} ms; the broker may still have processed it`;
         this.fail(id, new TransportError('CALL_TIMED_OUT', text, { retriable: true }));
       });
-      this.#pending.set(id, { description: subject, resolve, reject, timer, onQueued: queued });
+      this.#pending.set(id, { description: subject, resolve, reject, timer, onQueuedByBroker: queued });
     });
   }
 
@@ -47,10 +47,10 @@ export class RequestTable {
   }
 
   /** Cancels the timeout of a request that the broker has queued indefinitely. */
-  markQueued(id: RequestId): void {
+  markQueuedByBroker(id: RequestId): void {
     const waiting = this.#pending.get(id);
     waiting?.timer.cancel();
-    waiting?.onQueued?.();
+    waiting?.onQueuedByBroker?.();
   }
 
   resolve(id: RequestId, answer: Command): void {

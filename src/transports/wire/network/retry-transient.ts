@@ -3,7 +3,7 @@
 import { exponentialBackoff } from '../../../core/outcome/backoff.js';
 import { TransportError } from '../../../core/base/errors.js';
 import { sleep } from '../../../core/base/waits.js';
-import { alreadyClosed } from './server-errors.js';
+import { alreadyClosedError } from './server-errors.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 
 export interface RetryOptions extends ResolvedWireOptions {
@@ -12,7 +12,7 @@ export interface RetryOptions extends ResolvedWireOptions {
 }
 
 /** Returns a function that maps the number of failed attempts to a backoff delay. */
-export function reconnectBackoff(options: ResolvedWireOptions): (failures: number) => number {
+export function createReconnectBackoff(options: ResolvedWireOptions): (failures: number) => number {
   const { reconnectMinMs: minMs, reconnectMaxMs: maxMs, random } = options;
   const backoff = exponentialBackoff({ minMs, maxMs, jitter: 'equal' });
   return (failures) => backoff(failures - 1, random);
@@ -47,9 +47,9 @@ export async function retryTransient<T>(
       const remainingMs = lastAttemptMs - clock.now();
       if (shouldStop(error) || remainingMs <= 0) throw error;
       // Built only now, because every request of a transaction passes through here and nearly all succeed.
-      const waitMs = reconnectBackoff(options)(failures);
+      const waitMs = createReconnectBackoff(options)(failures);
       await sleep(clock, Math.min(waitMs, remainingMs), options.closed);
-      if (options.closed?.aborted === true) throw alreadyClosed('the wire client');
+      if (options.closed?.aborted === true) throw alreadyClosedError('the wire client');
     }
   }
 }

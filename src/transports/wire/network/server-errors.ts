@@ -50,7 +50,7 @@ const ERROR_MAPPINGS: readonly ErrorMapping[] = [
   permanentMapping('ProducerFenced', 'PRODUCER_FENCED'),
 ];
 
-export const SERVER_ERROR = {
+export const SERVER_ERROR_NUMBERS = {
   unknown: 0,
   serviceNotReady: 6,
   quotaExceeded: 8,
@@ -67,7 +67,8 @@ export function serverError(subject: string, number: number, message: string | u
   const forwarded = /^\{"errorMsg":"(.*)","reqId":/s.exec(message ?? '')?.[1];
   const reason = forwarded ?? message ?? '';
   const mapping =
-    ERROR_MAPPINGS[correctErrorCode(number, reason, forwarded !== undefined)] ?? retriableMapping(`error ${number}`);
+    ERROR_MAPPINGS[reclassifyServerError(number, reason, forwarded !== undefined)] ??
+    retriableMapping(`error ${number}`);
   const detail = reason === '' ? '' : `, "${reason}"`;
   const remedy = mapping.remedy === undefined ? '' : `; ${mapping.remedy}`;
   const text = `${subject}: the broker answered ${mapping.name}${detail}${remedy}`;
@@ -75,17 +76,18 @@ export function serverError(subject: string, number: number, message: string | u
 }
 
 /** Two permanent errors arrive with the number of a transient one. */
-function correctErrorCode(number: number, reason: string, isForwarded: boolean): number {
+function reclassifyServerError(number: number, reason: string, isForwarded: boolean): number {
   // A proxy reports most failed lookups in this way.
   if (
-    number === SERVER_ERROR.serviceNotReady &&
+    number === SERVER_ERROR_NUMBERS.serviceNotReady &&
     isForwarded &&
     /\b(namespace|topic)\b.* (not found|does not exist)/i.test(reason)
   )
-    return SERVER_ERROR.topicNotFound;
+    return SERVER_ERROR_NUMBERS.topicNotFound;
   // A broker registers a schema with an invalid default, as the Python client can write it, but fails for its next producer.
-  const isInvalidSchema = number === SERVER_ERROR.unknown && reason.includes('org.apache.avro.AvroTypeException');
-  return isInvalidSchema ? SERVER_ERROR.incompatibleSchema : number;
+  const isInvalidSchema =
+    number === SERVER_ERROR_NUMBERS.unknown && reason.includes('org.apache.avro.AvroTypeException');
+  return isInvalidSchema ? SERVER_ERROR_NUMBERS.incompatibleSchema : number;
 }
 
 /** Whether `serverError` created the error for a backlog quota with the policy `producer_exception`. */
@@ -99,10 +101,10 @@ export function requiredSubscriptionPrefix(error: unknown): string | undefined {
   return /prefixed by the authentication role, like (.+?)-xxxx/.exec(error.message)?.[1];
 }
 
-export function connectionLost(reason: string, cause?: unknown): TransportError {
+export function connectionLostError(reason: string, cause?: unknown): TransportError {
   return new TransportError('CONNECTION_LOST', reason, { retriable: true, cause });
 }
 
-export function alreadyClosed(subject: string): TransportError {
+export function alreadyClosedError(subject: string): TransportError {
   return new TransportError('ALREADY_CLOSED', `${subject} is closed`, { retriable: false });
 }

@@ -27,7 +27,7 @@ export function parseServiceUrl(url: unknown): ServiceUrl | string {
 }
 
 /** Like `parseServiceUrl`, but also accepts `http://` and `https://`. */
-export function parseClientUrl(url: unknown): ServiceUrl | string {
+export function parsePulsarOrHttpUrl(url: unknown): ServiceUrl | string {
   const match = typeof url === 'string' ? /^(https?):\/\/([^/?#@]+)\/?$/.exec(url) : null;
   if (match === null) return parseServiceUrl(url);
   const tls = match[1] === 'https';

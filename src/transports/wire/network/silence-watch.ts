@@ -1,18 +1,18 @@
 // Detects a broker that keeps its socket open but does not answer. It only reports; `KeepAlive` decides when to disconnect.
 import type { Clock, Timer } from '../../../ports/clock.js';
-import type { StallSlot } from '../../../ports/stall-slot.js';
-import { connectionLost } from './server-errors.js';
+import type { OperationStallTracker } from '../../../ports/stall-slot.js';
+import { connectionLostError } from './server-errors.js';
 
-const TICK_MS = 1_000;
+const SILENCE_CHECK_INTERVAL_MS = 1_000;
 /** A broker that has not answered the ping by the following tick counts as silent. */
-const PING_AT_TICK = 2;
+const SILENT_CHECKS_BEFORE_PING = 2;
 
-export class SilenceWatch {
+export class BrokerSilenceMonitor {
   readonly #clock: Clock;
   readonly #address: string;
   readonly #ping: () => void;
-  readonly #stalls = new Set<StallSlot>();
-  #ticksWithoutData = 0;
+  readonly #stalls = new Set<OperationStallTracker>();
+  #silentCheckCount = 0;
   #timer: Timer | undefined;
 
   constructor(clock: Clock, address: string, ping: () => void) {
@@ -22,20 +22,20 @@ export class SilenceWatch {
   }
 
   /** Sets `stall` while the broker is silent. A connection that nobody watches sends no extra pings. */
-  add(stall: StallSlot): void {
+  add(stall: OperationStallTracker): void {
     this.#stalls.add(stall);
-    this.#timer ??= this.#clock.setTimer(TICK_MS, () => this.#tick());
+    this.#timer ??= this.#clock.setTimer(SILENCE_CHECK_INTERVAL_MS, () => this.#checkForSilence());
   }
 
   /** Leaves `stall` as it is, so that it continues when a silent connection is dropped. */
-  delete(stall: StallSlot): void {
+  delete(stall: OperationStallTracker): void {
     this.#stalls.delete(stall);
     if (this.#stalls.size === 0) this.stop();
   }
 
   heard(): void {
-    if (this.#ticksWithoutData > PING_AT_TICK) for (const stall of this.#stalls) stall.clear();
-    this.#ticksWithoutData = 0;
+    if (this.#silentCheckCount > SILENT_CHECKS_BEFORE_PING) for (const stall of this.#stalls) stall.clear();
+    this.#silentCheckCount = 0;
   }
 
   stop(): void {
@@ -43,12 +43,12 @@ export class SilenceWatch {
     this.#timer = undefined;
   }
 
-  #tick(): void {
-    this.#timer = this.#clock.setTimer(TICK_MS, () => this.#tick());
-    this.#ticksWithoutData += 1;
-    if (this.#ticksWithoutData === PING_AT_TICK) this.#ping();
-    if (this.#ticksWithoutData !== PING_AT_TICK + 1) return;
-    const error = connectionLost(
+  #checkForSilence(): void {
+    this.#timer = this.#clock.setTimer(SILENCE_CHECK_INTERVAL_MS, () => this.#checkForSilence());
+    this.#silentCheckCount += 1;
+    if (this.#silentCheckCount === SILENT_CHECKS_BEFORE_PING) this.#ping();
+    if (this.#silentCheckCount !== SILENT_CHECKS_BEFORE_PING + 1) return;
+    const error = connectionLostError(
       `the broker at ${this.#address} does not answer pings although the connection is open; check the broker and the network`,
     );
     for (const stall of this.#stalls) stall.set(error);

@@ -5,7 +5,7 @@ import type { Clock } from '../../../ports/clock.js';
 /** Flush immediately once this much is buffered. */
 const MAX_BUFFERED_BYTES = 128 * 1024;
 /** Frames of this size are cheaper to write as separate buffers than to copy. */
-const LARGE_FRAME_BYTES = 16 * 1024;
+const COALESCE_FRAMES_BELOW_BYTES = 16 * 1024;
 
 export class SocketWriter {
   readonly #socket: Socket;
@@ -41,7 +41,7 @@ export class SocketWriter {
     this.#socket.cork();
     let small: Buffer[] = [];
     for (const frame of frames) {
-      if (frame.length < LARGE_FRAME_BYTES) {
+      if (frame.length < COALESCE_FRAMES_BELOW_BYTES) {
         small.push(frame);
         continue;
       }

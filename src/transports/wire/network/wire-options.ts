@@ -17,7 +17,7 @@ import { systemClock } from '../../../system/system-clock.js';
 import type { Authentication } from '../authentication/authentication.js';
 import { resolveKeyRing } from '../encryption/key-ring.js';
 import { MessageCrypto } from '../encryption/message-crypto.js';
-import { parseClientUrl, type ServiceUrl } from './service-url.js';
+import { parsePulsarOrHttpUrl, type ServiceUrl } from './service-url.js';
 import { resolveTls, type ResolvedTls, type TlsOptions } from './tls-options.js';
 import { createRateLimitedLogger } from './wire-log.js';
 
@@ -88,7 +88,7 @@ export interface WireOptions {
   readonly random?: (() => number) | undefined;
 }
 
-const WIRE_OPTIONS = {
+const WIRE_OPTION_RULES = {
   serviceUrl: option.checkedSeparately(),
   authentication: option.custom((check, _, value) => checkAuthentication(value, check)),
   tls: option.checkedSeparately(),
@@ -110,10 +110,10 @@ const WIRE_OPTIONS = {
   random: option.function(),
 } satisfies OptionTable<WireOptions>;
 
-export const DEFAULT_WIRE_OPTIONS = defaultsOf(WIRE_OPTIONS);
+export const DEFAULT_WIRE_OPTIONS = defaultsOf(WIRE_OPTION_RULES);
 
 export interface ResolvedWireOptions extends Omit<
-  WithDefaults<WireOptions, typeof WIRE_OPTIONS>,
+  WithDefaults<WireOptions, typeof WIRE_OPTION_RULES>,
   'serviceUrl' | 'tls' | 'encryptionKeys'
 > {
   readonly serviceUrl: ServiceUrl;
@@ -130,17 +130,17 @@ export interface ResolvedWireOptions extends Omit<
 export function resolveWireOptions(options: WireOptions): ResolvedWireOptions {
   const check = new OptionChecker('wire');
   if (!check.object('options', options)) throw new ConfigurationError(check.problems);
-  const serviceUrl = parseClientUrl(options.serviceUrl);
+  const serviceUrl = parsePulsarOrHttpUrl(options.serviceUrl);
   if (typeof serviceUrl === 'string') {
     check.problem(`"serviceUrl" ${serviceUrl}, got ${describeValue(withoutUserInfo(options.serviceUrl))}`);
   }
-  checkOptions(WIRE_OPTIONS, options, check);
+  checkOptions(WIRE_OPTION_RULES, options, check);
   const {
     encryptionKeys,
     logger,
     clock = systemClock,
     ...settings
-  } = withDefaults(WIRE_OPTIONS, options as WireOptions);
+  } = withDefaults(WIRE_OPTION_RULES, options as WireOptions);
   check.durationMs('reconnectMaxMs', options.reconnectMaxMs, { minMs: settings.reconnectMinMs });
   const usesTls = typeof serviceUrl !== 'string' && serviceUrl.tls;
   if (options.tls !== undefined && typeof serviceUrl !== 'string' && !usesTls) {

@@ -9,7 +9,7 @@ import type { ResolvedBatching } from '../../../core/message/producer-options.js
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 
 /** Caps the writer pool, because key-based batching can open one batch per key. */
-const MAX_SPARE_WRITERS = 16;
+const MAX_POOLED_BATCH_WRITERS = 16;
 
 export class Batcher {
   readonly #options: ResolvedBatching | undefined;
@@ -17,16 +17,16 @@ export class Batcher {
   /** Must consume the batch synchronously. */
   readonly #send: (batch: OutgoingBatch) => void;
   /** Open batches by key, in creation order. Without key-based batching the only key is ''. */
-  #batches = new Map<string, OutgoingBatch>();
-  readonly #spareWriters: BatchWriter[] = [];
-  #bufferedMessages = 0;
+  #openBatchByKey = new Map<string, OutgoingBatch>();
+  readonly #pooledWriters: BatchWriter[] = [];
+  #bufferedMessageCount = 0;
   #bufferedBytes = 0;
   /** The transaction of all buffered messages. An entry cannot mix transactions. */
   #transaction: OpenTransaction | undefined;
   /** When the oldest buffered message was added. */
   #oldestAddedMs = 0;
   #isFlushScheduled = false;
-  #timer: Timer | undefined;
+  #flushTimer: Timer | undefined;
   /** Created once, to avoid allocating a closure per message. */
   readonly #onFlushTimer = (): void => this.#flushIfDue();
   /** The highest sequence id added so far. */
@@ -56,39 +56,39 @@ export class Batcher {
       this.flush();
     this.#transaction = message.transaction;
     const key = options.byKey ? batchKeyOf(message.message) : '';
-    const batch = this.#batches.get(key) ?? this.#createBatch();
+    const batch = this.#openBatchByKey.get(key) ?? this.#createBatch();
     const receipt = batch.add(message);
-    if (batch.size === 1) this.#batches.set(key, batch);
+    if (batch.size === 1) this.#openBatchByKey.set(key, batch);
     this.#highestSequenceId = message.sequenceId;
-    this.#bufferedMessages += 1;
+    this.#bufferedMessageCount += 1;
     this.#bufferedBytes += message.bytes;
-    if (this.#bufferedMessages >= options.maxMessages || this.#bufferedBytes >= options.maxBytes) this.flush();
+    if (this.#bufferedMessageCount >= options.maxMessages || this.#bufferedBytes >= options.maxBytes) this.flush();
     else if (!this.#isFlushScheduled) this.#scheduleFlush(options.maxDelayMs);
     return receipt;
   }
 
   #createBatch(): OutgoingBatch {
     const nowMs = this.#clock.elapsedMs();
-    if (this.#bufferedMessages === 0) this.#oldestAddedMs = nowMs;
-    return new OutgoingBatch(nowMs, this.#spareWriters.pop());
+    if (this.#bufferedMessageCount === 0) this.#oldestAddedMs = nowMs;
+    return new OutgoingBatch(nowMs, this.#pooledWriters.pop());
   }
 
   /** Sends the open batches. */
   flush(): void {
-    if (this.#bufferedMessages === 0) return;
+    if (this.#bufferedMessageCount === 0) return;
     const batches = this.takeAll();
     this.flushCount += 1;
     for (const batch of batches) {
       this.#send(batch);
-      if (this.#spareWriters.length < MAX_SPARE_WRITERS) this.#spareWriters.push(batch.releaseWriter());
+      if (this.#pooledWriters.length < MAX_POOLED_BATCH_WRITERS) this.#pooledWriters.push(batch.releaseWriter());
     }
   }
 
   /** Removes the open batches and returns them in send order. */
   takeAll(): OutgoingBatch[] {
-    const batches = [...this.#batches.values()];
-    this.#batches.clear();
-    this.#bufferedMessages = 0;
+    const batches = [...this.#openBatchByKey.values()];
+    this.#openBatchByKey.clear();
+    this.#bufferedMessageCount = 0;
     this.#bufferedBytes = 0;
     // A deduplicating broker drops ids at or below the highest it has seen, so batches with interleaved ids must be
     // sent in order of their highest id (G-02).
@@ -96,7 +96,7 @@ export class Batcher {
   }
 
   close(): void {
-    this.#timer?.cancel();
+    this.#flushTimer?.cancel();
   }
 
   /**
@@ -120,13 +120,13 @@ export class Batcher {
   #scheduleFlush(delayMs: number): void {
     this.#isFlushScheduled = true;
     if (delayMs === 0) this.#clock.nextTurn(this.#onFlushTimer);
-    else this.#timer = this.#clock.setTimer(delayMs, this.#onFlushTimer);
+    else this.#flushTimer = this.#clock.setTimer(delayMs, this.#onFlushTimer);
   }
 
   /** The batch that started the timer may have filled up and been sent. A later batch gets its full delay. */
   #flushIfDue(): void {
     this.#isFlushScheduled = false;
-    if (this.#bufferedMessages === 0) return;
+    if (this.#bufferedMessageCount === 0) return;
     const leftMs = this.#oldestAddedMs + (this.#options?.maxDelayMs ?? 0) - this.#clock.elapsedMs();
     if (leftMs > 0) this.#scheduleFlush(leftMs);
     else this.flush();

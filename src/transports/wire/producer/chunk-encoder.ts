@@ -1,14 +1,14 @@
 // Splits a large message into chunks that fit the broker's limit. Every chunk carries the full metadata.
-import { MAX_CHUNKED_BYTES, MAX_CHUNKS, chunkUuid } from '../../../chunks/chunk.js';
+import { MAX_CHUNKED_MESSAGE_BYTES, MAX_CHUNKS_PER_MESSAGE, chunkUuid } from '../../../chunks/chunk.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import {
   compressIfSmaller,
   encodeSendFrame,
-  singleMetadata,
-  transactionFields,
+  buildUnbatchedMetadata,
+  transactionIdFieldsOf,
   type ProducerContext,
 } from './entry-encoder.js';
-import { entryBytesOf } from '../protocol/frames.js';
+import { entrySizeOfSendFrame } from '../protocol/frames.js';
 
 /**
  * Headroom for the header that BookKeeper adds. If BookKeeper has the same size limit as the broker, an entry just
@@ -29,7 +29,7 @@ export interface ChunkSizes {
  * Compresses a message and splits it into SEND frames. A message that fits produces one frame.
  * @returns undefined if it cannot be split, for example because its properties leave no room for a payload.
  */
-export function chunkFramesOf(
+export function encodeChunkFrames(
   message: EncodedMessage,
   sequenceId: number,
   origin: ProducerContext,
@@ -38,22 +38,22 @@ export function chunkFramesOf(
   const { producerId, producerName } = origin;
   const body = compressIfSmaller(message.payload ?? NO_BYTES, origin);
   const { payload } = body;
-  const whole = singleMetadata(message, sequenceId, origin, body);
+  const whole = buildUnbatchedMetadata(message, sequenceId, origin, body);
   const chunk = { ...whole, uuid: chunkUuid(producerName, sequenceId), totalChunkMsgSize: payload.length };
-  const inTransaction = transactionFields(origin);
+  const inTransaction = transactionIdFieldsOf(origin);
   const send = { producerId, sequenceId, isChunk: true, ...inTransaction };
-  const largest = { ...chunk, numChunksFromMsg: MAX_CHUNKED_BYTES, chunkId: MAX_CHUNKED_BYTES };
-  const headBytes = entryBytesOf(
-    encodeSendFrame(origin, send, { ...largest, totalChunkMsgSize: MAX_CHUNKED_BYTES }, NO_BYTES),
+  const largest = { ...chunk, numChunksFromMsg: MAX_CHUNKED_MESSAGE_BYTES, chunkId: MAX_CHUNKED_MESSAGE_BYTES };
+  const headBytes = entrySizeOfSendFrame(
+    encodeSendFrame(origin, send, { ...largest, totalChunkMsgSize: MAX_CHUNKED_MESSAGE_BYTES }, NO_BYTES),
   );
   const room = Math.min(maxChunkBytes, maxEntryBytes - headBytes - BOOKKEEPER_HEADROOM_BYTES);
   // Consumers may reject an unchunked entry that exceeds the limit after decompression.
   const isSmall = payload.length <= room && (body.uncompressedSize ?? 0) <= maxEntryBytes;
   if (isSmall) return [encodeSendFrame(origin, { producerId, sequenceId, ...inTransaction }, whole, payload)];
-  if (room < Math.min(headBytes, maxChunkBytes) || payload.length > MAX_CHUNKED_BYTES) return undefined;
+  if (room < Math.min(headBytes, maxChunkBytes) || payload.length > MAX_CHUNKED_MESSAGE_BYTES) return undefined;
   const bytes = payload.length > room ? room : Math.ceil(payload.length / 2);
   const numChunksFromMsg = Math.ceil(payload.length / bytes);
-  if (numChunksFromMsg > MAX_CHUNKS) return undefined;
+  if (numChunksFromMsg > MAX_CHUNKS_PER_MESSAGE) return undefined;
   return Array.from({ length: numChunksFromMsg }, (_, chunkId) => {
     const piece = payload.subarray(chunkId * bytes, (chunkId + 1) * bytes);
     return encodeSendFrame(origin, send, { ...chunk, numChunksFromMsg, chunkId }, piece);

@@ -1,6 +1,6 @@
 // Encodes a single message or a batch as a SEND frame.
 import type { Encrypt } from '../encryption/message-crypto.js';
-import { keyText } from '../../../core/message/key-hash.js';
+import { keyToStringOrBase64 } from '../../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import type { PendingEntry } from './pending-entries.js';
 import type { OutgoingBatch } from './outgoing-batch.js';
@@ -28,16 +28,17 @@ export function toPendingEntry(batch: OutgoingBatch, byKey: boolean, origin: Pro
   const { size, receipts } = batch;
   const sequenceId = batchSequenceId(batch, byKey);
   origin.transaction?.checkAcceptsOperations();
-  const frame = size > 1 ? encodeBatch(batch, byKey, origin) : encodeSingle(batch.firstMessage, sequenceId, origin);
-  return { sequenceId, frame, receipts, sentBefore: false, transaction: origin.transaction };
+  const frame =
+    size > 1 ? encodeBatch(batch, byKey, origin) : encodeUnbatchedMessage(batch.firstMessage, sequenceId, origin);
+  return { sequenceId, frame, receipts, wasResent: false, transaction: origin.transaction };
 }
 
-export function encodeSingle(message: EncodedMessage, sequenceId: number, origin: ProducerContext): Buffer {
+export function encodeUnbatchedMessage(message: EncodedMessage, sequenceId: number, origin: ProducerContext): Buffer {
   const body = compressIfSmaller(message.payload ?? NO_BYTES, origin);
-  const metadata = singleMetadata(message, sequenceId, origin, body);
+  const metadata = buildUnbatchedMetadata(message, sequenceId, origin, body);
   return encodeSendFrame(
     origin,
-    { producerId: origin.producerId, sequenceId, ...transactionFields(origin) },
+    { producerId: origin.producerId, sequenceId, ...transactionIdFieldsOf(origin) },
     metadata,
     body.payload,
   );
@@ -56,13 +57,13 @@ export function encodeSendFrame(
 }
 
 /** The metadata of an unbatched message. */
-export function singleMetadata(
+export function buildUnbatchedMetadata(
   message: EncodedMessage,
   sequenceId: number,
   origin: ProducerContext,
   { compression, uncompressedSize }: CompressedPayload,
 ): MessageMetadata {
-  const { partitionKey, partitionKeyB64Encoded, orderingKey } = keyFields(message);
+  const { partitionKey, partitionKeyB64Encoded, orderingKey } = keyFieldsOf(message);
   // Runs for every message, and a spread would make the object several times slower to build.
   return {
     producerName: origin.producerName,
@@ -72,7 +73,7 @@ export function singleMetadata(
     partitionKey,
     partitionKeyB64Encoded,
     orderingKey,
-    properties: propertyList(message.properties),
+    properties: toKeyValueList(message.properties),
     eventTime: message.eventTimeMs,
     deliverAtTime: message.deliverAtMs,
     nullValue: message.payload === null ? true : undefined,
@@ -94,13 +95,13 @@ export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: Produc
   const sequenceId = batchSequenceId(batch, byKey);
   const highestSequenceId = byKey ? undefined : batch.highestSequenceId;
   const { producerId, producerName, publishTimeMs, schemaVersion } = origin;
-  const inTransaction = transactionFields(origin);
+  const inTransaction = transactionIdFieldsOf(origin);
   const metadata: MessageMetadata = {
     producerName,
     sequenceId,
     publishTime: publishTimeMs,
     replicateTo: origin.replicateTo,
-    ...keyFields(batch.firstMessage),
+    ...keyFieldsOf(batch.firstMessage),
     compression,
     uncompressedSize,
     schemaVersion,
@@ -113,7 +114,7 @@ export function encodeBatch(batch: OutgoingBatch, byKey: boolean, origin: Produc
 }
 
 /** The transaction id for both the command and the metadata, or undefined outside a transaction. */
-export function transactionFields({
+export function transactionIdFieldsOf({
   transaction,
 }: ProducerContext): { readonly txnidMostBits: bigint; readonly txnidLeastBits: bigint } | undefined {
   if (transaction === undefined) return undefined;
@@ -141,19 +142,19 @@ export function compressIfSmaller(payload: Uint8Array, { compression }: Producer
 }
 
 /** The key fields, the same in the metadata of an entry and of a message in a batch. */
-function keyFields({ key, orderingKey }: Pick<EncodedMessage, 'key' | 'orderingKey'>): {
+function keyFieldsOf({ key, orderingKey }: Pick<EncodedMessage, 'key' | 'orderingKey'>): {
   partitionKey?: string | undefined;
   partitionKeyB64Encoded?: true | undefined;
   orderingKey?: Uint8Array | undefined;
 } {
   return {
-    partitionKey: key === undefined ? undefined : keyText(key),
+    partitionKey: key === undefined ? undefined : keyToStringOrBase64(key),
     partitionKeyB64Encoded: key === undefined || typeof key === 'string' ? undefined : true,
     orderingKey,
   };
 }
 
-function propertyList(properties: Readonly<Record<string, string>>): KeyValue[] | undefined {
+function toKeyValueList(properties: Readonly<Record<string, string>>): KeyValue[] | undefined {
   let list: KeyValue[] | undefined;
   for (const key in properties) (list ??= []).push({ key, value: properties[key] ?? '' });
   return list;

@@ -1,7 +1,7 @@
 // Chooses a partition for each message. Keys are hashed. Messages without a key stay on one partition until its batch
 // is sent, which keeps batches large.
 import { PulseworkError, describeValue } from '../../../core/base/errors.js';
-import { KEY_HASHES, keyText } from '../../../core/message/key-hash.js';
+import { KEY_HASH_FUNCTIONS, keyToStringOrBase64 } from '../../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import type { ResolvedPublisherOptions } from './publisher-options.js';
 
@@ -47,8 +47,8 @@ export class MessageRouting<P extends Partition> {
     const { routing, keyHash } = this.#options;
     if (typeof routing === 'function') return routing(message, this.#partitions.length);
     if (message.key !== undefined) {
-      const text = keyText(message.key);
-      return KEY_HASHES[keyHash](text) % this.#partitions.length;
+      const text = keyToStringOrBase64(message.key);
+      return KEY_HASH_FUNCTIONS[keyHash](text) % this.#partitions.length;
     }
     if (this.#currentPartition < 0) this.#currentPartition = Math.floor(this.#random() * this.#partitions.length);
     return routing === 'single' ? this.#currentPartition : this.#roundRobin();

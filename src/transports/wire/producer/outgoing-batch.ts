@@ -42,7 +42,7 @@ export class OutgoingBatch {
    * @throws if the message cannot be encoded. The batch is then unchanged.
    */
   add(message: PendingMessage): Promise<MessageId> {
-    this.#ownWriter.addMessage(message.message, message.sequenceId);
+    this.#lazyWriter.addMessage(message.message, message.sequenceId);
     if (this.size === 0) this.#firstMessage = defensiveCopy(message.message);
     return this.#trackMessage(message);
   }
@@ -55,23 +55,23 @@ export class OutgoingBatch {
 
   /** A view of the entry's payload, valid until the writer is used again. */
   payload(): Buffer {
-    return this.#ownWriter.view();
+    return this.#lazyWriter.view();
   }
 
   /** Releases the writer for reuse after the batch is sent. */
   releaseWriter(): BatchWriter {
-    this.#ownWriter.reset();
-    return this.#ownWriter;
+    this.#lazyWriter.reset();
+    return this.#lazyWriter;
   }
 
   /** Splits the batch in two. Pending receipts follow their messages. */
   splitInHalf(): readonly [OutgoingBatch, OutgoingBatch] {
-    const { sinceMs } = this.receipts;
-    const halves = [new OutgoingBatch(sinceMs), new OutgoingBatch(sinceMs)] as const;
+    const { oldestPublishedAtMs } = this.receipts;
+    const halves = [new OutgoingBatch(oldestPublishedAtMs), new OutgoingBatch(oldestPublishedAtMs)] as const;
     const receipts: Promise<MessageId>[] = [];
     const payload = this.payload();
-    for (const { index, metadata, start, end } of decodeBatch(payload, this.size)) {
-      const own = metadata.nullValue === true ? null : payload.subarray(start, end);
+    for (const { index, metadata, payloadStart, payloadEnd } of decodeBatch(payload, this.size)) {
+      const own = metadata.nullValue === true ? null : payload.subarray(payloadStart, payloadEnd);
       const message = { payload: own, ...messageFieldsOf(metadata) };
       const { sequenceId = -1 } = metadata;
       const half = halves[index < this.size >>> 1 ? 0 : 1];
@@ -80,7 +80,7 @@ export class OutgoingBatch {
           message,
           sequenceId,
           bytes: sizeOf(message),
-          publishedAtMs: sinceMs,
+          publishedAtMs: oldestPublishedAtMs,
           transaction: this.transaction,
         }),
       );
@@ -89,7 +89,7 @@ export class OutgoingBatch {
     return halves;
   }
 
-  get #ownWriter(): BatchWriter {
+  get #lazyWriter(): BatchWriter {
     return (this.#writer ??= new BatchWriter());
   }
 

@@ -1,6 +1,6 @@
 // Tracks the chunks of an outgoing message, which counts as stored once every chunk has a receipt.
 import { chunkedMessagePosition } from '../../../chunks/chunk.js';
-import { chunkFramesOf, type ChunkSizes } from './chunk-encoder.js';
+import { encodeChunkFrames, type ChunkSizes } from './chunk-encoder.js';
 import type { ProducerContext } from './entry-encoder.js';
 import type { OutgoingBatch } from './outgoing-batch.js';
 import type { PendingEntry } from './pending-entries.js';
@@ -8,13 +8,13 @@ import type { StoredPosition } from './pending-receipts.js';
 
 class OutgoingChunks {
   readonly #chunkCount: number;
-  #unconfirmedChunks: number;
+  #unconfirmedChunkCount: number;
   #firstChunkPosition: StoredPosition | undefined;
   #lastChunkPosition: StoredPosition | undefined;
 
   constructor(chunkCount: number) {
     this.#chunkCount = chunkCount;
-    this.#unconfirmedChunks = chunkCount;
+    this.#unconfirmedChunkCount = chunkCount;
   }
 
   isLast(index: number): boolean {
@@ -22,27 +22,31 @@ class OutgoingChunks {
   }
 
   /** Call once per chunk. @returns the message's position once all chunks are stored. */
-  stored(index: number, place: StoredPosition): StoredPosition | undefined {
-    this.#unconfirmedChunks -= 1;
+  recordChunkStored(index: number, place: StoredPosition): StoredPosition | undefined {
+    this.#unconfirmedChunkCount -= 1;
     if (index === 0) this.#firstChunkPosition = place;
     if (this.isLast(index)) this.#lastChunkPosition = place;
-    if (this.#unconfirmedChunks > 0 || this.#lastChunkPosition === undefined || this.#firstChunkPosition === undefined)
+    if (
+      this.#unconfirmedChunkCount > 0 ||
+      this.#lastChunkPosition === undefined ||
+      this.#firstChunkPosition === undefined
+    )
       return undefined;
     return chunkedMessagePosition(this.#lastChunkPosition, this.#firstChunkPosition);
   }
 }
 
-/** Returns a message's entries, or undefined if it cannot be split. See `chunkFramesOf`. */
-export function chunkEntriesOf(
+/** Returns a message's entries, or undefined if it cannot be split. See `encodeChunkFrames`. */
+export function splitIntoChunkEntries(
   { firstMessage, lowestSequenceId: sequenceId, receipts }: OutgoingBatch,
   origin: ProducerContext,
   sizes: ChunkSizes,
 ): readonly PendingEntry[] | undefined {
   origin.transaction?.checkAcceptsOperations();
-  const frames = chunkFramesOf(firstMessage, sequenceId, origin, sizes);
+  const frames = encodeChunkFrames(firstMessage, sequenceId, origin, sizes);
   if (frames === undefined) return undefined;
-  const all = { sequenceId, receipts, sentBefore: false, transaction: origin.transaction };
+  const all = { sequenceId, receipts, wasResent: false, transaction: origin.transaction };
   if (frames.length === 1) return frames.map((frame) => ({ ...all, frame }));
-  const of = new OutgoingChunks(frames.length);
-  return frames.map((frame, index) => ({ ...all, frame, chunk: { index, of } }));
+  const chunkedMessage = new OutgoingChunks(frames.length);
+  return frames.map((frame, index) => ({ ...all, frame, chunk: { index, chunkedMessage } }));
 }

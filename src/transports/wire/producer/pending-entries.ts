@@ -7,9 +7,9 @@ import type { OpenTransaction } from '../../../transactions/open-transaction.js'
 /** Identifies an entry as a chunk of a message. */
 export interface OutgoingChunk {
   readonly index: number;
-  readonly of: {
+  readonly chunkedMessage: {
     isLast(index: number): boolean;
-    stored(index: number, place: StoredPosition): StoredPosition | undefined;
+    recordChunkStored(index: number, place: StoredPosition): StoredPosition | undefined;
   };
 }
 
@@ -24,17 +24,17 @@ export interface PendingEntry {
   /** The chunks of a message follow each other, with one sequence id. */
   readonly chunk?: OutgoingChunk;
   /** The sequence id was sent more than once, so a socket may still be using this frame after a receipt. */
-  sentBefore: boolean;
+  wasResent: boolean;
   /** The frame was queued while the producer was disconnected, and no broker has seen it yet. */
   isUnsent?: boolean;
   /** The broker may have stored a higher sequence id without this entry. */
-  mayBeSkipped?: boolean;
+  mayBeOvertakenByHigherSequenceId?: boolean;
   /** The broker's last SEND_ERROR for this entry. */
   sendError?: Error;
   readonly transaction?: OpenTransaction | undefined;
 }
 
-export type ReceiptVerdict =
+export type ReceiptMismatch =
   /** The entry has already failed. Ignore the receipt. */
   | 'late'
   /** Earlier receipts are missing. All pending entries must be resent. */
@@ -42,7 +42,7 @@ export type ReceiptVerdict =
 
 /** True for an unchunked entry or a last chunk. */
 export function isEndOfMessage({ chunk }: PendingEntry): boolean {
-  return chunk === undefined || chunk.of.isLast(chunk.index);
+  return chunk === undefined || chunk.chunkedMessage.isLast(chunk.index);
 }
 
 export class PendingEntries {
@@ -62,7 +62,7 @@ export class PendingEntries {
   }
 
   /** Removes the entry that a receipt confirms. */
-  removeOnReceipt(sequenceId: number): PendingEntry | ReceiptVerdict {
+  removeOnReceipt(sequenceId: number): PendingEntry | ReceiptMismatch {
     if (this.#entries.peek()?.sequenceId !== sequenceId) {
       return this.#entries.some((entry) => entry.sequenceId === sequenceId) ? 'gap' : 'late';
     }

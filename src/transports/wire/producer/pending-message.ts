@@ -7,7 +7,7 @@ import type { Clock } from '../../../ports/clock.js';
 import { Fifo } from './fifo.js';
 import type { PendingReceipts } from './pending-receipts.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
-import type { PendingBytes } from '../cluster/wire-context.js';
+import type { PendingPublishByteBudget } from '../cluster/wire-context.js';
 
 export interface PendingMessage {
   /** The caller's message, or a copy if it has to wait for capacity. */
@@ -33,14 +33,14 @@ export function defensiveCopy(message: EncodedMessage): EncodedMessage {
     payload: payload === null ? null : Buffer.from(payload),
     key: key instanceof Uint8Array ? Buffer.from(key) : key,
     orderingKey: orderingKey && Buffer.from(orderingKey),
-    properties: copyIfPresent(properties),
+    properties: copyPropertiesIfAny(properties),
     eventTimeMs,
     deliverAtMs,
   };
 }
 
 /** Skips the costly null-prototype allocation in the common case of no properties. */
-function copyIfPresent(properties: MessageProperties): MessageProperties {
+function copyPropertiesIfAny(properties: MessageProperties): MessageProperties {
   return Object.keys(properties).length === 0 ? NO_PROPERTIES : copyProperties(properties);
 }
 
@@ -57,23 +57,23 @@ export function sizeOf({ payload, key, orderingKey, properties }: EncodedMessage
 }
 
 /** Sends an admitted message and returns its receipt. */
-type SendAdmittedMessage = (message: PendingMessage) => Promise<MessageId>;
+type SendMessage = (message: PendingMessage) => Promise<MessageId>;
 
-export class PublishCapacity {
+export class PendingPublishLimiter {
   readonly #maxMessages: number;
-  readonly #pendingBytes: PendingBytes;
+  readonly #pendingBytes: PendingPublishByteBudget;
   readonly #clock: Clock;
-  readonly #sendAdmitted: SendAdmittedMessage;
+  readonly #send: SendMessage;
   readonly #queue = new Fifo<WaitingMessage>();
-  #pendingMessages = 0;
+  #pendingMessageCount = 0;
   /** Prevents recursion when an admitted message fails synchronously and frees its capacity. */
-  #admitting = false;
+  #isSendingQueuedMessages = false;
 
-  constructor(maxMessages: number, pendingBytes: PendingBytes, clock: Clock, sendAdmitted: SendAdmittedMessage) {
+  constructor(maxMessages: number, pendingBytes: PendingPublishByteBudget, clock: Clock, send: SendMessage) {
     this.#clock = clock;
     this.#maxMessages = maxMessages;
     this.#pendingBytes = pendingBytes;
-    this.#sendAdmitted = sendAdmitted;
+    this.#send = send;
   }
 
   /** Sends the message as soon as there is capacity and all earlier messages have been sent. */
@@ -90,9 +90,9 @@ export class PublishCapacity {
 
   /** Frees capacity. Call once for each admitted message when it is stored or fails. */
   release({ count, bytes }: Pick<PendingReceipts, 'count' | 'bytes'>): void {
-    this.#pendingMessages -= count;
+    this.#pendingMessageCount -= count;
     this.#pendingBytes.used -= bytes;
-    for (const room of this.#pendingBytes.waiting) room.admitWaiting();
+    for (const room of this.#pendingBytes.waiting) room.sendQueuedMessages();
   }
 
   /** Rejects waiting messages. Admitted messages are unaffected. */
@@ -101,9 +101,9 @@ export class PublishCapacity {
     for (const { resolvePublish } of this.#queue.takeAll()) resolvePublish(Promise.reject(error));
   }
 
-  admitWaiting(): void {
-    if (this.#admitting) return;
-    this.#admitting = true;
+  sendQueuedMessages(): void {
+    if (this.#isSendingQueuedMessages) return;
+    this.#isSendingQueuedMessages = true;
     for (
       let next = this.#queue.peek();
       next !== undefined && this.#hasCapacityFor(next.message);
@@ -112,19 +112,19 @@ export class PublishCapacity {
       this.#queue.shift();
       next.resolvePublish(this.#reserveAndSend(next.message));
     }
-    this.#admitting = false;
+    this.#isSendingQueuedMessages = false;
     if (this.#queue.size === 0) this.#pendingBytes.waiting.delete(this);
   }
 
   #reserveAndSend(message: PendingMessage): Promise<MessageId> {
-    this.#pendingMessages += 1;
+    this.#pendingMessageCount += 1;
     this.#pendingBytes.used += message.bytes;
-    return this.#sendAdmitted(message);
+    return this.#send(message);
   }
 
   /** A message larger than the byte limit is admitted when nothing else is pending. */
   #hasCapacityFor({ bytes }: PendingMessage): boolean {
     const { used, max } = this.#pendingBytes;
-    return this.#pendingMessages < this.#maxMessages && (used === 0 || used + bytes <= max);
+    return this.#pendingMessageCount < this.#maxMessages && (used === 0 || used + bytes <= max);
   }
 }

@@ -19,42 +19,43 @@ export class PendingReceipts {
   /** The size counted against `maxPendingBytes`. */
   bytes = 0;
   /** When the oldest message was published, which starts the send timeout. */
-  sinceMs: number;
-  readonly #receiptResolver: Promise<ReceiptResolver>;
-  #settle!: (outcome: ReceiptResolver | Promise<never>) => void;
+  oldestPublishedAtMs: number;
+  readonly #resolverPromise: Promise<ReceiptResolver>;
+  #settleResolverPromise!: (outcome: ReceiptResolver | Promise<never>) => void;
   /** One callback serves all messages, because promise callbacks run in registration order. */
   readonly #resolveNextMessage: (outcome: ReceiptResolver) => MessageId | Promise<MessageId>;
 
   constructor(sinceMs: number) {
-    this.sinceMs = sinceMs;
-    this.#receiptResolver = new Promise((resolve) => (this.#settle = resolve));
+    this.oldestPublishedAtMs = sinceMs;
+    this.#resolverPromise = new Promise((resolve) => (this.#settleResolverPromise = resolve));
     let index = 0;
     this.#resolveNextMessage = (outcome) => outcome(index++);
   }
 
   /** Adds a message in publish order and returns its receipt. @param sinceMs defaults to the entry's start time. */
   add(bytes: number, sinceMs: number | undefined): Promise<MessageId> {
-    if (sinceMs !== undefined && this.count === 0) this.sinceMs = sinceMs;
+    if (sinceMs !== undefined && this.count === 0) this.oldestPublishedAtMs = sinceMs;
     this.count += 1;
     this.bytes += bytes;
-    return this.#receiptResolver.then(this.#resolveNextMessage);
+    return this.#resolverPromise.then(this.#resolveNextMessage);
   }
 
   resolveAll(place: StoredPosition): void {
     const { ledgerId, entryId, partition, topic } = place;
     const batchSize = this.count === 1 ? 0 : this.count;
-    if (place.firstChunk !== undefined) return this.#settle(() => ({ ...place, batchIndex: -1, batchSize: 0 }));
-    this.#settle((index) => {
+    if (place.firstChunk !== undefined)
+      return this.#settleResolverPromise(() => ({ ...place, batchIndex: -1, batchSize: 0 }));
+    this.#settleResolverPromise((index) => {
       return { ledgerId, entryId, partition, batchIndex: batchSize === 0 ? -1 : index, batchSize, topic };
     });
   }
 
   /** Forwards the receipts of messages that were moved to other entries. */
   forwardTo(receipts: readonly Promise<MessageId>[]): void {
-    this.#settle((index) => receipts[index] as Promise<MessageId>);
+    this.#settleResolverPromise((index) => receipts[index] as Promise<MessageId>);
   }
 
   rejectAll(error: Error): void {
-    this.#settle(Promise.reject(error));
+    this.#settleResolverPromise(Promise.reject(error));
   }
 }

@@ -5,17 +5,17 @@ import {
   replicationTargets,
   type ResolvedBatching,
 } from '../../../core/message/producer-options.js';
-import type { KeyHash } from '../../../core/message/key-hash.js';
+import type { KeyHashFunctionName } from '../../../core/message/key-hash.js';
 import type { AccessMode } from '../../../core/message/access-mode.js';
 import { ConfigurationError } from '../../../core/base/errors.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import { OptionChecker, seconds } from '../../../core/base/options.js';
-import { checkChunking, resolvedChunkBytes } from '../../../chunks/chunk-options.js';
+import { checkChunking, resolveMaxChunkBytes } from '../../../chunks/chunk-options.js';
 import {
   checkMetadataProperties,
-  checkUpdateInterval,
+  checkDiscoveryInterval,
   toMetadataKeyValues,
-  resolveUpdateIntervalMs,
+  resolveDiscoveryIntervalMs,
 } from '../cluster/attachment-options.js';
 import type { Compression, KeyValue } from '../protocol/message-metadata.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
@@ -119,7 +119,7 @@ export interface WirePublisherOptions {
    * the default of `pulsar-client`.
    * @default 'java'
    */
-  readonly keyHash?: KeyHash | undefined;
+  readonly keyHash?: KeyHashFunctionName | undefined;
   /** Restricts geo-replication to these clusters. An empty array disables it. @default the namespace's clusters */
   readonly replicationClusters?: readonly string[] | undefined;
   /** Encrypts payloads for these keys, which are named in the client's `encryptionKeys`. @default none */
@@ -147,7 +147,7 @@ export interface ResolvedPublisherOptions {
   readonly maxPendingMessages: number;
   readonly sendTimeoutMs: number;
   readonly routing: 'round-robin' | 'single' | Routing;
-  readonly keyHash: KeyHash;
+  readonly keyHash: KeyHashFunctionName;
   readonly replicateTo: readonly string[] | undefined;
   readonly encryptWith: readonly string[] | undefined;
   readonly accessMode: AccessMode;
@@ -189,18 +189,18 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
   if (typeof options.routing !== 'function') check.oneOf('routing', options.routing, ['round-robin', 'single']);
   checkMetadataProperties(options.properties, check);
   checkSchema(options.schema, check);
-  checkUpdateInterval('partitionsUpdateMs', options.partitionsUpdateMs, check);
+  checkDiscoveryInterval('partitionsUpdateMs', options.partitionsUpdateMs, check);
   if (options.batching !== false) checkBatching('batching', options.batching, check);
   checkChunking(topic, options, check);
-  if (isScalableTopic(topic)) checkScalable(options, check);
+  if (isScalableTopic(topic)) checkScalableTopicOptions(options, check);
   if (options.chunking === true && options.batching !== false)
     check.problem('"chunking" needs "batching: false": a chunk is never part of a batch');
   check.throwIfAny();
   return {
     producerName: options.producerName,
     initialSubscription: options.initialSubscription,
-    batching: options.batching === false ? undefined : resolvedBatching(options.batching ?? {}),
-    maxChunkBytes: resolvedChunkBytes(options),
+    batching: options.batching === false ? undefined : resolveBatching(options.batching ?? {}),
+    maxChunkBytes: resolveMaxChunkBytes(options),
     compression: options.compression ?? DEFAULT_WIRE_PUBLISHER.compression,
     maxPendingMessages: options.maxPendingMessages ?? DEFAULT_WIRE_PUBLISHER.maxPendingMessages,
     sendTimeoutMs: options.sendTimeoutMs ?? DEFAULT_WIRE_PUBLISHER.sendTimeoutMs,
@@ -211,17 +211,17 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
     accessMode: options.accessMode ?? DEFAULT_WIRE_PUBLISHER.accessMode,
     properties: toMetadataKeyValues(options.properties),
     schema: toSchemaData(options.schema),
-    partitionsUpdateMs: resolveUpdateIntervalMs(options.partitionsUpdateMs),
+    partitionsUpdateMs: resolveDiscoveryIntervalMs(options.partitionsUpdateMs),
   };
 }
 
-function checkScalable(options: WirePublisherOptions, check: OptionChecker): void {
+function checkScalableTopicOptions(options: WirePublisherOptions, check: OptionChecker): void {
   checkScalableProducer(options, check);
   if (typeof options.routing === 'function')
     check.problem('a scalable topic routes keys by its own hash; remove "routing"');
 }
 
-function resolvedBatching(options: BatchingOptions): ResolvedBatching {
+function resolveBatching(options: BatchingOptions): ResolvedBatching {
   return {
     maxMessages: options.maxMessages ?? DEFAULT_BATCHING.maxMessages,
     maxBytes: options.maxBytes ?? DEFAULT_BATCHING.maxBytes,

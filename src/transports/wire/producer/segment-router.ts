@@ -5,24 +5,24 @@ import { seconds } from '../../../core/base/options.js';
 import { sleep } from '../../../core/base/waits.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { Timer } from '../../../ports/clock.js';
-import { StallSlot } from '../../../ports/stall-slot.js';
-import type { LayoutHandle } from '../cluster/layouts.js';
-import { precedes, segmentHash, type Segment } from '../cluster/segments.js';
+import { OperationStallTracker } from '../../../ports/stall-slot.js';
+import type { SegmentLayoutHandle } from '../cluster/layouts.js';
+import { mayHoldEarlierMessagesOfKeys, segmentRoutingHash, type Segment } from '../cluster/segments.js';
 import type { WireContext } from '../cluster/wire-context.js';
 import { retryTransient } from '../network/retry-transient.js';
-import { alreadyClosed, connectionLost } from '../network/server-errors.js';
+import { alreadyClosedError, connectionLostError } from '../network/server-errors.js';
 import { defensiveCopy, type PendingMessage } from './pending-message.js';
-import { receiptLostInTransaction, sendTimedOut } from './publish-errors.js';
+import { receiptLostInTransactionError, sendTimeoutError } from './publish-errors.js';
 import { TopicProducer, type TopicProducerDependencies } from './topic-producer.js';
 
-const CHECK_INTERVAL_MS = seconds(1);
+const UNROUTED_CHECK_INTERVAL_MS = seconds(1);
 /** How long `close` lets messages move to new segments. */
-const CLOSE_WAIT_MS = seconds(5);
+const CLOSE_DRAIN_TIMEOUT_MS = seconds(5);
 
 interface RoutedMessage {
   readonly pending: PendingMessage & { readonly publishedAtMs: number };
-  readonly hash: number;
-  readonly callOrder: number;
+  readonly keyHash: number;
+  readonly publishOrder: number;
   readonly resolve: (id: MessageId) => void;
   readonly reject: (error: Error) => void;
 }
@@ -30,21 +30,21 @@ interface RoutedMessage {
 interface SegmentRoute {
   readonly segment: Segment;
   producer: TopicProducer;
-  opening: Promise<void>;
+  openPromise: Promise<void>;
   /** `terminated`: the broker has sealed the segment, but the layout does not show that yet. */
   state: 'opening' | 'open' | 'failed' | 'terminated' | 'retired';
   error: Error | undefined;
   /** Whether the route is open and no older route with the same keys awaits receipts. */
-  isReady: boolean;
-  unconfirmed: number;
+  canSend: boolean;
+  pendingReceiptCount: number;
 }
 
 export class SegmentRouter {
   readonly #context: WireContext;
   readonly #topic: string;
-  readonly #layout: LayoutHandle;
+  readonly #layout: SegmentLayoutHandle;
   readonly #deps: TopicProducerDependencies;
-  readonly #stall: StallSlot;
+  readonly #stall: OperationStallTracker;
   /** The routes of the active segments, by hash. */
   #activeRoutes: readonly SegmentRoute[] = [];
   /** The routes of sealed segments that await receipts. */
@@ -52,20 +52,20 @@ export class SegmentRouter {
   /** Messages whose route is not ready. Rejected messages are appended, so these are not in call order. */
   #unroutedMessages: RoutedMessage[] = [];
   #publishCount = 0;
-  #unsettledCount = 0;
-  #keylessCount: { readonly hash: number; readonly batchesSent: number } | undefined;
-  #waitsForClassicProducers = false;
-  #timer: Timer | undefined;
+  #pendingPublishCount = 0;
+  #keylessMessageTarget: { readonly hash: number; readonly batchesSent: number } | undefined;
+  #awaitsPreMigrationReceipts = false;
+  #unroutedCheckTimer: Timer | undefined;
   #onIdle: (() => void) | undefined;
   #closed = false;
 
-  constructor(context: WireContext, topic: string, layout: LayoutHandle, deps: TopicProducerDependencies) {
+  constructor(context: WireContext, topic: string, layout: SegmentLayoutHandle, deps: TopicProducerDependencies) {
     this.#context = context;
     this.#topic = topic;
     this.#layout = layout;
     this.#deps = deps;
-    this.#stall = new StallSlot(context.reports, { kind: 'publish', topic });
-    this.layoutChanged();
+    this.#stall = new OperationStallTracker(context.reports, { kind: 'publish', topic });
+    this.onLayoutChanged();
   }
 
   get producers(): readonly TopicProducer[] {
@@ -73,29 +73,29 @@ export class SegmentRouter {
   }
 
   /** Resolves once every active segment has a producer. @throws TransportError */
-  async opened(): Promise<void> {
+  async whenOpen(): Promise<void> {
     const isPermanent = (): boolean => this.#activeRoutes.some(({ state }) => state === 'failed');
     const check = async (): Promise<void> => {
-      await Promise.all(this.#activeRoutes.map(({ opening }) => opening));
+      await Promise.all(this.#activeRoutes.map(({ openPromise }) => openPromise));
       const route =
         this.#activeRoutes.find(({ state }) => state === 'failed') ??
         this.#activeRoutes.find(({ state }) => state !== 'open');
       if (route === undefined) return;
       this.#layout.renew();
-      throw route.error ?? this.#noSuccessorError();
+      throw route.error ?? this.#noSuccessorSegmentError();
     };
     await retryTransient(check, this.#context.options, isPermanent);
   }
 
   /** Holds all messages until the producers from before a migration have their receipts. `drained` must not reject. */
-  async startAfter(drained: Promise<unknown>): Promise<void> {
-    this.#waitsForClassicProducers = true;
+  async holdMessagesUntil(drained: Promise<unknown>): Promise<void> {
+    this.#awaitsPreMigrationReceipts = true;
     await drained;
-    this.#waitsForClassicProducers = false;
-    this.#dispatch();
+    this.#awaitsPreMigrationReceipts = false;
+    this.#sendToReadyRoutes();
   }
 
-  layoutChanged(): void {
+  onLayoutChanged(): void {
     if (this.#closed) return;
     const previous = new Map(this.#activeRoutes.map((route) => [route.segment.identity, route]));
     const active = (this.#layout.segments() ?? []).filter(({ isSealed }) => !isSealed);
@@ -108,19 +108,19 @@ export class SegmentRouter {
       route.producer.flush();
       this.#retiredRoutes.add(route);
     }
-    this.#dispatch();
+    this.#sendToReadyRoutes();
   }
 
   publish(pending: PendingMessage): Promise<MessageId> {
     const message = defensiveCopy(pending.message);
     const sinceMs = pending.publishedAtMs ?? this.#context.options.clock.elapsedMs();
-    const hash = message.key === undefined ? this.#keylessHash() : segmentHash(message.key);
-    this.#unsettledCount += 1;
+    const hash = message.key === undefined ? this.#pickHashForKeylessMessage() : segmentRoutingHash(message.key);
+    this.#pendingPublishCount += 1;
     return new Promise((resolve, reject) => {
       this.#route({
         pending: { ...pending, message, publishedAtMs: sinceMs },
-        hash,
-        callOrder: this.#publishCount++,
+        keyHash: hash,
+        publishOrder: this.#publishCount++,
         resolve,
         reject,
       });
@@ -134,23 +134,27 @@ export class SegmentRouter {
   async close(): Promise<void> {
     const { clock, closed } = this.#context.options;
     this.flush();
-    if (this.#unsettledCount > 0) {
+    if (this.#pendingPublishCount > 0) {
       const idle = new AbortController();
       this.#onIdle = () => idle.abort();
-      await sleep(clock, CLOSE_WAIT_MS, AbortSignal.any([idle.signal, ...(closed === undefined ? [] : [closed])]));
+      await sleep(
+        clock,
+        CLOSE_DRAIN_TIMEOUT_MS,
+        AbortSignal.any([idle.signal, ...(closed === undefined ? [] : [closed])]),
+      );
     }
     this.#closed = true;
-    this.#timer?.cancel();
+    this.#unroutedCheckTimer?.cancel();
     this.#stall.clear();
-    this.#failWaiting(() => true, alreadyClosed(`publisher of "${this.#topic}"`));
+    this.#failUnroutedMessages(() => true, alreadyClosedError(`publisher of "${this.#topic}"`));
     await Promise.all([...this.#activeRoutes, ...this.#retiredRoutes].map(({ producer }) => producer.close()));
   }
 
   #createRoute(segment: Segment): SegmentRoute {
     const producer = this.#createProducer(segment);
-    const idle = { error: undefined, isReady: false, unconfirmed: 0, opening: Promise.resolve() };
+    const idle = { error: undefined, canSend: false, pendingReceiptCount: 0, openPromise: Promise.resolve() };
     const route: SegmentRoute = { segment, producer, state: 'opening', ...idle };
-    route.opening = this.#open(route);
+    route.openPromise = this.#open(route);
     return route;
   }
 
@@ -176,9 +180,9 @@ export class SegmentRouter {
       route.state = 'failed';
       route.error = error;
       void route.producer.close();
-      this.#failWaiting(({ hash }) => this.#routeOf(hash) === route, error);
+      this.#failUnroutedMessages(({ keyHash }) => this.#routeOf(keyHash) === route, error);
     }
-    this.#dispatch();
+    this.#sendToReadyRoutes();
   }
 
   #routeOf(hash: number): SegmentRoute | undefined {
@@ -186,8 +190,8 @@ export class SegmentRouter {
   }
 
   /** Messages without a key stay on one segment until its batch is sent, or permanently with `routing: 'single'`. */
-  #keylessHash(): number {
-    const current = this.#keylessCount;
+  #pickHashForKeylessMessage(): number {
+    const current = this.#keylessMessageTarget;
     const route = current && this.#routeOf(current.hash);
     const stays = this.#deps.options.routing === 'single' || route?.producer.batchesSent === current?.batchesSent;
     if (current !== undefined && stays) return current.hash;
@@ -195,22 +199,22 @@ export class SegmentRouter {
     const index =
       route === undefined ? Math.floor(this.#context.options.random() * length) : this.#activeRoutes.indexOf(route) + 1;
     const next = this.#activeRoutes[index % length];
-    this.#keylessCount = { hash: next?.segment.hashStart ?? 0, batchesSent: next?.producer.batchesSent ?? 0 };
-    return this.#keylessCount.hash;
+    this.#keylessMessageTarget = { hash: next?.segment.hashStart ?? 0, batchesSent: next?.producer.batchesSent ?? 0 };
+    return this.#keylessMessageTarget.hash;
   }
 
   #route(message: RoutedMessage): void {
-    const route = this.#routeOf(message.hash);
-    if (route?.isReady === true) return this.#send(route, message);
+    const route = this.#routeOf(message.keyHash);
+    if (route?.canSend === true) return this.#send(route, message);
     this.#waitForRoute(message);
     if (route?.state !== 'failed') return;
     route.state = 'opening';
     route.producer = this.#createProducer(route.segment);
-    route.opening = this.#open(route);
+    route.openPromise = this.#open(route);
   }
 
   #send(route: SegmentRoute, message: RoutedMessage): void {
-    route.unconfirmed += 1;
+    route.pendingReceiptCount += 1;
     route.producer.publish(message.pending).then(
       (id) => {
         message.resolve(id);
@@ -230,39 +234,41 @@ export class SegmentRouter {
   #onSendRejected(route: SegmentRoute, message: RoutedMessage, error: Error): Error | undefined {
     const isRetired = route.state === 'retired';
     if (!hasCode(error, 'TOPIC_TERMINATED') && !(isRetired && hasCode(error, 'TOPIC_NOT_FOUND'))) return error;
-    route.isReady = false;
+    route.canSend = false;
     if (!isRetired) route.state = 'terminated';
-    if (this.#closed) return alreadyClosed(`publisher of "${this.#topic}"`);
+    if (this.#closed) return alreadyClosedError(`publisher of "${this.#topic}"`);
     // If only the receipt was lost, a transaction would commit both copies.
-    if (message.pending.transaction !== undefined) return receiptLostInTransaction(this.#topic, error);
+    if (message.pending.transaction !== undefined) return receiptLostInTransactionError(this.#topic, error);
     this.#waitForRoute(message);
     return undefined;
   }
 
   #onSendAnswered(route: SegmentRoute): void {
-    route.unconfirmed -= 1;
-    if (route.state === 'retired' && route.unconfirmed === 0) this.#dispatch();
+    route.pendingReceiptCount -= 1;
+    if (route.state === 'retired' && route.pendingReceiptCount === 0) this.#sendToReadyRoutes();
   }
 
   #onMessageSettled({ pending }: RoutedMessage): void {
-    this.#unsettledCount -= 1;
+    this.#pendingPublishCount -= 1;
     this.#deps.onPublishSettled({ count: 1, bytes: pending.bytes });
-    if (this.#unsettledCount === 0) this.#onIdle?.();
+    if (this.#pendingPublishCount === 0) this.#onIdle?.();
   }
 
   /** Decides which routes are ready, and sends their waiting messages. */
-  #dispatch(): void {
+  #sendToReadyRoutes(): void {
     if (this.#closed) return;
     for (const route of this.#retiredRoutes) {
-      if (route.unconfirmed > 0) continue;
+      if (route.pendingReceiptCount > 0) continue;
       this.#retiredRoutes.delete(route);
       void route.producer.close();
     }
     for (const route of this.#activeRoutes) {
-      const isBehind = [...this.#retiredRoutes].some(({ segment }) => precedes(segment, route.segment));
-      route.isReady = route.state === 'open' && !isBehind && !this.#waitsForClassicProducers;
+      const isBehind = [...this.#retiredRoutes].some(({ segment }) =>
+        mayHoldEarlierMessagesOfKeys(segment, route.segment),
+      );
+      route.canSend = route.state === 'open' && !isBehind && !this.#awaitsPreMigrationReceipts;
     }
-    const waiting = this.#unroutedMessages.sort((a, b) => a.callOrder - b.callOrder);
+    const waiting = this.#unroutedMessages.sort((a, b) => a.publishOrder - b.publishOrder);
     this.#unroutedMessages = [];
     for (const message of waiting) this.#route(message);
     if (this.#unroutedMessages.length === 0) this.#stall.clear();
@@ -270,47 +276,49 @@ export class SegmentRouter {
 
   #waitForRoute(message: RoutedMessage): void {
     this.#unroutedMessages.push(message);
-    this.#scheduleCheck();
+    this.#scheduleUnroutedCheck();
   }
 
-  #scheduleCheck(): void {
-    const waitMs = Math.min(CHECK_INTERVAL_MS, this.#deps.options.sendTimeoutMs);
-    this.#timer ??= this.#context.options.clock.setTimer(waitMs, () => this.#checkWaiting());
+  #scheduleUnroutedCheck(): void {
+    const waitMs = Math.min(UNROUTED_CHECK_INTERVAL_MS, this.#deps.options.sendTimeoutMs);
+    this.#unroutedCheckTimer ??= this.#context.options.clock.setTimer(waitMs, () => this.#checkUnroutedMessages());
   }
 
-  #checkWaiting(): void {
-    this.#timer = undefined;
+  #checkUnroutedMessages(): void {
+    this.#unroutedCheckTimer = undefined;
     if (this.#unroutedMessages.length === 0) return this.#stall.clear();
     const { sendTimeoutMs } = this.#deps.options;
     // In every other case, a producer reports the cause.
-    const cause = this.#activeRoutes.some(({ state }) => state === 'terminated') ? this.#noSuccessorError() : undefined;
+    const cause = this.#activeRoutes.some(({ state }) => state === 'terminated')
+      ? this.#noSuccessorSegmentError()
+      : undefined;
     if (cause !== undefined) {
       this.#stall.set(cause);
       this.#layout.renew();
     }
-    this.#scheduleCheck();
+    this.#scheduleUnroutedCheck();
     const overdueMs = this.#context.options.clock.elapsedMs() - sendTimeoutMs;
     const overdue = new Set(
-      this.#unroutedMessages.flatMap(({ pending, hash }) =>
-        pending.publishedAtMs <= overdueMs ? [this.#routeOf(hash)] : [],
+      this.#unroutedMessages.flatMap(({ pending, keyHash }) =>
+        pending.publishedAtMs <= overdueMs ? [this.#routeOf(keyHash)] : [],
       ),
     );
     if (overdue.size > 0)
-      this.#failWaiting(
-        ({ hash }) => overdue.has(this.#routeOf(hash)),
-        sendTimedOut(this.#topic, sendTimeoutMs, cause),
+      this.#failUnroutedMessages(
+        ({ keyHash }) => overdue.has(this.#routeOf(keyHash)),
+        sendTimeoutError(this.#topic, sendTimeoutMs, cause),
       );
   }
 
-  #failWaiting(isAffected: (message: RoutedMessage) => boolean, error: Error): void {
-    const failed = this.#unroutedMessages.filter(isAffected).sort((a, b) => a.callOrder - b.callOrder);
+  #failUnroutedMessages(isAffected: (message: RoutedMessage) => boolean, error: Error): void {
+    const failed = this.#unroutedMessages.filter(isAffected).sort((a, b) => a.publishOrder - b.publishOrder);
     this.#unroutedMessages = this.#unroutedMessages.filter((message) => !isAffected(message));
     for (const message of failed) message.reject(error);
     for (const message of failed) this.#onMessageSettled(message);
   }
 
-  #noSuccessorError(): Error {
-    return connectionLost(
+  #noSuccessorSegmentError(): Error {
+    return connectionLostError(
       `a segment of ${this.#topic} is sealed, but its successors are not ready; check the broker that controls the topic`,
     );
   }

@@ -22,7 +22,7 @@ export class SendTimeout {
     const oldest = this.#pending.oldest();
     if (this.#timer !== undefined || oldest === undefined || this.#timeoutMs === Infinity) return;
     const delayMs = Math.max(0, this.#deadlineMs(oldest) - this.#clock.elapsedMs());
-    this.#timer = this.#clock.setTimer(delayMs, () => this.#check());
+    this.#timer = this.#clock.setTimer(delayMs, () => this.#checkOldestEntry());
   }
 
   stop(): void {
@@ -31,7 +31,7 @@ export class SendTimeout {
   }
 
   /** The entry that started the timer has usually been confirmed, so check the current oldest one. */
-  #check(): void {
+  #checkOldestEntry(): void {
     this.#timer = undefined;
     const oldest = this.#pending.oldest();
     if (oldest === undefined) return;
@@ -40,6 +40,6 @@ export class SendTimeout {
   }
 
   #deadlineMs({ receipts }: PendingEntry): number {
-    return receipts.sinceMs + this.#timeoutMs;
+    return receipts.oldestPublishedAtMs + this.#timeoutMs;
   }
 }

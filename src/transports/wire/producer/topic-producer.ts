@@ -1,53 +1,53 @@
 // The producer of one topic or partition. After each reconnect it resends unconfirmed entries unchanged and in order.
 // Transactional entries are never resent.
-import { checkPartitionExists, isNotFound } from '../cluster/missing-topic.js';
+import { checkPartitionExists, brokerReportsTopicNotFound } from '../cluster/missing-topic.js';
 import { TransportError, toError, type ErrorCode } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { partitionOf } from '../../../core/message/topic-name.js';
-import { StallSlot } from '../../../ports/stall-slot.js';
-import { Attachment } from '../cluster/attachment.js';
+import { OperationStallTracker } from '../../../ports/stall-slot.js';
+import { Reconnector, type ReconnectorDependencies } from '../cluster/attachment.js';
 import { Batcher } from './batcher.js';
 import type { BrokerAddress, Connection, ProducerListener } from '../network/connection.js';
 import { toPendingEntry, type ProducerContext } from './entry-encoder.js';
 import type { OutgoingBatch } from './outgoing-batch.js';
-import { chunkEntriesOf } from './outgoing-chunks.js';
+import { splitIntoChunkEntries } from './outgoing-chunks.js';
 import { PendingEntries, type PendingEntry } from './pending-entries.js';
 import type { PendingMessage } from './pending-message.js';
 import type { StoredPosition, PendingReceipts } from './pending-receipts.js';
 import type { CommandBody } from '../protocol/commands.js';
 import { freeFrameMemory } from '../protocol/frame-memory.js';
-import { hasValidChecksum, entryBytesOf } from '../protocol/frames.js';
+import { hasValidChecksum, entrySizeOfSendFrame } from '../protocol/frames.js';
 import {
-  transactionEndedBeforeSend,
-  messageTooLarge,
-  sequenceIdsExhausted,
+  transactionEndedBeforeSendError,
+  messageTooLargeError,
+  sequenceIdsExhaustedError,
   ambiguousDuplicateError,
-  receiptLostInTransaction,
-  sendTimedOut,
-  messageIdOutOfRange,
+  receiptLostInTransactionError,
+  sendTimeoutError,
+  messageIdOutOfRangeError,
 } from './publish-errors.js';
 import { ACCESS_MODE_NUMBERS, type ResolvedPublisherOptions } from './publisher-options.js';
 import { SendTimeout } from './send-timeout.js';
 import {
-  SERVER_ERROR,
-  alreadyClosed,
-  connectionLost,
+  SERVER_ERROR_NUMBERS,
+  alreadyClosedError,
+  connectionLostError,
   isQuotaException,
   serverError,
 } from '../network/server-errors.js';
 import type { HostPort } from '../network/service-url.js';
-import { TopicLocation } from '../cluster/topic-location.js';
+import { TopicBrokerLocator } from '../cluster/topic-location.js';
 import { transactionBufferError } from './transaction-buffer-errors.js';
 import type { WireContext } from '../cluster/wire-context.js';
 
 /** The position that the broker reports for a duplicate. */
-const DUPLICATE_POSITION = { ledgerId: -1, entryId: -1 } as const;
+const DUPLICATE_RECEIPT_POSITION = { ledgerId: -1, entryId: -1 } as const;
 
 /** After these rejections the producer can never register again. */
-const PERMANENT_REJECTIONS: readonly ErrorCode[] = ['PRODUCER_FENCED', 'TOPIC_TERMINATED', 'ALREADY_CLOSED'];
+const PERMANENT_REJECTION_CODES: readonly ErrorCode[] = ['PRODUCER_FENCED', 'TOPIC_TERMINATED', 'ALREADY_CLOSED'];
 
 /** A deduplicating broker gives this answer while it is still writing an earlier copy of the entry. */
-const DUPLICATE_UNKNOWN_TEXT = 'Cannot determine whether the message is a duplicate';
+const DEDUP_UNDETERMINED_ERROR_TEXT = 'Cannot determine whether the message is a duplicate';
 
 export interface TopicProducerDependencies {
   readonly options: ResolvedPublisherOptions;
@@ -62,14 +62,14 @@ export interface TopicProducerDependencies {
 export class TopicProducer implements ProducerListener {
   /** Full name, with its partition. */
   readonly topic: string;
-  readonly #brokerName: string;
+  readonly #brokerTopicName: string;
   readonly #context: WireContext;
   readonly #deps: TopicProducerDependencies;
   readonly #producerId: number;
   readonly #partition: number;
-  readonly #location: TopicLocation;
-  readonly #batchesByKey: boolean;
-  readonly #attachment: Attachment;
+  readonly #location: TopicBrokerLocator;
+  readonly #isKeyBasedBatching: boolean;
+  readonly #brokerAttachment: Reconnector;
   readonly #batcher: Batcher;
   readonly #pendingEntries = new PendingEntries();
   readonly #sendTimeout: SendTimeout;
@@ -77,14 +77,14 @@ export class TopicProducer implements ProducerListener {
   #connection: Connection | undefined;
   /** The configured or broker-assigned name, reused on reconnects. */
   #name: string | undefined;
-  readonly #stall: StallSlot;
+  readonly #stall: OperationStallTracker;
   /** Why the last registration failed; undefined after a successful one. */
   #attachError: Error | undefined;
   /** The broker rejected the last registration. The next publish tries again. */
-  #isRejected = false;
+  #wasRegistrationRejected = false;
   /** The highest sequence id of any entry so far. */
   #highestQueuedSequenceId = -1;
-  #registered = false;
+  #hasEverRegisteredWithBroker = false;
   /** Whether the producer is waiting for exclusive access. */
   #awaitsExclusiveAccess = false;
   #epoch = 0;
@@ -100,31 +100,31 @@ export class TopicProducer implements ProducerListener {
   /** @param brokerName the name in commands, which differs for a segment. */
   constructor(context: WireContext, topic: string, deps: TopicProducerDependencies, brokerName = topic) {
     this.topic = topic;
-    this.#brokerName = brokerName;
+    this.#brokerTopicName = brokerName;
     this.#context = context;
     this.#deps = deps;
     this.#producerId = context.nextId();
     this.#partition = partitionOf(topic);
-    this.#location = new TopicLocation(context, brokerName);
-    this.#stall = new StallSlot(context.reports, { kind: 'publish', topic });
+    this.#location = new TopicBrokerLocator(context, brokerName);
+    this.#stall = new OperationStallTracker(context.reports, { kind: 'publish', topic });
     this.#name = deps.options.producerName;
-    this.#batchesByKey = deps.options.batching?.byKey === true;
+    this.#isKeyBasedBatching = deps.options.batching?.byKey === true;
     this.#batcher = new Batcher(deps.options.batching, context.options.clock, (batch) => this.#send(batch));
     const { sendTimeoutMs } = deps.options;
     this.#sendTimeout = new SendTimeout(this.#pendingEntries, context.options.clock, sendTimeoutMs, () =>
       this.#onSendTimeout(),
     );
-    const attachmentParts = {
-      subject: `producer of ${topic}`,
-      attach: () => this.#attach().catch((error: unknown) => this.#onAttachFailed(toError(error))),
+    const attachmentParts: ReconnectorDependencies = {
+      logLabel: `producer of ${topic}`,
+      attemptConnect: () => this.#connectAndRegister().catch((error: unknown) => this.#onAttachFailed(toError(error))),
       stall: this.#stall,
       connection: () => this.#connection,
-      givesUp: (error: unknown) => error instanceof TransportError && !error.retriable,
+      isPermanentError: (error: unknown) => error instanceof TransportError && !error.retriable,
       isExpected: (error: unknown) =>
         brokerName !== topic && error instanceof TransportError && error.code === 'TOPIC_TERMINATED',
-      failed: (error: unknown) => this.#onRegistrationRejected(error as TransportError),
+      onPermanentFailure: (error: unknown) => this.#onRegistrationRejected(error as TransportError),
     };
-    this.#attachment = new Attachment(attachmentParts, context.options);
+    this.#brokerAttachment = new Reconnector(attachmentParts, context.options);
   }
 
   /**
@@ -134,7 +134,7 @@ export class TopicProducer implements ProducerListener {
   async open(): Promise<void> {
     for (let isQueued = true; isQueued;) {
       this.#awaitsExclusiveAccess = false;
-      isQueued = await this.#attachment.open().then(
+      isQueued = await this.#brokerAttachment.open().then(
         () => false,
         (error: unknown) => {
           // A disconnect loses the place in the broker's queue. Queue again with a fresh timeout.
@@ -163,9 +163,9 @@ export class TopicProducer implements ProducerListener {
   publish(message: PendingMessage): Promise<MessageId> {
     try {
       if (this.#fatalError !== undefined) throw this.#fatalError;
-      if (this.#isRejected) {
-        this.#isRejected = false;
-        this.#attachment.onDisconnected();
+      if (this.#wasRegistrationRejected) {
+        this.#wasRegistrationRejected = false;
+        this.#brokerAttachment.onDisconnected();
       }
       return this.#batcher.add(message);
     } catch (error) {
@@ -187,7 +187,7 @@ export class TopicProducer implements ProducerListener {
   }
 
   receipt({ sequenceId, messageId }: CommandBody<'SEND_RECEIPT'>): void {
-    const { ledgerId, entryId } = messageId ?? DUPLICATE_POSITION;
+    const { ledgerId, entryId } = messageId ?? DUPLICATE_RECEIPT_POSITION;
     if (this.#isStaleChunkReceipt(sequenceId)) return;
     // The broker reports a duplicate immediately, ahead of receipts for entries that it is still writing.
     const entry =
@@ -196,8 +196,8 @@ export class TopicProducer implements ProducerListener {
         : this.#pendingEntries.removeOnReceipt(sequenceId);
     if (entry === undefined || entry === 'late') return;
     if (entry === 'gap') return this.#handleReceiptGap(sequenceId);
-    this.#attachment.resetBackoff();
-    if (!entry.sentBefore) freeFrameMemory(entry.frame);
+    this.#brokerAttachment.resetBackoff();
+    if (!entry.wasResent) freeFrameMemory(entry.frame);
     this.#onEntryStored(entry, { ledgerId, entryId, partition: this.#partition, topic: this.topic });
   }
 
@@ -205,24 +205,28 @@ export class TopicProducer implements ProducerListener {
   #handleReceiptGap(sequenceId: number): void {
     // Already reconnecting after a SEND_ERROR, which named the affected entry.
     if (this.#connection === undefined) return;
-    for (const entry of this.#pendingEntries.toArray()) if (entry.sequenceId < sequenceId) entry.mayBeSkipped = true;
+    for (const entry of this.#pendingEntries.toArray())
+      if (entry.sequenceId < sequenceId) entry.mayBeOvertakenByHigherSequenceId = true;
     this.#reregister();
   }
 
   /** The answer "duplicate" only says that the broker has this sequence id or a higher one. */
-  #duplicateProvesStored({ sequenceId, mayBeSkipped, transaction }: PendingEntry): boolean {
-    return transaction === undefined && (mayBeSkipped !== true || sequenceId === this.#highestQueuedSequenceId);
+  #isDuplicateReceiptConclusive({ sequenceId, mayBeOvertakenByHigherSequenceId, transaction }: PendingEntry): boolean {
+    return (
+      transaction === undefined &&
+      (mayBeOvertakenByHigherSequenceId !== true || sequenceId === this.#highestQueuedSequenceId)
+    );
   }
 
   #onEntryStored(entry: PendingEntry, place: StoredPosition): void {
     const { receipts, chunk } = entry;
     const { ledgerId, entryId } = place;
-    if (ledgerId < 0 && !this.#duplicateProvesStored(entry))
+    if (ledgerId < 0 && !this.#isDuplicateReceiptConclusive(entry))
       return this.#failMessage(entry, ambiguousDuplicateError(this.topic));
     if (!Number.isSafeInteger(ledgerId) || !Number.isSafeInteger(entryId)) {
-      return this.#failMessage(entry, messageIdOutOfRange(this.topic));
+      return this.#failMessage(entry, messageIdOutOfRangeError(this.topic));
     }
-    const whole = chunk === undefined ? place : chunk.of.stored(chunk.index, place);
+    const whole = chunk === undefined ? place : chunk.chunkedMessage.recordChunkStored(chunk.index, place);
     if (whole === undefined) return;
     receipts.resolveAll(whole);
     this.#deps.onPublishSettled(receipts);
@@ -243,18 +247,22 @@ export class TopicProducer implements ProducerListener {
 
   sendFailed({ sequenceId, error, message }: CommandBody<'SEND_ERROR'>): void {
     const failure = serverError(`SEND to ${this.topic}`, error, message);
-    if (error === SERVER_ERROR.topicTerminated) return this.#failPermanently(failure);
+    if (error === SERVER_ERROR_NUMBERS.topicTerminated) return this.#failPermanently(failure);
     const entries = this.#pendingEntries.findBySequenceId(sequenceId);
     const transaction = entries[0]?.transaction;
     const bufferError = transaction && transactionBufferError(failure, this.topic, transaction.id);
-    if (bufferError !== undefined || error === SERVER_ERROR.notAllowed || this.#isCorrupt(sequenceId, error)) {
+    if (
+      bufferError !== undefined ||
+      error === SERVER_ERROR_NUMBERS.notAllowed ||
+      this.#isLocalFrameCorrupt(sequenceId, error)
+    ) {
       const rejected = this.#pendingEntries.removeRejected(sequenceId);
       return rejected === undefined ? undefined : this.#failEntry(rejected, bufferError ?? failure);
     }
-    if (error === SERVER_ERROR.quotaExceeded) this.#failAll(failure);
+    if (error === SERVER_ERROR_NUMBERS.quotaExceeded) this.#failAll(failure);
     for (const entry of entries) {
       entry.sendError = failure;
-      entry.mayBeSkipped ||= !failure.message.includes(DUPLICATE_UNKNOWN_TEXT);
+      entry.mayBeOvertakenByHigherSequenceId ||= !failure.message.includes(DEDUP_UNDETERMINED_ERROR_TEXT);
     }
     // Recover from other errors by resending. Keep the connection open, because it is shared.
     this.#reregister();
@@ -265,11 +273,11 @@ export class TopicProducer implements ProducerListener {
     this.#location.onTopicUnloaded(reason, assigned);
     if (this.#closing)
       this.#failAll(
-        connectionLost(
+        connectionLostError(
           `producer of ${this.topic}: the connection was lost while closing; pending messages may not be stored`,
         ),
       );
-    else this.#attachment.onDisconnected(reason);
+    else this.#brokerAttachment.onDisconnected(reason);
   }
 
   migrated(cluster: readonly HostPort[]): void {
@@ -285,31 +293,31 @@ export class TopicProducer implements ProducerListener {
     this.#batcher.flush();
     if (this.#connection !== undefined) await this.#pendingEntries.whenEmpty();
     this.#batcher.close();
-    this.#attachment.close();
+    this.#brokerAttachment.close();
     this.#sendTimeout.stop();
     const connection = this.#connection;
     this.#connection = undefined;
-    this.#fatalError ??= alreadyClosed(`publisher of ${this.topic}`);
+    this.#fatalError ??= alreadyClosedError(`publisher of ${this.topic}`);
     this.#failAll(this.#fatalError);
     if (connection !== undefined) await this.#deregister(connection);
   }
 
-  async #attach(): Promise<void> {
+  async #connectAndRegister(): Promise<void> {
     const connection = await this.#location.connect();
-    const isReconnectToPartition = this.#registered && partitionOf(this.topic) >= 0;
-    if (isReconnectToPartition && (await isNotFound(connection, this.topic)))
+    const isReconnectToPartition = this.#hasEverRegisteredWithBroker && partitionOf(this.topic) >= 0;
+    if (isReconnectToPartition && (await brokerReportsTopicNotFound(connection, this.topic)))
       await checkPartitionExists(this.#context, this.topic);
     if (this.#fatalError !== undefined) throw this.#fatalError;
     connection.producers.set(this.#producerId, this);
     try {
-      await this.#register(connection);
+      await this.#registerWithBroker(connection);
     } catch (error) {
       connection.producers.delete(this.#producerId);
       this.#deregisterAfterTimeout(connection, error);
       throw error;
     }
     if (!connection.isOpen || connection.producers.get(this.#producerId) !== this) {
-      throw connectionLost(`producer of ${this.topic}: disconnected while registering with the broker`);
+      throw connectionLostError(`producer of ${this.topic}: disconnected while registering with the broker`);
     }
     // Failing these only now keeps the abort behind any frame that the old connection still delivers.
     const unsendable = this.#pendingEntries.takeUnsendable();
@@ -317,7 +325,7 @@ export class TopicProducer implements ProducerListener {
     this.#attachError = undefined;
     this.#stall.clear();
     for (const entry of this.#pendingEntries.toArray()) {
-      entry.sentBefore = true;
+      entry.wasResent = true;
       entry.isUnsent = false;
       connection.sendFrame(entry.frame);
     }
@@ -326,7 +334,9 @@ export class TopicProducer implements ProducerListener {
       const isOpen = entry.transaction?.acceptsOperations === true;
       this.#failEntry(
         entry,
-        isOpen ? receiptLostInTransaction(this.topic, entry.sendError) : transactionEndedBeforeSend(this.topic),
+        isOpen
+          ? receiptLostInTransactionError(this.topic, entry.sendError)
+          : transactionEndedBeforeSendError(this.topic),
       );
     }
   }
@@ -340,16 +350,16 @@ export class TopicProducer implements ProducerListener {
 
   /** A missing topic, permission or token may be back later, so most rejections fail only the pending messages. */
   #onRegistrationRejected(error: TransportError): void {
-    if (PERMANENT_REJECTIONS.includes(error.code)) return this.#failPermanently(error);
+    if (PERMANENT_REJECTION_CODES.includes(error.code)) return this.#failPermanently(error);
     this.#stall.clear();
-    this.#isRejected = true;
+    this.#wasRegistrationRejected = true;
     this.#failAll(error);
   }
 
-  async #register(connection: Connection): Promise<void> {
+  async #registerWithBroker(connection: Connection): Promise<void> {
     const { producerName: configuredName, initialSubscription, accessMode, properties, schema } = this.#deps.options;
     const body = {
-      topic: this.#brokerName,
+      topic: this.#brokerTopicName,
       producerId: this.#producerId,
       producerName: this.#name,
       userProvidedProducerName: configuredName !== undefined,
@@ -365,19 +375,19 @@ export class TopicProducer implements ProducerListener {
     };
     this.#epoch += 1;
     const request = connection.request('PRODUCER', body, this.topic, () => (this.#awaitsExclusiveAccess = true));
-    const answer = await this.#location.rejectIfMoved(request);
+    const answer = await this.#location.rejectIfTopicUnloaded(request);
     if (answer.name !== 'PRODUCER_SUCCESS')
-      throw connectionLost(`PRODUCER of ${this.topic}: unexpected response ${answer.name}`);
+      throw connectionLostError(`PRODUCER of ${this.topic}: unexpected response ${answer.name}`);
     const { producerName, topicEpoch, lastSequenceId = -1 } = answer.body;
     const unusable =
       this.#fatalError ??
-      (Number.isSafeInteger(lastSequenceId) ? undefined : sequenceIdsExhausted(this.topic, producerName));
+      (Number.isSafeInteger(lastSequenceId) ? undefined : sequenceIdsExhaustedError(this.topic, producerName));
     if (unusable !== undefined) {
       await this.#deregister(connection);
       throw unusable;
     }
-    if (!this.#registered) this.#lastSequenceId = lastSequenceId;
-    this.#registered = true;
+    if (!this.#hasEverRegisteredWithBroker) this.#lastSequenceId = lastSequenceId;
+    this.#hasEverRegisteredWithBroker = true;
     this.#name = producerName;
     this.#topicEpoch = topicEpoch;
     // Copy the version out of the read buffer. A producer without a schema sends none, even if the topic has one.
@@ -403,12 +413,12 @@ export class TopicProducer implements ProducerListener {
     void connection
       .request('CLOSE_PRODUCER', { producerId: this.#producerId }, this.topic)
       .catch((error: unknown) =>
-        connection.close(connectionLost(`producer of ${this.topic} could not be closed`, error)),
+        connection.close(connectionLostError(`producer of ${this.topic} could not be closed`, error)),
       )
       .then(() => {
         if (connection.producers.get(this.#producerId) !== this) return; // Already detached.
         connection.producers.delete(this.#producerId);
-        this.detached(connectionLost(`producer of ${this.topic} is reconnecting`));
+        this.detached(connectionLostError(`producer of ${this.topic} is reconnecting`));
       });
   }
 
@@ -416,17 +426,20 @@ export class TopicProducer implements ProducerListener {
   #send(batch: OutgoingBatch, isSplit = false): void {
     let entries: readonly PendingEntry[];
     try {
-      entries = this.#chunksOf(batch) ?? [toPendingEntry(batch, this.#batchesByKey, this.#producerContext(batch))];
+      entries = this.#splitIntoChunks(batch) ?? [
+        toPendingEntry(batch, this.#isKeyBasedBatching, this.#buildProducerContext(batch)),
+      ];
     } catch (error) {
-      return this.#fail(batch.receipts, error as Error);
+      return this.#rejectReceipts(batch.receipts, error as Error);
     }
     const limit = this.#deps.maxEntryBytes();
     for (const entry of entries) {
-      const bytes = entryBytesOf(entry.frame);
+      const bytes = entrySizeOfSendFrame(entry.frame);
       if (bytes > limit) return this.#handleOversizedBatch(batch, bytes, limit);
-      entry.sentBefore = entry.sequenceId <= this.#lastFailedSequenceId;
+      entry.wasResent = entry.sequenceId <= this.#lastFailedSequenceId;
       // Splitting a batch of one key can put its first half behind higher ids of other keys.
-      if (entry.sentBefore || (isSplit && entry.sequenceId < this.#highestQueuedSequenceId)) entry.mayBeSkipped = true;
+      if (entry.wasResent || (isSplit && entry.sequenceId < this.#highestQueuedSequenceId))
+        entry.mayBeOvertakenByHigherSequenceId = true;
       if (this.#connection === undefined) entry.isUnsent = true;
       this.#highestQueuedSequenceId = Math.max(this.#highestQueuedSequenceId, batch.highestSequenceId);
       this.#pendingEntries.push(entry);
@@ -435,16 +448,16 @@ export class TopicProducer implements ProducerListener {
     }
   }
 
-  #chunksOf(batch: OutgoingBatch): readonly PendingEntry[] | undefined {
+  #splitIntoChunks(batch: OutgoingBatch): readonly PendingEntry[] | undefined {
     const { maxChunkBytes } = this.#deps.options;
     if (maxChunkBytes === undefined) return undefined;
-    return chunkEntriesOf(batch, this.#producerContext(batch), {
+    return splitIntoChunkEntries(batch, this.#buildProducerContext(batch), {
       maxChunkBytes,
       maxEntryBytes: this.#deps.maxEntryBytes(),
     });
   }
 
-  #producerContext({ transaction }: OutgoingBatch): ProducerContext {
+  #buildProducerContext({ transaction }: OutgoingBatch): ProducerContext {
     return {
       producerId: this.#producerId,
       producerName: this.#name ?? '',
@@ -460,30 +473,30 @@ export class TopicProducer implements ProducerListener {
   /** An oversized frame would make the broker close the shared connection without an error. */
   #handleOversizedBatch(batch: OutgoingBatch, bytes: number, limit: number): void {
     if (batch.size > 1) return batch.splitInHalf().forEach((half) => this.#send(half, true));
-    this.#fail(batch.receipts, messageTooLarge(this.topic, bytes, limit));
+    this.#rejectReceipts(batch.receipts, messageTooLargeError(this.topic, bytes, limit));
   }
 
-  #isCorrupt(sequenceId: number, error: number): boolean {
-    if (error !== SERVER_ERROR.checksum) return false;
+  #isLocalFrameCorrupt(sequenceId: number, error: number): boolean {
+    if (error !== SERVER_ERROR_NUMBERS.checksum) return false;
     return this.#pendingEntries.findBySequenceId(sequenceId).some(({ frame }) => !hasValidChecksum(frame));
   }
 
   #onSendTimeout(): void {
     const { sendTimeoutMs } = this.#deps.options;
     const hasChunks = this.#pendingEntries.toArray().some(({ chunk }) => chunk !== undefined);
-    this.#failAll(sendTimedOut(this.topic, sendTimeoutMs, this.#attachError));
+    this.#failAll(sendTimeoutError(this.topic, sendTimeoutMs, this.#attachError));
     // Late chunk receipts must not be attributed to a later attempt.
     if (hasChunks) this.#reregister();
   }
 
-  #fail(receipts: PendingReceipts, error: Error): void {
+  #rejectReceipts(receipts: PendingReceipts, error: Error): void {
     receipts.rejectAll(error);
     this.#deps.onPublishSettled(receipts);
   }
 
   #failEntry({ receipts }: PendingEntry, error: Error): void {
     this.#lastFailedSequenceId = Math.max(this.#lastFailedSequenceId, this.#highestQueuedSequenceId);
-    this.#fail(receipts, error);
+    this.#rejectReceipts(receipts, error);
   }
 
   /** Fails all messages in order: pending entries first, then open batches. */
@@ -497,14 +510,14 @@ export class TopicProducer implements ProducerListener {
     }
     for (const { receipts, highestSequenceId } of unsentBatches) {
       this.#lastFailedSequenceId = Math.max(this.#lastFailedSequenceId, highestSequenceId);
-      this.#fail(receipts, error);
+      this.#rejectReceipts(receipts, error);
     }
   }
 
   #failPermanently(error: Error): void {
     this.#fatalError ??= error;
     this.#stall.clear();
-    this.#attachment.close();
+    this.#brokerAttachment.close();
     this.#sendTimeout.stop();
     this.#failAll(error);
   }

@@ -5,7 +5,7 @@ import type { MessageId } from '../../../core/message/message-id.js';
 import { Fifo } from './fifo.js';
 import { defensiveCopy, type PendingMessage } from './pending-message.js';
 
-export interface TransactionGateDependencies {
+export interface TransactionalPublishQueueDependencies {
   /** Full name, with its partition. */
   readonly topic: string;
   readonly publish: (message: PendingMessage) => Promise<MessageId>;
@@ -18,12 +18,12 @@ interface QueuedPublish {
   readonly resolvePublish: (receipt: Promise<MessageId>) => void;
 }
 
-export class TransactionGate {
-  readonly #deps: TransactionGateDependencies;
+export class TransactionalPublishQueue {
+  readonly #deps: TransactionalPublishQueueDependencies;
   readonly #queuedPublishes = new Fifo<QueuedPublish>();
-  #inFlight: Promise<void> = Promise.resolve();
+  #drainPromise: Promise<void> = Promise.resolve();
 
-  constructor(deps: TransactionGateDependencies) {
+  constructor(deps: TransactionalPublishQueueDependencies) {
     this.#deps = deps;
   }
 
@@ -36,19 +36,19 @@ export class TransactionGate {
     const receipt = new Promise<MessageId>((settle) =>
       this.#queuedPublishes.push({ message: own, resolvePublish: settle }),
     );
-    if (isFirst) this.#inFlight = this.#publishQueued();
+    if (isFirst) this.#drainPromise = this.#publishQueued();
     return receipt;
   }
 
   /** Resolves once all held messages have been published or rejected. */
   whenEmpty(): Promise<void> {
-    return this.#inFlight;
+    return this.#drainPromise;
   }
 
   async #publishQueued(): Promise<void> {
     for (let first = this.#queuedPublishes.peek(); first !== undefined; first = this.#queuedPublishes.peek()) {
       const { message, resolvePublish } = first;
-      const failure = this.#canPublishNow(message) ? undefined : await this.#addPartitionError(message);
+      const failure = this.#canPublishNow(message) ? undefined : await this.#tryAddPartitionToTransaction(message);
       this.#queuedPublishes.shift();
       if (failure === undefined) resolvePublish(this.#deps.publish(message));
       else {
@@ -62,7 +62,7 @@ export class TransactionGate {
     return transaction === undefined || transaction.hasPartition(this.#deps.topic);
   }
 
-  #addPartitionError({ transaction }: PendingMessage): Promise<Error | undefined> | undefined {
+  #tryAddPartitionToTransaction({ transaction }: PendingMessage): Promise<Error | undefined> | undefined {
     return transaction?.addPartition(this.#deps.topic).then(
       () => undefined,
       (error: unknown) => error as Error,

@@ -1,27 +1,27 @@
 // Implements the Publisher port with one producer per partition or segment, routing and backpressure.
 import { toError } from '../../../core/base/errors.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
-import { publishProblem } from '../../../core/message/message-checks.js';
+import { invalidPublishError } from '../../../core/message/message-checks.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { partitionOf } from '../../../core/message/topic-name.js';
 import type { Publisher } from '../../../ports/transport.js';
-import { MAX_CHUNKED_BYTES } from '../../../chunks/chunk.js';
+import { MAX_CHUNKED_MESSAGE_BYTES } from '../../../chunks/chunk.js';
 import { MessageRouting } from './message-routing.js';
-import { PartitionGrowth } from '../cluster/partition-growth.js';
-import { PublishCapacity, sizeOf, type PendingMessage } from './pending-message.js';
+import { PartitionPoller } from '../cluster/partition-growth.js';
+import { PendingPublishLimiter, sizeOf, type PendingMessage } from './pending-message.js';
 import { loadCodec } from '../protocol/compression.js';
 import { COMPRESSION_NUMBERS, type Compression } from '../protocol/message-metadata.js';
-import { messageTooLarge } from './publish-errors.js';
+import { messageTooLargeError } from './publish-errors.js';
 import type { ResolvedPublisherOptions } from './publisher-options.js';
-import { alreadyClosed } from '../network/server-errors.js';
+import { alreadyClosedError } from '../network/server-errors.js';
 import { TopicProducer, type TopicProducerDependencies } from './topic-producer.js';
 import { partitionNames } from '../cluster/topic-source.js';
-import { transactionOf, type OpenTransaction } from '../../../transactions/open-transaction.js';
+import { transactionFromOptions, type OpenTransaction } from '../../../transactions/open-transaction.js';
 import type { InTransaction } from '../../../ports/transaction.js';
-import { TransactionGate } from './transaction-gate.js';
+import { TransactionalPublishQueue } from './transaction-gate.js';
 import type { WireContext } from '../cluster/wire-context.js';
-import { mayHaveSegments, type LayoutHandle } from '../cluster/layouts.js';
-import { SubscriptionRegistration } from '../cluster/subscription-registration.js';
+import { mayHaveSegments, type SegmentLayoutHandle } from '../cluster/layouts.js';
+import { ScalableSubscriptionRegistration } from '../cluster/subscription-registration.js';
 import { SegmentRouter } from './segment-router.js';
 
 export interface WirePublisherDependencies {
@@ -39,13 +39,13 @@ export class WirePublisher implements Publisher {
   /** Indexed by partition. Grows when partitions are added. */
   readonly #producers: TopicProducer[] = [];
   readonly #routing: MessageRouting<TopicProducer>;
-  readonly #capacity: PublishCapacity;
-  readonly #transactionGates = new Map<TopicProducer, TransactionGate>();
-  #partitionPoller: PartitionGrowth | undefined;
-  #layout: LayoutHandle | undefined;
+  readonly #pendingLimiter: PendingPublishLimiter;
+  readonly #transactionQueueByProducer = new Map<TopicProducer, TransactionalPublishQueue>();
+  #partitionPoller: PartitionPoller | undefined;
+  #segmentLayout: SegmentLayoutHandle | undefined;
   /** Replaces `#producers` if the topic is scalable, or once it is migrated. */
-  #segments: SegmentRouter | undefined;
-  #registration: SubscriptionRegistration | undefined;
+  #segmentRouter: SegmentRouter | undefined;
+  #initialSubscriptionRegistration: ScalableSubscriptionRegistration | undefined;
   #isOpen = false;
   #lastSequenceId = -1;
   #closed = false;
@@ -56,10 +56,13 @@ export class WirePublisher implements Publisher {
     this.#deps = parts;
     const { clock, random } = context.options;
     const { options, maxMessageBytes } = parts;
-    this.#capacity = new PublishCapacity(options.maxPendingMessages, context.pendingBytes, clock, (message) =>
-      this.#routeAndSend(message),
+    this.#pendingLimiter = new PendingPublishLimiter(
+      options.maxPendingMessages,
+      context.pendingBytes,
+      clock,
+      (message) => this.#routeAndSend(message),
     );
-    const done: TopicProducerDependencies['onPublishSettled'] = (receipts) => this.#capacity.release(receipts);
+    const done: TopicProducerDependencies['onPublishSettled'] = (receipts) => this.#pendingLimiter.release(receipts);
     const encrypt = options.encryptWith && context.options.encryption.encryptor(options.encryptWith);
     this.#producerDeps = {
       options,
@@ -73,7 +76,7 @@ export class WirePublisher implements Publisher {
 
   /** @param topic full name. @throws TransportError */
   static async open(context: WireContext, topic: string, parts: WirePublisherDependencies): Promise<WirePublisher> {
-    const publisher = new WirePublisher(context, topic, await codecOf(parts.options.compression), parts);
+    const publisher = new WirePublisher(context, topic, await loadCompressionCodec(parts.options.compression), parts);
     try {
       await publisher.#open();
     } catch (error) {
@@ -85,44 +88,49 @@ export class WirePublisher implements Publisher {
 
   async #open(): Promise<void> {
     const { topic } = this;
-    if (mayHaveSegments(topic)) this.#layout = this.#context.layouts.watch(topic, true, () => this.#layoutChanged());
-    await this.#layout?.opened;
-    const isScalable = this.#layout?.segments() !== undefined;
+    if (mayHaveSegments(topic))
+      this.#segmentLayout = this.#context.layouts.watch(topic, true, () => this.#onLayoutChanged());
+    await this.#segmentLayout?.opened;
+    const isScalable = this.#segmentLayout?.segments() !== undefined;
     if (!isScalable) {
       const count = partitionOf(topic) >= 0 ? 0 : await this.#context.lookup.partitions(topic);
       await this.#openProducers(partitionNames(topic, count));
       this.#watchPartitionCount(count);
     }
     this.#isOpen = true;
-    this.#layoutChanged();
-    if (this.#segments === undefined) return;
-    await this.#segments.opened();
+    this.#onLayoutChanged();
+    if (this.#segmentRouter === undefined) return;
+    await this.#segmentRouter.whenOpen();
     const { initialSubscription } = this.#deps.options;
     if (initialSubscription !== undefined)
-      this.#registration = new SubscriptionRegistration(this.#context, topic, initialSubscription);
-    await this.#registration?.open();
+      this.#initialSubscriptionRegistration = new ScalableSubscriptionRegistration(
+        this.#context,
+        topic,
+        initialSubscription,
+      );
+    await this.#initialSubscriptionRegistration?.open();
     this.#lastSequenceId = Math.max(
       this.#lastSequenceId,
-      ...this.#segments.producers.map((producer) => producer.lastSequenceId),
+      ...this.#segmentRouter.producers.map((producer) => producer.lastSequenceId),
     );
   }
 
-  #layoutChanged(): void {
-    if (this.#segments !== undefined) return this.#segments.layoutChanged();
-    if (!this.#isOpen || this.#closed || this.#layout?.segments() === undefined) return;
+  #onLayoutChanged(): void {
+    if (this.#segmentRouter !== undefined) return this.#segmentRouter.onLayoutChanged();
+    if (!this.#isOpen || this.#closed || this.#segmentLayout?.segments() === undefined) return;
     this.#partitionPoller?.close();
-    this.#segments = new SegmentRouter(this.#context, this.topic, this.#layout, this.#producerDeps);
-    if (this.#producers.length > 0) void this.#segments.startAfter(this.#retireClassicProducers());
+    this.#segmentRouter = new SegmentRouter(this.#context, this.topic, this.#segmentLayout, this.#producerDeps);
+    if (this.#producers.length > 0) void this.#segmentRouter.holdMessagesUntil(this.#closePreMigrationProducers());
   }
 
-  async #retireClassicProducers(): Promise<void> {
-    await Promise.all([...this.#transactionGates.values()].map((gate) => gate.whenEmpty()));
+  async #closePreMigrationProducers(): Promise<void> {
+    await Promise.all([...this.#transactionQueueByProducer.values()].map((gate) => gate.whenEmpty()));
     await Promise.all(this.#producers.map((producer) => producer.drain()));
     for (const producer of this.#producers) void producer.close();
   }
 
   get #currentProducers(): readonly TopicProducer[] {
-    return this.#segments?.producers ?? this.#producers;
+    return this.#segmentRouter?.producers ?? this.#producers;
   }
 
   /** Opens producers for new partitions. If one fails, all of them are closed. */
@@ -147,7 +155,7 @@ export class WirePublisher implements Publisher {
     const grew = (from: number, to: number): Promise<void> =>
       this.#openProducers(partitionNames(topic, to).slice(from));
     const everyMs = this.#deps.options.partitionsUpdateMs;
-    this.#partitionPoller = new PartitionGrowth(this.#context, {
+    this.#partitionPoller = new PartitionPoller(this.#context, {
       topic,
       partitionCount: count,
       pollIntervalMs: everyMs,
@@ -173,7 +181,7 @@ export class WirePublisher implements Publisher {
     const wrong = this.#validate(message, sequenceId);
     if (wrong !== undefined) return Promise.reject(wrong);
     // Not async: the extra promise would double the cost of this path.
-    return this.#capacity.sendWhenAvailable({
+    return this.#pendingLimiter.sendWhenAvailable({
       message,
       sequenceId,
       bytes: sizeOf(message),
@@ -185,16 +193,16 @@ export class WirePublisher implements Publisher {
   #publishInTransaction(options: InTransaction, message: EncodedMessage, sequenceId: number): Promise<MessageId> {
     let transaction: OpenTransaction | undefined;
     try {
-      transaction = transactionOf(options, this.#context);
+      transaction = transactionFromOptions(options, this.#context);
     } catch (error) {
       return Promise.reject(toError(error));
     }
     if (transaction === undefined) return this.publish(message, sequenceId);
     transaction.registerPublisher(this);
-    return transaction.run(() => {
+    return transaction.runOperation(() => {
       const wrong = this.#validate(message, sequenceId);
       if (wrong !== undefined) return Promise.reject(wrong);
-      return this.#capacity.sendWhenAvailable({
+      return this.#pendingLimiter.sendWhenAvailable({
         message,
         sequenceId,
         bytes: sizeOf(message),
@@ -205,15 +213,15 @@ export class WirePublisher implements Publisher {
   }
 
   #validate(message: EncodedMessage, sequenceId: number): Error | undefined {
-    if (this.#closed) return alreadyClosed(`publisher of "${this.topic}"`);
-    const problem = publishProblem(message, sequenceId);
+    if (this.#closed) return alreadyClosedError(`publisher of "${this.topic}"`);
+    const problem = invalidPublishError(message, sequenceId);
     if (problem !== undefined) return problem;
     const { payload } = message;
     const isChunked = this.#deps.options.maxChunkBytes !== undefined;
-    const limit = isChunked ? MAX_CHUNKED_BYTES : this.#deps.maxMessageBytes();
+    const limit = isChunked ? MAX_CHUNKED_MESSAGE_BYTES : this.#deps.maxMessageBytes();
     // The limit applies before compression, because consumers may reject a larger decompressed payload.
     if (payload === null || payload.length <= limit) return undefined;
-    return messageTooLarge(this.topic, payload.length, limit);
+    return messageTooLargeError(this.topic, payload.length, limit);
   }
 
   /** Full names of the topics it publishes to: the topic itself, its partitions, or its active segments. */
@@ -242,40 +250,41 @@ export class WirePublisher implements Publisher {
     if (this.#closed) return;
     this.#closed = true;
     this.#partitionPoller?.close();
-    this.#capacity.close(alreadyClosed(`publisher of "${this.topic}"`));
-    await Promise.all([...this.#transactionGates.values()].map((gate) => gate.whenEmpty()));
-    await Promise.all([this.#segments?.close(), ...this.#producers.map((producer) => producer.close())]);
-    this.#layout?.close();
-    this.#registration?.close();
+    this.#pendingLimiter.close(alreadyClosedError(`publisher of "${this.topic}"`));
+    await Promise.all([...this.#transactionQueueByProducer.values()].map((gate) => gate.whenEmpty()));
+    await Promise.all([this.#segmentRouter?.close(), ...this.#producers.map((producer) => producer.close())]);
+    this.#segmentLayout?.close();
+    this.#initialSubscriptionRegistration?.close();
     this.#deps.forget(this);
   }
 
   #routeAndSend(message: PendingMessage): Promise<MessageId> {
     let producer: TopicProducer;
     try {
-      message.transaction?.checkTopic(this.#currentProducers[0]?.topic ?? this.topic);
+      message.transaction?.checkTopicAllowed(this.#currentProducers[0]?.topic ?? this.topic);
       // The coordinators of scalable topics need no registration, and therefore no gate.
-      if (this.#segments !== undefined) return this.#segments.publish(message);
+      if (this.#segmentRouter !== undefined) return this.#segmentRouter.publish(message);
       producer = this.#routing.partitionFor(message.message);
     } catch (error) {
       const failure = error as Error;
-      this.#capacity.release({ count: 1, bytes: message.bytes });
+      this.#pendingLimiter.release({ count: 1, bytes: message.bytes });
       return Promise.reject(failure);
     }
-    if (message.transaction === undefined && this.#transactionGates.size === 0) return producer.publish(message);
-    return this.#gateFor(producer).publishWhenReady(message);
+    if (message.transaction === undefined && this.#transactionQueueByProducer.size === 0)
+      return producer.publish(message);
+    return this.#transactionQueueFor(producer).publishWhenReady(message);
   }
 
   /** After the first transaction, every message passes through a gate so that it cannot overtake a held one. */
-  #gateFor(producer: TopicProducer): TransactionGate {
-    const known = this.#transactionGates.get(producer);
+  #transactionQueueFor(producer: TopicProducer): TransactionalPublishQueue {
+    const known = this.#transactionQueueByProducer.get(producer);
     if (known !== undefined) return known;
-    const gate = new TransactionGate({
+    const gate = new TransactionalPublishQueue({
       topic: producer.topic,
       publish: (message) => producer.publish(message),
-      onRejected: ({ bytes }) => this.#capacity.release({ count: 1, bytes }),
+      onRejected: ({ bytes }) => this.#pendingLimiter.release({ count: 1, bytes }),
     });
-    this.#transactionGates.set(producer, gate);
+    this.#transactionQueueByProducer.set(producer, gate);
     return gate;
   }
 }
@@ -288,7 +297,7 @@ async function settleAllOrThrow(opening: readonly Promise<void>[]): Promise<void
 
 type Codec = TopicProducerDependencies['compression'];
 
-async function codecOf(compression: Compression): Promise<Codec> {
+async function loadCompressionCodec(compression: Compression): Promise<Codec> {
   if (compression === 'none') return undefined;
   const number = COMPRESSION_NUMBERS[compression];
   return { number, codec: await loadCodec(number) };

@@ -64,8 +64,8 @@ export interface BatchedMessage {
   readonly index: number;
   readonly metadata: SingleMessageMetadata;
   /** The payload's byte range in the batch. */
-  readonly start: number;
-  readonly end: number;
+  readonly payloadStart: number;
+  readonly payloadEnd: number;
 }
 
 /**
@@ -92,7 +92,12 @@ export function decodeBatch(payload: Buffer, count: number, indexes?: readonly n
     if (metadata.payloadSize < 0 || end > payload.length) {
       throw new WireFormatError(`message ${i} of a batch: invalid payload size ${metadata.payloadSize}`);
     }
-    messages.push({ index: indexes === undefined ? i : (indexes[i] ?? i), metadata, start: payloadAt, end });
+    messages.push({
+      index: indexes === undefined ? i : (indexes[i] ?? i),
+      metadata,
+      payloadStart: payloadAt,
+      payloadEnd: end,
+    });
     at = end;
   }
   if (at !== payload.length)

@@ -2,7 +2,7 @@
 import { CONNECTION_COMMANDS } from './connection-commands.js';
 import type { Decoded } from './message-type.js';
 import { NAMESPACE_COMMANDS } from './namespace-commands.js';
-import { COMMANDS_ON_SCALABLE_TOPIC } from './scalable-commands.js';
+import { SCALABLE_COMMAND_DEFINITIONS } from './scalable-commands.js';
 import { SCHEMA_COMMANDS } from './schema-commands.js';
 import { TOPIC_COMMANDS } from './topic-commands.js';
 import { TRANSACTION_COMMANDS } from './transaction-commands.js';
@@ -12,7 +12,7 @@ export const COMMANDS = {
   ...TOPIC_COMMANDS,
   ...NAMESPACE_COMMANDS,
   ...SCHEMA_COMMANDS,
-  ...COMMANDS_ON_SCALABLE_TOPIC,
+  ...SCALABLE_COMMAND_DEFINITIONS,
   ...TRANSACTION_COMMANDS,
 } as const;
 

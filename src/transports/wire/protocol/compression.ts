@@ -31,7 +31,7 @@ const CODEC_LOADERS: Readonly<Record<Exclude<Compression, 'none'>, () => Promise
 };
 
 /** Returns the codec if it is loaded. @param number a non-zero `MessageMetadata.compression` value. */
-export function loadedCodec(number: number): CompressionCodec | undefined {
+export function getCodecIfLoaded(number: number): CompressionCodec | undefined {
   return loadedCodecs.get(number);
 }
 
@@ -85,7 +85,7 @@ async function loadZstd(): Promise<CompressionCodec> {
     compress: (payload) => zstd.compress(payload),
     decompress: (payload, size) => {
       // The package allocates whatever the frame claims, and WebAssembly memory never shrinks.
-      const frame = zstdContentSize(payload) === undefined ? withContentSize(payload, size) : payload;
+      const frame = zstdContentSize(payload) === undefined ? withZstdContentSize(payload, size) : payload;
       const claimed = zstdContentSize(frame);
       if (claimed === undefined) throw new WireFormatError('the zstd frame header is invalid');
       if (claimed > BigInt(size))
@@ -96,7 +96,7 @@ async function loadZstd(): Promise<CompressionCodec> {
 }
 
 /** Adds the content size, which streaming compressors omit. Without it the package guesses how much to allocate. */
-function withContentSize(frame: Uint8Array, size: number): Uint8Array {
+function withZstdContentSize(frame: Uint8Array, size: number): Uint8Array {
   const descriptor = frame[4] ?? 0;
   const at = 6 + ([0, 1, 2, 4][descriptor & 3] ?? 0);
   if (frame.length < at) return frame;

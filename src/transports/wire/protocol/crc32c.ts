@@ -3,15 +3,15 @@
 
 /** The Castagnoli polynomial with its bits in reverse. */
 const POLYNOMIAL = 0x82f63b78;
-const TABLE_SLICES = 16;
+const CRC_TABLE_COUNT = 16;
 const CRC_TABLES = buildTables();
 /** The input size at which a word view pays off. */
-const MIN_WORDWISE_BYTES = 256;
+const MIN_BYTES_TO_READ_AS_WORDS = 256;
 const IS_LITTLE_ENDIAN = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1;
 
 /** The checksum of `bytes[start, end)`, 0 to 2^32-1. */
 export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length): number {
-  if (end - start < MIN_WORDWISE_BYTES || !IS_LITTLE_ENDIAN) return ~updateByBytes(-1, bytes, start, end) >>> 0;
+  if (end - start < MIN_BYTES_TO_READ_AS_WORDS || !IS_LITTLE_ENDIAN) return ~updateByBytes(-1, bytes, start, end) >>> 0;
   const wordsAt = start + (-(bytes.byteOffset + start) & 3);
   const words = new Int32Array(bytes.buffer, bytes.byteOffset + wordsAt, ((end - wordsAt) >>> 4) * 4);
   const crc = updateByWords(updateByBytes(-1, bytes, start, wordsAt), words);
@@ -66,7 +66,7 @@ function wordAt(bytes: Uint8Array, at: number): number {
 
 /** Table n at n * 256: the effect of a byte that is followed by n more. */
 function buildTables(): Int32Array {
-  const tables = new Int32Array(TABLE_SLICES * 256);
+  const tables = new Int32Array(CRC_TABLE_COUNT * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
     for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? POLYNOMIAL : 0);

@@ -18,13 +18,13 @@ const COMMAND_TYPE_TAG = 1 << 3;
 export const SIZE_PREFIX_BYTES = 4;
 
 /** Shared by all frames, which is safe because encoding is synchronous. */
-const writer = new ProtoWriter();
+const sharedFrameWriter = new ProtoWriter();
 
 /** A frame without a payload. */
 export function encodeCommand<N extends CommandName>(name: N, body: CommandBody<N>): Buffer {
   beginFrame(name, body);
-  writer.uint32BEAt(0, writer.length - SIZE_PREFIX_BYTES);
-  return writer.copy();
+  sharedFrameWriter.uint32BEAt(0, sharedFrameWriter.length - SIZE_PREFIX_BYTES);
+  return sharedFrameWriter.copy();
 }
 
 /** Encodes a SEND frame with its checksum. It can be resent unchanged on another connection. */
@@ -40,24 +40,24 @@ export function encodeMessage(message: CommandBody<'MESSAGE'>, metadata: Message
 }
 
 function finishFrameWithEntry(metadata: MessageMetadata, payload: Uint8Array): Buffer {
-  writer.uint16BE(CHECKSUM_MAGIC);
-  const checksumAt = writer.length;
-  writer.uint32BE(0);
-  const metadataAt = writer.length;
-  writer.uint32BE(0);
-  MESSAGE_METADATA.writeFields(writer, metadata);
-  writer.uint32BEAt(metadataAt, writer.length - metadataAt - SIZE_PREFIX_BYTES);
-  const headLength = writer.length;
-  writer.uint32BEAt(0, headLength + payload.length - SIZE_PREFIX_BYTES);
+  sharedFrameWriter.uint16BE(CHECKSUM_MAGIC);
+  const checksumAt = sharedFrameWriter.length;
+  sharedFrameWriter.uint32BE(0);
+  const metadataAt = sharedFrameWriter.length;
+  sharedFrameWriter.uint32BE(0);
+  MESSAGE_METADATA.writeFields(sharedFrameWriter, metadata);
+  sharedFrameWriter.uint32BEAt(metadataAt, sharedFrameWriter.length - metadataAt - SIZE_PREFIX_BYTES);
+  const headLength = sharedFrameWriter.length;
+  sharedFrameWriter.uint32BEAt(0, headLength + payload.length - SIZE_PREFIX_BYTES);
   const frame = allocateFrame(headLength + payload.length);
-  frame.set(writer.view());
+  frame.set(sharedFrameWriter.view());
   frame.set(payload, headLength);
   frame.writeUInt32BE(crc32c(frame, metadataAt), checksumAt);
   return frame;
 }
 
 /** The size that brokers limit: metadata, payload and their headers. */
-export function entryBytesOf(sendFrame: Buffer): number {
+export function entrySizeOfSendFrame(sendFrame: Buffer): number {
   return sendFrame.length - 2 * SIZE_PREFIX_BYTES - sendFrame.readUInt32BE(SIZE_PREFIX_BYTES);
 }
 
@@ -69,15 +69,15 @@ export function hasValidChecksum(frame: Buffer): boolean {
 
 function beginFrame<N extends CommandName>(name: N, body: CommandBody<N>): void {
   const { number, body: type } = COMMANDS[name];
-  writer.reset();
-  writer.uint32BE(0);
-  writer.uint32BE(0);
-  writer.long(COMMAND_TYPE_TAG);
-  writer.long(number);
-  writer.long(((number << 3) | 2) >>> 0);
+  sharedFrameWriter.reset();
+  sharedFrameWriter.uint32BE(0);
+  sharedFrameWriter.uint32BE(0);
+  sharedFrameWriter.long(COMMAND_TYPE_TAG);
+  sharedFrameWriter.long(number);
+  sharedFrameWriter.long(((number << 3) | 2) >>> 0);
   // TypeScript cannot correlate the name with its body type through the table.
-  (type as unknown as MessageType<CommandBody<N>>).write(writer, body);
-  writer.uint32BEAt(SIZE_PREFIX_BYTES, writer.length - 2 * SIZE_PREFIX_BYTES);
+  (type as unknown as MessageType<CommandBody<N>>).write(sharedFrameWriter, body);
+  sharedFrameWriter.uint32BEAt(SIZE_PREFIX_BYTES, sharedFrameWriter.length - 2 * SIZE_PREFIX_BYTES);
 }
 
 /** An incoming frame. `payload` holds the bytes after the command. */

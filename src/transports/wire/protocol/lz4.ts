@@ -3,15 +3,15 @@
 //   sequence: token (4 bits literal length, 4 bits match length), literals, u16le offset of the match
 import { WireFormatError } from './wire-format-error.js';
 
-const MIN_MATCH = 4;
+const MIN_MATCH_LENGTH = 4;
 const MAX_OFFSET = 0xffff;
 /** A length of 15 in the token continues in the following bytes. */
 const EXTENDED_LENGTH_MARKER = 15;
 /** Other decoders require that a block ends in 5 literals, and that no match starts in its last 12 bytes. */
-const LAST_LITERALS = 5;
-const LAST_MATCH_MARGIN = 12;
+const MIN_TRAILING_LITERAL_BYTES = 5;
+const MATCH_FREE_TAIL_BYTES = 12;
 /** Shorter runs are copied faster by a loop than by a native call. */
-const MIN_NATIVE_COPY = 48;
+const MIN_BYTES_FOR_BULK_COPY = 48;
 const HASH_BITS = 12;
 
 /** The latest position of each hashed group of four bytes. Reused, because compression is synchronous. */
@@ -23,7 +23,7 @@ export function compressLz4(input: Uint8Array): Uint8Array {
   hashTable.fill(-1);
   let written = 0;
   let at = 0;
-  while (at < input.length - LAST_MATCH_MARGIN) {
+  while (at < input.length - MATCH_FREE_TAIL_BYTES) {
     const word = view.getInt32(at, true);
     const slot = Math.imul(word, 0x9e3779b1) >>> (32 - HASH_BITS);
     const earlier = hashTable[slot] ?? -1;
@@ -33,11 +33,11 @@ export function compressLz4(input: Uint8Array): Uint8Array {
       at += 1 + Math.min((at - written) >>> 6, 30);
       continue;
     }
-    const maxLength = input.length - LAST_LITERALS - at;
-    let length = MIN_MATCH;
+    const maxLength = input.length - MIN_TRAILING_LITERAL_BYTES - at;
+    let length = MIN_MATCH_LENGTH;
     while (length < maxLength && input[earlier + length] === input[at + length]) length++;
-    block.writeLiterals(written, at, length - MIN_MATCH);
-    block.writeMatch(at - earlier, length - MIN_MATCH);
+    block.writeLiterals(written, at, length - MIN_MATCH_LENGTH);
+    block.writeMatch(at - earlier, length - MIN_MATCH_LENGTH);
     at += length;
     written = at;
   }
@@ -51,14 +51,14 @@ export function decompressLz4(block: Uint8Array, size: number): Uint8Array {
   const output = new Uint8Array(size);
   let end = 0;
   for (;;) {
-    const token = reader.byte();
-    const literals = reader.length(token >>> 4);
+    const token = reader.readByte();
+    const literals = reader.readExtendedLength(token >>> 4);
     if (literals > size - end) throw new WireFormatError('LZ4 literals exceed the declared size');
     reader.copyTo(output, end, literals);
     end += literals;
     if (reader.atEnd) return output.subarray(0, end);
-    const offset = reader.byte() | (reader.byte() << 8);
-    const length = reader.length(token & EXTENDED_LENGTH_MARKER) + MIN_MATCH;
+    const offset = reader.readByte() | (reader.readByte() << 8);
+    const length = reader.readExtendedLength(token & EXTENDED_LENGTH_MARKER) + MIN_MATCH_LENGTH;
     if (offset === 0 || offset > end) throw new WireFormatError(`an LZ4 match has the invalid offset ${offset}`);
     if (length > size - end) throw new WireFormatError('an LZ4 match exceeds the declared size');
     // A match may overlap its own output, so it is copied front to back.
@@ -78,17 +78,17 @@ class BlockReader {
     return this.#offset === this.#block.length;
   }
 
-  byte(): number {
+  readByte(): number {
     const byte = this.#block[this.#offset++];
     if (byte === undefined) throw new WireFormatError('the LZ4 block is truncated');
     return byte;
   }
 
-  length(inToken: number): number {
+  readExtendedLength(inToken: number): number {
     if (inToken < EXTENDED_LENGTH_MARKER) return inToken;
     let length = inToken;
     for (;;) {
-      const byte = this.byte();
+      const byte = this.readByte();
       length += byte;
       if (byte < 255) return length;
     }
@@ -99,7 +99,7 @@ class BlockReader {
     const start = this.#offset;
     this.#offset += count;
     if (this.#offset > block.length) throw new WireFormatError('the LZ4 block is truncated');
-    if (count >= MIN_NATIVE_COPY) output.set(block.subarray(start, this.#offset), at);
+    if (count >= MIN_BYTES_FOR_BULK_COPY) output.set(block.subarray(start, this.#offset), at);
     else for (let i = 0; i < count; i++) output[at + i] = block[start + i] ?? 0;
   }
 }
@@ -120,7 +120,7 @@ class BlockWriter {
     this.#block[this.#offset++] =
       (Math.min(count, EXTENDED_LENGTH_MARKER) << 4) | Math.min(matchExcess, EXTENDED_LENGTH_MARKER);
     this.#writeExtendedLength(count);
-    if (count >= MIN_NATIVE_COPY) this.#block.set(this.#input.subarray(start, end), this.#offset);
+    if (count >= MIN_BYTES_FOR_BULK_COPY) this.#block.set(this.#input.subarray(start, end), this.#offset);
     else for (let i = 0; i < count; i++) this.#block[this.#offset + i] = this.#input[start + i] ?? 0;
     this.#offset += count;
   }

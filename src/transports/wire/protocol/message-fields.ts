@@ -10,7 +10,7 @@ export function messageFieldsOf(metadata: Partial<SingleMessageMetadata>): Messa
     key: keyOf(metadata),
     orderingKey: copyBytes(metadata.orderingKey),
     properties: propertiesOf(metadata.properties),
-    eventTimeMs: optionalTimestamp(metadata.eventTime),
+    eventTimeMs: timestampUnlessZero(metadata.eventTime),
   };
 }
 
@@ -26,7 +26,7 @@ export function keyOf(metadata: {
 }
 
 /** 0 means not set. */
-export function optionalTimestamp(time: number | undefined): number | undefined {
+export function timestampUnlessZero(time: number | undefined): number | undefined {
   return time === undefined || time === 0 ? undefined : time;
 }
 

@@ -1,11 +1,11 @@
 // Protobuf definitions of entry metadata, per-message batch metadata and message ids.
 import {
-  bits64,
+  bigInt64,
   bool,
   bytes,
   int32,
   messageType,
-  nearestLong,
+  roundedLong,
   optional,
   repeated,
   required,
@@ -25,8 +25,8 @@ const ENCRYPTION_KEYS = messageType('EncryptionKeys', {
 
 export const MESSAGE_METADATA = messageType('MessageMetadata', {
   producerName: required(1, string),
-  sequenceId: required(2, nearestLong),
-  publishTime: required(3, nearestLong),
+  sequenceId: required(2, roundedLong),
+  publishTime: required(3, roundedLong),
   properties: repeated(4, KEY_VALUE),
   replicatedFrom: optional(5, string),
   partitionKey: optional(6, string),
@@ -35,7 +35,7 @@ export const MESSAGE_METADATA = messageType('MessageMetadata', {
   uncompressedSize: optional(9, uint32),
   /** Its presence marks a batch, also with the value 1. */
   numMessagesInBatch: optional(11, int32),
-  eventTime: optional(12, nearestLong),
+  eventTime: optional(12, roundedLong),
   /** Its presence means that the payload is encrypted. */
   encryptionKeys: repeated(13, ENCRYPTION_KEYS),
   encryptionAlgo: optional(14, string),
@@ -43,12 +43,12 @@ export const MESSAGE_METADATA = messageType('MessageMetadata', {
   schemaVersion: optional(16, bytes),
   partitionKeyB64Encoded: optional(17, bool),
   orderingKey: optional(18, bytes),
-  deliverAtTime: optional(19, nearestLong),
+  deliverAtTime: optional(19, roundedLong),
   /** Its presence marks an internal broker entry. */
   markerType: optional(20, int32),
-  txnidLeastBits: optional(22, bits64),
-  txnidMostBits: optional(23, bits64),
-  highestSequenceId: optional(24, nearestLong),
+  txnidLeastBits: optional(22, bigInt64),
+  txnidMostBits: optional(23, bigInt64),
+  highestSequenceId: optional(24, roundedLong),
   nullValue: optional(25, bool),
   uuid: optional(26, string),
   numChunksFromMsg: optional(27, int32),
@@ -64,10 +64,10 @@ export const SINGLE_MESSAGE_METADATA = messageType('SingleMessageMetadata', {
   partitionKey: optional(2, string),
   payloadSize: required(3, int32),
   compactedOut: optional(4, bool),
-  eventTime: optional(5, nearestLong),
+  eventTime: optional(5, roundedLong),
   partitionKeyB64Encoded: optional(6, bool),
   orderingKey: optional(7, bytes),
-  sequenceId: optional(8, nearestLong),
+  sequenceId: optional(8, roundedLong),
   nullValue: optional(9, bool),
   nullPartitionKey: optional(10, bool),
 });
@@ -78,12 +78,12 @@ const positionFields = {
    * -1:-1 means earliest. Infinity (write only) means latest. A value above 2^53-1 is rounded on reading and rejected
    * by the receiving producer or consumer, so the shared connection is unaffected.
    */
-  ledgerId: required(1, nearestLong),
-  entryId: required(2, nearestLong),
+  ledgerId: required(1, roundedLong),
+  entryId: required(2, roundedLong),
   partition: optional(3, int32),
   batchIndex: optional(4, int32),
   /** A set bit marks an unacknowledged message. If absent, the id covers the whole entry. */
-  ackSet: repeated(5, bits64),
+  ackSet: repeated(5, bigInt64),
   batchSize: optional(6, int32),
 } as const;
 
@@ -94,8 +94,8 @@ export const MESSAGE_ID_DATA = messageType('MessageIdData', {
 export type MessageIdData = Decoded<typeof MESSAGE_ID_DATA>;
 
 export const BROKER_ENTRY_METADATA = messageType('BrokerEntryMetadata', {
-  brokerTimestamp: optional(1, nearestLong),
-  index: optional(2, nearestLong),
+  brokerTimestamp: optional(1, roundedLong),
+  index: optional(2, roundedLong),
 });
 
 /** The numbers of `MessageMetadata.compression`. */

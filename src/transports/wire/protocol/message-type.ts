@@ -21,12 +21,14 @@ export interface Field<T, P extends Presence> {
 
 type Fields = Readonly<Record<string, Field<never, Presence> | Field<unknown, Presence>>>;
 type ValueOf<F> = F extends Field<infer T, Presence> ? T : never;
-type KeysWith<F, P extends Presence> = { [K in keyof F]: F[K] extends { readonly presence: P } ? K : never }[keyof F];
+type KeysWithPresence<F, P extends Presence> = {
+  [K in keyof F]: F[K] extends { readonly presence: P } ? K : never;
+}[keyof F];
 
 /** The TypeScript type of a message with the fields `F`. */
-export type MessageOf<F> = { readonly [K in KeysWith<F, 'required'>]: ValueOf<F[K]> } & {
-  readonly [K in KeysWith<F, 'optional'>]?: ValueOf<F[K]> | undefined;
-} & { readonly [K in KeysWith<F, 'repeated'>]?: readonly ValueOf<F[K]>[] | undefined };
+export type MessageOf<F> = { readonly [K in KeysWithPresence<F, 'required'>]: ValueOf<F[K]> } & {
+  readonly [K in KeysWithPresence<F, 'optional'>]?: ValueOf<F[K]> | undefined;
+} & { readonly [K in KeysWithPresence<F, 'repeated'>]?: readonly ValueOf<F[K]>[] | undefined };
 
 export const bool: FieldCodec<boolean> = {
   wireType: 0,
@@ -42,9 +44,9 @@ export const uint32: FieldCodec<number> = { ...int32, read: (reader) => reader.u
 /** 64-bit numbers within 2^53-1, and -1 as 2^64-1; Infinity is written as 2^63-1. */
 export const long: FieldCodec<number> = { ...int32, read: (reader) => reader.long() };
 /** 64-bit values that may be rounded. They must be informational or validated by the caller. */
-export const nearestLong: FieldCodec<number> = { ...int32, read: (reader) => reader.nearestLong() };
+export const roundedLong: FieldCodec<number> = { ...int32, read: (reader) => reader.nearestLong() };
 /** Exact signed 64-bit values, for ack sets and transaction ids. */
-export const bits64: FieldCodec<bigint> = {
+export const bigInt64: FieldCodec<bigint> = {
   wireType: 0,
   write: (writer, value) => writer.bigint(value),
   read: (reader) => reader.bigint(),
@@ -84,7 +86,7 @@ export const repeated = <T>(tag: number, kind: FieldCodec<T>): Field<T, 'repeate
 
 interface FieldDescriptor {
   readonly name: string;
-  readonly key: number;
+  readonly wireKey: number;
   readonly presence: Presence;
   readonly kind: FieldCodec<unknown>;
 }
@@ -103,13 +105,13 @@ export class MessageType<T extends object> implements FieldCodec<T> {
     this.name = name;
     const columns = Object.entries(fields).map(([field, { tag, presence, kind }]) => ({
       name: field,
-      key: ((tag << 3) | kind.wireType) >>> 0,
+      wireKey: ((tag << 3) | kind.wireType) >>> 0,
       presence,
-      kind: kind,
+      kind,
     }));
     this.#byName = new Map(columns.map((column) => [column.name, column]));
     const byTag: (FieldDescriptor | undefined)[] = [];
-    for (const column of columns) byTag[column.key >>> 3] = column;
+    for (const column of columns) byTag[column.wireKey >>> 3] = column;
     this.#byTag = Array.from(byTag);
     this.#requiredFieldNames = columns
       .filter(({ presence }) => presence === 'required')
@@ -137,14 +139,14 @@ export class MessageType<T extends object> implements FieldCodec<T> {
       if (value === undefined) continue;
       const column = this.#byName.get(name);
       if (column === undefined) continue;
-      const { key, kind } = column;
+      const { wireKey, kind } = column;
       if (column.presence === 'repeated') {
         for (const item of value as readonly unknown[]) {
-          writer.long(key);
+          writer.long(wireKey);
           kind.write(writer, item);
         }
       } else {
-        writer.long(key);
+        writer.long(wireKey);
         kind.write(writer, value);
       }
     }
@@ -169,7 +171,7 @@ export class MessageType<T extends object> implements FieldCodec<T> {
       if (column === undefined) return reader.skipField(key & 7);
       ({ name } = column);
       if (column.presence !== 'repeated') {
-        if (column.key !== key) throw new WireFormatError(`unexpected wire type ${key & 7}`);
+        if (column.wireKey !== key) throw new WireFormatError(`unexpected wire type ${key & 7}`);
         message[name] = column.kind.read(reader);
       } else readRepeated(reader, column, key, (message[name] ??= []) as unknown[]);
     } catch (error) {
@@ -181,7 +183,7 @@ export class MessageType<T extends object> implements FieldCodec<T> {
 
 /** Reads one element or a packed list. A proto2 decoder must accept both. */
 function readRepeated(reader: ProtoReader, column: FieldDescriptor, key: number, list: unknown[]): void {
-  if (column.key === key) {
+  if (column.wireKey === key) {
     list.push(column.kind.read(reader));
     return;
   }

@@ -33,7 +33,7 @@ export class ProtoReader {
   }
 
   uint32(): number {
-    const short = this.#shortVarint();
+    const short = this.#readVarintUpTo4Bytes();
     if (short >= 0) return short;
     return this.#lowBits >>> 0;
   }
@@ -43,13 +43,13 @@ export class ProtoReader {
   }
 
   bool(): boolean {
-    const short = this.#shortVarint();
+    const short = this.#readVarintUpTo4Bytes();
     return short >= 0 ? short !== 0 : this.#lowBits !== 0 || this.#highBits !== 0;
   }
 
   /** Reads a signed 64-bit value, so 2^64-1 is -1 as in Pulsar. @throws above 2^53-1. */
   long(): number {
-    const short = this.#shortVarint();
+    const short = this.#readVarintUpTo4Bytes();
     if (short >= 0) return short;
     const value = this.#toSignedNumber();
     if (Number.isSafeInteger(value)) return value;
@@ -58,12 +58,12 @@ export class ProtoReader {
 
   /** Rounds large values. Use it for informational fields, or for positions that the caller validates. */
   nearestLong(): number {
-    const short = this.#shortVarint();
+    const short = this.#readVarintUpTo4Bytes();
     return short >= 0 ? short : this.#toSignedNumber();
   }
 
   bigint(): bigint {
-    const short = this.#shortVarint();
+    const short = this.#readVarintUpTo4Bytes();
     if (short >= 0) return BigInt(short);
     return (BigInt(this.#highBits | 0) << 32n) | BigInt(this.#lowBits >>> 0);
   }
@@ -101,7 +101,7 @@ export class ProtoReader {
   skipField(wireType: number): void {
     switch (wireType) {
       case 0:
-        this.#shortVarint();
+        this.#readVarintUpTo4Bytes();
         return;
       case 1:
         this.#skip(8);
@@ -125,7 +125,7 @@ export class ProtoReader {
   }
 
   /** A varint of at most four bytes; -1 when it is longer, and then its halves are in `#lowBits` and `#highBits`. */
-  #shortVarint(): number {
+  #readVarintUpTo4Bytes(): number {
     const { bytes, end } = this;
     let value = 0;
     for (let shift = 0; shift < 28; shift += 7) {
@@ -136,11 +136,11 @@ export class ProtoReader {
     }
     this.#lowBits = value;
     this.#highBits = 0;
-    this.#longVarint();
+    this.#readRestOfVarint();
     return -1;
   }
 
-  #longVarint(): void {
+  #readRestOfVarint(): void {
     for (let shift = 28; shift < 70; shift += 7) {
       if (this.position >= this.end) throw new WireFormatError('truncated varint');
       const byte = this.bytes[this.position++] ?? 0;

@@ -2,14 +2,14 @@
 // many frames: `reset`, write, `copy`.
 
 const TWO_POW_32 = 2 ** 32;
-const INITIAL_BYTES = 1024;
+const INITIAL_CAPACITY_BYTES = 1024;
 /** Below 128, so that its length takes one byte. */
 const MAX_SHORT_STRING_LENGTH = 40;
 /** The longest varint. */
 const MAX_VARINT_BYTES = 10;
 
 export class ProtoWriter {
-  #bytes: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
+  #bytes: Buffer = Buffer.allocUnsafe(INITIAL_CAPACITY_BYTES);
   #length = 0;
 
   get length(): number {
@@ -59,13 +59,13 @@ export class ProtoWriter {
       this.#bytes[this.#length++] = value;
       return;
     }
-    if (value >= 0 && value < TWO_POW_32) this.#varint(value >>> 0, 0);
-    else if (value === Infinity) this.#varint(0xffffffff, 0x7fffffff);
-    else this.#varint(value >>> 0, Math.floor(value / TWO_POW_32) >>> 0);
+    if (value >= 0 && value < TWO_POW_32) this.#writeVarint(value >>> 0, 0);
+    else if (value === Infinity) this.#writeVarint(0xffffffff, 0x7fffffff);
+    else this.#writeVarint(value >>> 0, Math.floor(value / TWO_POW_32) >>> 0);
   }
 
   bigint(value: bigint): void {
-    this.#varint(Number(value & 0xffffffffn), Number((value >> 32n) & 0xffffffffn));
+    this.#writeVarint(Number(value & 0xffffffffn), Number((value >> 32n) & 0xffffffffn));
   }
 
   double(value: number): void {
@@ -129,7 +129,7 @@ export class ProtoWriter {
     this.#length += length;
   }
 
-  #varint(low: number, high: number): void {
+  #writeVarint(low: number, high: number): void {
     this.#reserve(MAX_VARINT_BYTES);
     const bytes = this.#bytes;
     let at = this.#length;

@@ -4,7 +4,7 @@ import {
   int32,
   long,
   messageType,
-  nearestLong,
+  roundedLong,
   optional,
   repeated,
   required,
@@ -16,29 +16,29 @@ import { requestId } from './request-id.js';
 export const SEGMENT_STATES = { active: 0, sealed: 1 } as const;
 
 /** A broker splits segments for additional members of a consumer group, so all workers join under this name. */
-export const REGISTRATION_MEMBER = 'pulsework-registration';
+export const SHARED_CONSUMER_GROUP_MEMBER_NAME = 'pulsework-registration';
 
-const SEGMENT = messageType('SegmentInfo', {
+const SEGMENT_INFO = messageType('SegmentInfo', {
   segmentId: required(1, long),
   hashStart: required(2, uint32),
   /** Inclusive. */
   hashEnd: required(3, uint32),
   state: required(4, int32),
   createdAtEpoch: optional(7, long),
-  createdAtMs: optional(9, nearestLong),
-  sealedAtMs: optional(10, nearestLong),
+  createdAtMs: optional(9, roundedLong),
+  sealedAtMs: optional(10, roundedLong),
   /** Set if the segment is a classic topic or partition. */
   legacyTopicName: optional(11, string),
 });
 
-const LAYOUT = messageType('ScalableTopicDAG', {
+const SCALABLE_TOPIC_LAYOUT = messageType('ScalableTopicDAG', {
   epoch: required(1, long),
-  segments: repeated(2, SEGMENT),
+  segments: repeated(2, SEGMENT_INFO),
   controllerBrokerUrl: optional(4, string),
   controllerBrokerUrlTls: optional(5, string),
 });
 
-const COORDINATORS = messageType('TcAssignmentsSnapshot', {
+const COORDINATOR_ASSIGNMENTS = messageType('TcAssignmentsSnapshot', {
   count: required(1, uint32),
   /** A coordinator without a broker is absent. */
   assignments: repeated(
@@ -51,7 +51,7 @@ const COORDINATORS = messageType('TcAssignmentsSnapshot', {
   ),
 });
 
-export const COMMANDS_ON_SCALABLE_TOPIC = {
+export const SCALABLE_COMMAND_DEFINITIONS = {
   SCALABLE_TOPIC_LOOKUP: {
     number: 70,
     body: messageType('SCALABLE_TOPIC_LOOKUP', {
@@ -66,7 +66,7 @@ export const COMMANDS_ON_SCALABLE_TOPIC = {
     number: 71,
     body: messageType('SCALABLE_TOPIC_UPDATE', {
       watchId: required(1, long),
-      layout: optional(2, LAYOUT),
+      layout: optional(2, SCALABLE_TOPIC_LAYOUT),
       error: optional(3, int32),
       message: optional(4, string),
       resolvedTopicName: optional(5, string),
@@ -99,7 +99,7 @@ export const COMMANDS_ON_SCALABLE_TOPIC = {
     number: 80,
     body: messageType('WATCH_TC_ASSIGNMENTS_UPDATE', {
       watchId: required(1, long),
-      snapshot: optional(2, COORDINATORS),
+      snapshot: optional(2, COORDINATOR_ASSIGNMENTS),
       error: optional(3, int32),
       message: optional(4, string),
     }),

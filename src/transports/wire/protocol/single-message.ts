@@ -1,6 +1,6 @@
 // A specialized codec for SINGLE_MESSAGE_METADATA. It runs for every batched message, where the table-driven codec
 // would dominate the cost of `publish`. Field numbers must match that table.
-import { keyText } from '../../../core/message/key-hash.js';
+import { keyToStringOrBase64 } from '../../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import { KEY_VALUE, SINGLE_MESSAGE_METADATA, type KeyValue, type SingleMessageMetadata } from './message-metadata.js';
 import { ProtoReader } from './proto-reader.js';
@@ -30,7 +30,7 @@ export function writeSingleMessage(
   for (const name in properties) writeProperty(writer, name, properties[name] ?? '');
   if (key !== undefined) {
     writer.long(PARTITION_KEY_TAG);
-    writer.string(keyText(key));
+    writer.string(keyToStringOrBase64(key));
   }
   writer.long(PAYLOAD_SIZE_TAG);
   writer.long(payloadSize);
@@ -38,14 +38,14 @@ export function writeSingleMessage(
     writer.long(EVENT_TIME_TAG);
     writer.long(eventTimeMs);
   }
-  if (key !== undefined && typeof key !== 'string') writeTrue(writer, PARTITION_KEY_B64_TAG);
+  if (key !== undefined && typeof key !== 'string') writeTrueField(writer, PARTITION_KEY_B64_TAG);
   if (orderingKey !== undefined) {
     writer.long(ORDERING_KEY_TAG);
     writer.bytes(orderingKey);
   }
   writer.long(SEQUENCE_ID_TAG);
   writer.long(sequenceId);
-  if (message.payload === null) writeTrue(writer, NULL_VALUE_TAG);
+  if (message.payload === null) writeTrueField(writer, NULL_VALUE_TAG);
 }
 
 function writeProperty(writer: ProtoWriter, name: string, value: string): void {
@@ -58,7 +58,7 @@ function writeProperty(writer: ProtoWriter, name: string, value: string): void {
   writer.endLength(start);
 }
 
-function writeTrue(writer: ProtoWriter, field: number): void {
+function writeTrueField(writer: ProtoWriter, field: number): void {
   writer.long(field);
   writer.long(1);
 }
@@ -67,7 +67,7 @@ function writeTrue(writer: ProtoWriter, field: number): void {
 export function readSingleMessage(bytes: Buffer, start: number, end: number): SingleMessageMetadata {
   try {
     const metadata = new SingleMessage();
-    if (metadata.read(new ProtoReader(bytes, start, end))) return metadata;
+    if (metadata.tryReadFields(new ProtoReader(bytes, start, end))) return metadata;
   } catch (error) {
     if (!(error instanceof WireFormatError)) throw error;
   }
@@ -89,7 +89,7 @@ class SingleMessage {
   nullPartitionKey: boolean | undefined = undefined;
 
   /** Returns false for an unknown field or a missing required one. */
-  read(reader: ProtoReader): boolean {
+  tryReadFields(reader: ProtoReader): boolean {
     let hasSize = false;
     while (!reader.atEnd) {
       switch (reader.key()) {

@@ -1,28 +1,31 @@
 // Transaction commands.
 import type { TransactionId } from '../../../core/message/transaction-id.js';
-import { bits64, bool, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
+import { bigInt64, bool, int32, long, messageType, optional, repeated, required, string } from './message-type.js';
 import { requestId } from './request-id.js';
 
 /** A transaction id has 128 bits. The upper 64 identify its coordinator. */
 const transactionFields = {
   requestId: required(1, requestId),
-  txnidLeastBits: optional(2, bits64),
-  txnidMostBits: optional(3, bits64),
+  txnidLeastBits: optional(2, bigInt64),
+  txnidMostBits: optional(3, bigInt64),
 } as const;
 
 const RESPONSE_FIELDS = { ...transactionFields, error: optional(4, int32), message: optional(5, string) } as const;
 
-const SUBSCRIPTION = messageType('TransactionSubscription', {
+const TRANSACTION_SUBSCRIPTION = messageType('TransactionSubscription', {
   topic: required(1, string),
   subscription: required(2, string),
 });
-const OUTCOME_FIELDS = { txnAction: optional(5, int32), txnidLeastBitsOfLowWatermark: optional(6, bits64) } as const;
+const END_TRANSACTION_FIELDS = {
+  txnAction: optional(5, int32),
+  txnidLeastBitsOfLowWatermark: optional(6, bigInt64),
+} as const;
 
 /** The values of `txnAction`. */
 export const TRANSACTION_ACTIONS = { commit: 0, abort: 1 } as const;
 export type TransactionAction = keyof typeof TRANSACTION_ACTIONS;
 
-export function transactionBits(id: TransactionId): Record<'txnidMostBits' | 'txnidLeastBits', bigint> {
+export function toTransactionIdFields(id: TransactionId): Record<'txnidMostBits' | 'txnidLeastBits', bigint> {
   return { txnidMostBits: id.mostBits, txnidLeastBits: id.leastBits };
 }
 
@@ -63,7 +66,7 @@ export const TRANSACTION_COMMANDS = {
     number: 54,
     body: messageType('ADD_SUBSCRIPTION_TO_TXN', {
       ...transactionFields,
-      subscription: repeated(4, SUBSCRIPTION),
+      subscription: repeated(4, TRANSACTION_SUBSCRIPTION),
     }),
   },
   ADD_SUBSCRIPTION_TO_TXN_RESPONSE: {
@@ -77,15 +80,19 @@ export const TRANSACTION_COMMANDS = {
   END_TXN_RESPONSE: { number: 57, body: messageType('END_TXN_RESPONSE', RESPONSE_FIELDS) },
   END_TXN_ON_PARTITION: {
     number: 58,
-    body: messageType('END_TXN_ON_PARTITION', { ...transactionFields, topic: optional(4, string), ...OUTCOME_FIELDS }),
+    body: messageType('END_TXN_ON_PARTITION', {
+      ...transactionFields,
+      topic: optional(4, string),
+      ...END_TRANSACTION_FIELDS,
+    }),
   },
   END_TXN_ON_PARTITION_RESPONSE: { number: 59, body: messageType('END_TXN_ON_PARTITION_RESPONSE', RESPONSE_FIELDS) },
   END_TXN_ON_SUBSCRIPTION: {
     number: 60,
     body: messageType('END_TXN_ON_SUBSCRIPTION', {
       ...transactionFields,
-      subscription: optional(4, SUBSCRIPTION),
-      ...OUTCOME_FIELDS,
+      subscription: optional(4, TRANSACTION_SUBSCRIPTION),
+      ...END_TRANSACTION_FIELDS,
     }),
   },
   END_TXN_ON_SUBSCRIPTION_RESPONSE: {

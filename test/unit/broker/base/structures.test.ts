@@ -38,10 +38,10 @@ describe('PositionSet', () => {
         const sorted = [...model].sort((a, b) => a - b);
         expect([...set]).toEqual(sorted);
         for (let from = offset; from < offset + 3_200; from += 37) {
-          expect(set.next(from)).toBe(sorted.find((position) => position >= from));
+          expect(set.firstAtOrAfter(from)).toBe(sorted.find((position) => position >= from));
           let missing = from;
           while (model.has(missing)) missing += 1;
-          expect(set.nextMissing(from)).toBe(missing);
+          expect(set.firstMissingAtOrAfter(from)).toBe(missing);
         }
       }),
       { numRuns: 15, seed: 11 },
@@ -51,13 +51,19 @@ describe('PositionSet', () => {
   it('finds the next missing position after a million consecutive ones', () => {
     const set = new PositionSet();
     for (let position = 5; position < 1_000_000; position++) set.add(position);
-    expect([set.nextMissing(0), set.nextMissing(5), set.nextMissing(700_000)]).toEqual([0, 1_000_000, 1_000_000]);
+    expect([set.firstMissingAtOrAfter(0), set.firstMissingAtOrAfter(5), set.firstMissingAtOrAfter(700_000)]).toEqual([
+      0, 1_000_000, 1_000_000,
+    ]);
   });
 
   it('accepts positions beyond 32 bits', () => {
     const set = new PositionSet();
     for (const position of [2 ** 40, 2 ** 40 + 1, 2 ** 33]) set.add(position);
-    expect([set.first, set.next(2 ** 33 + 1), set.nextMissing(2 ** 40)]).toEqual([2 ** 33, 2 ** 40, 2 ** 40 + 2]);
+    expect([set.first, set.firstAtOrAfter(2 ** 33 + 1), set.firstMissingAtOrAfter(2 ** 40)]).toEqual([
+      2 ** 33,
+      2 ** 40,
+      2 ** 40 + 2,
+    ]);
   });
 });
 
@@ -118,12 +124,12 @@ describe('the Key_Shared replay queue', () => {
           }
           if (kind === 'assign' || kind === 'reassign') {
             takers[slot] = [undefined, 'a', 'b'][pick];
-            if (kind === 'assign') replay.assign(slot, takerOf(slot));
-            else replay.reassign(takerOf);
+            if (kind === 'assign') replay.assignSlot(slot, takerOf(slot));
+            else replay.reassignAllSlots(takerOf);
           }
           if (kind === 'allow') {
             lasts[slot] = [undefined, at, at + 20][pick];
-            replay.onLastAllowedChanged(slot);
+            replay.onLastAllowedPositionChanged(slot);
           }
           if (kind === 'next' || kind === 'nextRetrying') {
             const taker = pick === 0 ? 'a' : 'b';
@@ -131,7 +137,7 @@ describe('the Key_Shared replay queue', () => {
             const lastOf = (position: number): number => lasts[slotOf(position)] ?? (retryingOnly ? -1 : Infinity);
             const own = [...waiting].filter((position) => takerOf(slotOf(position)) === taker);
             const first = own.toSorted((a, b) => a - b).find((position) => position <= lastOf(position));
-            expect(replay.next(taker, retryingOnly)).toBe(first);
+            expect(replay.takeNextPosition(taker, retryingOnly)).toBe(first);
             if (first !== undefined) waiting.delete(first);
           }
           expect(replay.size).toBe(waiting.size);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { chooseActive } from '../../../../src/broker/dispatch/active-consumer.js';
+import { chooseActiveConsumer } from '../../../../src/broker/dispatch/active-consumer.js';
 import { HashRing, slotOf } from '../../../../src/broker/dispatch/hash-ring.js';
 import { partitionFor } from '../../../../src/broker/topics/routing.js';
 import { javaStringHash, murmur3 } from '../../../../src/core/message/key-hash.js';
@@ -100,7 +100,7 @@ describe('K-05: the consistent hash ring', () => {
 
 describe('S-02: the active Failover consumer', () => {
   const active = (topic: string, ...names: string[]): string | undefined =>
-    chooseActive(
+    chooseActiveConsumer(
       topic,
       names.map((name) => ({ name, priority: 0 })),
     )?.name;
@@ -124,7 +124,7 @@ describe('S-02: the active Failover consumer', () => {
       { name: 'a', priority: 1 },
       { name: 'b', priority: 0 },
     ];
-    expect(chooseActive('persistent://public/default/t-partition-1', consumers)?.name).toBe('b');
+    expect(chooseActiveConsumer('persistent://public/default/t-partition-1', consumers)?.name).toBe('b');
   });
 
   it('is undefined when there are no consumers', () => {

@@ -1,11 +1,11 @@
 // Slots of ranges used here (K-04): A has 63438, B 27274, C 65163, key1 293.
 import { describe, expect, it } from 'vitest';
-import { rangeSlotOf, type SlotRange } from '../../../../src/broker/dispatch/slots.js';
-import { SplitRanges } from '../../../../src/broker/dispatch/split-ranges.js';
+import { hashRangeSlotOf, type HashSlotRange } from '../../../../src/broker/dispatch/slots.js';
+import { AutoSplitKeySelector } from '../../../../src/broker/dispatch/split-ranges.js';
 import { murmur3 } from '../../../../src/core/message/key-hash.js';
 import { TestBroker } from '../broker-kit.js';
 
-const LOWER: readonly SlotRange[] = [{ start: 0, end: 40_000 }];
+const LOWER: readonly HashSlotRange[] = [{ start: 0, end: 40_000 }];
 
 describe('K-03, K-04: slots of the range-based key selectors', () => {
   it.each([
@@ -20,16 +20,16 @@ describe('K-03, K-04: slots of the range-based key selectors', () => {
     ['key-522', 25429],
     ['key-30884', 1],
   ])('the key %s maps to slot %d', (key, slot) => {
-    expect(rangeSlotOf(murmur3(key))).toBe(slot);
+    expect(hashRangeSlotOf(murmur3(key))).toBe(slot);
   });
 });
 
 describe('K-06: auto-split hash ranges', () => {
-  const owners = (ranges: SplitRanges<string>): (string | undefined)[] =>
+  const owners = (ranges: AutoSplitKeySelector<string>): (string | undefined)[] =>
     [1, 16_384, 16_385, 32_768, 32_769, 65_535].map((slot) => ranges.select(slot));
 
   it('a new consumer gets the lower half of the largest range', () => {
-    const ranges = new SplitRanges<string>();
+    const ranges = new AutoSplitKeySelector<string>();
     expect(ranges.select(1)).toBeUndefined();
     ranges.add('a');
     ranges.add('b');
@@ -39,7 +39,7 @@ describe('K-06: auto-split hash ranges', () => {
   });
 
   it("a leaving consumer's range merges upwards, or downwards if it is the last", () => {
-    const ranges = new SplitRanges<string>();
+    const ranges = new AutoSplitKeySelector<string>();
     for (const owner of ['a', 'b', 'c']) ranges.add(owner);
     ranges.remove('c');
     expect(owners(ranges)).toEqual(['b', 'b', 'b', 'b', 'a', 'a']);

@@ -29,11 +29,11 @@ describe('K-23: the set of nacked positions per key hash', () => {
         for (const { kind, at, length } of steps) {
           if (kind === 'add') retrying.add(at, slotOf(at));
           if (kind === 'add') model.set(at, slotOf(at));
-          if (kind === 'release') expect(retrying.release(at)).toBe(model.get(at));
+          if (kind === 'release') expect(retrying.removeAckedPosition(at)).toBe(model.get(at));
           if (kind === 'release') model.delete(at);
           if (kind === 'releaseRange') {
             const passed = [...model.keys()].filter((position) => position >= at && position <= at + length);
-            expect(retrying.releaseRange(at, at + length)).toEqual(new Set(passed.map(slotOf)));
+            expect(retrying.removeAckedRange(at, at + length)).toEqual(new Set(passed.map(slotOf)));
             for (const position of passed) model.delete(position);
           }
           if (kind === 'clear' && length === 0) retrying.clear();
@@ -43,8 +43,8 @@ describe('K-23: the set of nacked positions per key hash', () => {
           const earliest = own.length === 0 ? undefined : Math.min(...own);
           const found = [
             retrying.earliestFailedPosition(slot),
-            retrying.withholds(slot, at),
-            retrying.positionCount,
+            retrying.isBlockedByEarlierFailure(slot, at),
+            retrying.failedPositionCount,
             retrying.blockedHashCount,
           ];
           const withheld = earliest !== undefined && at > earliest;

@@ -50,7 +50,7 @@ export class CrashPoint {
     return {
       append: (record) => this.call(() => log.append(record)),
       read: () => this.call(() => log.read()),
-      forget: (transaction) => this.call(() => log.forget(transaction)),
+      deleteRecordsOf: (transaction) => this.call(() => log.deleteRecordsOf(transaction)),
       close: () => this.call(() => log.close()),
     };
   }

@@ -1,12 +1,12 @@
 // In-memory pending acknowledgement logs.
 import type {
   PendingAckLog,
-  PendingAckLogs,
+  PendingAckLogFactory,
   PendingAckRecord,
 } from '../../../../src/broker/transactions/pending-ack-log.js';
 
 /** Kept for as long as the object lives, also while a subscription is not open. */
-export function memoryPendingAckLogs(): PendingAckLogs {
+export function memoryPendingAckLogs(): PendingAckLogFactory {
   const records = new Map<string, PendingAckRecord[]>();
   return {
     open: async ({ topic, subscription }) => {
@@ -38,7 +38,7 @@ class MemoryPendingAckLog implements PendingAckLog {
     return [...this.#kept()];
   }
 
-  async forget(transaction: string): Promise<void> {
+  async deleteRecordsOf(transaction: string): Promise<void> {
     this.#keep(this.#kept().filter((record) => record.transaction !== transaction));
   }
 

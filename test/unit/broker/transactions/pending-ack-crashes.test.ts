@@ -103,7 +103,7 @@ class Run {
     const committed = (transaction: string): boolean => this.#ends.get(transaction) === 'COMMITTED';
     expect(acked).toEqual([...(committed(UP_TO) ? [0, 1] : []), ...(committed(A) ? [5, 6, 7] : [])]);
     const free = [0, 1, 5, 6, 7, 8].filter((position) => !cursor.isAcked(position));
-    expect(free.filter((position) => world.acks.withholds(position))).toEqual([]);
+    expect(free.filter((position) => world.acks.shouldSkipDispatch(position))).toEqual([]);
     if (this.#answered.has(C)) expect([0, 1, 2].filter((index) => world.acks.unackedOf(9)?.has(index))).toEqual([2]);
 
     const end = this.#answered.has(C) ? 'COMMITTED' : 'ABORTED';
@@ -113,7 +113,7 @@ class Run {
     await this.#hearAgain(world);
     const unacked = cursor.unackedOf(9);
     expect([0, 1, 2].filter((index) => unacked?.has(index) === false)).toEqual(end === 'COMMITTED' ? [0, 1] : []);
-    expect(world.acks.withholds(9)).toBe(false);
+    expect(world.acks.shouldSkipDispatch(9)).toBe(false);
     expect(world.acks.transactions).toEqual([]);
     expect(await this.#home.recordsLeft()).toBe(0);
   }

@@ -8,7 +8,7 @@ import type {
   PendingAckStoreProvider,
 } from '../../../../src/broker/transactions/pending-ack-store.js';
 import { PendingAcks, type PendingAckSubscription } from '../../../../src/broker/transactions/pending-acks.js';
-import type { EntryPart } from '../../../../src/broker/dispatch/pending-positions.js';
+import type { EntryOrBatchSubset } from '../../../../src/broker/dispatch/pending-positions.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 
@@ -64,7 +64,7 @@ export class TestSubscription implements PendingAckSubscription {
     return ledgerId === 7 ? entryId : undefined;
   }
 
-  removeFromConsumer({ position, indexes }: EntryPart): void {
+  removeFromConsumer({ position, indexes }: EntryOrBatchSubset): void {
     this.happened.push(`left ${[position, ...(indexes ?? [])].join('/')}`);
   }
 
@@ -171,5 +171,5 @@ export function loggedWorld(entries: TestEntries = {}, change: Partial<PendingAc
 
 /** Positions from 0 to `end`, without it, of which nothing may be sent. */
 export function withheld({ acks }: PendingWorld, end = 10): number[] {
-  return Array.from({ length: end }, (_, position) => position).filter((position) => acks.withholds(position));
+  return Array.from({ length: end }, (_, position) => position).filter((position) => acks.shouldSkipDispatch(position));
 }

@@ -157,7 +157,7 @@ function stateText(
 /** The same of what is tested. */
 function sendable({ acks, subscription }: PendingWorld): string[] {
   return positions().map((position) => {
-    if (subscription.cursor.isAcked(position) || acks.withholds(position)) return '';
+    if (subscription.cursor.isAcked(position) || acks.shouldSkipDispatch(position)) return '';
     const unacked = acks.unackedOf(position);
     const messages = messagesOf({ position, batchIndex: -1 });
     return messages.filter((_, index) => unacked?.has(index) !== false).join(' ');

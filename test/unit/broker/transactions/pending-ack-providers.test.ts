@@ -1,7 +1,7 @@
 // Where the pending acknowledgements of a subscription are kept (T-43), and a log that brings them back (T-13, T-16).
 import { describe, expect, it } from 'vitest';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
-import type { PendingAckLogs } from '../../../../src/broker/transactions/pending-ack-log.js';
+import type { PendingAckLogFactory } from '../../../../src/broker/transactions/pending-ack-log.js';
 import { memoryPendingAckLogs } from './memory-pending-ack-logs.js';
 import { DispatchingPendingAckStoreProvider } from '../../../../src/broker/transactions/pending-ack-providers.js';
 import {
@@ -18,7 +18,7 @@ import { SegmentWorld } from './segment-world.js';
 
 const TOPIC = 'persistent://public/default/orders';
 
-function providerOver(world: SegmentWorld, logs: PendingAckLogs): DispatchingPendingAckStoreProvider {
+function providerOver(world: SegmentWorld, logs: PendingAckLogFactory): DispatchingPendingAckStoreProvider {
   const report = (error: Error): never => {
     throw error;
   };

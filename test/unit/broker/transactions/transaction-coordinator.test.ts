@@ -272,7 +272,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     ];
     await world.clock.advanceBy(5_000);
     await coordinator.end(late, 'commit');
-    await coordinator.abortOverdue();
+    await coordinator.abortTimedOutTransactions();
 
     await expect(coordinator.end(tooLate, 'commit')).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
     expect([(await headerOf(late))?.state, (await headerOf(tooLate))?.state]).toEqual(['COMMITTED', 'ABORTED']);

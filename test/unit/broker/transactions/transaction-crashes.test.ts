@@ -58,7 +58,7 @@ class Run {
     await this.#end(third, 'ABORTED');
     await this.#end(first, 'COMMITTED');
     await this.#world.clock.advanceBy(20);
-    await this.#try(() => this.#coordinator.abortOverdue());
+    await this.#try(() => this.#coordinator.abortTimedOutTransactions());
     await this.#end(second, 'ABORTED');
     await this.#world.clock.advanceBy(minutes(20));
     await this.#try(() => this.#coordinator.collectGarbage());

@@ -129,7 +129,7 @@ class Program {
 
   async #call(each: Call): Promise<void> {
     const coordinator = this.#coordinators[each.by]!;
-    if (each.kind === 'sweep') return coordinator.abortOverdue();
+    if (each.kind === 'sweep') return coordinator.abortTimedOutTransactions();
     if (each.kind === 'collect') return coordinator.collectGarbage();
     const transaction = this.#picked(each.pick);
     await (transaction && coordinator.end(transaction.id, each.action));
@@ -212,7 +212,7 @@ async function finish(world: World, coordinators: readonly TransactionCoordinato
     await participant.start();
   }
   await world.clock.advanceBy(minutes(1));
-  await coordinators[0]?.abortOverdue();
+  await coordinators[0]?.abortTimedOutTransactions();
   for (const transaction of program.transactions) transaction.ended ??= { state: 'ABORTED', atMs: world.clock.now() };
   await program.check();
   await coordinators[1]?.collectGarbage();

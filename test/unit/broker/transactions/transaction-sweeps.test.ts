@@ -63,7 +63,10 @@ describe('the timeout sweep', () => {
       await world.clock.advanceBy(2);
       const committing = coordinator.end(id, 'commit');
       for (let turn = 0; turn < turns; turn++) await Promise.resolve();
-      const [committed, swept] = await Promise.allSettled([committing, world.coordinator().abortOverdue()]);
+      const [committed, swept] = await Promise.allSettled([
+        committing,
+        world.coordinator().abortTimedOutTransactions(),
+      ]);
 
       expect(swept.status).toBe('fulfilled');
       expect(await stateOf(id)).toBe(committed.status === 'fulfilled' ? 'COMMITTED' : 'ABORTED');
@@ -73,7 +76,7 @@ describe('the timeout sweep', () => {
   it('T-37: aborts hundreds of transactions while another coordinator also sweeps', async () => {
     await Promise.all(Array.from({ length: 603 }, () => coordinator.newTransaction({ timeoutMs: 1 })));
     await world.clock.advanceBy(5);
-    await Promise.all([coordinator.abortOverdue(), world.coordinator().abortOverdue()]);
+    await Promise.all([coordinator.abortTimedOutTransactions(), world.coordinator().abortTimedOutTransactions()]);
 
     expect(await world.records.open()).toEqual([]);
     expect(await world.records.ended({ state: 'ABORTED', untilMs: world.clock.now(), limit: 2_000 })).toHaveLength(603);
@@ -267,7 +270,7 @@ describe("the coordinator's sweep timer", () => {
     const timer = new SweepTimer({
       clock: world.clock,
       sweeps: [{ intervalMs: 100, run: () => Promise.resolve() }],
-      isNeeded: () => new Promise((resolve) => answers.push(resolve)),
+      isSweepNeeded: () => new Promise((resolve) => answers.push(resolve)),
       onFailed: () => undefined,
     });
     timer.scheduleSweeps();

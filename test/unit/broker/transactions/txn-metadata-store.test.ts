@@ -21,17 +21,17 @@ const ACK: AckOp = {
   cumulative: null,
   batch: null,
 };
-const INDEXES = Object.values(paths.TXN_INDEXES);
+const INDEXES = Object.values(paths.TXN_SECONDARY_INDEX_NAMES);
 
 describe('transaction metadata paths and keys', () => {
   it('T-31: all paths follow the expected layout under /txn', () => {
     expect(paths.headerPath('0_7')).toBe('/txn/id/0_7');
-    expect(paths.opPrefix('0_7')).toBe('/txn/op/0_7');
+    expect(paths.operationPathPrefix('0_7')).toBe('/txn/op/0_7');
     expect(paths.segmentEventsPrefix(SEGMENT)).toBe(`/txn/segment-events/${ENCODED}`);
     expect(paths.subscriptionEventsPrefix(SEGMENT, 'billing')).toBe(`/txn/subscription-events/${ENCODED}:billing`);
     expect(paths.watermarkPath(SEGMENT)).toBe(`/txn/segment-state/watermark/${ENCODED}`);
-    expect(paths.abortedPath(SEGMENT, '0_7')).toBe(`/txn/segment-state/aborted/${ENCODED}:0_7`);
-    expect(paths.counterPath(3)).toBe('/txn/tc-seq/3');
+    expect(paths.abortedRecordPath(SEGMENT, '0_7')).toBe(`/txn/segment-state/aborted/${ENCODED}:0_7`);
+    expect(paths.transactionIdCounterPath(3)).toBe('/txn/tc-seq/3');
   });
 
   it('T-32: a transaction key is <most>_<least>, both unsigned', () => {
@@ -58,7 +58,7 @@ describe('transaction metadata paths and keys', () => {
   it('T-32: numbers in keys have 20 digits', () => {
     expect(paths.sortableNumberKey(61_000)).toBe('00000000000000061000');
     expect(paths.finalStateKey('COMMITTED', 5)).toBe('COMMITTED:00000000000000000005');
-    expect(paths.abortedKey(SEGMENT, 4, 12)).toBe(`${ENCODED}:00000000000000000004:00000000000000000012`);
+    expect(paths.abortedRecordIndexKey(SEGMENT, 4, 12)).toBe(`${ENCODED}:00000000000000000004:00000000000000000012`);
   });
 });
 

@@ -1,6 +1,6 @@
 // Durations in words are exact.
 import { expect, it } from 'vitest';
-import { durationText } from '../../../../src/core/base/duration-text.js';
+import { formatDuration } from '../../../../src/core/base/duration-text.js';
 import { days, hours, minutes, seconds } from '../../../../src/core/base/options.js';
 
 it.each([
@@ -15,5 +15,5 @@ it.each([
   [days(2) + hours(3) + minutes(4), '2 d 3 h 4 min'],
   [days(365), '365 d'],
 ])('durationText formats %d ms as %s', (durationMs, text) => {
-  expect(durationText(durationMs)).toBe(text);
+  expect(formatDuration(durationMs)).toBe(text);
 });

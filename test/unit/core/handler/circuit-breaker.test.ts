@@ -28,7 +28,7 @@ function machine(options: DeliveryPauseOptions = {}): CircuitBreaker {
 }
 
 function add(failure: CircuitBreaker, results: string): void {
-  for (const result of results) failure.add(result === '-');
+  for (const result of results) failure.recordResult(result === '-');
 }
 
 describe('K-53: the circuit breaker', () => {
@@ -78,7 +78,7 @@ describe('K-53: the circuit breaker', () => {
     add(failure, '----');
     add(failure, '++++++');
     failure.halfOpen();
-    expect([failure.state, failure.missingResultCount]).toEqual(['half-open', 4]);
+    expect([failure.state, failure.resultsUntilWindowFull]).toEqual(['half-open', 4]);
   });
 
   it('reopens after a failed trial window, with a delay that grows to the maximum', () => {
@@ -86,7 +86,7 @@ describe('K-53: the circuit breaker', () => {
     const delays: number[] = [];
     add(failure, '----');
     for (let round = 0; round < 4; round++) {
-      delays.push(failure.delayMs);
+      delays.push(failure.openDurationMs);
       failure.halfOpen();
       add(failure, '---');
       expect(failure.state).toBe('half-open');
@@ -94,7 +94,7 @@ describe('K-53: the circuit breaker', () => {
       expect(failure.state).toBe('open');
     }
     expect(delays).toEqual([10, 30, 60, 60]);
-    expect(failure.openCount).toBe(5);
+    expect(failure.timesOpened).toBe(5);
   });
 
   it('closes after a trial window below the ratio, and resets its delay and window', () => {
@@ -104,25 +104,25 @@ describe('K-53: the circuit breaker', () => {
     add(failure, '----');
     failure.halfOpen();
     add(failure, '---+');
-    expect([failure.state, failure.delayMs, failure.missingResultCount]).toEqual(['closed', 0, 4]);
+    expect([failure.state, failure.openDurationMs, failure.resultsUntilWindowFull]).toEqual(['closed', 0, 4]);
     add(failure, '----');
-    expect([failure.state, failure.delayMs, failure.openCount]).toEqual(['open', 10, 3]);
+    expect([failure.state, failure.openDurationMs, failure.timesOpened]).toEqual(['open', 10, 3]);
   });
 
   it('decides early only while half-open and with at least one result', () => {
     const failure = machine();
-    failure.evaluateTrial();
+    failure.evaluateHalfOpenResults();
     failure.halfOpen();
     expect(failure.state).toBe('closed');
     add(failure, '----');
-    failure.evaluateTrial();
+    failure.evaluateHalfOpenResults();
     expect(failure.state).toBe('open');
     failure.halfOpen();
-    failure.evaluateTrial();
+    failure.evaluateHalfOpenResults();
     expect(failure.state).toBe('half-open');
     add(failure, '-');
-    failure.evaluateTrial();
-    expect([failure.state, failure.delayMs]).toEqual(['open', 2_000]);
+    failure.evaluateHalfOpenResults();
+    expect([failure.state, failure.openDurationMs]).toEqual(['open', 2_000]);
   });
 
   it('matches a model that keeps all results', () => {
@@ -142,11 +142,13 @@ describe('K-53: the circuit breaker', () => {
         const model = new Model(policy);
         for (const step of program) {
           if (step === 'delay over') failure.halfOpen();
-          else if (step === 'judge') failure.evaluateTrial();
-          else failure.add(step === 'failed');
+          else if (step === 'judge') failure.evaluateHalfOpenResults();
+          else failure.recordResult(step === 'failed');
           model.step(step);
-          const { state, delayMs, openCount, missingResultCount } = failure;
-          expect({ state, delayMs, opened: openCount, missing: missingResultCount }).toEqual(model.facts());
+          const { state, openDurationMs, timesOpened, resultsUntilWindowFull } = failure;
+          expect({ state, delayMs: openDurationMs, opened: timesOpened, missing: resultsUntilWindowFull }).toEqual(
+            model.facts(),
+          );
         }
       }),
       { numRuns: 500, seed: 53 },
@@ -221,7 +223,9 @@ describe("K-53: the circuit breaker's view of a settlement", () => {
 
   it('counts a skipped, blocked or dead-lettered message as a failure', () => {
     for (const deadLetter of ['skip', 'block', 'publish'] as const)
-      expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ deadLetter })))).toBe(true);
+      expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ deadLetterChoice: deadLetter })))).toBe(
+        true,
+      );
     expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ blocksKeyOnFailure: true })))).toBe(true);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import {
   DEAD_LETTER_VERSION,
-  deadLetterMessage,
+  buildDeadLetterMessage,
   type DeadLetterDetails,
 } from '../../../../src/core/outcome/dead-letter.js';
 import type { ReceivedMessage } from '../../../../src/core/message/message.js';
@@ -60,22 +60,22 @@ function propertiesOf(
   message: Partial<ReceivedMessage> = {},
   more: Partial<DeadLetterDetails> = {},
 ): MessageProperties {
-  return deadLetterMessage(received(message), facts(more)).properties;
+  return buildDeadLetterMessage(received(message), facts(more)).properties;
 }
 
 describe('a dead letter', () => {
   it('keeps payload, key, ordering key and event time', () => {
     const original = received();
     const { payload, key, orderingKey, eventTimeMs } = original;
-    expect(deadLetterMessage(original, facts())).toMatchObject({ payload, key, orderingKey, eventTimeMs });
+    expect(buildDeadLetterMessage(original, facts())).toMatchObject({ payload, key, orderingKey, eventTimeMs });
   });
 
   it("drops the original's delivery time", () => {
-    expect(deadLetterMessage(received(), facts()).deliverAtMs).toBeUndefined();
+    expect(buildDeadLetterMessage(received(), facts()).deliverAtMs).toBeUndefined();
   });
 
   it.each([null, new Uint8Array()])('keeps the payload %j unchanged', (payload) => {
-    expect(deadLetterMessage(received({ payload }), facts()).payload).toBe(payload);
+    expect(buildDeadLetterMessage(received({ payload }), facts()).payload).toBe(payload);
   });
 });
 
@@ -132,7 +132,7 @@ describe('dead letter properties', () => {
 
   it('do not modify the original message', () => {
     const original = received();
-    deadLetterMessage(original, facts());
+    buildDeadLetterMessage(original, facts());
     expect(original.properties).toEqual({ tenant: 'acme' });
   });
 });
@@ -233,7 +233,7 @@ describe('dead letter size limits', () => {
 
   it("allow a payload of the broker's maximum size", () => {
     const payload = new Uint8Array(5 * MIB);
-    expect(deadLetterMessage(received({ payload }), facts()).payload).toBe(payload);
+    expect(buildDeadLetterMessage(received({ payload }), facts()).payload).toBe(payload);
   });
 });
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import {
-  causeChain,
+  formatCauseChain,
   errorMessage,
   errorName,
   errorStack,
@@ -81,25 +81,25 @@ describe('a failure fingerprint', () => {
 
 describe('causeChain', () => {
   it('is empty without a cause', () => {
-    expect(causeChain(new Error('alone'))).toBe('');
+    expect(formatCauseChain(new Error('alone'))).toBe('');
   });
 
   it('lists causes from the outermost to the innermost', () => {
     const inner = new RangeError('refused', { cause: 'ECONNREFUSED' });
     const error = new Error('outer', { cause: new TypeError('query failed', { cause: inner }) });
-    expect(causeChain(error)).toBe('TypeError: query failed <- RangeError: refused <- "ECONNREFUSED"');
+    expect(formatCauseChain(error)).toBe('TypeError: query failed <- RangeError: refused <- "ECONNREFUSED"');
   });
 
   it('stops on a circular chain', () => {
-    expect(causeChain(cyclicError()).split(' <- ')).toHaveLength(10);
+    expect(formatCauseChain(cyclicError()).split(' <- ')).toHaveLength(10);
   });
 
   it('is empty when the cause cannot be read', () => {
-    expect(causeChain(hostileError())).toBe('');
+    expect(formatCauseChain(hostileError())).toBe('');
   });
 
   it('shows a cause whose properties throw', () => {
-    expect(causeChain(new Error('outer', { cause: hostileError() }))).toBe('Error: ');
+    expect(formatCauseChain(new Error('outer', { cause: hostileError() }))).toBe('Error: ');
   });
 });
 

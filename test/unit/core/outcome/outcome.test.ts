@@ -8,12 +8,12 @@ import {
   isOutcome,
   on,
   poison,
-  publishRefused,
+  publishRejectedOutcome,
   retry,
   retryAfter,
   skip,
   success,
-  undecodable,
+  undecodableOutcome,
   type Outcome,
 } from '../../../../src/core/outcome/outcome.js';
 import { topic } from '../../../../src/core/message/topic.js';
@@ -92,11 +92,11 @@ describe('outcome contents', () => {
   });
 
   it('an undecodable payload is poison with the cause undecodable', () => {
-    expect(undecodable(new Error('bad json'))).toMatchObject({ kind: 'poison', cause: 'undecodable' });
+    expect(undecodableOutcome(new Error('bad json'))).toMatchObject({ kind: 'poison', cause: 'undecodable' });
   });
 
   it('a rejected outgoing message is a retry with the cause publish-refused', () => {
-    expect(publishRefused(new Error('too large'))).toMatchObject({ kind: 'retry', cause: 'publish-refused' });
+    expect(publishRejectedOutcome(new Error('too large'))).toMatchObject({ kind: 'retry', cause: 'publish-refused' });
   });
 });
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { ReceivedMessage } from '../../../../src/core/message/message.js';
-import { readRetryLetter, retryLetterMessage } from '../../../../src/core/outcome/retry-letter.js';
+import { readRetryLetter, buildRetryLetterMessage } from '../../../../src/core/outcome/retry-letter.js';
 
 const FIRST = Date.UTC(2026, 0, 1);
 
@@ -26,10 +26,10 @@ function received(properties: Record<string, string>, more: Partial<ReceivedMess
   };
 }
 
-const facts = { attempts: 2, delayMs: 900_000, now: FIRST + 1_000, firstFailureMs: FIRST };
+const facts = { failedAttemptCount: 2, delayMs: 900_000, now: FIRST + 1_000, firstFailureMs: FIRST };
 
 /** The letter as it comes back from the retry letter topic. */
-function comesBack(sent: ReturnType<typeof retryLetterMessage>): ReceivedMessage {
+function comesBack(sent: ReturnType<typeof buildRetryLetterMessage>): ReceivedMessage {
   const id = {
     ledgerId: 8,
     entryId: 0,
@@ -43,7 +43,7 @@ function comesBack(sent: ReturnType<typeof retryLetterMessage>): ReceivedMessage
 
 describe('a retry topic message', () => {
   it("keeps the original's payload, key, ordering key and event time, and has a delivery time", () => {
-    expect(retryLetterMessage(received({}), undefined, facts)).toMatchObject({
+    expect(buildRetryLetterMessage(received({}), undefined, facts)).toMatchObject({
       payload: Uint8Array.of(1, 2),
       key: 'k',
       orderingKey: Uint8Array.of(9),
@@ -54,7 +54,7 @@ describe('a retry topic message', () => {
 
   // D-21: RECONSUMETIMES counts the letters, DELAY_TIME is in milliseconds; D-13: REAL_TOPIC has no partition.
   it("D-21: has the Java client's properties and the Pulsework ones", () => {
-    expect({ ...retryLetterMessage(received({ tenant: 'acme' }), undefined, facts).properties }).toEqual({
+    expect({ ...buildRetryLetterMessage(received({ tenant: 'acme' }), undefined, facts).properties }).toEqual({
       tenant: 'acme',
       REAL_TOPIC: 'persistent://a/b/orders',
       ORIGIN_MESSAGE_ID: '7:3:2',
@@ -69,7 +69,7 @@ describe('a retry topic message', () => {
 
   it('is read back as the original properties and the retry state', () => {
     const original = { tenant: 'acme', length: '3', REAL_TOPIC: 'persistent://x/y/z', RECONSUMETIMES: 'mine' };
-    const back = comesBack(retryLetterMessage(received(original), undefined, facts));
+    const back = comesBack(buildRetryLetterMessage(received(original), undefined, facts));
 
     const { letter, properties } = readRetryLetter(back);
 
@@ -85,9 +85,9 @@ describe('a retry topic message', () => {
   });
 
   it('keeps the origin and increments RECONSUMETIMES when it is retried again', () => {
-    const first = readRetryLetter(comesBack(retryLetterMessage(received({ a: 'b' }), undefined, facts)));
+    const first = readRetryLetter(comesBack(buildRetryLetterMessage(received({ a: 'b' }), undefined, facts)));
     const copy = received({ ...first.properties }, { properties: first.properties });
-    const second = retryLetterMessage(copy, first.letter, { ...facts, attempts: 3 });
+    const second = buildRetryLetterMessage(copy, first.letter, { ...facts, failedAttemptCount: 3 });
 
     expect(second.properties).toMatchObject({
       ORIGIN_MESSAGE_ID: '7:3:2',
@@ -121,8 +121,8 @@ describe('a retry topic message', () => {
   });
 
   it('that was only deferred counts no further attempt', () => {
-    const once = readRetryLetter(comesBack(retryLetterMessage(received({}), undefined, facts))).letter;
-    const twice = readRetryLetter(comesBack(retryLetterMessage(received({}), once, facts))).letter;
+    const once = readRetryLetter(comesBack(buildRetryLetterMessage(received({}), undefined, facts))).letter;
+    const twice = readRetryLetter(comesBack(buildRetryLetterMessage(received({}), once, facts))).letter;
 
     expect([once.attempts, twice.attempts, twice.republished]).toEqual([2, 2, 2]);
   });

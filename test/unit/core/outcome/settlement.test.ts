@@ -6,16 +6,16 @@ import {
   fatal,
   outcomeProblem,
   poison,
-  publishRefused,
+  publishRejectedOutcome,
   retry,
   retryAfter,
   skip,
   success,
-  undecodable,
+  undecodableOutcome,
   type Outcome,
 } from '../../../../src/core/outcome/outcome.js';
 import {
-  probeDelayMs,
+  outageProbeDelayMs,
   redeliveryStrategy,
   settlementFor,
   type Settlement,
@@ -56,7 +56,7 @@ const TABLE: readonly (readonly [string, Outcome, string, string, string])[] = [
   ['retry', retry(), 'redeliver * 100 ms spends', 'redeliver * 200 ms spends', 'dead-letter redeliveries-exhausted'],
   [
     'a rejected outgoing message',
-    publishRefused(bad),
+    publishRejectedOutcome(bad),
     'redeliver * 100 ms spends',
     'redeliver * 200 ms spends',
     'dead-letter publish-refused',
@@ -72,7 +72,7 @@ const TABLE: readonly (readonly [string, Outcome, string, string, string])[] = [
   ['defer(a future Date)', defer(new Date(NOW + 9)), ...same('redeliver local 9 ms free')],
   ['defer(a past Date)', defer(new Date(NOW - 9)), ...same('redeliver local 0 ms free')],
   ['poison', poison('bad'), ...same('dead-letter poison')],
-  ['an undecodable payload', undecodable(bad), ...same('dead-letter undecodable')],
+  ['an undecodable payload', undecodableOutcome(bad), ...same('dead-letter undecodable')],
   ['dependencyDown', dependencyDown('db'), ...same('redeliver local 1000 ms free outage db')],
   [
     'dependencyDown with retryAfterMs',
@@ -169,7 +169,7 @@ describe('the redelivery strategy', () => {
   ] as const)(
     'on %s with a retry topic for a deferral of %i ms (wait limit reached: %s) is %s',
     (type, delayMs, isWaitLimitReached, strategy) => {
-      const given = facts({ type, republishes: true, isWaitLimitReached });
+      const given = facts({ type, republishes: true, hasTooManyWaitingDeliveries: isWaitLimitReached });
       expect(settlementFor(defer(delayMs), given)).toMatchObject({ strategy });
       expect(settlementFor(retryAfter(delayMs), given)).toMatchObject({ strategy: 'republish' });
     },
@@ -195,7 +195,7 @@ describe('outage probes', () => {
     [0, 2_000, 60_000],
     [90_000, 3, 90_000],
   ])('with retryAfterMs %i delay probe %i by %i ms', (delayMs, probes, waits) => {
-    expect(probeDelayMs(delayMs, probes)).toBe(waits);
+    expect(outageProbeDelayMs(delayMs, probes)).toBe(waits);
   });
 });
 

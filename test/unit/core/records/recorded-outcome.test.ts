@@ -1,23 +1,23 @@
 // Outcomes as a store keeps them: what comes back after JSON is what was recorded.
 import { poison, skip, success, type OutgoingMessage, type RecordedOutcome } from 'pulsework';
 import { describe, expect, it } from 'vitest';
-import { causeChain } from '../../../../src/core/outcome/failure-report.js';
+import { formatCauseChain } from '../../../../src/core/outcome/failure-report.js';
 import { isTopic } from '../../../../src/core/message/topic.js';
 import { outcomeProblem } from '../../../../src/core/outcome/outcome.js';
 import {
-  PreparedMessage,
-  outcomeOf,
-  recordedOutcome,
+  PreEncodedMessage,
+  fromRecordedOutcome,
+  toRecordedOutcome,
   type FinalOutcome,
 } from '../../../../src/core/records/recorded-outcome.js';
 
-function throughJson(outcome: FinalOutcome, messages: readonly PreparedMessage[] = []): FinalOutcome {
-  return outcomeOf(JSON.parse(JSON.stringify(recordedOutcome(outcome, messages))) as RecordedOutcome);
+function throughJson(outcome: FinalOutcome, messages: readonly PreEncodedMessage[] = []): FinalOutcome {
+  return fromRecordedOutcome(JSON.parse(JSON.stringify(toRecordedOutcome(outcome, messages))) as RecordedOutcome);
 }
 
-function prepared(outcome: FinalOutcome): readonly PreparedMessage[] {
+function prepared(outcome: FinalOutcome): readonly PreEncodedMessage[] {
   const { messages } = outcome as { messages: readonly OutgoingMessage[] };
-  return messages.map((each) => (each instanceof PreparedMessage ? each : expect.unreachable('not encoded')));
+  return messages.map((each) => (each instanceof PreEncodedMessage ? each : expect.unreachable('not encoded')));
 }
 
 describe('a recorded outcome', () => {
@@ -32,7 +32,7 @@ describe('a recorded outcome', () => {
       eventTimeMs: 1_700_000_000_000,
       deliverAtMs: 1_800_000_000_000,
     };
-    const restored = prepared(throughJson(success(), [new PreparedMessage('persistent://a/b/c', message)]));
+    const restored = prepared(throughJson(success(), [new PreEncodedMessage('persistent://a/b/c', message)]));
 
     expect(restored.map((each) => each.message)).toEqual([message]);
     expect(Object.keys(restored[0]?.message.properties ?? {})).toEqual(['a', '__proto__']);
@@ -44,7 +44,7 @@ describe('a recorded outcome', () => {
     ['a string key', { payload: new Uint8Array([1]), properties: {}, key: 'customer' }],
     ['no payload', { payload: null, properties: {} }],
   ])('restores a message with %s', (_title, message) => {
-    const [restored] = prepared(throughJson(success(), [new PreparedMessage('persistent://a/b/c', message)]));
+    const [restored] = prepared(throughJson(success(), [new PreEncodedMessage('persistent://a/b/c', message)]));
 
     expect(restored?.message).toEqual({
       key: undefined,
@@ -57,7 +57,7 @@ describe('a recorded outcome', () => {
 
   it('is restored as a valid outcome with valid topics', () => {
     const outcome = throughJson(success(), [
-      new PreparedMessage('persistent://a/b/c', { payload: null, properties: {} }),
+      new PreEncodedMessage('persistent://a/b/c', { payload: null, properties: {} }),
     ]);
 
     expect(outcomeProblem(outcome)).toBeUndefined();
@@ -80,7 +80,7 @@ describe('a recorded outcome', () => {
       'declined',
       error.stack,
     ]);
-    expect(causeChain(failure.error)).toBe('TypeError: no limit <- Error: "a text"');
+    expect(formatCauseChain(failure.error)).toBe('TypeError: no limit <- Error: "a text"');
   });
 
   it('truncates a circular cause chain and a very long stack', () => {
@@ -88,11 +88,11 @@ describe('a recorded outcome', () => {
     error.cause = error;
     error.stack = 'x'.repeat(100_000);
 
-    expect(JSON.stringify(recordedOutcome(poison(error), [])).length).toBeLessThan(10_000);
+    expect(JSON.stringify(toRecordedOutcome(poison(error), [])).length).toBeLessThan(10_000);
   });
 
   it('from a newer format version is rejected with the version', () => {
-    expect(() => outcomeOf({ version: 2, kind: 'success', messages: [] } as never)).toThrow(
+    expect(() => fromRecordedOutcome({ version: 2, kind: 'success', messages: [] } as never)).toThrow(
       expect.objectContaining({
         code: 'STORE_FORMAT_UNKNOWN',
         message: expect.stringContaining('version 2') as string,
@@ -101,7 +101,7 @@ describe('a recorded outcome', () => {
   });
 
   it('of an unknown kind is rejected', () => {
-    expect(() => outcomeOf({ version: 1, kind: 'retry' } as never)).toThrow(
+    expect(() => fromRecordedOutcome({ version: 1, kind: 'retry' } as never)).toThrow(
       expect.objectContaining({ code: 'STORE_FORMAT_UNKNOWN' }) as Error,
     );
   });

@@ -2,11 +2,11 @@
 import { hours, seconds, type Clock } from 'pulsework';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import { Deadlines } from '../../../../src/runtime/base/deadlines.js';
+import { FixedDurationTimeouts } from '../../../../src/runtime/base/deadlines.js';
 
 it('deadlines expire on time in insertion order, except those that were removed', async () => {
   const time = new FakeClock();
-  const deadlines = new Deadlines(time, seconds(60));
+  const deadlines = new FixedDurationTimeouts(time, seconds(60));
   const expired: string[] = [];
   deadlines.add(() => expired.push('a'));
   await time.advanceBy(seconds(20));
@@ -31,7 +31,7 @@ it('deadlines are unaffected by changes to the wall clock', async () => {
     setTimer: (delayMs, run) => time.setTimer(delayMs, run),
     nextTurn: (run) => time.nextTurn(run),
   };
-  const deadlines = new Deadlines(clock, seconds(60));
+  const deadlines = new FixedDurationTimeouts(clock, seconds(60));
   const expired: [string, number][] = [];
   const startMs = time.now();
   const add = (name: string) => deadlines.add(() => expired.push([name, time.now() - startMs]));

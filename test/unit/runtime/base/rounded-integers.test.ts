@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { roundedIntegers } from '../../../../src/runtime/base/rounded-integers.js';
+import { findRoundedIntegers } from '../../../../src/runtime/base/rounded-integers.js';
 
-const fieldIn = (text: string) => roundedIntegers(JSON.parse(text), Buffer.from(text))?.field;
+const fieldIn = (text: string) => findRoundedIntegers(JSON.parse(text), Buffer.from(text))?.firstFieldPath;
 /** The bytes are probed at fixed distances, so each case is tried at every alignment. */
 const atEachOffset = (json: string) => Array.from({ length: 40 }, (_, spaces) => fieldIn(' '.repeat(spaces) + json));
 

@@ -10,8 +10,8 @@ import {
 } from 'pulsework';
 import { FakeClock } from 'pulsework/testing';
 import { expect } from 'vitest';
-import { PreparedMessage } from '../../../../src/core/records/recorded-outcome.js';
-import type { GuardContext } from '../../../../src/runtime/effects/idempotent.js';
+import { PreEncodedMessage } from '../../../../src/core/records/recorded-outcome.js';
+import type { IdempotentRunContext } from '../../../../src/runtime/effects/idempotent.js';
 
 export const LEASE_MS = 3_000;
 export const TTL_MS = 60_000;
@@ -26,7 +26,7 @@ export class IdempotencyWorld {
   readonly logged: { readonly level: string; readonly message: string; readonly fields: LogFields | undefined }[] = [];
   aborts = new AbortController();
 
-  context(process = 'host/1'): GuardContext {
+  context(process = 'host/1'): IdempotentRunContext {
     const log = (level: string) => (message: string, fields?: LogFields) =>
       void this.logged.push({ level, message, fields });
     return {
@@ -40,7 +40,7 @@ export class IdempotencyWorld {
       random: () => 0.5,
       provenanceOf: () => ({}),
       prepare: async (message, index) =>
-        new PreparedMessage(`persistent://public/default/${message.topic.name}`, {
+        new PreEncodedMessage(`persistent://public/default/${message.topic.name}`, {
           payload: new TextEncoder().encode(JSON.stringify(message.payload)),
           properties: { 'pulsework-message-id': `1:2:-1/${process}/${index}` },
         }),
@@ -71,7 +71,7 @@ export class IdempotencyWorld {
 /** The messages of an outcome as they will be published. */
 export function messagesOf(outcome: Outcome): readonly unknown[] {
   const { messages } = outcome as { messages: readonly OutgoingMessage[] };
-  return messages.map((each) => (each instanceof PreparedMessage ? each.message : expect.unreachable('not encoded')));
+  return messages.map((each) => (each instanceof PreEncodedMessage ? each.message : expect.unreachable('not encoded')));
 }
 
 /** A handler that ends when told to. */

@@ -14,7 +14,7 @@ class Lines {
       void this.lines.push({ level, message, fields });
     const logger = { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
     const { maxRepeats = 3, redact } = options;
-    this.log = new HandlerLog({ logger, handler: 'h', redact, maxRepeats, clock: this.clock });
+    this.log = new HandlerLog({ logger, handler: 'h', redact, maxRepeatedLines: maxRepeats, clock: this.clock });
   }
 
   get messages(): string[] {

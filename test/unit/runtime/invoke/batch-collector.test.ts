@@ -25,7 +25,7 @@ class Bench {
     const { concurrency = 1, takesMs = 0, answer = () => success(), ...limits } = options;
     const silent = (): void => undefined;
     this.collector = new BatchCollector({
-      name: 'h',
+      handlerName: 'h',
       limits: withDefaults(BATCH_OPTIONS, limits),
       concurrency,
       clock: this.clock,
@@ -53,7 +53,7 @@ class Bench {
     const run = new HandlerRun();
     this.runs.set(name, run);
     try {
-      const outcome = await this.collector.join({ delivery: { payload: name } as Delivery, run, payloadBytes });
+      const outcome = await this.collector.addToBatch({ delivery: { payload: name } as Delivery, run, payloadBytes });
       return outcome.kind === 'success' ? 'success' : `${outcome.kind}: ${outcome.failure.reason}`;
     } catch (error) {
       return `error: ${(error as Error).message}`;
@@ -254,7 +254,7 @@ describe('a delivery that waits for its batch', () => {
     const bench = new Bench({ maxMessages: 1 });
     const run = new HandlerRun();
     run.interrupt(new Error('too late'));
-    const joining = bench.collector.join({ delivery: { payload: 'a' } as Delivery, run, payloadBytes: 1 });
+    const joining = bench.collector.addToBatch({ delivery: { payload: 'a' } as Delivery, run, payloadBytes: 1 });
 
     await expect(joining).rejects.toThrow('too late');
     expect(bench.batches).toEqual([]);

@@ -2,12 +2,16 @@
 import { FakeClock, memoryAttemptStore } from 'pulsework/testing';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { SuspectGate, gateOf, type RunPermit } from '../../../../src/runtime/invoke/crash-suspects.js';
+import {
+  CrashIsolationGate,
+  crashIsolationGateOf,
+  type RunPermit,
+} from '../../../../src/runtime/invoke/crash-suspects.js';
 
 /** Runs on a clock: what started and ended when, in order. */
 class Runs {
   readonly clock = new FakeClock(0);
-  readonly gate = new SuspectGate();
+  readonly gate = new CrashIsolationGate();
   readonly log: string[] = [];
   readonly running = new Map<string, boolean>();
   /** Most that ran at once beside a suspect; must stay 0. */
@@ -15,7 +19,7 @@ class Runs {
   mostTogether = 0;
 
   come(key: string, { suspect = false, forMs = 100 } = {}): RunPermit {
-    return this.gate.admit(key, suspect, (pass) => {
+    return this.gate.requestPermit(key, suspect, (pass) => {
       this.running.set(key, suspect);
       this.mostTogether = Math.max(this.mostTogether, this.running.size);
       if ([...this.running.values()].includes(true))
@@ -46,12 +50,12 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     runs.come('suspect', { suspect: true });
     runs.come('a');
     runs.come('b');
-    expect(runs.gate.isolatedKey).toBe('suspect');
+    expect(runs.gate.runningSuspectKey).toBe('suspect');
     expect(runs.gate.waitingCount).toBe(2);
     await runs.clock.advanceBy(1_000);
 
     expect(runs.log).toEqual(['suspect starts at 0', 'a starts at 100', 'b starts at 100']);
-    expect(runs.gate.isolatedKey).toBeUndefined();
+    expect(runs.gate.runningSuspectKey).toBeUndefined();
   });
 
   it('makes a suspect wait until all other runs have ended', async () => {
@@ -118,18 +122,18 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
   });
 
   it('handles a run that ends synchronously', () => {
-    const gate = new SuspectGate();
-    gate.admit('suspect', true, (pass) => pass.release());
+    const gate = new CrashIsolationGate();
+    gate.requestPermit('suspect', true, (pass) => pass.release());
 
-    expect(gate.isolatedKey).toBeUndefined();
+    expect(gate.runningSuspectKey).toBeUndefined();
   });
 
   it('handles 20,000 waiting runs that end synchronously', () => {
-    const gate = new SuspectGate();
-    const suspect = gate.admit('suspect', true, () => undefined);
+    const gate = new CrashIsolationGate();
+    const suspect = gate.requestPermit('suspect', true, () => undefined);
     let ended = 0;
     for (let n = 0; n < 20_000; n++) {
-      gate.admit(`${n}`, n % 2 === 0, (pass) => {
+      gate.requestPermit(`${n}`, n % 2 === 0, (pass) => {
         ended += 1;
         pass.release();
       });
@@ -169,7 +173,7 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
   it('is shared by all runtimes that use the same attempt store', () => {
     const store = memoryAttemptStore();
 
-    expect(gateOf(store)).toBe(gateOf(store));
-    expect(gateOf(store)).not.toBe(gateOf(memoryAttemptStore()));
+    expect(crashIsolationGateOf(store)).toBe(crashIsolationGateOf(store));
+    expect(crashIsolationGateOf(store)).not.toBe(crashIsolationGateOf(memoryAttemptStore()));
   });
 });

@@ -31,7 +31,7 @@ it('receiving from the source topic leaks no memory on an idle retry subscriptio
   const letters = { receive: () => new Promise(nothing) } as Partial<Subscription> as Subscription;
   const clock = new FakeClock();
   const joined = new JoinedSubscription({
-    source: own,
+    sourceSubscription: own,
     retrySubscription: letters,
     retryTopics: [],
     handler: 'h',

@@ -5,7 +5,7 @@ import { fairnessOption, type FairnessOptions } from '../../../../src/core/handl
 import { OptionChecker } from '../../../../src/core/base/options.js';
 import { DeliveryRecord } from '../../../../src/runtime/state/delivery-record.js';
 import { NO_FAILURES } from '../../../../src/runtime/state/failure-histories.js';
-import { Fairness } from '../../../../src/runtime/schedule/fairness.js';
+import { FairnessLimiter } from '../../../../src/runtime/schedule/fairness.js';
 import { FakeClock } from '../../../../src/testing.js';
 
 let clock: FakeClock;
@@ -19,9 +19,9 @@ beforeEach(() => {
   errors = [];
 });
 
-function fairness(options: FairnessOptions, maxLaneMessages = 1_000): Fairness {
+function fairness(options: FairnessOptions, maxLaneMessages = 1_000): FairnessLimiter {
   const silent = (): void => undefined;
-  return new Fairness({
+  return new FairnessLimiter({
     plan: { name: 'h', fairness: options, maxLaneMessages },
     clock,
     logger: { debug: silent, info: silent, warn: silent, error: (line) => void errors.push(line) },
@@ -50,7 +50,7 @@ describe('fairness with maxConcurrent', () => {
     shares.onRunStarted(a1 as DeliveryRecord);
     expect(turns).toHaveLength(4);
     shares.onRunEnded(a1 as DeliveryRecord);
-    shares.onWithdrawn(a2 as DeliveryRecord);
+    shares.onAdmittedRecordRemoved(a2 as DeliveryRecord);
     expect(turns.slice(4)).toEqual(['a3', 'a4']);
     expect([shares.waitingCount, shares.waitingBytes, clock.pendingTimers]).toEqual([0, 0, []]);
   });
@@ -61,10 +61,10 @@ describe('fairness with maxConcurrent', () => {
       const one = record('x', `key-${i}`);
       shares.enqueue(one);
       shares.onRunStarted(one);
-      expect(shares.size).toBe(1);
+      expect(shares.trackedKeyCount).toBe(1);
       shares.onRunEnded(one);
     }
-    expect(shares.size).toBe(0);
+    expect(shares.trackedKeyCount).toBe(0);
   });
 
   it("counts a run that is taken out of turn towards the key's limit", () => {
@@ -185,7 +185,7 @@ describe('fairness with ratePerSecond', () => {
       shares.onRunEnded(one);
       if (i % 10 === 9) await clock.advanceBy(1);
     }
-    expect(shares.size).toBeLessThanOrEqual(3_000);
+    expect(shares.trackedKeyCount).toBeLessThanOrEqual(3_000);
     expect(clock.pendingTimers).toEqual([]);
   });
 });

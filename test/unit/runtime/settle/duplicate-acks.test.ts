@@ -1,7 +1,7 @@
 import { beforeEach, expect, it } from 'vitest';
 import { minutes, seconds } from '../../../../src/core/base/options.js';
 import type { MessageId } from '../../../../src/core/message/message-id.js';
-import { DuplicateAcks } from '../../../../src/runtime/settle/duplicate-acks.js';
+import { DuplicateAcknowledger } from '../../../../src/runtime/settle/duplicate-acks.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 
 const ID: MessageId = { ledgerId: 1, entryId: 2, partition: -1, batchIndex: -1, batchSize: 0, topic: 't' };
@@ -10,17 +10,17 @@ let clock: FakeClock;
 let calls: number;
 let fails: boolean;
 let unsettled: boolean;
-let copies: DuplicateAcks;
+let copies: DuplicateAcknowledger;
 beforeEach(() => {
   clock = new FakeClock();
   calls = 0;
   fails = true;
   unsettled = false;
-  copies = new DuplicateAcks({
+  copies = new DuplicateAcknowledger({
     clock,
     random: () => 0.5,
     registry: { isUnsettled: () => unsettled },
-    reporter: { reportCallFailure: () => undefined } as never,
+    reporter: { logBrokerCallFailure: () => undefined } as never,
     subscription: { acknowledge: async () => undefined } as never,
     calls: {
       run: async () => {

@@ -16,8 +16,8 @@ beforeEach(() => {
   registry = new DeliveryRegistry({
     clock,
     duplicateWindowMs: WINDOW_MS,
-    onReleased: () => undefined,
-    onRequestFailed: () => undefined,
+    onDelayedNackRemoved: () => undefined,
+    onRedeliveryRequestFailed: () => undefined,
     redeliver: (ids) => {
       asked.push(...ids.map((id) => `${id.entryId}`));
       return answer();
@@ -73,9 +73,9 @@ describe('duplicates', () => {
     registry = new DeliveryRegistry({
       clock,
       duplicateWindowMs: WINDOW_MS,
-      confirmsAcks: false,
-      onReleased: () => undefined,
-      onRequestFailed: () => undefined,
+      hasAckReceipts: false,
+      onDelayedNackRemoved: () => undefined,
+      onRedeliveryRequestFailed: () => undefined,
       redeliver: () => Promise.resolve(),
     });
     registry.markAcknowledged(admitNew(message(1, {}, 1)));
@@ -102,8 +102,8 @@ describe('duplicates', () => {
     registry = new DeliveryRegistry({
       clock,
       duplicateWindowMs: WINDOW_MS,
-      onReleased: () => undefined,
-      onRequestFailed: () => undefined,
+      onDelayedNackRemoved: () => undefined,
+      onRedeliveryRequestFailed: () => undefined,
       redeliver: (ids) =>
         new Promise((_, reject) => {
           asked.push(...ids.map((id) => `${id.entryId}`));

@@ -1,7 +1,7 @@
 // What this process remembers of failed messages: each message by itself, and never more than a bound.
 import { describe, expect, it } from 'vitest';
 import type { MessageId } from '../../../../src/index.js';
-import { FailureHistories, NO_FAILURES, afterFailure } from '../../../../src/runtime/state/failure-histories.js';
+import { FailureHistories, NO_FAILURES, withFailedAttempt } from '../../../../src/runtime/state/failure-histories.js';
 
 const id = (entryId: number, more: Partial<MessageId> = {}): MessageId => ({
   ledgerId: 7,
@@ -12,7 +12,7 @@ const id = (entryId: number, more: Partial<MessageId> = {}): MessageId => ({
   topic: 't',
   ...more,
 });
-const failed = (times: number) => afterFailure(NO_FAILURES, times, 1_000);
+const failed = (times: number) => withFailedAttempt(NO_FAILURES, times, 1_000);
 
 describe('failure histories', () => {
   it('are separate per entry, partition and batch index', () => {

@@ -2,12 +2,12 @@
 import type { EncodedMessage } from 'pulsework';
 import { expect, it } from 'vitest';
 import type { OfficialMessage } from '../../../../src/transports/pulsar/official-client.js';
-import { officialMessageOf } from '../../../../src/transports/pulsar/outgoing-message.js';
-import { receivedMessageOf } from '../../../../src/transports/pulsar/received-message.js';
+import { toOfficialMessage } from '../../../../src/transports/pulsar/outgoing-message.js';
+import { toReceivedMessage } from '../../../../src/transports/pulsar/received-message.js';
 
 const id = { ledgerId: 1, entryId: 2, partition: -1, batchIndex: -1, batchSize: 0, topic: 't' };
 const outgoing = (more: Partial<EncodedMessage> = {}, sequenceId = 0) =>
-  officialMessageOf('t', { payload: Buffer.from('a'), properties: {}, ...more }, sequenceId, 1_000);
+  toOfficialMessage('t', { payload: Buffer.from('a'), properties: {}, ...more }, sequenceId, 1_000);
 
 const refused: readonly (readonly [string, Partial<EncodedMessage>, string])[] = [
   ['a null value', { payload: null }, 'NOT_SUPPORTED'],
@@ -32,10 +32,10 @@ it('oversized keys and properties are rejected before they reach the addon (R11)
   for (const more of [{ key: 'k'.repeat(33_000) }, { properties: { a: 'ö'.repeat(17_000) } }, { properties: many }]) {
     const message = { payload: Buffer.from('a'), properties: {}, ...more };
     const refusal = expect.objectContaining({ code: 'MESSAGE_TOO_LARGE', retriable: false });
-    expect(() => officialMessageOf('t', message, 0, 5_000_000)).toThrow(refusal);
+    expect(() => toOfficialMessage('t', message, 0, 5_000_000)).toThrow(refusal);
   }
   const most = { payload: Buffer.alloc(100_000), properties: { a: 'x'.repeat(32_000) } };
-  expect(officialMessageOf('t', most, 0, 5_000_000).data).toHaveLength(100_000);
+  expect(toOfficialMessage('t', most, 0, 5_000_000).data).toHaveLength(100_000);
 });
 
 it.each(refused)('a message with %s is rejected permanently before it reaches the addon (R11)', (_, more, code) => {
@@ -79,7 +79,7 @@ function arrival(properties: unknown, more: Partial<OfficialMessage> = {}) {
     getProducerName: () => 'p',
     ...more,
   };
-  return receivedMessageOf(message, id, 3);
+  return toReceivedMessage(message, id, 3);
 }
 
 /** As the addon does it. */

@@ -2,7 +2,7 @@
 import { FakeClock } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import {
-  BURST_INTERVAL_MS,
+  MIN_FLUSH_INTERVAL_MS,
   NEGATIVE_ACK_DELAY_MS,
   NegativeAckQueue,
 } from '../../../../src/transports/pulsar/negative-ack-queue.js';
@@ -58,7 +58,7 @@ it("without the nack queue, a nack every 10 ms starves the official client's nac
 });
 
 it("the nack burst interval exceeds the official client's timer tick, and the nack delay is a multiple of 3 and at least 100 ms", () => {
-  expect(BURST_INTERVAL_MS).toBeGreaterThan(NEGATIVE_ACK_DELAY_MS / 3 + 10);
+  expect(MIN_FLUSH_INTERVAL_MS).toBeGreaterThan(NEGATIVE_ACK_DELAY_MS / 3 + 10);
   expect(NEGATIVE_ACK_DELAY_MS % 3).toBe(0);
   expect(NEGATIVE_ACK_DELAY_MS).toBeGreaterThanOrEqual(100);
 });
@@ -76,7 +76,7 @@ it('nacks in one event loop turn form one deduplicated burst, and resolve once p
 it('a queued nack is dropped when its entry is forgotten (R7)', async () => {
   const { clock, queue, handedOver } = world();
   const requests = [queue.add('1:0', idOf(0)), queue.add('1:1', idOf(1))];
-  queue.forget('1:0');
+  queue.cancelNack('1:0');
   await clock.advanceBy(0);
   await Promise.all(requests);
   expect(handedOver).toEqual(['1:1']);

@@ -4,7 +4,7 @@ import { Runtime, defineHandler, fixedBackoff, retry, success, type Outcome, typ
 import { pulsar } from 'pulsework/pulsar';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
-import { POLL_INTERVAL_MS } from '../../../../src/transports/pulsar/pulsar-subscription.js';
+import { CONNECTION_POLL_INTERVAL_MS } from '../../../../src/transports/pulsar/pulsar-subscription.js';
 import { SILENT, message, specOf } from '../../../support/pulsar-client/message-kit.js';
 import { ScriptedClient, moduleMaking, turn } from '../../../support/pulsar-client/scripted-client.js';
 import { textOf } from '../../../support/received.js';
@@ -75,7 +75,7 @@ it("the attempt number keeps rising when the broker's count resets, and follows 
   const { client, clock, consumer, runs, runtime } = await running((_, attempt) => (attempt < 2 ? retry() : success()));
   await consumer.deliver(1, '1');
   consumer.connected = false;
-  await clock.advanceBy(POLL_INTERVAL_MS);
+  await clock.advanceBy(CONNECTION_POLL_INTERVAL_MS);
   consumer.connected = true;
   await consumer.deliver(1, '1');
   await consumer.deliver(2, '2', 3);
@@ -87,7 +87,7 @@ it("the attempt number keeps rising when the broker's count resets, and follows 
 it('a message that arrives before a reconnect is detected still runs and is acknowledged (R7)', async () => {
   const { client, clock, consumer, runs, runtime } = await running();
   consumer.connected = false;
-  await clock.advanceBy(POLL_INTERVAL_MS);
+  await clock.advanceBy(CONNECTION_POLL_INTERVAL_MS);
   consumer.connected = true;
   await consumer.deliver(1, '1');
   expect(runs).toEqual([1]);
@@ -102,7 +102,7 @@ it('a duplicate of a running message does not run, and both are acknowledged onc
   const { client, clock, consumer, runs, runtime } = await running(() => ended.then(() => success()), 2);
   await consumer.deliver(1, '1');
   consumer.connected = false;
-  await clock.advanceBy(POLL_INTERVAL_MS);
+  await clock.advanceBy(CONNECTION_POLL_INTERVAL_MS);
   consumer.connected = true;
   await consumer.deliver(1, '1');
   end();
@@ -142,7 +142,7 @@ it('a queued nack is dropped when its message is redelivered or the connection i
   expect([await again, consumer.nacked]).toEqual(['again 1', ['(1,3,-1,-1)']]);
   const late = subscription.redeliver([ids[3]!]);
   consumer.connected = false;
-  await clock.advanceBy(POLL_INTERVAL_MS);
+  await clock.advanceBy(CONNECTION_POLL_INTERVAL_MS);
   consumer.connected = true;
   await clock.advanceBy(1_000);
   await late;
@@ -157,7 +157,7 @@ it('a message that was not redelivered on the next connection is no longer nacke
   const { id } = (await taking)!;
   for (const connected of [false, true, false, true]) {
     consumer.connected = connected;
-    await clock.advanceBy(POLL_INTERVAL_MS);
+    await clock.advanceBy(CONNECTION_POLL_INTERVAL_MS);
   }
   const asked = subscription.redeliver([id]);
   await clock.advanceBy(1_000);
@@ -225,7 +225,7 @@ it("a message that arrived before a seek's disconnect is dropped", async () => {
   await turn();
   await consumer.deliver(1, 'before');
   consumer.connected = false;
-  await clock.advanceBy(POLL_INTERVAL_MS);
+  await clock.advanceBy(CONNECTION_POLL_INTERVAL_MS);
   consumer.connected = true;
   await consumer.deliver(2, 'after');
   consumer.seeks.open[0]!.resolve(null);

@@ -2,10 +2,10 @@
 import { TransportError } from 'pulsework';
 import { expect, it } from 'vitest';
 import {
-  closeQuietly,
-  publishError,
-  resultOf,
-  transportError,
+  ignoreAlreadyClosed,
+  toPublishError,
+  resultCodeNameOf,
+  toTransportError,
 } from '../../../../src/transports/pulsar/official-errors.js';
 
 it.each([
@@ -32,27 +32,27 @@ it.each([
   ['something else entirely', 'BROKER_ERROR', true],
 ])('the addon error "%s" maps to %s (retriable: %s) (R11)', (text, code, retriable) => {
   const cause = new Error(text);
-  expect(transportError('the call', cause)).toMatchObject({ code, retriable, cause, message: `the call: ${text}` });
+  expect(toTransportError('the call', cause)).toMatchObject({ code, retriable, cause, message: `the call: ${text}` });
 });
 
 it('an addon result name is parsed with or without the prefix Result', () => {
-  expect(resultOf(new Error('Failed to x: ResultInterrupted'))).toBe('Interrupted');
-  expect(resultOf(new Error('Failed to x: TimeOut'))).toBe('TimeOut');
-  expect(resultOf('no error: TimeOut')).toBeUndefined();
+  expect(resultCodeNameOf(new Error('Failed to x: ResultInterrupted'))).toBe('Interrupted');
+  expect(resultCodeNameOf(new Error('Failed to x: TimeOut'))).toBe('TimeOut');
+  expect(resultCodeNameOf('no error: TimeOut')).toBeUndefined();
 });
 
 it('a send timeout maps to a retriable CALL_TIMED_OUT', () => {
-  const error = publishError('t', new Error('Failed to send message: TimeOut'));
+  const error = toPublishError('t', new Error('Failed to send message: TimeOut'));
   expect(error).toMatchObject({ code: 'CALL_TIMED_OUT', retriable: true });
 });
 
 it('a TransportError passes through unchanged', () => {
   const error = new TransportError('NOT_SUPPORTED', 'x', { retriable: false });
-  expect(transportError('the call', error)).toBe(error);
+  expect(toTransportError('the call', error)).toBe(error);
 });
 
 it('closeQuietly ignores AlreadyClosed and reports other errors', async () => {
-  await closeQuietly(Promise.reject(new Error('Failed to close consumer: AlreadyClosed')), 'x');
-  const failing = closeQuietly(Promise.reject(new Error('Failed to close consumer: UnknownError')), 'closing');
+  await ignoreAlreadyClosed(Promise.reject(new Error('Failed to close consumer: AlreadyClosed')), 'x');
+  const failing = ignoreAlreadyClosed(Promise.reject(new Error('Failed to close consumer: UnknownError')), 'closing');
   await expect(failing).rejects.toMatchObject({ code: 'BROKER_ERROR' });
 });

@@ -2,7 +2,7 @@
 import { PulseworkError, type MessageId } from 'pulsework';
 import { expect, it } from 'vitest';
 import type { OfficialModule } from '../../../../src/transports/pulsar/official-client.js';
-import { UNKNOWN_BATCH_SIZE, officialIdOf, toMessageId } from '../../../../src/transports/pulsar/official-ids.js';
+import { UNKNOWN_BATCH_SIZE, toOfficialEntryId, toMessageId } from '../../../../src/transports/pulsar/official-ids.js';
 import { ScriptedId } from '../../../support/pulsar-client/scripted-id.js';
 
 const plain: MessageId = { ledgerId: 7, entryId: 3, partition: -1, batchIndex: -1, batchSize: 0, topic: 't' };
@@ -46,12 +46,12 @@ it.each([
 });
 
 it('officialIdOf builds a readable id of the whole entry (R8)', () => {
-  const known = (id: MessageId) => toMessageId(officialIdOf(module, id), topicOf);
+  const known = (id: MessageId) => toMessageId(toOfficialEntryId(module, id), topicOf);
   expect(known({ ...plain, partition: 2, batchIndex: 5, batchSize: 9 })).toEqual({ ...plain, partition: 2 });
 });
 
 it('an invalid id is rejected before it can crash the addon (R8, R11)', () => {
   for (const ledgerId of [NaN, 1.5, 2 ** 60, '7' as unknown as number]) {
-    expect(() => officialIdOf(module, { ...plain, ledgerId })).toThrow(/message id field ledgerId/);
+    expect(() => toOfficialEntryId(module, { ...plain, ledgerId })).toThrow(/message id field ledgerId/);
   }
 });

@@ -4,7 +4,7 @@ import { pulsar } from 'pulsework/pulsar';
 import { FakeClock } from 'pulsework/testing';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { deferred } from '../../../../src/core/base/waits.js';
-import { POLL_INTERVAL_MS } from '../../../../src/transports/pulsar/pulsar-subscription.js';
+import { CONNECTION_POLL_INTERVAL_MS } from '../../../../src/transports/pulsar/pulsar-subscription.js';
 import { SILENT } from '../../../support/pulsar-client/message-kit.js';
 import { ScriptedClient, moduleMaking, turn } from '../../../support/pulsar-client/scripted-client.js';
 
@@ -42,11 +42,11 @@ async function busyHandler() {
   };
   const setConnected = async (connected: boolean): Promise<void> => {
     client.consumers.at(-1)!.connected = connected;
-    await clock.advanceBy(POLL_INTERVAL_MS);
+    await clock.advanceBy(CONNECTION_POLL_INTERVAL_MS);
   };
   const finish = async (): Promise<unknown[]> => {
     firstMayEnd.resolve();
-    await clock.advanceBy(POLL_INTERVAL_MS);
+    await clock.advanceBy(CONNECTION_POLL_INTERVAL_MS);
     return runs;
   };
   await deliver(1);

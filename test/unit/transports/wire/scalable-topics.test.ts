@@ -1,6 +1,6 @@
 // Splits and merges in the orders of events that a real broker does not produce on demand.
 import { expect, it } from 'vitest';
-import { segmentHash } from '../../../../src/transports/wire/cluster/segments.js';
+import { segmentRoutingHash } from '../../../../src/transports/wire/cluster/segments.js';
 import type { CommandBody } from '../../../../src/transports/wire/protocol/commands.js';
 import { WireClient } from '../../../../src/wire.js';
 import { closedAfterTest } from '../../../support/closed-after-test.js';
@@ -61,7 +61,7 @@ it.each([
   ['日本語', 0xa5a4],
   ['😀', 0xbeb4],
 ])("the key %j has the segment hash of Java's V5 client", (key, hash) => {
-  expect(segmentHash(key)).toBe(hash);
+  expect(segmentRoutingHash(key)).toBe(hash);
 });
 
 it('a merged segment receives the rejected messages of both parents in call order, before later ones', async () => {

@@ -15,7 +15,7 @@ it.each([
     queue.take()?.release(tookMs);
   }
   let count = 0;
-  while (!queue.isBusy('job')) add(String(count++));
+  while (!queue.shouldOfferToOtherWorkers('job')) add(String(count++));
 
   expect(count).toBe(kept);
 });

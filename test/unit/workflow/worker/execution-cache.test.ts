@@ -6,7 +6,7 @@ import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
 import type { Flow } from '../../../../src/workflow/define/definition.js';
 import { systemGlobalGuard } from '../../../../src/system/global-guard.js';
 import { Execution } from '../../../../src/workflow/replay/execution.js';
-import type { PlannedWorkflow } from '../../../../src/workflow/define/planned-workflow.js';
+import type { RunnableWorkflow } from '../../../../src/workflow/define/planned-workflow.js';
 import { ExecutionCache } from '../../../../src/workflow/worker/execution-cache.js';
 
 const key = (id: string) => ({ name: 'job', id });
@@ -47,7 +47,7 @@ it("an execution's size counts its journal entries and step results", async () =
     name: 'job',
     options: { version: 1, input: z.null() },
     method: () => Promise.resolve((flow: Flow) => flow.step('work', () => 1)),
-  } as unknown as PlannedWorkflow;
+  } as unknown as RunnableWorkflow;
   const record = { name: 'job', id: '1', run: 1, seed: 's', input: null, runStartedMs: 0 } as unknown as WorkflowRecord;
   const about = { at: 0, atMs: 0 };
   const journal: readonly JournalEntry[] = [
@@ -57,7 +57,7 @@ it("an execution's size counts its journal entries and step results", async () =
   ];
   const long = new Execution(workflow, record, {
     turn: () => new Promise((resolve) => void setImmediate(resolve)),
-    promiseScope: systemGlobalGuard.promiseScope,
+    promiseScope: systemGlobalGuard.createPromiseScope,
   });
   await long.replay(journal);
 

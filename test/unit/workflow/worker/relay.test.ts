@@ -5,7 +5,7 @@ import { beforeEach, expect, it } from 'vitest';
 import type { MessageId } from '../../../../src/core/message/message-id.js';
 import type { PendingPublish } from '../../../../src/runtime/state/pending-settlement.js';
 import type { PublishFailure } from '../../../../src/runtime/base/publish-failure.js';
-import { Relay } from '../../../../src/workflow/worker/relay.js';
+import { WorkflowOutboxRelay } from '../../../../src/workflow/worker/relay.js';
 import { storeWith } from '../../../support/workflow/store-with.js';
 
 const RECEIPT: MessageId = { ledgerId: 1n, entryId: 1n, partition: -1, batchIndex: -1 } as unknown as MessageId;
@@ -14,7 +14,7 @@ const logger = { debug: nothing, info: nothing, warn: nothing, error: nothing };
 
 let clock: FakeClock;
 let store: WorkflowStore;
-let relay: Relay;
+let relay: WorkflowOutboxRelay;
 /** Of messages whose publish fails, by topic or by id. */
 let failing: Map<string, PublishFailure['kind']>;
 let tries: { readonly id: string }[];
@@ -37,8 +37,8 @@ beforeEach(async () => {
     return rows;
   };
   const counted = storeWith(store, { takeOutgoing });
-  relay = new Relay({
-    parts: { store: (_what, call) => call(counted), clock, logger, owner: 'one', leaseMs: 30_000 },
+  relay = new WorkflowOutboxRelay({
+    deps: { store: (_what, call) => call(counted), clock, logger, owner: 'one', leaseMs: 30_000 },
     publish,
     stalls: {
       stalled: () => {

@@ -13,7 +13,7 @@ function setUp({ topics = 1, roundTripMs = 2 } = {}) {
   const take = (count: number, { bytes = 200, topic = first } = {}): number => {
     let size = 0;
     for (let n = 0; n < count; n++) {
-      prefetch.recordArrival(bytes);
+      prefetch.recordMessageSize(bytes);
       size = prefetch.recordConsumed(topic, topics);
     }
     return size;

@@ -112,6 +112,6 @@ it('a default prefetch starts small, and grows once the messages are known to be
 
 it('large messages limit a default prefetch to 32 MiB', () => {
   const prefetch = new AdaptivePrefetch(new FakeClock());
-  prefetch.recordArrival(4 * 1024 * 1024);
+  prefetch.recordMessageSize(4 * 1024 * 1024);
   expect(prefetch.maxMessagesInMemory).toBe(8);
 });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { FakeClock } from '../../../../../src/testing.js';
 import { retryTransient } from '../../../../../src/transports/wire/network/retry-transient.js';
-import { connectionLost } from '../../../../../src/transports/wire/network/server-errors.js';
+import { connectionLostError } from '../../../../../src/transports/wire/network/server-errors.js';
 import { resolveWireOptions } from '../../../../../src/transports/wire/network/wire-options.js';
 
 it.each([
@@ -13,7 +13,7 @@ it.each([
     const clock = new FakeClock();
     const upAtMs = clock.now() + startsAfterMs;
     const connect = () =>
-      clock.now() < upAtMs ? Promise.reject(connectionLost('connection refused')) : Promise.resolve('connected');
+      clock.now() < upAtMs ? Promise.reject(connectionLostError('connection refused')) : Promise.resolve('connected');
     let result: string | undefined;
 
     retryTransient(

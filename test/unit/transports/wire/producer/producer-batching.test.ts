@@ -8,16 +8,16 @@ import { Batcher } from '../../../../../src/transports/wire/producer/batcher.js'
 import {
   batchSequenceId,
   encodeBatch,
-  encodeSingle,
+  encodeUnbatchedMessage,
 } from '../../../../../src/transports/wire/producer/entry-encoder.js';
 import { OutgoingBatch } from '../../../../../src/transports/wire/producer/outgoing-batch.js';
 import { MessageRouting } from '../../../../../src/transports/wire/producer/message-routing.js';
 import {
-  PublishCapacity,
+  PendingPublishLimiter,
   sizeOf,
   type PendingMessage,
 } from '../../../../../src/transports/wire/producer/pending-message.js';
-import { PendingBytes } from '../../../../../src/transports/wire/cluster/wire-context.js';
+import { PendingPublishByteBudget } from '../../../../../src/transports/wire/cluster/wire-context.js';
 import { decodeBatch } from '../../../../../src/transports/wire/protocol/batch.js';
 import { decompress, loadCodec } from '../../../../../src/transports/wire/protocol/compression.js';
 import { decodeEntry, decodeFrame, type Entry } from '../../../../../src/transports/wire/protocol/frames.js';
@@ -225,7 +225,9 @@ describe('an encoded entry', () => {
     const { payload: stored } = entryOf(encodeBatch(batch, false, origin));
 
     expect(batch.firstMessage.payload).toEqual(Buffer.from('one'));
-    expect(decodeBatch(stored, 2).map(({ start, end }) => stored.toString('utf8', start, end))).toEqual(['one', 'one']);
+    expect(
+      decodeBatch(stored, 2).map(({ payloadStart, payloadEnd }) => stored.toString('utf8', payloadStart, payloadEnd)),
+    ).toEqual(['one', 'one']);
   });
 
   it("of an oversized batch is split in two, keeping each message's fields", () => {
@@ -269,12 +271,14 @@ describe('an encoded entry', () => {
     const whole = decompress(codec, stored, metadata.uncompressedSize ?? 0);
 
     expect(metadata.compression).toBe(COMPRESSION_NUMBERS.lz4);
-    expect(decodeBatch(whole, 2).map(({ start, end }) => whole.subarray(start, end))).toEqual([payload, payload]);
+    expect(
+      decodeBatch(whole, 2).map(({ payloadStart, payloadEnd }) => whole.subarray(payloadStart, payloadEnd)),
+    ).toEqual([payload, payload]);
   });
 
   it('stays uncompressed if compression does not make it smaller', async () => {
     const compression = { number: COMPRESSION_NUMBERS.zlib, codec: await loadCodec(COMPRESSION_NUMBERS.zlib) };
-    const { metadata, payload } = entryOf(encodeSingle(plain, 0, { ...origin, compression }));
+    const { metadata, payload } = entryOf(encodeUnbatchedMessage(plain, 0, { ...origin, compression }));
 
     expect(metadata).not.toHaveProperty('compression');
     expect(payload.toString()).toBe('hello');
@@ -326,14 +330,14 @@ describe('partition routing', () => {
 describe('publish capacity', () => {
   /** Nothing gets its receipt. */
   const receipt = new Promise<MessageId>(() => undefined);
-  const roomFor = (messages: number, bytes: PendingBytes, admit: (message: PendingMessage) => void) =>
-    new PublishCapacity(messages, bytes, new FakeClock(), (message) => {
+  const roomFor = (messages: number, bytes: PendingPublishByteBudget, admit: (message: PendingMessage) => void) =>
+    new PendingPublishLimiter(messages, bytes, new FakeClock(), (message) => {
       admit(message);
       return receipt;
     });
 
   it('in bytes is shared by all publishers of a client', () => {
-    const shared = new PendingBytes(100);
+    const shared = new PendingPublishByteBudget(100);
     const admitted: number[] = [];
     const admit = ({ sequenceId }: PendingMessage) => void admitted.push(sequenceId);
     const [one, other] = [roomFor(10, shared, admit), roomFor(10, shared, admit)];
@@ -349,7 +353,7 @@ describe('publish capacity', () => {
 
   it('admits a message above the byte limit when nothing else is pending', () => {
     const admitted: number[] = [];
-    const room = roomFor(10, new PendingBytes(100), ({ sequenceId }) => void admitted.push(sequenceId));
+    const room = roomFor(10, new PendingPublishByteBudget(100), ({ sequenceId }) => void admitted.push(sequenceId));
 
     void room.sendWhenAvailable({ ...pending(1), bytes: 1_000 });
 
@@ -358,7 +362,7 @@ describe('publish capacity', () => {
 
   it('admits 20,000 waiting messages that fail synchronously', () => {
     let failing = 0;
-    const room: PublishCapacity = roomFor(1, new PendingBytes(100), (message) => {
+    const room: PendingPublishLimiter = roomFor(1, new PendingPublishByteBudget(100), (message) => {
       if (message.sequenceId !== 0) failing += 1;
       if (message.sequenceId !== 0) room.release({ count: 1, bytes: 1 });
     });
@@ -371,7 +375,7 @@ describe('publish capacity', () => {
 
   it('admits messages in order, even a small one behind a large one', () => {
     const admitted: number[] = [];
-    const room = roomFor(10, new PendingBytes(100), ({ sequenceId }) => void admitted.push(sequenceId));
+    const room = roomFor(10, new PendingPublishByteBudget(100), ({ sequenceId }) => void admitted.push(sequenceId));
     const first = { ...pending(1), bytes: 60 };
     for (const message of [first, { ...pending(2), bytes: 60 }, { ...pending(3), bytes: 10 }])
       void room.sendWhenAvailable(message);

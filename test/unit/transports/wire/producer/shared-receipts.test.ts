@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { TransportError } from '../../../../../src/core/base/errors.js';
 import { PendingReceipts } from '../../../../../src/transports/wire/producer/pending-receipts.js';
 import { allocateFrame, freeFrameMemory } from '../../../../../src/transports/wire/protocol/frame-memory.js';
-import { SERVER_ERROR } from '../../../../../src/transports/wire/network/server-errors.js';
+import { SERVER_ERROR_NUMBERS } from '../../../../../src/transports/wire/network/server-errors.js';
 import { WireClient, type WirePublisherOptions } from '../../../../../src/wire.js';
 import { WireServer, type Script } from '../../../../support/fakes/wire-server.js';
 import { closedAfterTest } from '../../../../support/closed-after-test.js';
@@ -58,7 +58,7 @@ describe('the receipts of one entry', () => {
     const publisher = await publisherOf(
       {
         SEND: ({ producerId, sequenceId }, peer) => {
-          const error = { error: SERVER_ERROR.notAllowed, message: 'not this one' };
+          const error = { error: SERVER_ERROR_NUMBERS.notAllowed, message: 'not this one' };
           if (sequenceId === 0) peer.send('SEND_ERROR', { producerId, sequenceId, ...error });
           else peer.send('SEND_RECEIPT', { producerId, sequenceId, messageId: { ledgerId: 7, entryId: 1 } });
         },
@@ -159,7 +159,7 @@ describe('a frame buffer', () => {
         SEND: ({ producerId, sequenceId }, peer) => {
           sends += 1;
           if (sends === 1)
-            peer.send('SEND_ERROR', { producerId, sequenceId, error: SERVER_ERROR.notAllowed, message: '' });
+            peer.send('SEND_ERROR', { producerId, sequenceId, error: SERVER_ERROR_NUMBERS.notAllowed, message: '' });
           else peer.send('SEND_RECEIPT', { producerId, sequenceId, messageId: { ledgerId: 1, entryId: sequenceId } });
         },
       },

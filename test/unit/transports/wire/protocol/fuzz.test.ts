@@ -17,7 +17,7 @@ const PLACE = {
   topic: 't',
   partition: -1,
   redeliveryCount: 0,
-  connection: 1,
+  connectionGeneration: 1,
   maxDecompressedBytes: 100_000,
   maxChunkedMessageBytes: 100_000,
 };
