@@ -18,7 +18,7 @@ import {
 import { PostgresOutboxStore } from './stores/postgres/postgres-outbox-store.js';
 import { PostgresWorkflowStore } from './stores/postgres/postgres-workflow-store.js';
 import type { WorkflowStore } from './ports/workflow-store.js';
-import { waitForRealEventLoopTurn } from './system/real-turns.js';
+import { waitForRealEventLoopTurn } from './system/real-event-loop.js';
 import { systemClock } from './system/system-clock.js';
 
 export type {

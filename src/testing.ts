@@ -18,12 +18,12 @@ export type {
   SubscriptionFigures,
 } from './testing/conformance/transport/conformance-harness.js';
 export { checkPlugin } from './testing/conformance/plugin/plugin-check.js';
-export type { PluginCheckOptions } from './testing/conformance/plugin/plugin-world.js';
+export type { PluginCheckOptions } from './testing/conformance/plugin/plugin-test-environment.js';
 export { ConformanceFailure } from './testing/conformance/transport/expectations.js';
 export type { ConformanceWorld } from './testing/conformance/transport/conformance-world.js';
 export { TestRuntime, testRuntime } from './testing/runtime/test-runtime.js';
 export type { TestRuntimeOptions } from './testing/runtime/test-runtime-options.js';
-export type { TestDeadLetter, TestMessage, TestOutcome } from './testing/runtime/test-reading.js';
+export type { TestDeadLetter, TestMessage, TestOutcome } from './testing/runtime/test-topic-reader.js';
 export type { InjectedFaults } from './broker/clients/broker-faults.js';
 export type { FaultName, FaultOptions, FaultRule, FaultTime } from './broker/clients/fault-options.js';
 export { RecordingTelemetry } from './testing/runtime/recording-telemetry.js';
@@ -36,7 +36,7 @@ export { workflowCrashes } from './testing/workflow/workflow-crashes.js';
 export type { CrashEvent, CrashOptions, CrashScenario, CrashedRun } from './testing/workflow/workflow-crashes.js';
 export { replayHistory } from './testing/workflow/replay-history.js';
 export type { ReplayHistoryOptions } from './testing/workflow/replay-history.js';
-export type { StepRunRecord } from './testing/workflow/step-ledger.js';
+export type { StepRunRecord } from './testing/workflow/step-run-tracker.js';
 export { workflowStoreCases } from './testing/conformance/workflow-store/workflow-store-cases.js';
 export type { WorkflowStoreCase } from './testing/conformance/workflow-store/workflow-store-case.js';
 export { MemoryOutbox, memoryOutbox } from './testing/runtime/memory-outbox.js';

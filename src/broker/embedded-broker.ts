@@ -29,7 +29,7 @@ import type { EntryOrigin } from './log/entry.js';
 import { EntryFactory } from './log/entry-factory.js';
 import type { FaultOptions } from './clients/fault-options.js';
 import { ConsumerConnection } from './clients/consumer-connection.js';
-import { LedgerIdAllocator } from './log/ledger-ids.js';
+import { LedgerIdAllocator } from './log/ledger-id-allocator.js';
 import { startMessageExpiry } from './topics/message-expiry.js';
 import { ProducerHandle } from './clients/producer-handle.js';
 import { TopicRegistry, type TopicsChanged } from './topics/topic-registry.js';

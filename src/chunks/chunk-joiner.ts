@@ -5,7 +5,7 @@ import type { ReceivedMessage } from '../core/message/message.js';
 import type { EntryPosition } from '../core/message/message-id.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Chunk, ChunkLimits } from './chunk.js';
-import { ChunkedMessage, type ChunkedMessageAckTracker } from './chunked-acks.js';
+import { ChunkedMessage, type ChunkedMessageAckTracker } from './chunked-message-ack-tracker.js';
 import { comparePositions, samePosition } from '../core/client/entry-order.js';
 import { IncompleteMessage, type JoinedChunks } from './incomplete-message.js';
 import type { UnreadableEntries } from './unreadable-entries.js';

@@ -3,7 +3,7 @@ import { planApplication } from '../operations/application-plan.js';
 import { resolveFullTopicName } from '../operations/config.js';
 import { buildStatusSummary, type StatusSummary } from '../operations/workers/status-summary.js';
 import { waitUntilCaughtUp } from '../operations/workers/worker-commands.js';
-import { WorkerStatusWatcher } from '../operations/workers/worker-watch.js';
+import { WorkerStatusWatcher } from '../operations/workers/worker-status-watcher.js';
 import { handlerIdentityOf } from '../runtime/status/observed-runner.js';
 import { systemClock } from '../system/system-clock.js';
 import type { Cli } from './cli.js';

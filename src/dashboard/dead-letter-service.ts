@@ -2,9 +2,9 @@
 import {
   keepWorkflowStoreOpen,
   optionsFromRunningWorker,
-} from '../operations/dead-letters/browsing/borrowed-application.js';
+} from '../operations/dead-letters/browsing/shared-application-options.js';
 import { LetterBrowser } from '../operations/dead-letters/browsing/letter-browser.js';
-import { RedriveOrPurgeJobs } from '../operations/dead-letters/browsing/letter-changes.js';
+import { RedriveOrPurgeJobs } from '../operations/dead-letters/browsing/redrive-or-purge-jobs.js';
 import { DeadLetters } from '../operations/dead-letters/dead-letters.js';
 import type { DashboardContext } from './context.js';
 

@@ -1,7 +1,7 @@
 // How a view declares its HTTP routes.
 import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields } from '../ports/logger.js';
-import type { ValuePreview } from './present.js';
+import type { ValuePreview } from './value-preview.js';
 
 export interface RouteRequest {
   /** The query of a read, or the JSON body of a change. */

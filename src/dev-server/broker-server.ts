@@ -4,7 +4,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import type { Logger } from '../ports/logger.js';
 import { ClientConnection } from './client-connection.js';
-import { removeNonDurableSubscriptions } from './served-consumer.js';
+import { removeNonDurableSubscriptions } from './server-side-consumer.js';
 
 /** The server has no authentication, so the address is not configurable. */
 const HOST = '127.0.0.1';

@@ -5,7 +5,7 @@ import { partitionOf } from '../core/message/topic-name.js';
 import { connectionLostError } from '../transports/wire/network/server-errors.js';
 import type { CommandBody } from '../transports/wire/protocol/commands.js';
 import { acknowledgedIds, seekTarget, wholeEntryMessageId } from './message-ids.js';
-import { ServerSideConsumer } from './served-consumer.js';
+import { ServerSideConsumer } from './server-side-consumer.js';
 import type { CommandHandlers, Session } from './session.js';
 import { transactionKeyOf } from './transaction-commands.js';
 import type { RequestId } from '../transports/wire/protocol/request-id.js';

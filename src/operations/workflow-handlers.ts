@@ -5,12 +5,12 @@ import type { HandlerDefinition } from '../core/handler/handler-definition.js';
 import type { WorkflowStore } from '../ports/workflow-store.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { ClientHost } from '../workflow/client-host.js';
-import type { DeclaredWorkflow } from '../workflow/define/planned-workflow.js';
+import type { DeclaredWorkflow } from '../workflow/define/runnable-workflow.js';
 import { readDefinitions } from '../workflow/define/workflow-plans.js';
 import { createEventHandler } from '../workflow/worker/event-handler.js';
 import { createTriggerHandlers } from '../workflow/worker/trigger-handlers.js';
 import type { PulseworkConfig } from './config.js';
-import { ClientOnlyWorkflows } from './passive-workflows.js';
+import { ClientOnlyWorkflows } from './client-only-workflows.js';
 
 export class WorkflowHandlers {
   readonly declaredWorkflows: readonly DeclaredWorkflow[];

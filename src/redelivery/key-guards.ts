@@ -7,7 +7,7 @@ import type { EntryPosition, MessageId } from '../core/message/message-id.js';
 import { effectiveOrderingKey } from '../core/message/message-key.js';
 import { seconds } from '../core/base/options.js';
 import type { Clock } from '../ports/clock.js';
-import { WHOLE_ENTRY, hasIndex, indexSetOf, withIndex, withoutIndex, type BatchIndexSet } from './batch-scope.js';
+import { WHOLE_ENTRY, hasIndex, indexSetOf, withIndex, withoutIndex, type BatchIndexSet } from './batch-index-set.js';
 
 /** How long a guard outlasts the retry delay. Another consumer may handle the retry unnoticed. */
 const GUARD_TTL_AFTER_RETRY_MS = seconds(60);

@@ -10,8 +10,8 @@ import {
   withoutIndex,
   withoutIndexesUpTo,
   type BatchIndexSet,
-} from './batch-scope.js';
-import { DueTimeMinHeap } from './due-heap.js';
+} from './batch-index-set.js';
+import { DueTimeMinHeap } from './due-time-min-heap.js';
 
 /** Marks an entry that is not in flight. */
 const NO_REQUEST_ID = 0;

@@ -2,8 +2,8 @@
 // coordinator. When a timer or a broker event gives them new work, they call `wake`.
 import type { PrefetchLimiter } from './prefetch-limiter.js';
 import type { MessageKey } from '../core/message/message.js';
-import type { ProducerBatchDrain } from './batch-drain.js';
-import type { OutcomeCounter } from './hooks/run-meter.js';
+import type { ProducerBatchDrain } from './producer-batch-drain.js';
+import type { OutcomeCounter } from './hooks/outcome-counter.js';
 import type { AttemptStartDecision, AttemptRecorder } from './invoke/attempt-recorder.js';
 import type { InvokeHandler } from './invoke/handler-invoker.js';
 import type { Receiver } from './receive/receiver.js';

@@ -1,6 +1,6 @@
 // Lets an internal layer add handlers to a running runtime and take part in its shutdown.
-import type { NondeterminismDetector } from '../ports/global-guard.js';
-import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
+import type { NondeterminismDetector } from '../ports/nondeterminism-detector.js';
+import type { RuntimeStall, StallReporter } from '../ports/operation-stall-tracker.js';
 import type { ResolvedRuntimeOptions, RuntimeOptions } from './plan/runtime-options.js';
 import type { Publishers } from './publish/publishers.js';
 import type { PluginHost } from './hooks/plugin-host.js';

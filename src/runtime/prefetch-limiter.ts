@@ -12,7 +12,7 @@ import type { PrefetchControl } from '../ports/prefetch-control.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
 import type { Receiver } from './receive/receiver.js';
 import type { Scheduler } from './schedule/scheduler.js';
-import type { DeliveryStartGate } from './schedule/start-gate.js';
+import type { DeliveryStartGate } from './schedule/delivery-start-gate.js';
 import type { DeliveryRecord } from './state/delivery-record.js';
 import type { DeliveryRegistry, TopicUsage } from './state/delivery-registry.js';
 import { isNonPersistent } from './state/non-persistent-messages.js';

@@ -20,12 +20,12 @@ import {
 import { startupLogFields } from './explain/explanation-text.js';
 import type { HandlerResolver } from './plan/handler-classes.js';
 import { openSubscription } from './receive/joined-subscription.js';
-import { DependencyOutages } from './schedule/dependencies.js';
+import { DependencyOutages } from './schedule/dependency-outages.js';
 import { warnAboutDestinations } from './plan/destination-warnings.js';
 import { Lifecycle, startFailedError, type RuntimeState } from './base/lifecycle.js';
 import { PluginHost } from './hooks/plugin-host.js';
 import { OutboxRelay } from './publish/outbox-relay.js';
-import { TimedCalls } from './base/port-calls.js';
+import { TimedCalls } from './base/timed-calls.js';
 import { Publishers } from './publish/publishers.js';
 import type { RuntimeOptions } from './plan/runtime-options.js';
 import {
@@ -44,7 +44,7 @@ import { createTopicPublisher, type TopicPublisher } from './publish/topic-publi
 import { topologyOf, type TopologyEntry } from './explain/topology.js';
 import { explainHandler } from './explain/explanation.js';
 import type { ExplanationSettings } from './explain/explanation-types.js';
-import { createEncodingContext } from './plan/audience.js';
+import { createEncodingContext } from './plan/encoding-context.js';
 
 /** A handler that succeeds within this time after its signal aborts is still settled. */
 const ABORT_GRACE_MS = 1_000;

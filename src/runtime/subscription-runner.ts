@@ -3,7 +3,7 @@ import { toError } from '../core/base/errors.js';
 import type { MessageKey } from '../core/message/message.js';
 import type { BlockedKey, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
-import type { OutcomeCounter } from './hooks/run-meter.js';
+import type { OutcomeCounter } from './hooks/outcome-counter.js';
 import { createPipeline, type Pipeline, type RunnerContext } from './pipeline.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
 import { JoinedSubscription } from './receive/joined-subscription.js';

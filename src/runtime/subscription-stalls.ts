@@ -3,7 +3,7 @@ import { withoutPartition } from '../core/message/topic-name.js';
 import { subscribesTo } from '../core/message/topic-pattern.js';
 import type { Clock } from '../ports/clock.js';
 import type { PauseReason, StallHealth } from '../ports/runtime-view.js';
-import type { RuntimeStall } from '../ports/stall-slot.js';
+import type { RuntimeStall } from '../ports/operation-stall-tracker.js';
 import type { SubscriptionState } from '../ports/transport.js';
 import type { StallRegistry } from '../system/stall-registry.js';
 import { OperationStalls } from './base/operation-stalls.js';

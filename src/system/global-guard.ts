@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { performance } from 'node:perf_hooks';
-import type { NondeterminismDetector, NondeterministicCall } from '../ports/global-guard.js';
+import type { NondeterminismDetector, NondeterministicCall } from '../ports/nondeterminism-detector.js';
 import { SystemPromiseScope } from './promise-scope.js';
 
 type NondeterminismReporter = (use: NondeterministicCall) => void;

@@ -1,7 +1,7 @@
 // Follows the promises that one piece of code creates. V8's promise hooks and the wrappers around the combinators are
 // installed only until the microtask queue is empty, and leave all other promises alone.
 import { promiseHooks } from 'node:v8';
-import type { PromiseScope } from '../ports/global-guard.js';
+import type { PromiseScope } from '../ports/nondeterminism-detector.js';
 import { afterMicrotasks } from './after-microtasks.js';
 import { PromiseGraph, PromiseNode, hasLostRace } from './promise-graph.js';
 

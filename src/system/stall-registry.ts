@@ -3,7 +3,7 @@
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { StallHealth } from '../ports/runtime-view.js';
-import type { RuntimeStall, StallReporter } from '../ports/stall-slot.js';
+import type { RuntimeStall, StallReporter } from '../ports/operation-stall-tracker.js';
 import { SUMMARY_INTERVAL_MS, outageCodeOf, maskVariableText } from './outage-logger.js';
 
 /** Longer than a topic unload, and short enough to report a stall within 10 s, detection included. */

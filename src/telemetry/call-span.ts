@@ -2,7 +2,7 @@
 import { SpanStatusCode, context as contextApi, type Attributes, type Context, type Span } from '@opentelemetry/api';
 import { errorMessage } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
-import { toSpanException, redactAndTruncate, errorCodeOrName } from './failure-facts.js';
+import { toSpanException, redactAndTruncate, errorCodeOrName } from './error-attributes.js';
 import type { OpenSpans, TrackedSpan } from './open-spans.js';
 import * as names from './semconv.js';
 

@@ -9,8 +9,8 @@ import type {
   TransactionCall,
 } from '../ports/telemetry.js';
 import type { CallSpan } from './call-span.js';
-import { errorTypeOfSettlement } from './failure-facts.js';
-import type { HandlerRunMetrics } from './metering.js';
+import { errorTypeOfSettlement } from './error-attributes.js';
+import type { HandlerRunMetrics } from './runtime-metrics.js';
 import type { ProcessSpan } from './process-span.js';
 
 /** Creates observers for the calls that settle a run. */

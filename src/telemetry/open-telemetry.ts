@@ -20,8 +20,8 @@ import type {
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
 import type { ActivationObserver, ActivationStart, DirectEvent } from '../ports/workflow-telemetry.js';
 import type { CallSpan } from './call-span.js';
-import { TraceContextCarrier } from './message-carrier.js';
-import { RuntimeMetrics } from './metering.js';
+import { TraceContextCarrier } from './trace-context-carrier.js';
+import { RuntimeMetrics } from './runtime-metrics.js';
 import { MetricRegistry } from './metric-registry.js';
 import { ObservedBatch, ObservedRun, type SettlementObserverFactory } from './observed-run.js';
 import {
@@ -29,10 +29,10 @@ import {
   type OpenTelemetryOptions,
   type ResolvedOptions,
 } from './open-telemetry-options.js';
-import { hasContextManager, isRecordingMeter, isRecordingTracer } from './recording.js';
+import { hasContextManager, isRecordingMeter, isRecordingTracer } from './sdk-detection.js';
 import { DESTINATION_PARTITION_ID, MESSAGE_ID } from './semconv.js';
 import { Tracing } from './tracing.js';
-import { WorkflowMetrics } from './workflow-metering.js';
+import { WorkflowMetrics } from './workflow-metrics.js';
 
 /**
  * Creates tracing and metrics for one runtime. Register an OpenTelemetry SDK before starting the runtime. Without one,

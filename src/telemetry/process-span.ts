@@ -4,7 +4,7 @@ import { errorMessage } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields } from '../ports/logger.js';
 import type { SettlementReport } from '../ports/telemetry.js';
-import { toSpanException, redactAndTruncate, errorCodeOrName } from './failure-facts.js';
+import { toSpanException, redactAndTruncate, errorCodeOrName } from './error-attributes.js';
 import type { OpenSpans, TrackedSpan } from './open-spans.js';
 import * as names from './semconv.js';
 

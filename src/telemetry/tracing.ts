@@ -15,7 +15,7 @@ import { formatMessageId } from '../core/message/message-id.js';
 import type { MessageProperties } from '../core/message/properties.js';
 import type { BatchStart, PublishStart, RunStart, TransactionCall } from '../ports/telemetry.js';
 import { CallSpan } from './call-span.js';
-import { validSpanContextOf, type TraceContextCarrier } from './message-carrier.js';
+import { validSpanContextOf, type TraceContextCarrier } from './trace-context-carrier.js';
 import type { ResolvedOptions } from './open-telemetry-options.js';
 import { OpenSpans } from './open-spans.js';
 import { ProcessSpan } from './process-span.js';

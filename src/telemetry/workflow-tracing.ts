@@ -24,8 +24,8 @@ import type {
   StepStart,
   DirectEvent,
 } from '../ports/workflow-telemetry.js';
-import { redactAndTruncate } from './failure-facts.js';
-import { validSpanContextOf, type TraceContextCarrier } from './message-carrier.js';
+import { redactAndTruncate } from './error-attributes.js';
+import { validSpanContextOf, type TraceContextCarrier } from './trace-context-carrier.js';
 import type { OpenSpans } from './open-spans.js';
 import { ATTEMPT, ERROR_TYPE } from './semconv.js';
 import * as names from './workflow-semconv.js';

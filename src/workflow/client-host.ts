@@ -1,18 +1,18 @@
 // The services behind `WorkflowClient`. A worker has them too; `StandaloneClientHost` provides them without a worker.
 import type { WorkflowKey, WorkflowStore, WorkflowStoreCapabilities } from '../ports/workflow-store.js';
-import { TimedCalls } from '../runtime/base/port-calls.js';
+import { TimedCalls } from '../runtime/base/timed-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';
-import type { DeclaredWorkflow } from './define/planned-workflow.js';
+import type { DeclaredWorkflow } from './define/runnable-workflow.js';
 import { withPayloadCodec } from './encoded-store.js';
-import { WorkflowEndNotifier } from './end-watchers.js';
+import { WorkflowEndNotifier } from './workflow-end-notifier.js';
 import { WAKE_ONLY_MARKER_TIME } from './events/marker-event.js';
 import { randomSeed } from './events/workflow-ids.js';
 import { openStore } from './open-store.js';
-import type { ActivationDependencies } from './worker/activation-parts.js';
-import { DirectEventWriter } from './worker/direct-events.js';
+import type { ActivationDependencies } from './worker/activation-dependencies.js';
+import { DirectEventWriter } from './worker/direct-event-writer.js';
 import type { IntakeDependencies } from './worker/event-intake.js';
-import { BarrierMarkerPublisher } from './worker/marker-publisher.js';
+import { BarrierMarkerPublisher } from './worker/barrier-marker-publisher.js';
 import { ProgressFeed } from './worker/progress-feed.js';
 import { WorkflowTelemetry } from './worker/workflow-telemetry.js';
 import { DEFAULT_WORKFLOWS_OPTIONS } from './workflows-options.js';

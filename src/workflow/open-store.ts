@@ -2,7 +2,7 @@
 import { PulseworkError } from '../core/base/errors.js';
 import type { Clock } from '../ports/clock.js';
 import type { WorkflowStore } from '../ports/workflow-store.js';
-import { TimedCalls } from '../runtime/base/port-calls.js';
+import { TimedCalls } from '../runtime/base/timed-calls.js';
 import { createStoreSyncedClock } from '../runtime/base/store-clock.js';
 import type { ExtensionContext } from '../runtime/extension.js';
 import { internalsOf, type Runtime } from '../runtime/runtime.js';

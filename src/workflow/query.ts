@@ -7,9 +7,9 @@ import { Execution, type ExecutionDependencies } from './replay/execution.js';
 import type { QueryOptions } from './define/contract-types.js';
 import { normalizeQuerySchemas } from './define/decorated-methods.js';
 import { toStoredValue } from './define/plain-value.js';
-import { validateStoredValue, type DeclaredWorkflow } from './define/planned-workflow.js';
+import { validateStoredValue, type DeclaredWorkflow } from './define/runnable-workflow.js';
 import { WorkflowError, describeKey, workflowNotFoundError } from './define/workflow-errors.js';
-import type { ActivationDependencies } from './worker/activation-parts.js';
+import type { ActivationDependencies } from './worker/activation-dependencies.js';
 import { Inbox } from './worker/inbox.js';
 import { immediateResultEntry } from './worker/new-commands.js';
 

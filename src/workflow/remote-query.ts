@@ -6,8 +6,8 @@ import type { WorkflowKey, WorkflowVersion } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import { WorkflowError, describeKey, workflowNotFoundError } from './define/workflow-errors.js';
 import { computeStoredQueryAnswer, parseQueryResult, type QueryCall } from './query.js';
-import type { ActivationDependencies } from './worker/activation-parts.js';
-import type { ActivationTask } from './worker/activations.js';
+import type { ActivationDependencies } from './worker/activation-dependencies.js';
+import type { ActivationTask } from './worker/activation-scheduler.js';
 import { Lease } from './worker/lease.js';
 import { awaitWorkflowResult } from './workflow-handle.js';
 

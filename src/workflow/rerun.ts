@@ -5,7 +5,7 @@ import { OptionChecker } from '../core/base/options.js';
 import { hasEnded, readRunOrigin } from '../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
-import { validateStoredValue } from './define/planned-workflow.js';
+import { validateStoredValue } from './define/runnable-workflow.js';
 import {
   invalidValueError,
   workflowNotFoundError,

@@ -1,5 +1,5 @@
 // Formats a journal as a timeline, with one line per event and times relative to the start of the run.
-import { formatDuration } from '../core/base/duration-text.js';
+import { formatDuration } from '../core/base/format-duration.js';
 import {
   hasEnded,
   noteOf,

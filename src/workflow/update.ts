@@ -6,7 +6,7 @@ import type { WorkflowKey, WorkflowSnapshot } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import type { UpdateSchemas } from './define/contract-types.js';
 import { toStoredValue } from './define/plain-value.js';
-import { validateStoredValue, validateValue } from './define/planned-workflow.js';
+import { validateStoredValue, validateValue } from './define/runnable-workflow.js';
 import { fromJournalError } from './define/recorded-error.js';
 import {
   WorkflowError,

@@ -33,7 +33,7 @@ import { isStringMap, type EventMessage } from './events/event-message.js';
 import { EventSender } from './event-sender.js';
 import { followProgress } from './follow.js';
 import { toStoredValue } from './define/plain-value.js';
-import { validateValue } from './define/planned-workflow.js';
+import { validateValue } from './define/runnable-workflow.js';
 import { generateUuid } from './replay/seeded-values.js';
 import { workflowTimeline } from './timeline.js';
 import {

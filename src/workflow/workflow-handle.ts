@@ -18,7 +18,7 @@ import type {
 import type { WorkflowResult } from './define/definition.js';
 import type { ForkOptions, RetryWorkflowOptions } from './rerun.js';
 import type { UpdateOptions } from './update.js';
-import { validateStoredValue } from './define/planned-workflow.js';
+import { validateStoredValue } from './define/runnable-workflow.js';
 import type { ClientHost } from './client-host.js';
 import { WorkflowError, describeKey } from './define/workflow-errors.js';
 import { fromJournalError } from './define/recorded-error.js';

@@ -9,7 +9,7 @@ import {
 } from '../core/base/option-table.js';
 import { OptionChecker, days, seconds } from '../core/base/options.js';
 import { checkRedact, type Redact } from '../core/outcome/redaction.js';
-import type { NondeterminismDetector } from '../ports/global-guard.js';
+import type { NondeterminismDetector } from '../ports/nondeterminism-detector.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowStore } from '../ports/workflow-store.js';
 import { unsupportedByStoreError } from './define/workflow-errors.js';
 import { permitsIdReuse } from './events/start-requests.js';

@@ -4,7 +4,7 @@ import { openStore } from './open-store.js';
 import { WorkflowClient } from './workflow-client.js';
 import { runQuery } from './query.js';
 import type { ProgressEvent, ProgressOptions } from './worker/progress-feed.js';
-import { WorkflowEngine } from './workflow-machine.js';
+import { WorkflowEngine } from './workflow-engine.js';
 import { instantiateWorkflows } from './define/workflow-plans.js';
 import { resolveWorkflowsOptions, type ResolvedWorkflowsOptions, type WorkflowsOptions } from './workflows-options.js';
 

@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { formatAge, formatBytes, formatDuration } from '../../dashboard-ui/frame/format.js';
-import { ValuePreviewCache } from '../../src/dashboard/http/previews.js';
-import { previewText, renderValue } from '../../src/dashboard/present.js';
+import { ValuePreviewCache } from '../../src/dashboard/http/value-preview-cache.js';
+import { previewText, renderValue } from '../../src/dashboard/value-preview.js';
 import { parseLossless } from '../../src/schemas/lossless-json-codec.js';
 
 it('renderValue prints plain JSON as JSON.stringify does', () => {

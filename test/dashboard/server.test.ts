@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 import { AccessControl } from '../../src/dashboard/http/access.js';
 import { Api } from '../../src/dashboard/http/api.js';
 import { DashboardServer } from '../../src/dashboard/http/dashboard-server.js';
-import type { ValuePreview } from '../../src/dashboard/present.js';
+import type { ValuePreview } from '../../src/dashboard/value-preview.js';
 import { postRoute, getRoute } from '../../src/dashboard/route.js';
 import { ROOT, filesUnder } from '../architecture/source-files.js';
 import { closedAfterTest } from '../support/closed-after-test.js';

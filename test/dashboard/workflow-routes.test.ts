@@ -6,7 +6,7 @@ import { defineWorkflow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { TimelineView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
-import { ReadCache } from '../../src/dashboard/shared-reads.js';
+import { ReadCache } from '../../src/dashboard/read-cache.js';
 import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
 import { callApi } from '../support/dashboard-api.js';
 import { startCli } from '../support/fixtures/run-cli.js';

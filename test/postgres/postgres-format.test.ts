@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { postgresIdempotencyStore } from 'pulsework/postgres';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
-import { MIGRATIONS } from '../../src/stores/postgres/postgres-format.js';
+import { MIGRATIONS } from '../../src/stores/postgres/postgres-migrations.js';
 import { systemClock } from '../../src/system/system-clock.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 

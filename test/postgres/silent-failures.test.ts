@@ -14,7 +14,7 @@ import {
 import { FakeClock } from 'pulsework/testing';
 import { describe, expect, onTestFinished } from 'vitest';
 import { deferred } from '../../src/core/base/waits.js';
-import { beginWithLocksSql } from '../../src/stores/postgres/workflow-groups.js';
+import { beginWithLocksSql } from '../../src/stores/postgres/workflow-call-batcher.js';
 import { toWorkflowIndexKey } from '../../src/stores/postgres/workflow-rows.js';
 import {
   WORKFLOW_KEY,

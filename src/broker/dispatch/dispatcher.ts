@@ -6,7 +6,7 @@ import type { BrokerConsumer } from './broker-consumer.js';
 import type { ResolvedBrokerOptions } from '../base/broker-options.js';
 import type { Cursor } from '../log/cursor.js';
 import type { TopicLog } from '../log/topic-log.js';
-import type { EntryOrBatchSubset } from './pending-positions.js';
+import type { EntryOrBatchSubset } from './pending-ack-positions.js';
 
 /** The subscription state and callbacks that a dispatcher uses. */
 export interface DispatchContext {

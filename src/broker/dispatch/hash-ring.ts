@@ -2,7 +2,7 @@
 // the protocol's behaviour: the same names must own the same keys as on a Pulsar broker.
 import { murmur3 } from '../../core/message/key-hash.js';
 import { bisectFirstIndex } from '../base/bisect.js';
-import type { KeySelector } from './slots.js';
+import type { KeySelector } from './key-selector.js';
 
 const RING_POINTS_PER_CONSUMER = 100;
 /** Slots run from 1 to 65,535: 0 means "not set". */

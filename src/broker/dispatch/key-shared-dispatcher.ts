@@ -4,12 +4,12 @@
 import type { BrokerConsumer } from './broker-consumer.js';
 import type { DispatchContext, DispatcherStats } from './dispatcher.js';
 import { HashRing } from './hash-ring.js';
-import { KeySharedReplayQueue } from './key-replay.js';
+import { KeySharedReplayQueue } from './key-shared-replay-queue.js';
 import type { KeySharedSettings } from './key-shared-settings.js';
-import type { KeySelector } from './slots.js';
-import { MultiConsumerDispatcher } from './multi-dispatcher.js';
+import type { KeySelector } from './key-selector.js';
+import { MultiConsumerDispatcher } from './multi-consumer-dispatcher.js';
 import { RetryingHashes } from './retrying-hashes.js';
-import { AutoSplitKeySelector } from './split-ranges.js';
+import { AutoSplitKeySelector } from './auto-split-key-selector.js';
 import { StickyRanges } from './sticky-ranges.js';
 
 /** The consumer that holds a hash's unacknowledged entries, and their count. */

@@ -1,5 +1,5 @@
 // The settings of a Key_Shared consumer, and the check that they match those of the other consumers.
-import type { HashSlotRange } from './slots.js';
+import type { HashSlotRange } from './key-selector.js';
 
 /** A Key_Shared consumer's policy. All consumers of a subscription must use the same mode and ordering. */
 export interface KeySharedSettings {

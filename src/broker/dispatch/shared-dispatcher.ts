@@ -2,7 +2,7 @@
 // consumer (G-10).
 import type { BrokerConsumer } from './broker-consumer.js';
 import { ChunkOwners } from './chunk-owners.js';
-import { MultiConsumerDispatcher } from './multi-dispatcher.js';
+import { MultiConsumerDispatcher } from './multi-consumer-dispatcher.js';
 import { PositionSet } from '../base/position-set.js';
 
 export class SharedDispatcher extends MultiConsumerDispatcher {

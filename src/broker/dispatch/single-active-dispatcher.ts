@@ -6,7 +6,7 @@ import { chooseActiveConsumer } from './active-consumer.js';
 import type { BrokerConsumer } from './broker-consumer.js';
 import { EMPTY_DISPATCHER_STATS, type DispatchContext, type Dispatcher, type DispatcherStats } from './dispatcher.js';
 import { positionsInRange } from '../base/positions-in-range.js';
-import type { EntryOrBatchSubset } from './pending-positions.js';
+import type { EntryOrBatchSubset } from './pending-ack-positions.js';
 
 export class SingleActiveDispatcher implements Dispatcher {
   readonly type: 'exclusive' | 'failover';

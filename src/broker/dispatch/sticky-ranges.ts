@@ -6,7 +6,7 @@ import {
   hashRangeSlotOf,
   type KeySelector,
   type HashSlotRange,
-} from './slots.js';
+} from './key-selector.js';
 
 interface OwnedRange<Owner> extends HashSlotRange {
   readonly owner: Owner;

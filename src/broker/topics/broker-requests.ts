@@ -10,7 +10,7 @@ import {
   type SubscriptionType,
 } from '../../core/message/subscription-spec.js';
 import type { ChunkOrigin, EntryOrigin } from '../log/entry.js';
-import type { HashSlotRange } from '../dispatch/slots.js';
+import type { HashSlotRange } from '../dispatch/key-selector.js';
 import { stickyRangeProblems } from '../dispatch/sticky-ranges.js';
 
 type Unchecked<Request> = { readonly [K in keyof Request]: unknown };

@@ -16,7 +16,7 @@ import { SingleActiveDispatcher } from '../dispatch/single-active-dispatcher.js'
 import type { TopicLog } from '../log/topic-log.js';
 import type { PendingAckStoreProvider } from '../transactions/pending-ack-store.js';
 import type { PendingAcks } from '../transactions/pending-acks.js';
-import { PendingAcksLifecycle, type SubscriptionHooks } from '../transactions/subscription-acks.js';
+import { PendingAcksLifecycle, type SubscriptionHooks } from '../transactions/pending-acks-lifecycle.js';
 import type { TransactionBuffers } from '../transactions/topic-transactions.js';
 import type { DispatchScheduler } from '../dispatch/dispatch-scheduler.js';
 import type { MessagePosition } from '../log/entry.js';

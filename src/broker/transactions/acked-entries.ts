@@ -1,7 +1,7 @@
 // Converts between acknowledged log positions, pending entry parts, and stored records keyed by ledger and entry id.
 import type { EntryId, MessagePosition } from '../log/entry.js';
 import type { AckedEntry } from './pending-ack-store.js';
-import type { EntryOrBatchSubset } from '../dispatch/pending-positions.js';
+import type { EntryOrBatchSubset } from '../dispatch/pending-ack-positions.js';
 
 interface BatchSizeLookup {
   /** Returns 0 if the entry is not a batch. */

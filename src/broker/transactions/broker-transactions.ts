@@ -5,7 +5,7 @@ import { OptionChecker } from '../../core/base/options.js';
 import type { TransactionId } from '../../core/message/transaction-id.js';
 import type { Clock } from '../../ports/clock.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
-import { removeTopicTransactionRecords } from './buffer-records.js';
+import { removeTopicTransactionRecords } from './transaction-buffer-records.js';
 import { resolveCoordinatorOptions, type CoordinatorOptions } from './coordinator-options.js';
 import { PendingCloses } from './pending-closes.js';
 import { metadataPendingAckLogs } from './pending-ack-log.js';

@@ -4,7 +4,7 @@ import { LoggedPendingAckStore } from './logged-pending-ack-store.js';
 import { MetadataPendingAckStore } from './metadata-pending-ack-store.js';
 import type { PendingAckLogFactory } from './pending-ack-log.js';
 import type { PendingAckSubscriptionId, PendingAckStore, PendingAckStoreProvider } from './pending-ack-store.js';
-import { TxnParticipantAckStore } from './registered-pending-ack-store.js';
+import { TxnParticipantAckStore } from './txn-participant-ack-store.js';
 import { isSegmentTopic } from '../../core/message/segment-topic-name.js';
 import { isScalableTopic } from '../../core/message/topic-name.js';
 import type { TxnMetadataStore } from './txn-metadata-store.js';

@@ -13,10 +13,10 @@ import {
   cumulativeAckPositionOf,
 } from './acked-entries.js';
 import * as errors from './pending-ack-errors.js';
-import { PendingAckStoreOpener, type PendingAcksState } from './pending-ack-gate.js';
+import { PendingAckStoreOpener, type PendingAcksState } from './pending-ack-store-opener.js';
 import type { PendingAckStore, PendingAckStoreProvider, PendingAckReplayTarget } from './pending-ack-store.js';
-import type { EntryOrBatchSubset } from '../dispatch/pending-positions.js';
-import { PendingAckTracker, type SubscriptionCursorView, type TransactionPendingAcks } from './pending-state.js';
+import type { EntryOrBatchSubset } from '../dispatch/pending-ack-positions.js';
+import { PendingAckTracker, type SubscriptionCursorView, type TransactionPendingAcks } from './pending-ack-tracker.js';
 import { hasTransactionEndedCode } from './transaction-errors.js';
 import { TransactionSequencer } from './transaction-sequencer.js';
 

@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { SequenceWatch } from '../../ports/metadata-store.js';
 import type { Stored } from '../../ports/broker-store.js';
 import type { TopicLog } from '../log/topic-log.js';
-import { TransactionBufferRecords } from './buffer-records.js';
+import { TransactionBufferRecords } from './transaction-buffer-records.js';
 import { OpenTransactions } from './open-transactions.js';
 import { bufferClosedError, notOpenOnTopicError } from './transaction-errors.js';
 import { TransactionSequencer } from './transaction-sequencer.js';

@@ -20,7 +20,7 @@ import {
 } from './transaction-errors.js';
 import { transactionKey, type TransactionId } from '../../core/message/transaction-id.js';
 import { parseTransactionKey, type FinalState } from './txn-paths.js';
-import { TransactionIdAllocator } from './transaction-numbers.js';
+import { TransactionIdAllocator } from './transaction-id-allocator.js';
 import {
   abortOpenTransactions,
   abortTimedOutTransactions,

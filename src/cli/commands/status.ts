@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import type { WorkerRow } from '../../operations/monitor/types.js';
 import type { HandlerRow } from '../../operations/workers/status-summary.js';
-import type { OutcomeCounts } from '../../runtime/hooks/run-meter.js';
+import type { OutcomeCounts } from '../../runtime/hooks/outcome-counter.js';
 import type { Cli } from '../cli.js';
 import { EXIT } from '../exit-codes.js';
 import type { Output } from '../output.js';

@@ -4,10 +4,10 @@ import { ConfigurationError, toError } from '../../core/base/errors.js';
 import { renderValueNonBlocking, type RenderedValue } from '../../operations/render-value.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { DashboardContext } from '../context.js';
-import { previewText } from '../present.js';
+import { previewText } from '../value-preview.js';
 import { HttpError, type Route } from '../route.js';
 import { createParameterReaders, readBody } from './parameters.js';
-import { ValuePreviewCache } from './previews.js';
+import { ValuePreviewCache } from './value-preview-cache.js';
 
 export interface Reply {
   readonly status: number;

@@ -9,7 +9,7 @@ import type { Logger } from '../../ports/logger.js';
 import { LimitedLogger } from '../../system/limited-logger.js';
 import { systemClock } from '../../system/system-clock.js';
 import { DEFAULT_HOST, DEFAULT_PORT, type DashboardOptions } from '../dashboard-options.js';
-import { previewText } from '../present.js';
+import { previewText } from '../value-preview.js';
 import { HttpError } from '../route.js';
 import type { AccessControl } from './access.js';
 import { clientLogFields, errorReply, type Api, type Reply } from './api.js';

@@ -1,6 +1,6 @@
 // The routes of the Dead letters view.
 import { PulseworkError } from '../../core/base/errors.js';
-import { jobLogFields } from '../../operations/dead-letters/browsing/letter-changes.js';
+import { jobLogFields } from '../../operations/dead-letters/browsing/redrive-or-purge-jobs.js';
 import type {
   RedriveOrPurgeJob,
   LetterDetail,
@@ -10,7 +10,7 @@ import type {
 } from '../../operations/dead-letters/browsing/types.js';
 import type { DashboardContext } from '../context.js';
 import { deadLetterServiceOf, type DeadLetterService } from '../dead-letter-service.js';
-import type { ValuePreview } from '../present.js';
+import type { ValuePreview } from '../value-preview.js';
 import { HttpError, postRoute, getRoute, type Route, type RouteRequest } from '../route.js';
 
 const MAX_PAGE_SIZE = 50;

@@ -1,6 +1,6 @@
 // The routes that pause and resume a handler and unblock its keys: on all workers with the `status` option, otherwise in
 // this process.
-import type { WorkerReportCollector } from '../../operations/monitor/worker-sources.js';
+import type { WorkerReportCollector } from '../../operations/monitor/worker-snapshots.js';
 import { sendCommand, type CommandResult } from '../../operations/workers/worker-commands.js';
 import { unblockKeys } from '../../runtime/status/handler-controls.js';
 import { handlerIdentityOf } from '../../runtime/status/observed-runner.js';

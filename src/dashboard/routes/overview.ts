@@ -1,6 +1,6 @@
 // The routes of the overview, the handler view and the list of workers.
 import { Monitor } from '../../operations/monitor/monitor.js';
-import { WorkerReportCollector } from '../../operations/monitor/worker-sources.js';
+import { WorkerReportCollector } from '../../operations/monitor/worker-snapshots.js';
 import type { DashboardContext } from '../context.js';
 import { deadLetterServiceOf } from '../dead-letter-service.js';
 import { HttpError, getRoute, type Route } from '../route.js';

@@ -7,9 +7,9 @@ import { buildWorkflowSpans, type Span } from '../../operations/workflows/spans.
 import { WorkflowOperations, type WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { DashboardContext } from '../context.js';
-import { previewText } from '../present.js';
+import { previewText } from '../value-preview.js';
 import { HttpError, postRoute, getRoute, type Route, type RouteRequest } from '../route.js';
-import { ReadCache } from '../shared-reads.js';
+import { ReadCache } from '../read-cache.js';
 import { workflowChangeRoutes } from './workflow-changes.js';
 import {
   scheduleRow,

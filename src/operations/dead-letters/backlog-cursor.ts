@@ -11,7 +11,7 @@ import type { BacklogExtent, BrowsingSubscription, BrowsingTransport } from '../
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { DeadLetterQueue } from './queues.js';
 import type { DeadLetterSnapshot } from './types.js';
-import { retryOnTransientError } from './waiting.js';
+import { retryOnTransientError } from './transient-retry.js';
 
 /** Outlasts the scans of several dashboards. */
 const CONSUMER_BUSY_TIMEOUT_MS = seconds(60);

@@ -7,15 +7,15 @@ import { loadAutoCodec } from '../installed-codec.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
 import { formatExportLine } from './export-format.js';
 import { LetterImport } from './letter-import.js';
-import { LetterGrouper } from './grouping.js';
+import { LetterGrouper } from './letter-grouper.js';
 import { LocalHandlers } from './local-handlers.js';
-import { LetterPayloadCodec } from './payloads.js';
+import { LetterPayloadCodec } from './letter-payload-codec.js';
 import { checkQuery } from './query.js';
 import { Redrive } from './redrive.js';
 import { MessageCopyPublisher } from '../../core/client/message-copies.js';
 import { Scan } from './scan.js';
 import { StoredLetter } from './stored-letter.js';
-import { LetterRemovalSweep, type SweepDependencies } from './sweep.js';
+import { LetterRemovalSweep, type SweepDependencies } from './letter-removal-sweep.js';
 import type {
   DeadLetter,
   DeadLetterGroups,

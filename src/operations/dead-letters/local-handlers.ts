@@ -14,7 +14,7 @@ import type { Workflows } from '../../workflow/workflows.js';
 import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { bindRuntimeAndWorkflowsRefs } from '../references.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
-import { RedriveSubscription } from './letter-feed.js';
+import { RedriveSubscription } from './redrive-subscription.js';
 import type { Scan } from './scan.js';
 
 const MESSAGE_HOOKS = ['aroundHandler', 'aroundPublish', 'onSettled', 'onDeadLettered'] as const;

@@ -6,7 +6,7 @@ import type { BacklogCursor } from './backlog-cursor.js';
 import type { LocalHandlers } from './local-handlers.js';
 import { copyMessageWithContent } from '../../core/client/message-copies.js';
 import type { StoredLetter } from './stored-letter.js';
-import { LetterRemovalSweep, type SweepDependencies, type LetterTask } from './sweep.js';
+import { LetterRemovalSweep, type SweepDependencies, type LetterTask } from './letter-removal-sweep.js';
 import type { DeadLetterResult, RedriveRoute } from './types.js';
 
 const NO_HANDLER_SKIP_REASON =

@@ -1,5 +1,5 @@
 // Finds the policies that would delete unprocessed messages, retries or dead letters.
-import { formatDuration } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/format-duration.js';
 import { minutes, seconds } from '../../core/base/options.js';
 import { disableTopicDeletionCommand } from './admin-commands.js';
 import { createFinding, type Finding } from './finding.js';

@@ -1,7 +1,7 @@
 // Lists the problems of an application, most serious first.
 import { localName } from '../../core/message/topic-name.js';
 import type { OutboxHealth, StallHealth } from '../../ports/runtime-view.js';
-import type { KnownWorker } from '../workers/worker-watch.js';
+import type { KnownWorker } from '../workers/worker-status-watcher.js';
 import type { ReadResult } from './cached-read.js';
 import { pluralizeCount } from './handler-status.js';
 import type { AttentionItem, DeadLetterCount, HandlerSummary, WorkerScope, WorkflowProblem } from './types.js';

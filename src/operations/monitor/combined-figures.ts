@@ -1,5 +1,5 @@
 // Adds up the reports of one handler from any number of workers.
-import { ZERO_OUTCOME_COUNTS, type CountedOutcome, type OutcomeCounts } from '../../runtime/hooks/run-meter.js';
+import { ZERO_OUTCOME_COUNTS, type CountedOutcome, type OutcomeCounts } from '../../runtime/hooks/outcome-counter.js';
 import type { ReportRowLimits } from '../../runtime/status/handler-activity.js';
 import { LatencyHistogram } from '../../runtime/status/latency-histogram.js';
 import type { TruncatedList, HandlerReport, ReportedHealth } from '../../runtime/status/report-types.js';

@@ -1,7 +1,7 @@
 // Picks the most serious condition of a handler and explains its cause.
-import { formatDuration } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/format-duration.js';
 import { minutes, seconds } from '../../core/base/options.js';
-import type { OutcomeCounts } from '../../runtime/hooks/run-meter.js';
+import type { OutcomeCounts } from '../../runtime/hooks/outcome-counter.js';
 import type { AllWorkersPause } from '../../runtime/status/pause-state.js';
 import type { WorkerHandlerReport } from './combined-figures.js';
 import type { HandlerStatus, SubscriptionFigures, SubscriptionSample, WorkerFigures, WorkerScope } from './types.js';

@@ -6,11 +6,11 @@ import { topologyOf } from '../../runtime/explain/topology.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import { HISTORY_RETENTION_MS, SAMPLE_INTERVAL_MS } from '../../runtime/status/handler-activity.js';
-import { redactAndTruncate } from '../../runtime/status/shown-text.js';
+import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import { buildAttentionItems } from './attention.js';
-import { BrokerStatsPoll, countDeadLetters, sumIfAllDefined } from './broker-survey.js';
+import { BrokerStatsPoll, countDeadLetters, sumIfAllDefined } from './broker-stats-poll.js';
 import { CachedRead, type ReadResult } from './cached-read.js';
 import { mergeReportFigures, mergeReportLists } from './combined-figures.js';
 import { compareByUrgency, computeHandlerStatus } from './handler-status.js';
@@ -31,7 +31,7 @@ import {
   type WorkerReportCollector,
   type LocalWorker,
   type WorkerSnapshot,
-} from './worker-sources.js';
+} from './worker-snapshots.js';
 
 const MIN_REFRESH_MS = seconds(3);
 /** Larger applications are refreshed less often, which limits the load on the worker and the broker. */

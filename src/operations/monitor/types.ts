@@ -1,7 +1,7 @@
 // The results of `Monitor`. They contain only JSON values, and their texts are redacted.
 import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import type { HandlerExplanation } from '../../runtime/explain/explanation-types.js';
-import type { OutcomeCounts } from '../../runtime/hooks/run-meter.js';
+import type { OutcomeCounts } from '../../runtime/hooks/outcome-counter.js';
 import type { ActivityPoint } from '../../runtime/status/handler-activity.js';
 import type { AllWorkersPause } from '../../runtime/status/pause-state.js';
 import type {

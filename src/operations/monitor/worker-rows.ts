@@ -1,7 +1,7 @@
 // Describes each worker, and groups the workers' reports by handler.
 import type { HandlerReport } from '../../runtime/status/report-types.js';
 import { handlerIdentityKey } from '../../runtime/status/status-messages.js';
-import type { KnownWorker } from '../workers/worker-watch.js';
+import type { KnownWorker } from '../workers/worker-status-watcher.js';
 import { sumCounts, type WorkerHandlerReport } from './combined-figures.js';
 import type { WorkerRow } from './types.js';
 

@@ -6,7 +6,7 @@ import { mergeReportFigures, mergeReportLists } from '../monitor/combined-figure
 import { compareByUrgency, computeHandlerStatus } from '../monitor/handler-status.js';
 import type { HandlerFailureLists, HandlerStatus, WorkerFigures, WorkerRow } from '../monitor/types.js';
 import { groupReportsByHandler, buildWorkerRows } from '../monitor/worker-rows.js';
-import type { WorkerStatusWatcher } from './worker-watch.js';
+import type { WorkerStatusWatcher } from './worker-status-watcher.js';
 
 export interface HandlerRow extends HandlerIdentity, HandlerFailureLists {
   readonly status: HandlerStatus;

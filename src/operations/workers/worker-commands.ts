@@ -11,7 +11,7 @@ import {
   handlerIdentityKey,
 } from '../../runtime/status/status-messages.js';
 import { withProvisioningHint } from '../../runtime/status/topic-follower.js';
-import type { KnownWorker, StatusChannel, WorkerStatusWatcher } from './worker-watch.js';
+import type { KnownWorker, StatusChannel, WorkerStatusWatcher } from './worker-status-watcher.js';
 
 const STATUS_READ_TIMEOUT_MS = seconds(30);
 const CONFIRM_TIMEOUT_MS = seconds(10);

@@ -1,5 +1,5 @@
 // One-line descriptions of workflows and schedules, for lists.
-import { formatDuration } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/format-duration.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeWait } from '../../workflow/replay/command.js';
 import type { ScheduleOptions } from '../../workflow/schedules/schedule-options.js';

@@ -1,6 +1,6 @@
 // Keeps one stall per operation that hangs or fails, across its retries, until the operation succeeds.
 import type { Clock, Timer } from '../../ports/clock.js';
-import type { RuntimeStall, StallReporter } from '../../ports/stall-slot.js';
+import type { RuntimeStall, StallReporter } from '../../ports/operation-stall-tracker.js';
 
 interface StalledOperation {
   readonly stall: { error: Error };

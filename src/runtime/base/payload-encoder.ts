@@ -5,7 +5,7 @@ import { bytesCodec, encodeIntoPooledBuffer, textCodec, type EncodedPayload } fr
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import { encodeEventPayload, isWorkflowEvent, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { Logger } from '../../ports/logger.js';
-import { describeConversion, findLossyConversions, type LossyJsonConversion } from './json-changes.js';
+import { describeConversion, findLossyConversions, type LossyJsonConversion } from './lossy-json.js';
 import {
   DecodeFailure,
   andThen,

@@ -1,6 +1,6 @@
 // A clock that follows a store's time, so that workers agree on leases and timers although their own clocks differ.
 import { seconds } from '../../core/base/options.js';
-import { RemoteClockEstimate } from '../../core/base/remote-time.js';
+import { RemoteClockEstimate } from '../../core/base/remote-clock-estimate.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { systemClock, monotonicWallClock } from '../../system/system-clock.js';

@@ -1,5 +1,5 @@
 // Reports one stall per topic, however many messages wait for that topic.
-import { OperationStallTracker, type RuntimeStall, type StallReporter } from '../../ports/stall-slot.js';
+import { OperationStallTracker, type RuntimeStall, type StallReporter } from '../../ports/operation-stall-tracker.js';
 
 /** Why a message cannot proceed. */
 export interface StallCause {

@@ -18,7 +18,7 @@ import { fromRecordedOutcome, toRecordedOutcome, type RecordedOutcome } from '..
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
 import { buildIdempotencyKey } from './idempotency-key.js';
 import { outcomeForStoreFailure, type IdempotentRunContext } from './idempotent.js';
-import { setTransactionContext, clearTransactionContext } from './transaction-origins.js';
+import { setTransactionContext, clearTransactionContext } from './transaction-context.js';
 import { rescopeEffectStore } from './stable-scope.js';
 
 export interface EffectsOptions<Tx extends object, P = unknown> {

@@ -29,7 +29,7 @@ import type { Logger } from '../../ports/logger.js';
 import type { MessageCorrelationIds } from '../base/message-encoder.js';
 import type { EncodingContext } from '../base/payload-encoder.js';
 import type { OperationStalls } from '../base/operation-stalls.js';
-import type { TimedCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/timed-calls.js';
 import { buildIdempotencyKey } from './idempotency-key.js';
 import { rescopeIdempotencyStore } from './stable-scope.js';
 

@@ -14,7 +14,7 @@ import type { Telemetry } from '../../ports/telemetry.js';
 import { consoleLogger } from '../../system/console-logger.js';
 import { encodeMessageSyncIfPossible, type MessageCorrelationIds } from '../base/message-encoder.js';
 import { observerByOutboxStore } from './outbox-observers.js';
-import { transactionContextOf } from './transaction-origins.js';
+import { transactionContextOf } from './transaction-context.js';
 import { encodingContextByOutbox } from '../base/payload-encoder.js';
 
 /** A permanently rejected outbox message. It blocks later messages with the same topic and key. */

@@ -1,6 +1,6 @@
 // Describes the effect of a crash at each stage of the Settler's work. Persistent messages are never lost. The stages
 // differ in which work is repeated, how soon, and with which attempt number.
-import { formatDuration } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/format-duration.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { CrashConsequence, ExplanationSettings, WaitExplanation } from './explanation-types.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';

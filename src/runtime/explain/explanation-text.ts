@@ -1,5 +1,5 @@
 // Formats the `explain` report and the log line for each handler at startup.
-import { formatDuration } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/format-duration.js';
 import type { RedeliveryStrategy } from '../../core/outcome/settlement.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { LogFields } from '../../ports/logger.js';

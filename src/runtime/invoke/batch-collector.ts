@@ -1,14 +1,14 @@
 // Groups concurrent deliveries into calls of a batch handler. To the HandlerInvoker it looks like an ordinary handler. Each
 // delivery gets its own outcome and is settled separately. A batch that throws is halved until the failing deliveries are alone.
-import type { KeyGroupPosition } from '../state/group-position.js';
-import { BatchSplitBackoff, type BatchSplitProgress } from './split-backoff.js';
+import type { KeyGroupPosition } from '../state/key-group-position.js';
+import { BatchSplitBackoff, type BatchSplitProgress } from './batch-split-backoff.js';
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { PulseworkError, catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
 import { defer, isOutcome, retry, type Outcome } from '../../core/outcome/outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { StuckSlotDetector } from './busy-slots.js';
+import type { StuckSlotDetector } from './stuck-slot-detector.js';
 import type { BatchRun, HandlerRun } from './handler-run.js';
 
 export interface BatchCollectorOptions {

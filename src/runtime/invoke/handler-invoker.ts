@@ -1,6 +1,6 @@
 // The third stage of the pipeline. Decodes a message and runs the plugins and the handler. Errors, timeouts, undecodable
 // payloads and invalid return values all become an Outcome. Optional features are composed once, in the constructor.
-import type { KeyGroupPosition } from '../state/group-position.js';
+import type { KeyGroupPosition } from '../state/key-group-position.js';
 import { toError } from '../../core/base/errors.js';
 import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -19,7 +19,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { RunResult } from '../state/disposition.js';
 import type { AckTimeouts } from './ack-timeouts.js';
 import { BatchCollector } from './batch-collector.js';
-import type { StuckSlotDetector } from './busy-slots.js';
+import type { StuckSlotDetector } from './stuck-slot-detector.js';
 import { HandlerRun, HandlerDelivery } from './handler-run.js';
 import { OutcomeRules } from './outcome-rules.js';
 import type { RunTimeouts } from './run-timeouts.js';

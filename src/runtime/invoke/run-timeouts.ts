@@ -3,7 +3,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { retry } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import { FixedDurationTimeouts, type Deadline } from '../base/deadlines.js';
+import { FixedDurationTimeouts, type Deadline } from '../base/fixed-duration-timeouts.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';

@@ -8,10 +8,10 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OutboxLead, OutboxStore, OutboxSummary } from '../../ports/outbox-store.js';
 import type { OutboxHealth } from '../../ports/runtime-view.js';
-import { OperationStallTracker } from '../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
 import { observerByOutboxStore } from '../effects/outbox-observers.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
-import { OutboxDispatcher } from './outbox-lanes.js';
+import { OutboxDispatcher } from './outbox-dispatcher.js';
 import { OutboxSender, type OutboxSenderDependencies } from './outbox-sender.js';
 
 /** The interval for polling the table and for trying to become leader. A leadership lease needs at least 3 s. */

@@ -10,7 +10,7 @@ import type { ClaimedRow } from '../../ports/outbox-store.js';
 import type { Publisher, Transport } from '../../ports/transport.js';
 import { withDeliverAtProperty } from '../base/delayed-delivery.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
-import type { TimedCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/timed-calls.js';
 import { ProducerCache } from './producer-cache.js';
 import { isPermanent, classifyPublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';

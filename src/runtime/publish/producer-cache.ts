@@ -5,7 +5,7 @@ import type { ProducerOptions } from '../../core/message/producer-options.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import { describeUnsupportedOptions } from '../base/client-options.js';
 import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
-import type { TimedCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/timed-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 
 /** Selects a producer. Routes with equal values share one. */

@@ -12,7 +12,7 @@ import { describeUnsupportedOptions } from '../base/client-options.js';
 import { withDeliverAtProperty } from '../base/delayed-delivery.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
-import type { TimedCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/timed-calls.js';
 import { ProducerCache } from './producer-cache.js';
 import { isOutage, classifyPublishFailure, type PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';

@@ -9,7 +9,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { Transport } from '../../ports/transport.js';
 import { startFailedError } from '../base/lifecycle.js';
-import type { TimedCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/timed-calls.js';
 import { classifyPublishFailure, tagErrorAsOutage } from '../base/publish-failure.js';
 import type { Publishers } from './publishers.js';
 import { createTopicPublisher, type TopicPublisher } from './topic-publisher.js';

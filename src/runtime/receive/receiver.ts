@@ -18,7 +18,7 @@ import {
 } from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import type { TopicConnections } from '../state/topic-connections.js';
-import { MixedKeyBatchDetector } from './mixed-key-batches.js';
+import { MixedKeyBatchDetector } from './mixed-key-batch-detector.js';
 import { retryReceive } from './receive-retry.js';
 
 /** Yield after this many messages, so that a handler that feeds its own topic cannot starve I/O and timers. */

@@ -5,7 +5,7 @@ import type { DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
 import type { Settlement } from '../../core/outcome/settlement.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { DeliveryPauseHealth } from '../../ports/runtime-view.js';
-import type { SubscriptionPauses } from './pauses.js';
+import type { SubscriptionPauses } from './subscription-pauses.js';
 
 export interface DeliveryPauseDependencies {
   readonly policy: DeliveryPausePolicy;

@@ -5,7 +5,7 @@ import { deferred, type Deferred } from '../../core/base/waits.js';
 import type { BatchLimits } from '../../core/handler/batch-handler.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { Disposition, RunResult } from '../state/disposition.js';
-import { KeyGroupPosition } from '../state/group-position.js';
+import { KeyGroupPosition } from '../state/key-group-position.js';
 import type { TopicConnections } from '../state/topic-connections.js';
 import type { KeyQueues } from './key-queues.js';
 

@@ -1,6 +1,6 @@
 // A FIFO queue of deliveries that wait for a slot. With `fairness`, each first waits for its key's quota.
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import { FairnessLimiter, type FairnessDependencies } from './fairness.js';
+import { FairnessLimiter, type FairnessDependencies } from './fairness-limiter.js';
 
 export class ReadyDeliveries {
   #records: DeliveryRecord[] = [];

@@ -11,18 +11,18 @@ import type { DeliveryRecord, WaitState } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
 import type { Disposition, RunResult } from '../state/disposition.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
-import type { ConcurrencySlots } from '../state/slots.js';
+import type { ConcurrencySlots } from '../state/concurrency-slots.js';
 import type { TopicConnections } from '../state/topic-connections.js';
 import { BlockedKeys } from './blocked-keys.js';
 import type { DeliveryPause } from './delivery-pause.js';
-import { BackpressureLimits } from './holding-limits.js';
+import { BackpressureLimits } from './backpressure-limits.js';
 import { DelayedDeliveries } from './delayed-deliveries.js';
 import { KeyQueues } from './key-queues.js';
-import type { OutageController } from './outage.js';
-import type { SubscriptionPauses } from './pauses.js';
+import type { OutageController } from './outage-controller.js';
+import type { SubscriptionPauses } from './subscription-pauses.js';
 import { ReadyDeliveries } from './ready-deliveries.js';
 import type { StalledDeliveries } from './stalled-deliveries.js';
-import type { DeliveryStartGate } from './start-gate.js';
+import type { DeliveryStartGate } from './delivery-start-gate.js';
 import { TimeSlice } from './time-slice.js';
 
 /** How long to wait for a redelivery after the message's transaction has timed out. */

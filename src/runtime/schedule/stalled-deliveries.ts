@@ -2,7 +2,7 @@
 // A message can choose its output topic, so a rejected topic is an outage only if no message succeeds without it.
 import { isPermanentError } from '../../core/base/errors.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import type { StallReporter } from '../../ports/stall-slot.js';
+import type { StallReporter } from '../../ports/operation-stall-tracker.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';

@@ -5,7 +5,7 @@ import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
 import { afterMicrotasks } from '../../system/after-microtasks.js';
-import type { TimedCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/timed-calls.js';
 
 export interface AckReceipt {
   /** Set if the call failed, which concerns every member of the group. */

@@ -10,12 +10,12 @@ import type { Environment } from '../../system/environment.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { PendingPublish, PendingSettlement } from '../state/pending-settlement.js';
-import type { TimedCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/timed-calls.js';
 import { isPermanent, type PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
-import { buildStepFailureReply } from './abandoned-step.js';
-import { DeadOrRetryLetterSender } from './letter-sender.js';
+import { buildStepFailureReply } from './step-failure-reply.js';
+import { DeadOrRetryLetterSender } from './dead-or-retry-letter-sender.js';
 
 export interface DeadLetterPublisherOptions {
   readonly plan: HandlerPlan;

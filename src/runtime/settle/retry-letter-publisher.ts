@@ -7,7 +7,7 @@ import type { RetryPlan } from '../plan/handler-plan.js';
 import type { Publishers } from '../publish/publishers.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
-import { DeadOrRetryLetterSender } from './letter-sender.js';
+import { DeadOrRetryLetterSender } from './dead-or-retry-letter-sender.js';
 
 export class RetryLetterPublisher {
   readonly #retryPlan: RetryPlan;

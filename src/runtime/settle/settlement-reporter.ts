@@ -12,7 +12,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
-import type { OutcomeCounter } from '../hooks/run-meter.js';
+import type { OutcomeCounter } from '../hooks/outcome-counter.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
 

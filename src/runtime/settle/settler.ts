@@ -21,7 +21,7 @@ import {
 } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
-import type { TimedCalls } from '../base/port-calls.js';
+import type { TimedCalls } from '../base/timed-calls.js';
 import { isOutage, isPermanent, findOutageCause, type PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
@@ -31,11 +31,11 @@ import { POSTPONED_DISPOSITION, type Disposition, type RunResult } from '../stat
 import { isNonPersistent } from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import { PendingSettlement } from '../state/pending-settlement.js';
-import type { ConcurrencySlots } from '../state/slots.js';
+import type { ConcurrencySlots } from '../state/concurrency-slots.js';
 import { AckGroups, type AckReceipt } from './ack-groups.js';
-import { DuplicateAcknowledger } from './duplicate-acks.js';
+import { DuplicateAcknowledger } from './duplicate-acknowledger.js';
 import type { DeadLetterPublisher } from './dead-letter-publisher.js';
-import type { OutgoingMessagePublisher } from './follow-ups.js';
+import type { OutgoingMessagePublisher } from './outgoing-message-publisher.js';
 import type { RetryLetterPublisher } from './retry-letter-publisher.js';
 import { SentAcknowledgement } from './sent-acknowledgement.js';
 import type { SettlementReporter } from './settlement-reporter.js';

@@ -6,13 +6,18 @@ import { formatMessageId, type MessageId } from '../../core/message/message-id.j
 import type { MessageKey } from '../../core/message/message.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
-import { ZERO_OUTCOME_COUNTS, type CountedOutcome, type OutcomeCounts, type RunListener } from '../hooks/run-meter.js';
+import {
+  ZERO_OUTCOME_COUNTS,
+  type CountedOutcome,
+  type OutcomeCounts,
+  type RunListener,
+} from '../hooks/outcome-counter.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { listBlockedKeys, listWaitingRetries } from './handler-controls.js';
 import { LatencyHistogram } from './latency-histogram.js';
 import { handlerIdentityOf, type ObservedRunner } from './observed-runner.js';
 import type { HandlerReport, LatencySummary, RecentFailure } from './report-types.js';
-import { formatKeyForDisplay, redactAndTruncate } from './shown-text.js';
+import { formatKeyForDisplay, redactAndTruncate } from './display-text.js';
 import { REPORT_INTERVAL_MS } from './status-messages.js';
 
 export const SAMPLE_INTERVAL_MS: number = REPORT_INTERVAL_MS;

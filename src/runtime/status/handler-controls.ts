@@ -4,7 +4,7 @@ import type { BlockedKey } from '../../ports/runtime-view.js';
 import type { WaitingRetry } from '../state/delivery-registry.js';
 import type { ObservedRunner } from './observed-runner.js';
 import type { BlockedKeyRow, TruncatedList, BlockedKeySelection, WaitingRetryRow } from './report-types.js';
-import { formatKeyForDisplay, keyMatchesText, redactAndTruncate } from './shown-text.js';
+import { formatKeyForDisplay, keyMatchesText, redactAndTruncate } from './display-text.js';
 
 export function listWaitingRetries(
   runner: ObservedRunner,

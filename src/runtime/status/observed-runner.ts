@@ -1,7 +1,7 @@
 // The part of a `SubscriptionRunner` that status reports and operator commands use.
 import type { MessageKey } from '../../core/message/message.js';
 import type { BlockedKey, SubscriptionHealth } from '../../ports/runtime-view.js';
-import type { OutcomeCounter } from '../hooks/run-meter.js';
+import type { OutcomeCounter } from '../hooks/outcome-counter.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { WaitingRetry } from '../state/delivery-registry.js';
 import type { HandlerIdentity } from './report-types.js';

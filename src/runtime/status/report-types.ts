@@ -1,6 +1,6 @@
 // The status that a worker reports about itself. It contains only JSON values, and its texts are redacted.
 import type { OutboxHealth, StallHealth, SubscriptionHealth } from '../../ports/runtime-view.js';
-import type { CountedOutcome, OutcomeCounts } from '../hooks/run-meter.js';
+import type { CountedOutcome, OutcomeCounts } from '../hooks/outcome-counter.js';
 
 export interface LatencySummary {
   readonly p50Ms: number;

@@ -2,7 +2,7 @@
 // reader checks every field.
 import { seconds } from '../../core/base/options.js';
 import type { EncodedMessage } from '../../core/message/message.js';
-import { ZERO_OUTCOME_COUNTS } from '../hooks/run-meter.js';
+import { ZERO_OUTCOME_COUNTS } from '../hooks/outcome-counter.js';
 import type { OperatorCommand, HandlerIdentity, WorkerReport } from './report-types.js';
 
 export const STATUS_TOPIC = 'pulsework-status';

@@ -12,7 +12,7 @@ import { CommandListener } from './command-listener.js';
 import type { ReportRowLimits } from './handler-activity.js';
 import type { ObservedRunner } from './observed-runner.js';
 import type { WorkerReport } from './report-types.js';
-import { redactAndTruncate } from './shown-text.js';
+import { redactAndTruncate } from './display-text.js';
 import { CONTROL_TOPIC, MAX_MESSAGE_BYTES, STATUS_TOPIC, encodeReport } from './status-messages.js';
 import { withProvisioningHint } from './topic-follower.js';
 import type { WorkerActivity } from './worker-activity.js';

@@ -7,7 +7,7 @@ import {
   type AttemptEnd,
   type AttemptStart,
 } from '../../core/records/attempt-records.js';
-import { RefCountedResource } from '../../core/records/shared-opening.js';
+import { RefCountedResource } from '../../core/records/ref-counted-resource.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import type { ProcessTable } from '../../ports/process-table.js';

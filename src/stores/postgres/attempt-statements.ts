@@ -3,7 +3,7 @@
 import type { AttemptState } from '../../core/records/attempt-records.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
-import { quoteIdentifier } from './postgres-format.js';
+import { quoteIdentifier } from './postgres-migrations.js';
 
 /** An update to a record. Other fields are derived from the stored row. */
 export interface AttemptUpsert {

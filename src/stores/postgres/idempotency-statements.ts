@@ -2,9 +2,9 @@
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import { toStorableText } from '../../core/records/stored-text.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
-import { toIndexableKey } from './key-column.js';
+import { toIndexableKey } from './indexable-key.js';
 import type { PostgresResult } from './postgres-client.js';
-import { quoteIdentifier } from './postgres-format.js';
+import { quoteIdentifier } from './postgres-migrations.js';
 
 /** Runs a statement. `doing` names the operation in errors. */
 export type RunStatement = (doing: string, text: string, values: unknown[]) => Promise<PostgresResult>;

@@ -5,7 +5,7 @@ import { toStorableText } from '../../core/records/stored-text.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { RunStatement } from './idempotency-statements.js';
-import { quoteIdentifier } from './postgres-format.js';
+import { quoteIdentifier } from './postgres-migrations.js';
 
 /** The payload is read as text, because the pool may have its own parser for `bytea`. */
 const OUTBOX_COLUMNS_SQL = `o.id, o.topic, o.ordered_by, encode(o.payload, 'base64') AS payload, o.headers`;

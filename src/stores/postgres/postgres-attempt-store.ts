@@ -1,13 +1,13 @@
 // A PostgreSQL AttemptStore shared by several processes. An open connection shows that a process is alive, and any
 // process can recover the attempts of a dead one. Concurrent calls are batched.
 import type { AttemptEnd, AttemptStart } from '../../core/records/attempt-records.js';
-import { RefCountedResource } from '../../core/records/shared-opening.js';
+import { RefCountedResource } from '../../core/records/ref-counted-resource.js';
 import { rowToAttemptRecord } from '../../ports/attempt-row.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
-import { AttemptStoreSession } from './attempt-session.js';
+import { AttemptStoreSession } from './attempt-store-session.js';
 import { AttemptStatements, type AttemptUpsert } from './attempt-statements.js';
-import { toIndexableKey } from './key-column.js';
+import { toIndexableKey } from './indexable-key.js';
 import type { PostgresRow } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';

@@ -5,13 +5,13 @@ import { sleep } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
 import type { DatabaseInspection, StoreDatabase } from '../../ports/store-database.js';
 import { ConnectionSource } from './connection-source.js';
-import { inspectDatabase } from './database-facts.js';
+import { inspectDatabase } from './database-inspection.js';
 import type { PgPool } from './pg-driver.js';
 import { detectSessionSharingPooler } from './pooler-detection.js';
 import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 import { isTransactionConflict, toPostgresStoreError } from './postgres-errors.js';
-import { grantStatements, migrate, migrationScript, MIGRATIONS } from './postgres-format.js';
+import { grantStatements, migrate, migrationScript, MIGRATIONS } from './postgres-migrations.js';
 import { PreparedStatements } from './prepared-statements.js';
 
 /** Maximum attempts after serialization failures or deadlocks. */

@@ -2,7 +2,7 @@
 // early signals have no row yet and use an advisory lock on the key. Callers pass the times, which they take
 // from `now`. Writes are fenced by epoch, not by time.
 import { toError } from '../../core/base/errors.js';
-import { RefCountedResource } from '../../core/records/shared-opening.js';
+import { RefCountedResource } from '../../core/records/ref-counted-resource.js';
 import { toStorableText } from '../../core/records/stored-text.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import { PolledWorkflowChanges } from '../../ports/workflow-changes.js';
@@ -32,7 +32,7 @@ import type {
 } from '../../ports/workflow-store.js';
 import { isCacheCurrent, createInitialState } from '../../ports/workflow-state.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
-import { readServerTimeMs } from './database-facts.js';
+import { readServerTimeMs } from './database-inspection.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import { deleteStatement, restoreStatement } from './workflow-admin-statements.js';
@@ -45,8 +45,8 @@ import {
   buildWriteCall,
   type WorkflowCall,
 } from './workflow-calls.js';
-import type { BatchableOperation } from './workflow-group-statements.js';
-import { WorkflowCallBatcher, beginWithLocksSql } from './workflow-groups.js';
+import type { BatchableOperation } from './workflow-batch-statements.js';
+import { WorkflowCallBatcher, beginWithLocksSql } from './workflow-call-batcher.js';
 import {
   parseInboxEvents,
   toWorkflowRecord,

@@ -1,8 +1,8 @@
 // SQL that retries, forks or deletes one workflow. Each statement returns a row if it took effect.
 import { MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
 import type { RestoredWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
-import { toIndexableKey } from './key-column.js';
-import { quoteIdentifier } from './postgres-format.js';
+import { toIndexableKey } from './indexable-key.js';
+import { quoteIdentifier } from './postgres-migrations.js';
 import { serializeEvent } from './workflow-calls.js';
 import { toAttributeIndexKey, toJsonOrNull, newWorkflowColumns, toWorkflowIndexKey } from './workflow-rows.js';
 import type { Statement } from './workflow-statements.js';

@@ -1,4 +1,4 @@
-// Encodes the arguments of the statements in `workflow-group-statements.ts`. Times are sent as strings, because JSON has
+// Encodes the arguments of the statements in `workflow-batch-statements.ts`. Times are sent as strings, because JSON has
 // no infinite numbers.
 import { toStorableText } from '../../core/records/stored-text.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
@@ -10,8 +10,8 @@ import type {
   WorkflowKey,
   WorkflowWrite,
 } from '../../ports/workflow-store.js';
-import type { GroupedCall } from './call-groups.js';
-import { toIndexableKey } from './key-column.js';
+import type { GroupedCall } from './call-batcher.js';
+import { toIndexableKey } from './indexable-key.js';
 import {
   toAttributeIndexKey,
   toJsonOrNull,

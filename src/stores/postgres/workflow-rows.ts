@@ -11,7 +11,7 @@ import type {
   WorkflowSnapshot,
 } from '../../ports/workflow-store.js';
 import type { WorkflowState } from '../../ports/workflow-state.js';
-import { toIndexableKey } from './key-column.js';
+import { toIndexableKey } from './indexable-key.js';
 import type { PostgresRow } from './postgres-client.js';
 
 export const RECORD_COLUMNS =

@@ -1,10 +1,10 @@
-// SQL for the workflow operations that are not grouped. `workflow-group-statements.ts` explains the locking.
+// SQL for the workflow operations that are not grouped. `workflow-batch-statements.ts` explains the locking.
 import type { DueQuestion, OutgoingRequest, WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
 import { toStorableText } from '../../core/records/stored-text.js';
 import { WORKFLOW_STATUSES } from '../../core/records/workflow-journal.js';
-import { toIndexableKey } from './key-column.js';
-import { quoteIdentifier } from './postgres-format.js';
-import { HAS_INBOX_SQL } from './workflow-group-statements.js';
+import { toIndexableKey } from './indexable-key.js';
+import { quoteIdentifier } from './postgres-migrations.js';
+import { HAS_INBOX_SQL } from './workflow-batch-statements.js';
 import {
   RECORD_COLUMNS,
   toAttributeIndexKey,

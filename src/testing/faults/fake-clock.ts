@@ -2,7 +2,7 @@
 import { bisectFirstIndex } from '../../broker/base/bisect.js';
 import { OptionChecker, minutes } from '../../core/base/options.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import { sleepOneRealMs, waitForRealEventLoopTurn } from '../../system/real-turns.js';
+import { sleepOneRealMs, waitForRealEventLoopTurn } from '../../system/real-event-loop.js';
 
 interface FakeTimer {
   readonly dueMs: number;

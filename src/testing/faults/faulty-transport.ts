@@ -4,7 +4,7 @@ import { TransportError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { InTransaction, Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { Publisher, PublisherRequest, Subscription, Transport, TransportObserver } from '../../ports/transport.js';
-import { overrideSubscription } from './subscription-with.js';
+import { overrideSubscription } from './override-subscription.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 
 /**

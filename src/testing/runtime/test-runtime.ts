@@ -19,9 +19,9 @@ import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.j
 import { embedded } from '../../transports/embedded/embedded-transport.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { FakeClock } from '../faults/fake-clock.js';
-import { TestTopicReader, type TestDeadLetter, type TestMessage, type TestOutcome } from './test-reading.js';
+import { TestTopicReader, type TestDeadLetter, type TestMessage, type TestOutcome } from './test-topic-reader.js';
 import { planTestRuntime, type TestConfig } from './test-runtime-options.js';
-import { RecordingBrokerStore } from './topic-record.js';
+import { RecordingBrokerStore } from './recording-broker-store.js';
 
 /** Idle event loop turns after which the runtime counts as settled. A handler may wait for one or two. */
 const IDLE_TURNS_UNTIL_SETTLED = 3;

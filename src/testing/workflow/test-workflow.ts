@@ -50,7 +50,7 @@ import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
 import { LastWarningRecorder, describeUnfinishedWorkflow } from './unfinished-workflow.js';
 import { readTopic } from '../runtime/read-topic.js';
-import { StepRunTracker, type StepRunRecord } from './step-ledger.js';
+import { StepRunTracker, type StepRunRecord } from './step-run-tracker.js';
 import { withStepStubs } from './stubbed-workflows.js';
 
 /** Step stubs by step name. Name a compensation `undo NAME`. `undefined` is a valid result. */

@@ -19,7 +19,7 @@ import { WorkflowsRef } from '../../workflow/workflows-ref.js';
 import { Workflows } from '../../workflow/workflows.js';
 import { CrashWorld, type Cut } from '../faults/crash-world.js';
 import { FAULTS, type CountedCall, type Fault } from '../faults/faulty-transport.js';
-import { StepRunTracker, type StepRunRecord } from './step-ledger.js';
+import { StepRunTracker, type StepRunRecord } from './step-run-tracker.js';
 import { withStepStubs } from './stubbed-workflows.js';
 import type { WorkflowStepStubs } from './test-workflow.js';
 

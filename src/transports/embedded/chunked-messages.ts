@@ -1,7 +1,7 @@
 // Reassembles a topic's chunked messages and settles all of their entries together.
 import { DEFAULT_CHUNK_LIMITS, validateChunk } from '../../chunks/chunk.js';
 import { ChunkJoiner, type AddChunkResult } from '../../chunks/chunk-joiner.js';
-import { ChunkedMessageAckTracker, ChunkedMessage } from '../../chunks/chunked-acks.js';
+import { ChunkedMessageAckTracker, ChunkedMessage } from '../../chunks/chunked-message-ack-tracker.js';
 import { UnreadableEntries } from '../../chunks/unreadable-entries.js';
 import { ENTRY_METADATA_PROPERTY, markUnreadable } from '../../chunks/unreadable-message.js';
 import type { ReceivedMessage } from '../../core/message/message.js';

@@ -15,9 +15,9 @@ import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import type { ProducerHandle } from '../../broker/clients/producer-handle.js';
 import { partitionFor } from '../../broker/topics/routing.js';
 import { publishInChunks } from './chunked-publish.js';
-import type { StallReporter } from '../../ports/stall-slot.js';
+import type { StallReporter } from '../../ports/operation-stall-tracker.js';
 import { EmbeddedBatcher } from './embedded-batcher.js';
-import { StorageStallReporter } from './storage-stall.js';
+import { StorageStallReporter } from './storage-stall-reporter.js';
 import { NamedTopicSource } from './topic-source.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 

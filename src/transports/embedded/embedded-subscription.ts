@@ -22,7 +22,7 @@ import {
 import type { BacklogExtent } from '../../ports/backlog-browsing.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState, TransportObserver } from '../../ports/transport.js';
-import { acknowledgeInTransaction } from '../../transactions/acknowledging-in.js';
+import { acknowledgeInTransaction } from '../../transactions/acknowledge-in-transaction.js';
 import { transactionFromOptions, type OpenTransaction } from '../../transactions/open-transaction.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { TopicAttachment } from './topic-attachment.js';

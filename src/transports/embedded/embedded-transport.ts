@@ -24,7 +24,7 @@ import type { Transaction, TransactionOptions } from '../../ports/transaction.js
 import { keepAlive } from '../../system/keep-alive.js';
 import { safeLogger } from '../../system/safe-logger.js';
 import { systemClock } from '../../system/system-clock.js';
-import { TransportReporter } from '../../system/transport-reports.js';
+import { TransportReporter } from '../../system/transport-reporter.js';
 import { alreadyClosed, notSupported } from '../../broker/base/broker-errors.js';
 import type { BrokerOptions } from '../../broker/base/broker-options.js';
 import type { BrokerStore, DurableBrokerStore } from '../../ports/broker-store.js';

@@ -4,7 +4,7 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { SeekTarget } from '../../core/client/topic-parts.js';
 import type { Timer } from '../../ports/clock.js';
-import { OperationStallTracker } from '../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
 import type { SubscriptionState, TransportObserver } from '../../ports/transport.js';
 import type { ConsumerRequest } from '../../broker/topics/broker-requests.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';

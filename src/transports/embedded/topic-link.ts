@@ -11,9 +11,9 @@ import { partitionOf } from '../../core/message/topic-name.js';
 import type { SeekTarget } from '../../core/client/topic-parts.js';
 import { transactionKey } from '../../core/message/transaction-id.js';
 import { unackedLimitError, type UnackedScope } from '../../core/client/unacked-limit.js';
-import type { OperationStallTracker } from '../../ports/stall-slot.js';
+import type { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
 import type { OpenTransaction } from '../../transactions/open-transaction.js';
-import { BatchAckTracker } from './batch-progress.js';
+import { BatchAckTracker } from './batch-ack-tracker.js';
 import type { ChunkedMessages } from './chunked-messages.js';
 
 // Messages and ids are copies of these objects, with every field overwritten. Many are alive at once, so V8 would move a

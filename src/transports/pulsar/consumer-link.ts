@@ -5,9 +5,9 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { supportsIndividualRedelivery, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { isMessageIdTarget, type SeekTarget } from '../../core/client/topic-parts.js';
-import { OperationStallTracker } from '../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
 import type { Stall, SubscriptionState } from '../../ports/transport.js';
-import { ReconnectingConsumer } from './consumer-keeper.js';
+import { ReconnectingConsumer } from './reconnecting-consumer.js';
 import { NEGATIVE_ACK_DELAY_MS, NegativeAckQueue } from './negative-ack-queue.js';
 import type {
   OfficialConsumer,

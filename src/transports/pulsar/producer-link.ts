@@ -5,7 +5,7 @@ import { toProducerConfig } from './client-options.js';
 import type { TransportError } from '../../core/base/errors.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { partitionOf } from '../../core/message/topic-name.js';
-import { OperationStallTracker } from '../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
 import { parseRejectedReconnect } from './client-log.js';
 import type { OfficialOutgoingMessage, OfficialProducer } from './official-client.js';
 import type { OfficialConnection } from './official-connection.js';

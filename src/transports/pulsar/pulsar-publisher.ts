@@ -6,7 +6,7 @@ import { KEY_HASH_FUNCTIONS } from '../../core/message/key-hash.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { Publisher, PublisherRequest } from '../../ports/transport.js';
-import { closeAll, openAllOrNone } from './link-groups.js';
+import { closeAll, openAllOrNone } from './open-close-all.js';
 import type { OfficialOutgoingMessage } from './official-client.js';
 import { PARTITION_CHECK_INTERVAL_MS, type OfficialConnection } from './official-connection.js';
 import { alreadyClosedError } from './official-errors.js';

@@ -16,10 +16,10 @@ import {
 import type { Timer } from '../../ports/clock.js';
 import type { Subscription, SubscriptionState } from '../../ports/transport.js';
 import { ConsumerLink, type ConsumerLinkOwner } from './consumer-link.js';
-import { closeAll, openAllOrNone } from './link-groups.js';
+import { closeAll, openAllOrNone } from './open-close-all.js';
 import { PARTITION_CHECK_INTERVAL_MS, type OfficialConnection } from './official-connection.js';
 import { alreadyClosedError, notSupportedError } from './official-errors.js';
-import { STALL_CHECK_INTERVAL_MS, BrokerLivenessCheck } from './silence-watch.js';
+import { STALL_CHECK_INTERVAL_MS, BrokerLivenessCheck } from './broker-liveness-check.js';
 import { MAX_INT32 } from './pulsar-options.js';
 
 /** The connection polling interval. The client waits about 100 ms to reconnect, so no disconnect is missed. */

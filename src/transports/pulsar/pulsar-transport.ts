@@ -20,7 +20,7 @@ import type {
   TransportObserver,
 } from '../../ports/transport.js';
 import { safeLogger } from '../../system/safe-logger.js';
-import { closeAll, type Closable } from './link-groups.js';
+import { closeAll, type Closable } from './open-close-all.js';
 import { NEGATIVE_ACK_DELAY_MS } from './negative-ack-queue.js';
 import { OfficialConnection } from './official-connection.js';
 import { alreadyClosedError, notSupportedError } from './official-errors.js';

@@ -1,6 +1,6 @@
 // The standalone client for Pulsar's binary protocol. `WireTransport` adapts it to the runtime.
 import { isSchemaRejection } from '../../core/client/message-copies.js';
-import { DelayedDeliveryBuffer } from './consumer/early-messages.js';
+import { DelayedDeliveryBuffer } from './consumer/delayed-delivery-buffer.js';
 import { fullTopicName, isScalableTopic, withDomain } from '../../core/message/topic-name.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';

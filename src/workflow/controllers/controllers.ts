@@ -1,14 +1,14 @@
 // The controllers that a worker runs for each of its workflow types.
 import type { WorkflowKey, WorkflowVersion } from '../../ports/workflow-store.js';
 import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
-import { createStartOrderController } from './arrivals.js';
+import { createStartOrderController } from './start-order.js';
 import { createLimiterController } from './limiter.js';
 import { SCHEDULE_RECORD_PREFIX } from '../schedules/schedule-state.js';
 import { createScheduleController } from './scheduler.js';
-import type { ActivationDependencies } from '../worker/activation-parts.js';
+import type { ActivationDependencies } from '../worker/activation-dependencies.js';
 import type { IntakeDependencies } from '../worker/event-intake.js';
 import { CONTROLLER_FORMAT_VERSION } from '../events/controller-record.js';
-import { ControllerActivation } from './controller-run.js';
+import { ControllerActivation } from './controller-activation.js';
 
 type AnyControllerActivation = Pick<ControllerActivation<never, never>, keyof ControllerActivation<never, never>>;
 

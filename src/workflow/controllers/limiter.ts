@@ -5,7 +5,7 @@ import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js'
 import { nextPollAtMs, type Controller, type ControllerResult } from '../events/controller-record.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import type { WorkflowLimit } from '../define/limit-options.js';
-import type { ActivationDependencies } from '../worker/activation-parts.js';
+import type { ActivationDependencies } from '../worker/activation-dependencies.js';
 import type { IntakeDependencies } from '../worker/event-intake.js';
 import {
   LIMITER_RECORD_PREFIX,

@@ -2,7 +2,7 @@
 // limiter's turn does not read and write its whole backlog.
 import type { WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
 import { createRecordIfAbsent } from '../events/controller-record.js';
-import type { ActivationDependencies } from '../worker/activation-parts.js';
+import type { ActivationDependencies } from '../worker/activation-dependencies.js';
 import type { PermitWaiter, WaiterQueue } from '../limits/limiter-state.js';
 
 const WAITER_PAGE_RECORD_NAME = 'pulsework/limiter-page';

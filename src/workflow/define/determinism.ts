@@ -1,5 +1,5 @@
 // Handles non-deterministic calls, such as `Date.now()`, in workflow methods.
-import type { NondeterminismDetector, NondeterministicCall } from '../../ports/global-guard.js';
+import type { NondeterminismDetector, NondeterministicCall } from '../../ports/nondeterminism-detector.js';
 import type { Logger } from '../../ports/logger.js';
 
 export type DeterminismGuard = 'off' | 'warn' | 'block';

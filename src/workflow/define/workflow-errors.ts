@@ -1,5 +1,5 @@
 // Workflow errors.
-import { formatDuration } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/format-duration.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';

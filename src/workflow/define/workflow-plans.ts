@@ -17,7 +17,7 @@ import {
   type WorkflowMethod,
   type WorkflowOptions,
 } from './definition.js';
-import type { DeclaredWorkflow, RunnableWorkflow } from './planned-workflow.js';
+import type { DeclaredWorkflow, RunnableWorkflow } from './runnable-workflow.js';
 import { checkMethods, registerMethods } from './decorated-methods.js';
 import { checkLimits } from './limit-options.js';
 import { checkTriggers } from './triggers.js';

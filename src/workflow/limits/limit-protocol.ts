@@ -4,7 +4,7 @@
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { isLimited } from '../define/limit-options.js';
-import { validateStoredValue, type RunnableWorkflow } from '../define/planned-workflow.js';
+import { validateStoredValue, type RunnableWorkflow } from '../define/runnable-workflow.js';
 import { replayDivergedError } from '../define/workflow-errors.js';
 import { createRecordIfAbsent, sendCommand } from '../events/controller-record.js';
 import { LIMITER_PERMIT_SIGNAL_NAME, type PermitGrant } from '../events/inbox-item.js';

@@ -26,9 +26,9 @@ import { generateUuid, type SeededRandomValues } from './seeded-values.js';
 import { createStepSpec, type StepArgument } from './step-command.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkSchema } from '../define/workflow-plans.js';
-import type { PromiseScope } from '../../ports/global-guard.js';
+import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import type { RunnableWorkflow } from '../define/planned-workflow.js';
+import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import type { ReusedResults } from './reused-results.js';
 import type { UpdateHandler, Updates } from './updates.js';
 

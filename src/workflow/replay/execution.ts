@@ -12,12 +12,12 @@ import {
 } from '../../core/records/workflow-journal.js';
 import { toError } from '../../core/base/errors.js';
 import type { Redact } from '../../core/outcome/redaction.js';
-import type { PromiseScope } from '../../ports/global-guard.js';
+import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import type { WorkflowRecord, WorkflowStoreCapabilities } from '../../ports/workflow-store.js';
 import { Command, describeCommand, type WorkflowCommandSpec } from './command.js';
 import { Compensations, toCompensationStepSpec } from './compensations.js';
 import { createFlow } from './create-flow.js';
-import { validateStoredValue, type RunnableWorkflow } from '../define/planned-workflow.js';
+import { validateStoredValue, type RunnableWorkflow } from '../define/runnable-workflow.js';
 import { ReusedResults } from './reused-results.js';
 import { Cancellation } from './cancellation.js';
 import { FailureCauses } from './failure-causes.js';

@@ -3,7 +3,7 @@
 import { toError } from '../../core/base/errors.js';
 import { deferred } from '../../core/base/waits.js';
 import type { JournalNote } from '../../core/records/workflow-journal.js';
-import type { PromiseScope } from '../../ports/global-guard.js';
+import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import { isProgrammingError, scopeCancelledError, timedOutError } from '../define/workflow-errors.js';
 import { CancellationScope } from './cancellation-scope.js';
 import type { Command, WorkflowCommandSpec } from './command.js';

@@ -1,7 +1,7 @@
 // Remembers the runs in which a step returned a value that cannot be stored. Only new code can fix that, so a worker
 // does not repeat the step, and its side effects, each time it retries the blocked workflow.
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import type { RunnableWorkflow } from '../define/planned-workflow.js';
+import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 
 /** Per definition. Beyond this limit a step is repeated, with the same idempotency key. */
 const MAX_TRACKED_RUNS = 10_000;

@@ -5,7 +5,7 @@ import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/wor
 import { createRecordIfAbsent, sendCommand } from '../events/controller-record.js';
 import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
 import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
-import { validateValue } from '../define/planned-workflow.js';
+import { validateValue } from '../define/runnable-workflow.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkScheduleOptions, type ScheduleOptions } from './schedule-options.js';
 import {

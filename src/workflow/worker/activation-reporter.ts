@@ -5,7 +5,7 @@ import type { MessageProperties } from '../../core/message/properties.js';
 import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ActivationEnd, ActivationObserver, StepEnd, StepObserver } from '../../ports/workflow-telemetry.js';
-import type { ActivationDependencies } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
 import type { Command } from '../replay/command.js';
 import type { RunningStep } from '../define/definition.js';
 import { progressOf } from './progress.js';

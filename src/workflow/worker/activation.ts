@@ -16,7 +16,7 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
-import type { RunnableWorkflow } from '../define/planned-workflow.js';
+import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, workflowCancelledError } from '../define/workflow-errors.js';
 import { decodeEvent, itemsOfKind, type InboxItem } from '../events/inbox-item.js';
 import { createAnswerCarryOverEvent } from '../events/update-events.js';
@@ -26,12 +26,12 @@ import { Execution } from '../replay/execution.js';
 import type { RunEnding } from '../replay/run-state.js';
 import type { AttemptEnd, TimeAndRandom } from '../replay/step-end.js';
 import { ActivationLog } from './activation-log.js';
-import type { ActivationDependencies } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
 import { ActivationReporter } from './activation-reporter.js';
-import { LimiterClient } from './admission.js';
+import { LimiterClient } from './limiter-client.js';
 import { carriesSignalsToNextRun, startsNextRun } from './id-reuse.js';
 import { Inbox } from './inbox.js';
-import { InboxReadTracker } from './inbox-freshness.js';
+import { InboxReadTracker } from './inbox-read-tracker.js';
 import { Lease } from './lease.js';
 import {
   buildChildStart,
@@ -45,7 +45,7 @@ import {
   stepInCrashBackoff,
   workflowTimeoutAtMs,
 } from './new-commands.js';
-import { OutboxRowBuilder } from './outgoing-rows.js';
+import { OutboxRowBuilder } from './outbox-row-builder.js';
 import { PendingWrite } from './pending-write.js';
 import { nextAttemptAtMs, buildRemoteStepAttempt } from './remote-steps.js';
 import { StepHeartbeats } from './step-heartbeats.js';

@@ -12,7 +12,7 @@ import type {
   WorkflowRecord,
   WorkflowSnapshot,
 } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
 import type { ChildResult, EventMessage } from '../events/event-message.js';
 import { allowsReuse, restartIfSignalsUnread, startNextRun } from './id-reuse.js';
 import type { PlainDataWarning } from './plain-data-warning.js';
@@ -23,7 +23,7 @@ import { updateNameOf } from '../events/update-events.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 import { buildRetriedWorkflow } from '../replay/run-origin.js';
 import { decodeEvent } from '../events/inbox-item.js';
-import { validateStoredValue, type DeclaredWorkflow } from '../define/planned-workflow.js';
+import { validateStoredValue, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
 
 /** How long a signal is kept if it arrives before its workflow starts. */

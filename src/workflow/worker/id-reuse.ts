@@ -10,7 +10,7 @@ import type { IdReusePolicy } from '../define/definition.js';
 import { unsupportedByStoreError } from '../define/workflow-errors.js';
 import { createSignalWithStartEvent } from '../events/start-requests.js';
 import { unreadSignals } from '../replay/run-origin.js';
-import type { ActivationDependencies } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
 
 type Dependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'newSeed' | 'feed'> & {
   readonly storeName: string;

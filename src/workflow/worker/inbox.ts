@@ -6,7 +6,7 @@ import {
   type UpdateRequest,
 } from '../../core/records/workflow-journal.js';
 import type { InboxEvent } from '../../ports/workflow-store.js';
-import { validateStoredValue } from '../define/planned-workflow.js';
+import { validateStoredValue } from '../define/runnable-workflow.js';
 import type { ChildResult } from '../events/event-message.js';
 import { decodeEvent, itemsOfKind, type InboxItem } from '../events/inbox-item.js';
 import { messageIdPrefix } from '../events/workflow-ids.js';

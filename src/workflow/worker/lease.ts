@@ -12,7 +12,7 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 
 /** Delay before retrying a write with an unknown result. */

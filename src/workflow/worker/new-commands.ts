@@ -9,12 +9,12 @@ import {
   type WorkflowWait,
 } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowParent } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from './activation-parts.js';
-import { validateStoredValue } from '../define/planned-workflow.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
+import { validateStoredValue } from '../define/runnable-workflow.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 import type { ReusedResults } from '../replay/reused-results.js';
-import type { OutboxRowBuilder } from './outgoing-rows.js';
+import type { OutboxRowBuilder } from './outbox-row-builder.js';
 import { nextAttemptAtMs, replyTimeoutEntry } from './remote-steps.js';
 import type { TimeAndRandom } from '../replay/step-end.js';
 import { workflowDeadlineMs } from './workflow-timeout.js';

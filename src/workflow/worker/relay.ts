@@ -4,12 +4,12 @@ import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { fromRecordedMessage } from '../../core/records/recorded-outcome.js';
 import type { Timer } from '../../ports/clock.js';
-import type { StallReporter } from '../../ports/stall-slot.js';
+import type { StallReporter } from '../../ports/operation-stall-tracker.js';
 import type { TakenOutgoing, WorkflowKey } from '../../ports/workflow-store.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import { isOutage, type PublishFailure } from '../../runtime/base/publish-failure.js';
 import { TopicStalls } from '../../runtime/base/topic-stalls.js';
-import type { ActivationDependencies } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 
 /** Rows claimed per round. */

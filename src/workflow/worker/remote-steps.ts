@@ -1,14 +1,14 @@
 // Requests and replies of remote steps. The request is stored in the same write as its attempt, so neither exists
 // without the other. A workflow that waits for a reply needs only its stored row.
-import { formatDuration } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/format-duration.js';
 import { hours } from '../../core/base/options.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow } from '../../ports/workflow-store.js';
 import { describeCommand, type Command, type RemoteStepSpec } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
-import type { OutboxRowBuilder } from './outgoing-rows.js';
+import type { OutboxRowBuilder } from './outbox-row-builder.js';
 import { idempotencyKeyOf, messageIdOf } from '../events/workflow-ids.js';
-import { validateStoredValue } from '../define/planned-workflow.js';
+import { validateStoredValue } from '../define/runnable-workflow.js';
 import { STEP_ADDRESS_PROPERTY, type StepAddress, type StepDonePayload } from '../../core/records/step-address.js';
 import { attemptFailedEntry, permanentFailureEntry, type TimeAndRandom } from '../replay/step-end.js';
 import { WorkflowError } from '../define/workflow-errors.js';

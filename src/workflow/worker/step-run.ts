@@ -1,5 +1,5 @@
 // Runs one step attempt with an abort signal, timeouts and heartbeats, and reports its end once.
-import { formatDuration } from '../../core/base/duration-text.js';
+import { formatDuration } from '../../core/base/format-duration.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { describeCommand, type Command } from '../replay/command.js';
 import type { RunningStep } from '../define/definition.js';

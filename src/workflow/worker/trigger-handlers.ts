@@ -9,7 +9,7 @@ import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, sharesSubscription, type WorkflowTrigge
 import { eventTopicName, isStringMap, type EventMessage } from '../events/event-message.js';
 import { deadLetterReason, isStoreDown, storeEvent, type IntakeDependencies } from './event-intake.js';
 import { permitsIdReuse } from '../events/start-requests.js';
-import type { TriggerLagTracker } from './trigger-lag.js';
+import type { TriggerLagTracker } from './trigger-lag-tracker.js';
 
 /** Returns one handler for each subscription in the triggers. */
 export function createTriggerHandlers(

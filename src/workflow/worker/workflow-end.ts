@@ -2,13 +2,13 @@
 import { toError } from '../../core/base/errors.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from './activation-parts.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
 import type { Execution } from '../replay/execution.js';
 import type { RunEnding } from '../replay/run-state.js';
-import type { OutboxRowBuilder } from './outgoing-rows.js';
+import type { OutboxRowBuilder } from './outbox-row-builder.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { toJournalError } from '../define/recorded-error.js';
-import { validateStoredValue, validateValue } from '../define/planned-workflow.js';
+import { validateStoredValue, validateValue } from '../define/runnable-workflow.js';
 import { replayDivergedError, timedOutError } from '../define/workflow-errors.js';
 
 type Dependencies = Pick<ActivationDependencies, 'clock' | 'newSeed' | 'newest' | 'redact'>;

@@ -1,7 +1,7 @@
 // The timeout of a whole workflow. It is not a command, so a definition may add or change it while workflows are running.
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import type { DeclaredWorkflow } from '../define/planned-workflow.js';
+import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 
 interface Run {
   readonly workflow: DeclaredWorkflow;

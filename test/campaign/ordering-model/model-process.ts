@@ -23,7 +23,7 @@ import type { BlockedKey } from '../../../src/ports/runtime-view.js';
 import { embedded, type EmbeddedBroker, type EmbeddedTransport } from '../../../src/embedded.js';
 import { FaultyTransport, type Fault, type FaultPlan } from '../../../src/testing.js';
 import { CrashableClock } from '../../../src/testing/faults/crashable-clock.js';
-import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/override-subscription.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { numberIn, type Observer } from './observer.js';
 import type { Ending, Setting } from './program.js';

@@ -3,9 +3,9 @@
 import { SharedDispatcher } from '../../../src/broker/dispatch/shared-dispatcher.js';
 import { TopicLog } from '../../../src/broker/log/topic-log.js';
 import { TopicSubscription } from '../../../src/broker/topics/topic-subscription.js';
-import { TransactionBufferRecords } from '../../../src/broker/transactions/buffer-records.js';
+import { TransactionBufferRecords } from '../../../src/broker/transactions/transaction-buffer-records.js';
 import { PendingAcks } from '../../../src/broker/transactions/pending-acks.js';
-import { PendingAckTracker } from '../../../src/broker/transactions/pending-state.js';
+import { PendingAckTracker } from '../../../src/broker/transactions/pending-ack-tracker.js';
 import { TransactionBuffer } from '../../../src/broker/transactions/transaction-buffer.js';
 import { TxnMetadataStore } from '../../../src/broker/transactions/txn-metadata-store.js';
 import type { Rule } from './observer.js';

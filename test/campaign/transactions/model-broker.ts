@@ -3,7 +3,7 @@ import { metadataPendingAckLogs } from '../../../src/broker/transactions/pending
 import { LoggedPendingAckStore } from '../../../src/broker/transactions/logged-pending-ack-store.js';
 import { MetadataPendingAckStore } from '../../../src/broker/transactions/metadata-pending-ack-store.js';
 import type { PendingAckStoreProvider } from '../../../src/broker/transactions/pending-ack-store.js';
-import { TxnParticipantAckStore } from '../../../src/broker/transactions/registered-pending-ack-store.js';
+import { TxnParticipantAckStore } from '../../../src/broker/transactions/txn-participant-ack-store.js';
 import { TxnMetadataStore } from '../../../src/broker/transactions/txn-metadata-store.js';
 import type { BrokerTransactions } from '../../../src/broker/transactions/broker-transactions.js';
 import type { ProducerHandle } from '../../../src/broker/clients/producer-handle.js';

@@ -7,7 +7,7 @@ import type { WorkflowKey, WorkflowSnapshot, WorkflowStore } from '../../../src/
 import { memoryWorkflowStore } from '../../../src/stores/memory/memory-workflow-store.js';
 import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
-import { StepRunTracker } from '../../../src/testing/workflow/step-ledger.js';
+import { StepRunTracker } from '../../../src/testing/workflow/step-run-tracker.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../../src/workflow/events/event-message.js';
 import type { Command } from '../../../src/workflow/replay/command.js';
 import type { RunningStep } from '../../../src/workflow/define/definition.js';

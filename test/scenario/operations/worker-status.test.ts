@@ -20,7 +20,7 @@ import {
 } from '../../../src/index.js';
 import { buildStatusSummary } from '../../../src/operations/workers/status-summary.js';
 import { sendCommand } from '../../../src/operations/workers/worker-commands.js';
-import { WorkerStatusWatcher } from '../../../src/operations/workers/worker-watch.js';
+import { WorkerStatusWatcher } from '../../../src/operations/workers/worker-status-watcher.js';
 import type { TransportObserver } from '../../../src/ports/transport.js';
 import type { CommandAction } from '../../../src/runtime/status/report-types.js';
 import { testRuntime } from '../../../src/testing.js';

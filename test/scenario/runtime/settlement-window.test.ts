@@ -17,7 +17,7 @@ import {
   type Transport,
 } from 'pulsework';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
-import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/override-subscription.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 

@@ -18,7 +18,7 @@ import { embedded } from 'pulsework/embedded';
 import { healthEndpoint } from 'pulsework/plugins';
 import { memoryAttemptStore, memoryOutbox } from 'pulsework/testing';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
-import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/override-subscription.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 

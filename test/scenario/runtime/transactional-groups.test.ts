@@ -23,7 +23,7 @@ import {
 import type { Transaction } from '../../../src/ports/transaction.js';
 import type { PublisherRequest } from '../../../src/ports/transport.js';
 import { testRuntime } from '../../../src/testing.js';
-import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/override-subscription.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 

@@ -10,7 +10,7 @@ import {
   type Transport,
 } from '../../../src/index.js';
 import type { InTransaction, Transaction } from '../../../src/ports/transaction.js';
-import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/override-subscription.js';
 import { transportWith } from './transport-with.js';
 
 /** Called in place of a call; `run` makes it. */

@@ -10,7 +10,7 @@ import { Runtime, defineHandler, poison, success, topic, type Topic, type Transp
 import { autoCodec, int32Codec, keyValueCodec, stringCodec } from '../../../src/schemas.js';
 import { sqliteStore } from '../../../src/sqlite.js';
 import { FakeClock, memoryOutbox, testRuntime, testWorkflow } from '../../../src/testing.js';
-import { overrideSubscription } from '../../../src/testing/faults/subscription-with.js';
+import { overrideSubscription } from '../../../src/testing/faults/override-subscription.js';
 import { defineWorkflow } from '../../../src/workflow.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { transportWith } from '../../support/fakes/transport-with.js';

@@ -9,9 +9,9 @@ import { TopicDirectory, findQueues } from '../queues.js';
 import { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterQuery } from '../types.js';
 import { readTopicFrom } from './letter-reader.js';
-import { LetterPresenter } from './opened-letter.js';
+import { LetterPresenter } from './letter-presenter.js';
 import type { GroupPage, IndexStatus, LetterFilter, LetterGroup, LetterRow, Page, QueueBacklog } from './types.js';
-import { QueueIndexer } from './watched-queue.js';
+import { QueueIndexer } from './queue-indexer.js';
 
 const REFRESH_INTERVAL_MS = 1_000;
 /** A call waits this long for a refresh, and then answers with the letters read so far. */

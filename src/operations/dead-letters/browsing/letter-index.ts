@@ -1,6 +1,6 @@
 // The groups and summaries of the letters in one queue.
 import { createHash } from 'node:crypto';
-import { LetterGrouper } from '../grouping.js';
+import { LetterGrouper } from '../letter-grouper.js';
 import { searchedFields } from '../query.js';
 import type { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterGroup, DeadLetterQuery } from '../types.js';

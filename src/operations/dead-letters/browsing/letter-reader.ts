@@ -4,7 +4,7 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { Transport } from '../../../ports/transport.js';
 import type { WireTransport } from '../../../transports/wire/wire-transport.js';
 import type { CursorDependencies } from '../backlog-cursor.js';
-import { retryOnTransientError } from '../waiting.js';
+import { retryOnTransientError } from '../transient-retry.js';
 
 /** With a fixed name, the next read deletes a subscription that a crash left behind. */
 const TEMPORARY_SUBSCRIPTION = 'pulsework-dead-letter-reader';

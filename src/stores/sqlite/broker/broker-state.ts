@@ -2,7 +2,7 @@
 import type { StoredBroker, StoredEntry, StoredLedger, StoredTopic } from '../../../ports/broker-store.js';
 import { PulseworkError } from '../../../core/base/errors.js';
 import { decodeName, type BrokerStatements, type LedgerRow } from './broker-statements.js';
-import { StringPool, decodeEntryBlock } from './entry-bytes.js';
+import { StringPool, decodeEntryBlock } from './entry-encoding.js';
 import { CursorState } from './cursor-state.js';
 
 export class TopicState {

@@ -2,7 +2,7 @@
 import { deferred, type Deferred } from '../../../core/base/waits.js';
 import type { StoredEntry } from '../../../ports/broker-store.js';
 import type { BrokerStatements, LedgerRow } from './broker-statements.js';
-import { EntryWriter } from './entry-bytes.js';
+import { EntryWriter } from './entry-encoding.js';
 import type { AckBitmap, AckResult, CursorState } from './cursor-state.js';
 import type { TopicState } from './broker-state.js';
 

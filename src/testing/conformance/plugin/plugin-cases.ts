@@ -1,7 +1,7 @@
 // The `checkPlugin` cases. The environment detects general violations, so each case checks only its own scenario.
 import type { Delivery } from '../../../core/handler/delivery.js';
 import { defer, poison, retry, skip, success, type Outcome } from '../../../core/outcome/outcome.js';
-import { outputTopic, type PluginTestEnvironment } from './plugin-world.js';
+import { outputTopic, type PluginTestEnvironment } from './plugin-test-environment.js';
 
 export interface PluginCase {
   /** A unique description of the scenario, used as the prefix of problem messages. */

@@ -6,7 +6,7 @@ import { orderPlugins } from '../../../runtime/plan/plugin-order.js';
 import { countResourcesAndListeners } from '../../../system/process-activity.js';
 import { settlePromises } from '../../faults/fake-clock.js';
 import { pluginCases, type PluginCase } from './plugin-cases.js';
-import { OperationHungError, PluginTestEnvironment, type PluginCheckOptions } from './plugin-world.js';
+import { OperationHungError, PluginTestEnvironment, type PluginCheckOptions } from './plugin-test-environment.js';
 
 /** A real leak shows on every run. Repeating filters out unrelated activity in the process. */
 const LEAK_CHECK_RUN_COUNT = 3;

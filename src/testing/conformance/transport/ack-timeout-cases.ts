@@ -13,7 +13,7 @@ import {
   expectNoUnackedMessages,
   jsonMessage,
   type HandlerSpyOptions,
-} from './watched-handler.js';
+} from './handler-spy.js';
 
 const SHARED_TYPES = ['shared', 'key-shared'] as const;
 /** The minimum ack timeout. */

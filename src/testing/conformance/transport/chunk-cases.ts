@@ -9,7 +9,7 @@ import type { ConformanceWorld } from './conformance-world.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
 import { expectOnlyPayloads, expectNewConsumerReceives } from './subscription-expectations.js';
 import { receiveFromSubscriptions } from './test-subscription.js';
-import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages } from './watched-handler.js';
+import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages } from './handler-spy.js';
 
 const MAX_CHUNK_BYTES = 2_000;
 

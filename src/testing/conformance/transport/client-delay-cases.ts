@@ -5,7 +5,7 @@ import type { EncodedMessage } from '../../../core/message/message.js';
 import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue } from './expectations.js';
 import { expectNewConsumerReceives } from './subscription-expectations.js';
-import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages, jsonMessage } from './watched-handler.js';
+import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages, jsonMessage } from './handler-spy.js';
 
 const DELIVERY_DELAY_MS = 1_500;
 /** Outlasts the case, so that the order of the runs does not depend on the speed of the machine. */

@@ -5,8 +5,8 @@ import { deadLetterTopicName } from '../../../core/message/topic-name.js';
 import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, payloadText, payloadTexts } from './expectations.js';
 import { expectOnlyPayloads } from './subscription-expectations.js';
-import { TransportSpy } from './watched-calls.js';
-import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages, jsonMessage } from './watched-handler.js';
+import { TransportSpy } from './transport-spy.js';
+import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages, jsonMessage } from './handler-spy.js';
 
 const encoder = new TextEncoder();
 

@@ -4,7 +4,7 @@ import { retry, retryAfter, success } from '../../../core/outcome/outcome.js';
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import { redeliveryCounts, expectEqual, expectTrue } from './expectations.js';
-import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages, jsonMessage } from './watched-handler.js';
+import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages, jsonMessage } from './handler-spy.js';
 
 /** Longer than any timeout in these cases. */
 const NEVER_DUE_DELAY_MS = 600_000;

@@ -6,14 +6,14 @@ import { retryTopicName } from '../../../core/message/topic-name.js';
 import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectTrue, payloadText, payloadTexts } from './expectations.js';
-import { TransportSpy } from './watched-calls.js';
+import { TransportSpy } from './transport-spy.js';
 import {
   TEST_SUBSCRIPTION_NAME,
   HandlerSpy,
   jsonMessage,
   type TestHandlerFunction,
   type HandlerSpyOptions,
-} from './watched-handler.js';
+} from './handler-spy.js';
 
 const RETRY_DELAY_MS = 700;
 

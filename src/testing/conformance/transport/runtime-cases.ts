@@ -7,7 +7,7 @@ import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { topic as declareTopic } from '../../../core/message/topic.js';
 import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectTrue, payloadTexts } from './expectations.js';
-import { drainRuntime, expectNoUnackedMessages, jsonMessage, startHandler } from './watched-handler.js';
+import { drainRuntime, expectNoUnackedMessages, jsonMessage, startHandler } from './handler-spy.js';
 
 const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
   SUBSCRIPTION_TYPES,

@@ -9,14 +9,14 @@ import type { IdempotencyStore } from '../../../ports/idempotency-store.js';
 import { idempotent } from '../../../runtime/effects/idempotent.js';
 import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import { expectEqual, expectRejectedWithCode, expectTrue, payloadTexts } from './expectations.js';
-import { TransportSpy } from './watched-calls.js';
+import { TransportSpy } from './transport-spy.js';
 import {
   TEST_SUBSCRIPTION_NAME,
   HandlerSpy,
   expectNoUnackedMessages,
   jsonMessage,
   startHandler,
-} from './watched-handler.js';
+} from './handler-spy.js';
 
 const RETRY_DELAY_MS = 700;
 

@@ -7,11 +7,11 @@ import { SUBSCRIPTION_TYPES, type SubscriptionType } from '../../../core/message
 import { topic } from '../../../core/message/topic.js';
 import type { InTransaction } from '../../../ports/transaction.js';
 import type { Subscription, Transport } from '../../../ports/transport.js';
-import { overrideSubscription } from '../../faults/subscription-with.js';
+import { overrideSubscription } from '../../faults/override-subscription.js';
 import { forSubscriptionTypes, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, payloadTexts } from './expectations.js';
-import { TEST_SUBSCRIPTION_NAME, HandlerSpy, jsonMessage } from './watched-handler.js';
+import { TEST_SUBSCRIPTION_NAME, HandlerSpy, jsonMessage } from './handler-spy.js';
 
 /** Replaces the first acknowledgement call. */
 function interceptFirstAck(

@@ -17,7 +17,7 @@ import { flowControlCases } from './flow-cases.js';
 import { keyOrderCases } from './key-order-cases.js';
 import { keySharedCases } from './key-shared-cases.js';
 import { negativeAckCases } from './negative-ack-cases.js';
-import { subscribeCases } from './opening-cases.js';
+import { subscribeCases } from './subscribe-cases.js';
 import { redeliveryCases } from './redelivery-cases.js';
 import { restartCases } from './restart-cases.js';
 import { retryLetterCases } from './retry-letter-cases.js';

@@ -8,8 +8,8 @@ import type { SubscriptionState } from '../../../ports/transport.js';
 import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { redeliveryCounts, expectEqual, expectTrue, payloadTexts } from './expectations.js';
-import { TransportSpy } from './watched-calls.js';
-import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages, jsonMessage } from './watched-handler.js';
+import { TransportSpy } from './transport-spy.js';
+import { TEST_SUBSCRIPTION_NAME, HandlerSpy, expectNoUnackedMessages, jsonMessage } from './handler-spy.js';
 
 const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(SUBSCRIPTION_TYPES, (type) => ({
   description: `${type}: an unload redelivers only unacknowledged messages, with a redelivery count of 0`,

@@ -4,8 +4,8 @@ import { isScalableTopic, partitionName } from '../../../core/message/topic-name
 import { getJson, type HttpWriteRequest } from '../network/broker-http.js';
 import { retryTransient } from '../network/retry-transient.js';
 import { formatHostPort } from '../network/service-url.js';
-import { fetchSegmentLayout } from './layout-watch.js';
-import { mayHaveSegments } from './layouts.js';
+import { fetchSegmentLayout } from './segment-layout-watch.js';
+import { mayHaveSegments } from './segment-layout-watches.js';
 import { placeholderLookupTopic } from './scalable-brokers.js';
 import { fetchScalableCoordinatorCount } from './scalable-coordinators.js';
 import { segmentsOf, type Segment } from './segments.js';

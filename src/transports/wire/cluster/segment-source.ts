@@ -1,8 +1,8 @@
 // Replaces each scalable topic of a source with its segments, and keeps the subscription registered with those topics.
 import { TransportError, toError } from '../../../core/base/errors.js';
 import { isScalableTopic, withDomain, withoutPartition } from '../../../core/message/topic-name.js';
-import { OperationStallTracker } from '../../../ports/stall-slot.js';
-import { mayHaveSegments, type SegmentLayoutHandle } from './layouts.js';
+import { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
+import { mayHaveSegments, type SegmentLayoutHandle } from './segment-layout-watches.js';
 import { ScalableSubscriptionRegistration } from './subscription-registration.js';
 import type { Segment } from './segments.js';
 import type { TopicSource } from './topic-source.js';

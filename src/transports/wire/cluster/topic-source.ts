@@ -1,8 +1,8 @@
 // Resolves a subscription's topics from names or a pattern, and follows new topics and partitions.
 import { partitionName, partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
 import { toError } from '../../../core/base/errors.js';
-import { PartitionPoller } from './partition-growth.js';
-import { TopicListWatcher } from './topic-list.js';
+import { PartitionPoller } from './partition-poller.js';
+import { TopicListWatcher } from './topic-list-watcher.js';
 import type { TopicPattern } from '../../../core/message/topic-pattern.js';
 import type { WireContext } from './wire-context.js';
 

@@ -1,9 +1,9 @@
 // State shared by all producers and consumers of a client.
-import { TransportReporter } from '../../../system/transport-reports.js';
+import { TransportReporter } from '../../../system/transport-reporter.js';
 import { ConnectionPool } from '../network/connection-pool.js';
-import { SegmentLayoutWatches } from './layouts.js';
+import { SegmentLayoutWatches } from './segment-layout-watches.js';
 import { Lookup } from './lookup.js';
-import { ClusterMigrations } from './migrations.js';
+import { ClusterMigrations } from './cluster-migrations.js';
 import type { RetryOptions } from '../network/retry-transient.js';
 import { createRateLimitedLogger } from '../network/wire-log.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';

@@ -11,10 +11,10 @@ import type { ResolvedTransactionOptions } from '../../../transactions/transacti
 import { isPermanent, retryTransient, type RetryOptions } from '../network/retry-transient.js';
 import { alreadyClosedError } from '../network/server-errors.js';
 import type { TransactionAction } from '../protocol/transaction-commands.js';
-import { AbortResender } from './second-aborts.js';
+import { AbortResender } from './abort-resender.js';
 import { TransactionCoordinators, isTransactionEndedError } from './transaction-coordinators.js';
-import { LowWaterMarkGuards } from './transaction-guards.js';
-import { TransactionOutcomeSender, type Participant } from './transaction-participants.js';
+import { LowWaterMarkGuards } from './low-water-mark-guards.js';
+import { TransactionOutcomeSender, type Participant } from './transaction-outcome-sender.js';
 import type { WireContext } from './wire-context.js';
 
 /** How long an outcome is repeated and guarded. A topic needs about a minute to recover from a broker crash. */

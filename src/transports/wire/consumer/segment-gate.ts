@@ -3,7 +3,7 @@
 import { TransportError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
 import type { Timer } from '../../../ports/clock.js';
-import { OperationStallTracker } from '../../../ports/stall-slot.js';
+import { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
 import type { SegmentSource } from '../cluster/segment-source.js';
 import { mayHoldEarlierMessagesOfKeys, type Segment } from '../cluster/segments.js';
 import type { WireContext } from '../cluster/wire-context.js';

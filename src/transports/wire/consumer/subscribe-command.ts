@@ -1,5 +1,5 @@
 // Builds a consumer's SUBSCRIBE command.
-import { toMetadataKeyValues } from '../cluster/attachment-options.js';
+import { toMetadataKeyValues } from '../cluster/producer-consumer-options.js';
 import {
   supportsIndividualRedelivery,
   type SubscriptionSpec,

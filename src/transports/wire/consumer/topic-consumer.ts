@@ -9,14 +9,14 @@ import { supportsIndividualRedelivery } from '../../../core/message/subscription
 import { partitionOf } from '../../../core/message/topic-name.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
-import { OperationStallTracker } from '../../../ports/stall-slot.js';
-import { Reconnector, type ReconnectorDependencies } from '../cluster/attachment.js';
+import { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
+import { Reconnector, type ReconnectorDependencies } from '../cluster/reconnector.js';
 import type { BrokerAddress, Connection, ConsumerListener } from '../network/connection.js';
 import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
-import { DispatchWatchdog } from './dispatch-watch.js';
+import { DispatchWatchdog } from './dispatch-watchdog.js';
 import { EntryAcks, toEntryIdData } from './entry-acks.js';
-import { EntryDecodeQueue } from './entry-arrivals.js';
-import type { EntryAction } from './entry-intake.js';
+import { EntryDecodeQueue } from './entry-decode-queue.js';
+import type { EntryAction } from './entry-router.js';
 import { requestLastMessageId, type LastMessageIdResponse } from './last-message.js';
 import {
   usesOrderedNacks,
@@ -34,11 +34,11 @@ import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import { alreadyClosedError, connectionLostError } from '../network/server-errors.js';
 import type { HostPort } from '../network/service-url.js';
 import { buildSubscribeCommand, type ConsumerSpec } from './subscribe-command.js';
-import { TopicBrokerLocator } from '../cluster/topic-location.js';
+import { TopicBrokerLocator } from '../cluster/topic-broker-locator.js';
 import type { OpenTransaction } from '../../../transactions/open-transaction.js';
 import { TransactionalAcks } from './transactional-acks.js';
-import { UnackedLimitMonitor } from './unacked-watch.js';
-import { PartialBatchCompleter } from './withheld-messages.js';
+import { UnackedLimitMonitor } from './unacked-limit-monitor.js';
+import { PartialBatchCompleter } from './partial-batch-completer.js';
 import type { WireContext } from '../cluster/wire-context.js';
 
 const ACK_TYPE_NUMBERS: Readonly<Record<AckType, number>> = { individual: 0, cumulative: 1 };

@@ -4,7 +4,7 @@ import { evictOldest } from '../../../core/base/bounded.js';
 import { TransportError, toError } from '../../../core/base/errors.js';
 import { partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
 import type { Timer } from '../../../ports/clock.js';
-import type { OperationStallTracker } from '../../../ports/stall-slot.js';
+import type { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
 import { ConcurrencyLimit } from '../cluster/concurrency-limit.js';
 import { createReconnectBackoff } from '../network/retry-transient.js';
 import type { TopicConsumer } from './topic-consumer.js';

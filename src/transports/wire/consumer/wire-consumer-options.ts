@@ -16,7 +16,7 @@ import {
   checkDiscoveryInterval,
   toMetadataKeyValues,
   resolveDiscoveryIntervalMs,
-} from '../cluster/attachment-options.js';
+} from '../cluster/producer-consumer-options.js';
 import { DEFAULT_CHUNK_LIMITS, type ChunkLimits } from '../../../chunks/chunk.js';
 import { checkDeadLetterPolicy, type DeadLetterPolicy } from './dead-letter-policy.js';
 import type { ConsumerSpec } from './subscribe-command.js';

@@ -1,6 +1,6 @@
 // Schedules a consumer's redeliveries for negative acknowledgements and ack timeouts. An entry is requested once, by
 // whichever is due first.
-import type { DelayedDeliveryBuffer } from './early-messages.js';
+import type { DelayedDeliveryBuffer } from './delayed-delivery-buffer.js';
 import { toError } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';

@@ -1,7 +1,7 @@
 // The standalone consumer: a subscription plus negative acknowledgement backoff (PIP-106) and an ack timeout. The
 // runtime manages its own delays and uses `WireSubscription` directly.
 import { invalidAbortSignalError } from '../../../core/client/receive-queue.js';
-import type { DelayedDeliveryBuffer } from './early-messages.js';
+import type { DelayedDeliveryBuffer } from './delayed-delivery-buffer.js';
 import { PulseworkError, TransportError, copyErrorAsNotSent } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { checkMessageId, type MessageId } from '../../../core/message/message-id.js';

@@ -9,7 +9,7 @@ import {
   checkDiscoveryInterval,
   toMetadataKeyValues,
   resolveDiscoveryIntervalMs,
-} from '../cluster/attachment-options.js';
+} from '../cluster/producer-consumer-options.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 import type { TopicDiscoveryIntervals } from '../cluster/topic-source.js';
 

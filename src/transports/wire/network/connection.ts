@@ -13,7 +13,7 @@ import { WireFormatError } from '../protocol/wire-format-error.js';
 import { RequestTable } from './request-table.js';
 import { connectionLostError, serverError } from './server-errors.js';
 import { advertisedHost, formatHostPort, parseServiceUrl, type HostPort } from './service-url.js';
-import { BrokerSilenceMonitor } from './silence-watch.js';
+import { BrokerSilenceMonitor } from './broker-silence-monitor.js';
 import { SocketWriter } from './socket-writer.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 import type { RequestId } from '../protocol/request-id.js';

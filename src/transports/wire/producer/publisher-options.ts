@@ -16,7 +16,7 @@ import {
   checkDiscoveryInterval,
   toMetadataKeyValues,
   resolveDiscoveryIntervalMs,
-} from '../cluster/attachment-options.js';
+} from '../cluster/producer-consumer-options.js';
 import type { Compression, KeyValue } from '../protocol/message-metadata.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
 import { checkSchema, toSchemaData, type WireSchema } from '../cluster/topic-schema.js';

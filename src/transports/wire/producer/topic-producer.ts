@@ -4,8 +4,8 @@ import { checkPartitionExists, brokerReportsTopicNotFound } from '../cluster/mis
 import { TransportError, toError, type ErrorCode } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { partitionOf } from '../../../core/message/topic-name.js';
-import { OperationStallTracker } from '../../../ports/stall-slot.js';
-import { Reconnector, type ReconnectorDependencies } from '../cluster/attachment.js';
+import { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
+import { Reconnector, type ReconnectorDependencies } from '../cluster/reconnector.js';
 import { Batcher } from './batcher.js';
 import type { BrokerAddress, Connection, ProducerListener } from '../network/connection.js';
 import { toPendingEntry, type ProducerContext } from './entry-encoder.js';
@@ -36,7 +36,7 @@ import {
   serverError,
 } from '../network/server-errors.js';
 import type { HostPort } from '../network/service-url.js';
-import { TopicBrokerLocator } from '../cluster/topic-location.js';
+import { TopicBrokerLocator } from '../cluster/topic-broker-locator.js';
 import { transactionBufferError } from './transaction-buffer-errors.js';
 import type { WireContext } from '../cluster/wire-context.js';
 

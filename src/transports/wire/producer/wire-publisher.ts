@@ -7,7 +7,7 @@ import { partitionOf } from '../../../core/message/topic-name.js';
 import type { Publisher } from '../../../ports/transport.js';
 import { MAX_CHUNKED_MESSAGE_BYTES } from '../../../chunks/chunk.js';
 import { MessageRouting } from './message-routing.js';
-import { PartitionPoller } from '../cluster/partition-growth.js';
+import { PartitionPoller } from '../cluster/partition-poller.js';
 import { PendingPublishLimiter, sizeOf, type PendingMessage } from './pending-message.js';
 import { loadCodec } from '../protocol/compression.js';
 import { COMPRESSION_NUMBERS, type Compression } from '../protocol/message-metadata.js';
@@ -18,9 +18,9 @@ import { TopicProducer, type TopicProducerDependencies } from './topic-producer.
 import { partitionNames } from '../cluster/topic-source.js';
 import { transactionFromOptions, type OpenTransaction } from '../../../transactions/open-transaction.js';
 import type { InTransaction } from '../../../ports/transaction.js';
-import { TransactionalPublishQueue } from './transaction-gate.js';
+import { TransactionalPublishQueue } from './transactional-publish-queue.js';
 import type { WireContext } from '../cluster/wire-context.js';
-import { mayHaveSegments, type SegmentLayoutHandle } from '../cluster/layouts.js';
+import { mayHaveSegments, type SegmentLayoutHandle } from '../cluster/segment-layout-watches.js';
 import { ScalableSubscriptionRegistration } from '../cluster/subscription-registration.js';
 import { SegmentRouter } from './segment-router.js';
 

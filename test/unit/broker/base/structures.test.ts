@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { AckSet } from '../../../../src/core/client/ack-set.js';
 import { Cursor } from '../../../../src/broker/log/cursor.js';
 import { DelayedPositions } from '../../../../src/broker/dispatch/delayed-positions.js';
-import { KeySharedReplayQueue } from '../../../../src/broker/dispatch/key-replay.js';
+import { KeySharedReplayQueue } from '../../../../src/broker/dispatch/key-shared-replay-queue.js';
 import { MinHeap } from '../../../../src/broker/base/min-heap.js';
 import { PositionSet } from '../../../../src/broker/base/position-set.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';

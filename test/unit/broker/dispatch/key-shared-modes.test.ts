@@ -1,7 +1,7 @@
 // Slots of ranges used here (K-04): A has 63438, B 27274, C 65163, key1 293.
 import { describe, expect, it } from 'vitest';
-import { hashRangeSlotOf, type HashSlotRange } from '../../../../src/broker/dispatch/slots.js';
-import { AutoSplitKeySelector } from '../../../../src/broker/dispatch/split-ranges.js';
+import { hashRangeSlotOf, type HashSlotRange } from '../../../../src/broker/dispatch/key-selector.js';
+import { AutoSplitKeySelector } from '../../../../src/broker/dispatch/auto-split-key-selector.js';
 import { murmur3 } from '../../../../src/core/message/key-hash.js';
 import { TestBroker } from '../broker-kit.js';
 

@@ -8,7 +8,7 @@ import type {
   PendingAckStoreProvider,
 } from '../../../../src/broker/transactions/pending-ack-store.js';
 import { PendingAcks, type PendingAckSubscription } from '../../../../src/broker/transactions/pending-acks.js';
-import type { EntryOrBatchSubset } from '../../../../src/broker/dispatch/pending-positions.js';
+import type { EntryOrBatchSubset } from '../../../../src/broker/dispatch/pending-ack-positions.js';
 import { LoggedPendingAckStore } from '../../../../src/broker/transactions/logged-pending-ack-store.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 

@@ -3,7 +3,7 @@ import type { MetadataStore } from 'pulsework/sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { TransactionCoordinator } from '../../../../src/broker/transactions/transaction-coordinator.js';
 import { transactionKey } from '../../../../src/core/message/transaction-id.js';
-import { TransactionIdAllocator } from '../../../../src/broker/transactions/transaction-numbers.js';
+import { TransactionIdAllocator } from '../../../../src/broker/transactions/transaction-id-allocator.js';
 import { metadataPlaces, type MetadataPlace } from '../../../support/fixtures/metadata-places.js';
 import { SEGMENT, WRITE, ackOn, faultyStore, worldOf, type World } from './transaction-kit.js';
 

@@ -2,7 +2,7 @@
 import { idempotent, memoryIdempotencyStore, retry, skip, success, type Outcome } from 'pulsework';
 import { settlePromises } from 'pulsework/testing';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { TimedCalls } from '../../../../src/runtime/base/port-calls.js';
+import { TimedCalls } from '../../../../src/runtime/base/timed-calls.js';
 import { IdempotencyWorld, LEASE_MS, TTL_MS, brokenStore, slowRun } from './idempotent-kit.js';
 
 let world: IdempotencyWorld;

@@ -1,0 +1,38 @@
+// Remembers the previews of large values. Redacting a megabyte at every poll would slow the worker.
+import { createHash } from 'node:crypto';
+import { serialize } from 'node:v8';
+import { evictOldest } from '../../core/base/bounded.js';
+import type { Redact } from '../../core/outcome/redaction.js';
+import { renderValueNonBlocking } from '../../operations/render-value.js';
+import { previewValue, type ValuePreview } from '../value-preview.js';
+
+const MAX_CACHED_PREVIEWS = 32;
+
+export class ValuePreviewCache {
+  readonly #cache = new Map<string, { readonly redact: Redact | undefined; readonly preview: ValuePreview }>();
+
+  async previewOf(
+    download: string,
+    value: unknown,
+    redact: Redact | undefined,
+    maxLength: number | undefined,
+  ): Promise<ValuePreview> {
+    const key = hashValue([download, maxLength, value]);
+    const known = key === undefined ? undefined : this.#cache.get(key);
+    if (known !== undefined && known.redact === redact) return known.preview;
+    const preview = previewValue(await renderValueNonBlocking(value, redact), download, maxLength);
+    // Without the copy, the truncated text would keep the whole text in memory.
+    if (key !== undefined && preview.truncated) this.#cache.set(key, { redact, preview: structuredClone(preview) });
+    evictOldest(this.#cache, MAX_CACHED_PREVIEWS);
+    return preview;
+  }
+}
+
+/** Undefined for a value that V8 cannot serialize, such as one that contains a function. */
+function hashValue(value: unknown): string | undefined {
+  try {
+    return createHash('sha256').update(serialize(value)).digest('base64');
+  } catch {
+    return undefined;
+  }
+}

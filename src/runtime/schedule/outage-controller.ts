@@ -1,0 +1,212 @@
+// Pauses a subscription while a dependency is down. One delivery per dependency is retried as a probe, without using
+// attempts. Any outcome other than `dependencyDown` resumes the subscription gradually.
+// The probe itself may be the cause, so each failed probe is followed by a trial with a different message.
+import { retry, type Outcome } from '../../core/outcome/outcome.js';
+import type { DependencyOutages, DependencyWatcher } from './dependency-outages.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import { FalseOutageDetector } from './false-outage-detector.js';
+import type { SubscriptionPauses } from './subscription-pauses.js';
+
+export interface OutageControllerOptions {
+  readonly pauses: SubscriptionPauses;
+  readonly dependencies: DependencyOutages;
+  /** Dependencies from the handler's rules. It pauses when any handler reports one of them down. */
+  readonly dependencyNames: readonly string[];
+  /** The dependencies among `dependencyNames` whose errors the handler recognises. */
+  readonly dependenciesWithKnownErrors: readonly string[];
+  /** The concurrency limit without an outage. */
+  readonly maxInFlight: number;
+  /** Runs may start again. */
+  readonly wake: () => void;
+}
+
+export class OutageController implements DependencyWatcher {
+  readonly #options: OutageControllerOptions;
+  /** Every dependency that the handler has declared or reported. */
+  readonly #dependencyNames = new Set<string>();
+  /** This subscription's probes, by dependency. */
+  readonly #probeByDependency = new Map<string, DeliveryRecord>();
+  /** A handler that cannot report an outage runs no trial, because a failure would use up an attempt. */
+  readonly #dependenciesWithKnownErrors: Set<string>;
+  readonly #falseOutageDetector: FalseOutageDetector = new FalseOutageDetector();
+  /** Failed probes since the last trial began. */
+  #failedProbesSinceTrial = 0;
+  #trialDelivery: DeliveryRecord | undefined;
+  #retryProbeNow: ((probe: DeliveryRecord) => void) | undefined;
+  #concurrencyLimit: number;
+  #isAnyDependencyDown = false;
+  #isPublishingStalled = false;
+  #needsTrialPublish = false;
+
+  constructor(options: OutageControllerOptions) {
+    this.#options = options;
+    this.#dependenciesWithKnownErrors = new Set(options.dependenciesWithKnownErrors);
+    this.#concurrencyLimit = options.maxInFlight;
+    for (const name of options.dependencyNames) {
+      this.#dependencyNames.add(name);
+      options.dependencies.watch(name, this);
+    }
+  }
+
+  get isAnyDependencyDown(): boolean {
+    return this.#isAnyDependencyDown;
+  }
+
+  /** Names of the dependencies that are down. */
+  get downDependencies(): readonly string[] {
+    return this.#isPublishingStalled ? [...this.#listDownDependencies(), 'output topic'] : this.#listDownDependencies();
+  }
+
+  #listDownDependencies(): readonly string[] {
+    return [...this.#dependencyNames].filter((name) => this.#options.dependencies.isDown(name));
+  }
+
+  /** Restarts at 1 after an outage and doubles with each run that reports none, to protect the dependency. */
+  get maxInFlight(): number {
+    return this.#concurrencyLimit;
+  }
+
+  get needsTrialDelivery(): boolean {
+    return this.#failedProbesSinceTrial > 0 && this.#trialDelivery?.state !== 'running';
+  }
+
+  /** Prefers a message that has not reported the outage, unless none arrived between two probes. */
+  isTrialCandidate(record: DeliveryRecord): boolean {
+    return record.probes === 0 || this.#failedProbesSinceTrial > 1;
+  }
+
+  beginTrialDelivery(record: DeliveryRecord): void {
+    this.#trialDelivery = record;
+    this.#setFailedProbeCount(0);
+  }
+
+  /** `retryNow` is called for a waiting probe after a successful trial. Its next result shows whether it is at fault. */
+  setRetryProbeCallback(retryNow: (probe: DeliveryRecord) => void): void {
+    this.#retryProbeNow = retryNow;
+  }
+
+  onTrialDeliveryDue(dependency: string): void {
+    if (!this.#dependenciesWithKnownErrors.has(dependency) || this.#trialDelivery?.state === 'running') return;
+    this.#setFailedProbeCount(this.#failedProbesSinceTrial + 1);
+    this.#options.wake();
+  }
+
+  onTrialDeliverySucceeded(dependency: string): void {
+    const probe = this.#probeByDependency.get(dependency);
+    this.#falseOutageDetector.onOtherMessageSucceeded(probe?.state === 'running' ? [probe] : []);
+    if (probe === undefined) return;
+    this.#retryProbeNow?.(probe);
+    this.removeProbe(probe);
+  }
+
+  /** Whether the record may run during the outage, as a probe or a trial. */
+  isProbeOrTrialDelivery(record: DeliveryRecord): boolean {
+    for (const probe of this.#probeByDependency.values()) if (probe === record) return true;
+    return record === this.#trialDelivery;
+  }
+
+  /** Reports an outage. The first record to report it is the probe for as long as it stays in memory. */
+  reportDependencyDown(dependency: string, record: DeliveryRecord): void {
+    if (record.state !== 'delayed') return this.removeProbe(record);
+    const { dependencies, pauses } = this.#options;
+    this.#dependencyNames.add(dependency);
+    this.#dependenciesWithKnownErrors.add(dependency);
+    this.#falseOutageDetector.onOutageReported(record);
+    dependencies.watch(dependency, this);
+    // A subscription that cannot run handlers cannot probe.
+    if (!pauses.stopsHandlerRuns && dependencies.reportDown(dependency, this))
+      this.#probeByDependency.set(dependency, record);
+    // Another subscription may probe it already.
+    this.onAvailabilityChanged();
+    if (record.probes > 1 && this.#probeByDependency.get(dependency) === record)
+      for (const watcher of dependencies.watchersOf(dependency)) watcher.onTrialDeliveryDue(dependency);
+  }
+
+  /** Releases the probes of a paused subscription, so that another can take over. */
+  releaseProbes(): void {
+    for (const dependency of this.#probeByDependency.keys()) {
+      this.#probeByDependency.delete(dependency);
+      this.#options.dependencies.reportRecovered(dependency, this);
+    }
+  }
+
+  /** Learns from an outcome whether a dependency has recovered. Turns an outage that the message caused into a retry. */
+  classifyOutcome(record: DeliveryRecord, outcome: Outcome): Outcome {
+    const down = outcome.kind === 'dependency-down' ? outcome.dependency : undefined;
+    if (down === undefined && this.#concurrencyLimit < this.#options.maxInFlight)
+      this.#concurrencyLimit = Math.min(this.#concurrencyLimit * 2, this.#options.maxInFlight);
+    if (record === this.#trialDelivery) this.#endTrialDelivery(outcome);
+    if (record.probes > 0 && outcome.kind === 'success') this.#falseOutageDetector.clear();
+    if (this.#probeByDependency.size > 0) this.#stopProbingWith(record, down);
+    if (outcome.kind !== 'dependency-down' || outcome.scope === 'key' || this.#isAnyDependencyDown) return outcome;
+    return this.#falseOutageDetector.isFailureCausedByMessage(record)
+      ? retry(outcome.failure.error ?? outcome.failure.reason)
+      : outcome;
+  }
+
+  /** Stops using the record as a probe, because another worker may now own it. */
+  removeProbe(record: DeliveryRecord): void {
+    this.#stopProbingWith(record, undefined);
+  }
+
+  /** Pauses while outgoing messages cannot be published. No probe is needed, because each waiting delivery retries. */
+  setPublishingStalled(isStalled: boolean, wantsTrial: boolean): void {
+    if (isStalled === this.#isPublishingStalled && wantsTrial === this.#needsTrialPublish) return;
+    this.#isPublishingStalled = isStalled;
+    this.#needsTrialPublish = wantsTrial;
+    this.#updatePause();
+    this.#updateAwaitingTrialFlag();
+  }
+
+  onAvailabilityChanged(): void {
+    const isDown = this.#listDownDependencies().length > 0;
+    if (isDown === this.#isAnyDependencyDown) return;
+    this.#isAnyDependencyDown = isDown;
+    this.#updatePause();
+    if (isDown) return this.#updateAwaitingTrialFlag();
+    this.#trialDelivery = undefined;
+    this.#setFailedProbeCount(0);
+    this.#concurrencyLimit = 1;
+    this.#options.wake();
+  }
+
+  #updatePause(): void {
+    // A broker outage pauses every handler, and its stall is already a warning.
+    const level = this.#isAnyDependencyDown ? 'warn' : 'info';
+    this.#options.pauses.set(
+      'outage',
+      this.#isAnyDependencyDown || this.#isPublishingStalled,
+      { dependenciesDown: this.downDependencies },
+      level,
+    );
+  }
+
+  #endTrialDelivery({ kind }: Outcome): void {
+    this.#trialDelivery = undefined;
+    // These messages may not have reached the dependency.
+    if (kind === 'skip' || kind === 'poison') this.#setFailedProbeCount(1);
+    if (kind !== 'success') return;
+    for (const dependency of this.#listDownDependencies())
+      for (const watcher of this.#options.dependencies.watchersOf(dependency))
+        watcher.onTrialDeliverySucceeded(dependency);
+  }
+
+  #setFailedProbeCount(count: number): void {
+    this.#failedProbesSinceTrial = count;
+    this.#updateAwaitingTrialFlag();
+  }
+
+  #updateAwaitingTrialFlag(): void {
+    this.#options.pauses.setAwaitingTrialDelivery(
+      this.#isAnyDependencyDown ? this.#failedProbesSinceTrial > 0 : this.#needsTrialPublish,
+    );
+  }
+
+  #stopProbingWith(record: DeliveryRecord, except: string | undefined): void {
+    for (const [dependency, probe] of this.#probeByDependency) {
+      if (probe !== record || dependency === except) continue;
+      this.#probeByDependency.delete(dependency);
+      this.#options.dependencies.reportRecovered(dependency, this);
+    }
+  }
+}

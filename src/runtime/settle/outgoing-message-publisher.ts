@@ -1,0 +1,164 @@
+// Prepares and publishes a handler's outgoing messages. Adds an id that is stable across retries and the correlation
+// id, and enforces `publishes`.
+import { PulseworkError, catchIfPromise, isPermanentError, toError } from '../../core/base/errors.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { OutgoingMessage } from '../../core/message/topic.js';
+import { PreEncodedMessage } from '../../core/records/recorded-outcome.js';
+import { fullTopicName, localName } from '../../core/message/topic-name.js';
+import type { Clock } from '../../ports/clock.js';
+import type { RunObserver } from '../../ports/telemetry.js';
+import type { Transaction } from '../../ports/transaction.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import { encodeMessageSyncIfPossible, type MessageCorrelationIds } from '../base/message-encoder.js';
+import type { PendingPublish, PendingSettlement } from '../state/pending-settlement.js';
+import type { TimedCalls } from '../base/timed-calls.js';
+import type { PublishFailure } from '../base/publish-failure.js';
+import type { Publishers } from '../publish/publishers.js';
+import { handlersThatRepliedToSteps } from './step-failure-reply.js';
+
+export class OutgoingMessagePublisher {
+  readonly #plan: HandlerPlan;
+  readonly #publishers: Publishers;
+  readonly #toFullTopicName: (name: string) => string;
+  readonly #clock: Clock;
+  readonly #calls: TimedCalls;
+
+  constructor(
+    plan: HandlerPlan,
+    parts: {
+      readonly publishers: Publishers;
+      readonly fullName: (name: string) => string;
+      readonly clock: Clock;
+      readonly calls: TimedCalls;
+    },
+  ) {
+    this.#plan = plan;
+    this.#publishers = parts.publishers;
+    this.#toFullTopicName = parts.fullName;
+    this.#clock = parts.clock;
+    this.#calls = parts.calls;
+  }
+
+  /** Publishes the encoded messages that have no receipt yet, and waits for their receipts. */
+  publish({ publishes = [], observer }: PendingSettlement): Promise<PublishFailure | undefined> {
+    return this.#publishers.publishAll(publishes, observer);
+  }
+
+  /** Publishes the encoded messages in a transaction. Receipts from an earlier transaction are discarded. */
+  publishIn(
+    transaction: Transaction,
+    { publishes = [], observer }: PendingSettlement,
+  ): Promise<PublishFailure | undefined> {
+    for (const publish of publishes) publish.receipt = undefined;
+    return this.#publishers.publishAll(publishes, observer, { transaction });
+  }
+
+  /** Whether the missing topic is a reply address that came from the incoming message, not from this worker's code. */
+  hasUnknownReplyAddress({ settlement }: PendingSettlement, { error, topic: missing }: PublishFailure): boolean {
+    if (settlement.kind !== 'acknowledge' || !(error instanceof PulseworkError) || error.code !== 'TOPIC_NOT_FOUND')
+      return false;
+    return settlement.messages.some(
+      ({ topic, replyTo }) =>
+        replyTo !== undefined && fullTopicName(replyTo) === missing && this.#toFullTopicName(topic.name) !== missing,
+    );
+  }
+
+  /** Encodes the messages, unless an earlier try already did. Returns a promise only if a schema does. */
+  encode(
+    record: DeliveryRecord,
+    messages: readonly OutgoingMessage[],
+    pending: PendingSettlement,
+  ): PublishFailure | undefined | Promise<PublishFailure | undefined> {
+    if (pending.publishes !== undefined) return undefined;
+    const encoded: (PendingPublish | Promise<PendingPublish>)[] = [];
+    try {
+      for (const message of messages) encoded.push(this.#encodeOne(record, message, encoded.length, pending.observer));
+    } catch (error) {
+      for (const earlier of encoded) catchIfPromise(earlier);
+      return toEncodingFailure(error);
+    }
+    if (encoded.some((publish) => publish instanceof Promise)) return this.#awaitAsyncEncoding(encoded, pending);
+    pending.publishes = encoded as PendingPublish[];
+    return undefined;
+  }
+
+  /** Encodes one message. @throws PulseworkError PUBLISH_REFUSED if it is invalid. */
+  async encodeAsPreparedMessage(
+    record: DeliveryRecord,
+    outgoing: OutgoingMessage,
+    index: number,
+  ): Promise<PreEncodedMessage> {
+    if (outgoing instanceof PreEncodedMessage) return outgoing;
+    const { topic, message } = await this.#encodeOne(record, outgoing, index, undefined);
+    return new PreEncodedMessage(topic, message);
+  }
+
+  /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */
+  provenanceOf(record: DeliveryRecord, outgoing: OutgoingMessage, index: number): MessageCorrelationIds {
+    this.#resolveAllowedTopic(outgoing);
+    return this.#buildProvenance(record, index);
+  }
+
+  #buildProvenance({ originId, message: { properties } }: DeliveryRecord, index: number): MessageCorrelationIds {
+    return {
+      messageId: `${originId}/${this.#plan.name}/${index}`,
+      correlationId: properties['pulsework-correlation-id'] ?? originId,
+      causationId: properties['pulsework-message-id'] ?? originId,
+    };
+  }
+
+  /** @throws PulseworkError PUBLISH_REFUSED */
+  #encodeOne(
+    record: DeliveryRecord,
+    outgoing: OutgoingMessage,
+    index: number,
+    run: RunObserver | undefined,
+  ): PendingPublish | Promise<PendingPublish> {
+    // A recorded message is sent unchanged, with its original id.
+    if (outgoing instanceof PreEncodedMessage) return createPendingPublish(outgoing.topic.name, outgoing.message, run);
+    const topic = this.#resolveAllowedTopic(outgoing);
+    const provenance = this.#buildProvenance(record, index);
+    const encoded = encodeMessageSyncIfPossible(outgoing, this.#clock, provenance, this.#publishers.audience);
+    if (encoded instanceof Promise) return encoded.then((message) => createPendingPublish(topic, message, run));
+    return createPendingPublish(topic, encoded, run);
+  }
+
+  async #awaitAsyncEncoding(
+    encoded: readonly (PendingPublish | Promise<PendingPublish>)[],
+    pending: PendingSettlement,
+  ): Promise<PublishFailure | undefined> {
+    const all = Promise.all(encoded.map(async (publish) => publish));
+    // A closed runtime does not wait for the result.
+    catchIfPromise(all);
+    try {
+      pending.publishes = await this.#calls.run('encoding outgoing messages', () => all, 'a codec or a schema');
+      return undefined;
+    } catch (error) {
+      return toEncodingFailure(error);
+    }
+  }
+
+  /** @throws PulseworkError PUBLISH_REFUSED */
+  #resolveAllowedTopic(outgoing: OutgoingMessage): string {
+    const { topic, replyTo } = outgoing;
+    if (replyTo !== undefined) handlersThatRepliedToSteps.add(this.#plan);
+    const declared = this.#toFullTopicName(topic.name);
+    const to = replyTo === undefined ? declared : fullTopicName(replyTo);
+    const { publishes, name } = this.#plan;
+    const isListed = publishes === undefined || publishes.has(to);
+    if (isListed || (publishes.has(declared) && localName(to) === localName(topic.name))) return to;
+    const topicName = JSON.stringify(replyTo ?? topic.name);
+    const rule = `handler ${JSON.stringify(name)} sends to topic ${topicName}, which its "publishes" does not list; add it there`;
+    throw new PulseworkError('PUBLISH_REFUSED', rule);
+  }
+}
+
+function createPendingPublish(topic: string, message: EncodedMessage, run: RunObserver | undefined): PendingPublish {
+  return { kind: 'message', topic, message, run, receipt: undefined };
+}
+
+/** A schema that throws or never ends is a fault of the program, not of the message. */
+function toEncodingFailure(error: unknown): PublishFailure {
+  return { kind: isPermanentError(error) ? 'message-rejected' : 'user-code', error: toError(error) };
+}

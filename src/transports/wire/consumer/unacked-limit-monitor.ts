@@ -1,0 +1,235 @@
+// Detects that the broker stopped delivering because too many messages are unacknowledged. Brokers do not announce this, so
+// a consumer that has run out of messages asks. A busy consumer sends no requests.
+//
+// Requests are kept rare: Pulsar 4.0.7 closes the whole connection if CONSUMER_STATS names a consumer that it has just
+// removed, as in a seek or an unload.
+import { comparePositions } from '../../../core/client/entry-order.js';
+import { TransportError, toError } from '../../../core/base/errors.js';
+import type { EntryPosition } from '../../../core/message/message-id.js';
+import { minutes } from '../../../core/base/options.js';
+import { unackedLimitError } from '../../../core/client/unacked-limit.js';
+import type { Timer } from '../../../ports/clock.js';
+import { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
+import { isSubscriptionBlocked } from '../cluster/admin-stats.js';
+import type { Connection } from '../network/connection.js';
+import { requestLastMessageId } from './last-message.js';
+import type { WireContext } from '../cluster/wire-context.js';
+import { hasSegmentSuffix } from '../../../core/message/topic-name.js';
+
+/** Two intervals plus the runtime's grace period stay below 10 s. */
+const UNACKED_LIMIT_CHECK_INTERVAL_MS = 1_500;
+const WARNING_INTERVAL_MS = minutes(10);
+/**
+ * Without the admin API, a blocked subscription is suspected after this many checks in a row, with this many messages held
+ * here and more than this many entries missed. By default, a broker sends up to 20 entries to each consumer in turn.
+ */
+const SUSPECTED_BLOCK_THRESHOLDS = { checks: 3, unacked: 10, missed: 20 } as const;
+/** A suspicion counts as a stall at the scale of Pulsar's default limit. */
+const LIKELY_BLOCK_THRESHOLDS = { backlog: 200_000, unacked: 1_000 } as const;
+/** Averages follow about this many of the latest values. */
+const MOVING_AVERAGE_SAMPLES = 32;
+
+export interface UnackedLimitMonitorDependencies {
+  readonly topic: string;
+  readonly partition: number;
+  readonly subscription: string;
+  readonly consumerId: number;
+  readonly connection: Connection;
+  /** Whether the consumer wants messages and has none queued. */
+  readonly isStarved: () => boolean;
+  readonly isSeeking: () => boolean;
+  /** The broker has no permits left although the consumer counts some, as after a batch with damaged metadata. */
+  readonly onPermitsLost: (atBroker: number) => void;
+  /** The consumer is idle although the backlog holds more than its own messages. Called once after each arrival. */
+  readonly onIdleWithBacklog: () => void;
+}
+
+/** Watches one registration of a Shared or Key_Shared consumer. */
+export class UnackedLimitMonitor {
+  readonly #context: WireContext;
+  readonly #deps: UnackedLimitMonitorDependencies;
+  readonly #stall: OperationStallTracker;
+  #timer: Timer | undefined;
+  #adminRequestController: AbortController | undefined;
+  /** Redeliveries continue while a subscription is blocked, so only a newer entry is progress. */
+  #newestPosition: EntryPosition | undefined;
+  /** The distance between the entries that arrive here: 1 for the only consumer, about 2 for one of two. */
+  readonly #averageEntryIdGap: MovingAverage = new MovingAverage();
+  readonly #messagesPerEntry: MovingAverage = new MovingAverage();
+  #hasNewEntrySinceLastCheck = false;
+  #receivedEntryCount = 0;
+  #receivedEntryCountAtIdle = 0;
+  /** Whether the consumer may hold enough unacknowledged messages for a check to find something. */
+  #mayHoldUnacked = false;
+  #blocked = false;
+  #suspectedBlockCount = 0;
+  #lastWarningMs = -Infinity;
+  #closed = false;
+
+  constructor(context: WireContext, deps: UnackedLimitMonitorDependencies) {
+    this.#context = context;
+    this.#deps = deps;
+    const { topic, subscription } = deps;
+    this.#stall = new OperationStallTracker(context.reports, { kind: 'unacked-limit', topic, subscription });
+    this.#scheduleCheck();
+  }
+
+  get isBlocked(): boolean {
+    return this.#blocked;
+  }
+
+  recordReceivedEntry(position: EntryPosition): void {
+    this.#mayHoldUnacked = true;
+    this.#receivedEntryCount += 1;
+    if (this.#newestPosition === undefined || comparePositions(position, this.#newestPosition) > 0) {
+      if (this.#newestPosition?.ledgerId === position.ledgerId)
+        this.#averageEntryIdGap.add(position.entryId - this.#newestPosition.entryId);
+      this.#newestPosition = position;
+      this.#hasNewEntrySinceLastCheck = true;
+    }
+    if (this.#timer === undefined) this.#scheduleCheck();
+  }
+
+  /** Records how many messages an entry contained. */
+  recordEntrySize(messages: number): void {
+    this.#messagesPerEntry.add(messages);
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#timer?.cancel();
+    this.#adminRequestController?.abort();
+    this.#stall.clear();
+  }
+
+  #scheduleCheck(): void {
+    const { clock, adminUrl } = this.#context.options;
+    const isNeeded = !this.#closed && (this.#mayHoldUnacked || adminUrl !== undefined);
+    this.#timer = isNeeded
+      ? clock.setTimer(UNACKED_LIMIT_CHECK_INTERVAL_MS, () => void this.#checkIfBlocked())
+      : undefined;
+  }
+
+  async #checkIfBlocked(): Promise<void> {
+    // After a pause of this process, the broker's notice of a removal may still be unread.
+    await new Promise<void>((resolve) => this.#context.options.clock.nextTurn(resolve));
+    const isQuiet =
+      !this.#hasNewEntrySinceLastCheck && this.#isOpenAndNotSeeking() && (this.#blocked || this.#deps.isStarved());
+    this.#hasNewEntrySinceLastCheck = false;
+    if (!isQuiet) this.#suspectedBlockCount = 0;
+    // A failing connection is reported elsewhere.
+    const cause = isQuiet ? await this.#findBlockCause().catch(() => undefined) : undefined;
+    if (this.#closed) return;
+    this.#blocked = cause !== undefined;
+    if (cause === undefined) this.#stall.clear();
+    else this.#stall.set(cause);
+    this.#scheduleCheck();
+  }
+
+  #isOpenAndNotSeeking(): boolean {
+    return !this.#closed && !this.#deps.isSeeking();
+  }
+
+  async #findBlockCause(): Promise<Error | undefined> {
+    const { connection, consumerId, topic } = this.#deps;
+    const arrivals = this.#receivedEntryCount;
+    const answer = await connection.request('CONSUMER_STATS', { consumerId }, topic);
+    if (answer.name !== 'CONSUMER_STATS_RESPONSE' || answer.body.errorCode !== undefined) return undefined;
+    const { blockedConsumerOnUnackedMsgs, unackedMessages: unacked = 0, msgBacklog: backlog = 0 } = answer.body;
+    if (blockedConsumerOnUnackedMsgs === true)
+      return unackedLimitError('consumer', topic, 'maxUnackedMessagesPerConsumer');
+    if (arrivals === this.#receivedEntryCount) this.#applyConsumerStats(unacked, answer.body.availablePermits);
+    if (backlog === 0) return undefined;
+    if (backlog > unacked) this.#reportIdle(arrivals);
+    const isBlocked = await this.#isBlockedPerAdminApi();
+    if (isBlocked === undefined) return this.#inferUnackedLimitError(unacked, backlog);
+    return isBlocked ? unackedLimitError('subscription', topic, 'maxUnackedMessagesPerSubscription') : undefined;
+  }
+
+  #reportIdle(arrivals: number): void {
+    if (
+      arrivals !== this.#receivedEntryCount ||
+      arrivals === this.#receivedEntryCountAtIdle ||
+      !this.#isOpenAndNotSeeking()
+    )
+      return;
+    this.#receivedEntryCountAtIdle = arrivals;
+    if (this.#deps.isStarved()) this.#deps.onIdleWithBacklog();
+  }
+
+  /** Uses the broker's counts. No entry arrived while they were requested. */
+  #applyConsumerStats(unacked: number, permits: number | undefined): void {
+    // Only another arrival can take the consumer to its own limit.
+    if (unacked < SUSPECTED_BLOCK_THRESHOLDS.unacked) this.#mayHoldUnacked = false;
+    if (permits !== undefined && permits <= 0 && !this.#closed && this.#deps.isStarved())
+      this.#deps.onPermitsLost(permits);
+  }
+
+  /** Undefined if the admin API is not configured or fails, and for a segment. */
+  async #isBlockedPerAdminApi(): Promise<boolean | undefined> {
+    const { options } = this.#context;
+    const { adminUrl } = options;
+    if (adminUrl === undefined || this.#closed || hasSegmentSuffix(this.#deps.topic)) return undefined;
+    const request = (this.#adminRequestController = new AbortController());
+    const timeout = options.clock.setTimer(options.requestTimeoutMs, () => request.abort());
+    try {
+      return await isSubscriptionBlocked({ ...this.#deps, adminUrl, signal: request.signal }, options);
+    } catch (error) {
+      this.#warn(
+        `cannot read topic statistics; check "adminUrl" and the role's permissions: ${toError(error).message}`,
+      );
+      return undefined;
+    } finally {
+      timeout.cancel();
+    }
+  }
+
+  /** Over the binary protocol, a blocked subscription looks like one whose newer messages are delayed or held elsewhere. */
+  async #inferUnackedLimitError(unacked: number, backlog: number): Promise<Error | undefined> {
+    const newer = unacked >= SUSPECTED_BLOCK_THRESHOLDS.unacked ? await this.#countEntriesAfterLastReceived() : 0;
+    const isSuspect = newer > 0 && this.#suggestsUnackedLimit(unacked, backlog, newer);
+    this.#suspectedBlockCount = isSuspect ? this.#suspectedBlockCount + 1 : 0;
+    if (!isSuspect) return undefined;
+    const text = `no new messages arrive from ${this.#deps.topic} although its backlog is ${backlog} entries and this consumer holds ${unacked} unacknowledged messages; the subscription may have reached maxUnackedMessagesPerSubscription (set "adminUrl" for an exact check)`;
+    if (backlog >= LIKELY_BLOCK_THRESHOLDS.backlog && unacked >= LIKELY_BLOCK_THRESHOLDS.unacked)
+      return new TransportError('BROKER_ERROR', text, { retriable: true });
+    if (this.#suspectedBlockCount >= SUSPECTED_BLOCK_THRESHOLDS.checks) this.#warn(text);
+    return undefined;
+  }
+
+  /** The backlog may have reached the default limit, or other consumers cannot account for it, as under a lower limit. */
+  #suggestsUnackedLimit(unacked: number, backlog: number, newer: number): boolean {
+    const size = this.#messagesPerEntry.value;
+    if (backlog * size >= LIKELY_BLOCK_THRESHOLDS.backlog && unacked >= LIKELY_BLOCK_THRESHOLDS.unacked) return true;
+    const stride = this.#averageEntryIdGap.value;
+    // Assumes that the other consumers hold the same part of their entries as this one.
+    const undelivered = Math.min(newer, backlog - (unacked / size) * stride);
+    return undelivered / stride > SUSPECTED_BLOCK_THRESHOLDS.missed;
+  }
+
+  /** The number of entries after the newest that arrived. Across ledgers, this is a lower bound. */
+  async #countEntriesAfterLastReceived(): Promise<number> {
+    const { last } = await requestLastMessageId(this.#deps.connection, this.#deps);
+    const newest = this.#newestPosition;
+    if (last === undefined || newest === undefined || comparePositions(last, newest) <= 0) return 0;
+    return last.entryId - (last.ledgerId === newest.ledgerId ? newest.entryId : -1);
+  }
+
+  #warn(text: string): void {
+    const { clock, logger } = this.#context.options;
+    if (this.#closed || clock.elapsedMs() - this.#lastWarningMs < WARNING_INTERVAL_MS) return;
+    this.#lastWarningMs = clock.elapsedMs();
+    const { topic, subscription } = this.#deps;
+    logger?.warn(text, { topic, subscription });
+  }
+}
+
+class MovingAverage {
+  value = 1;
+  #sampleCount = 0;
+
+  add(value: number): void {
+    this.#sampleCount = Math.min(this.#sampleCount + 1, MOVING_AVERAGE_SAMPLES);
+    this.value += (value - this.value) / this.#sampleCount;
+  }
+}

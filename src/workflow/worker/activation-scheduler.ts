@@ -1,0 +1,224 @@
+// Schedules activations, with bounded concurrency, for workflows that are due or have new events. A periodic scan finds
+// due workflows. Those that become due before the next scan get a timer.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { hours, seconds } from '../../core/base/options.js';
+import type { Timer } from '../../ports/clock.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { Activation } from './activation.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
+import { ActivationQueue, type ActivationSlot } from './activation-queue.js';
+import { workflowKeyString } from '../events/workflow-ids.js';
+
+/** Maximum workflows per scan. A full page brings the next scan forward. */
+const MAX_DUE_WORKFLOWS_PER_SCAN = 1_000;
+const PURGE_BATCH_SIZE = 1_000;
+/** Minimum delay between scans after a full page. */
+const MIN_SCAN_INTERVAL_MS = 100;
+/** How long other workers have to pick up a workflow before the worker that offered it tries itself. */
+const OTHER_WORKER_PICKUP_TIMEOUT_MS = seconds(1);
+/** Delay after a failed scan. */
+const SCAN_RETRY_MS = seconds(5);
+/** Finished workflows may outlive `retentionMs` by this much. */
+const PURGE_INTERVAL_MS = hours(1);
+
+/** The work on one stored record: an activation, or the controller of an internal record. */
+export type ActivationTask = Pick<
+  Activation,
+  'run' | 'wake' | 'wasAcquired' | 'wasWoken' | 'drain' | 'interrupt' | 'abandon'
+>;
+
+export interface ActivationSchedulerOptions {
+  readonly deps: ActivationDependencies;
+  readonly concurrency: number;
+  readonly scanIntervalMs: number;
+  readonly retentionMs: number;
+  /** Called with each scan. */
+  readonly onScan: () => void;
+  /** Returns undefined if the key is that of a workflow. */
+  readonly createControllerTask?: (key: WorkflowKey) => ActivationTask | undefined;
+}
+
+export class ActivationScheduler {
+  readonly #options: ActivationSchedulerOptions;
+  readonly #activeTasks = new Map<string, ActivationTask>();
+  readonly #queue: ActivationQueue;
+  /** Active workflows that received a terminate event, which their activation may miss. */
+  readonly #terminatingKeys: Set<string> = new Set();
+  #requestDispatch!: () => void;
+  readonly #wakeTimers = new Map<string, { readonly wakeMs: number; readonly timer: Timer }>();
+  #scanTimer: Timer | undefined;
+  #lastPurgeMs = -Infinity;
+  #isOpen = true;
+  #onIdle: (() => void) | undefined;
+
+  constructor(options: ActivationSchedulerOptions) {
+    this.#options = options;
+    this.#queue = new ActivationQueue(options.concurrency);
+    void this.#runDispatchLoop();
+  }
+
+  start(): void {
+    void this.#scanForDueWorkflows();
+  }
+
+  /** Activates a workflow that is due or has a new event. */
+  wake(key: WorkflowKey, terminates = false): void {
+    const text = workflowKeyString(key);
+    const active = this.#activeTasks.get(text);
+    if (active !== undefined) {
+      active.wake();
+      if (terminates) this.#terminatingKeys.add(text);
+    } else if (this.#isOpen) {
+      this.#queue.add(text, key, terminates);
+      this.#requestDispatch();
+    }
+  }
+
+  /** Like `wake`, unless this worker is busy or shutting down. @returns false if other workers should be told */
+  wakeUnlessBusy(key: WorkflowKey, terminates: boolean): boolean {
+    const runsLocally =
+      terminates || this.#activeTasks.has(workflowKeyString(key)) || !this.#queue.shouldOfferToOtherWorkers(key.name);
+    if (runsLocally) this.wake(key, terminates);
+    else this.#wakeAt(key, this.#options.deps.clock.now() + OTHER_WORKER_PICKUP_TIMEOUT_MS);
+    return runsLocally && this.#isOpen;
+  }
+
+  /** Stops scheduling, and resolves once running activations finish. */
+  async drain(): Promise<void> {
+    this.#close();
+    for (const activation of this.#activeTasks.values()) activation.drain();
+    if (this.#activeTasks.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
+  }
+
+  interrupt(reason: Error): void {
+    for (const activation of this.#activeTasks.values()) activation.interrupt(reason);
+  }
+
+  /** Leaves running workflows to other workers. */
+  abandon(): void {
+    this.#close();
+    for (const activation of this.#activeTasks.values()) activation.abandon();
+  }
+
+  #close(): void {
+    this.#isOpen = false;
+    this.#scanTimer?.cancel();
+    for (const { timer } of this.#wakeTimers.values()) timer.cancel();
+    this.#wakeTimers.clear();
+    this.#queue.clear();
+  }
+
+  /** Starts activations from its own loop, so that steps do not inherit a caller's AsyncLocalStorage context. */
+  async #runDispatchLoop(): Promise<void> {
+    while (this.#isOpen) {
+      await new Promise<void>((resolve) => (this.#requestDispatch = resolve));
+      for (let slot = this.#queue.take(); slot !== undefined; slot = this.#queue.take()) void this.#run(slot);
+    }
+  }
+
+  async #run(slot: ActivationSlot): Promise<void> {
+    const { keyString, key } = slot;
+    const activation = this.#options.createControllerTask?.(key) ?? new Activation(key, this.#options.deps);
+    this.#activeTasks.set(keyString, activation);
+    const { clock } = this.#options.deps;
+    const startedMs = clock.elapsedMs();
+    let wakeMs: number | undefined;
+    let hasFailed = false;
+    try {
+      wakeMs = await activation.run(slot.isTermination);
+    } catch (error) {
+      // Any worker can resume the workflow once the lease expires.
+      const isLost = error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST';
+      const { logger } = this.#options.deps;
+      const about = { workflow: key.name, id: key.id, error: toError(error) };
+      if (isLost) logger.info('workflow lease lost; another worker may take over', about);
+      else logger.warn('the worker could not run a workflow and will try again', about);
+      hasFailed = true;
+      // A failed acquire may still have taken the lease, so wait for it to expire. An earlier timer would hide this one.
+      this.#cancelWakeTimer(keyString);
+      wakeMs = clock.now() + this.#options.deps.leaseMs;
+    }
+    this.#activeTasks.delete(keyString);
+    slot.release(activation.wasAcquired ? clock.elapsedMs() - startedMs : undefined);
+    const terminates = this.#terminatingKeys.delete(keyString);
+    if (this.#isOpen) {
+      // The activation may have missed a wake-up just before it ended.
+      if (activation.wasWoken && !hasFailed) this.wake(key, terminates);
+      else this.#updateWakeTimer(key, activation, wakeMs);
+      this.#requestDispatch();
+    }
+    if (this.#activeTasks.size === 0) this.#onIdle?.();
+  }
+
+  /** Keeps the existing timer if the lease was not acquired, because its holder may be dead. */
+  #updateWakeTimer(key: WorkflowKey, { wasAcquired }: ActivationTask, wakeMs: number | undefined): void {
+    if (wasAcquired) this.#cancelWakeTimer(workflowKeyString(key));
+    if (wakeMs !== undefined) this.#wakeAt(key, wakeMs);
+  }
+
+  #cancelWakeTimer(text: string): void {
+    this.#wakeTimers.get(text)?.timer.cancel();
+    this.#wakeTimers.delete(text);
+  }
+
+  /** Sets a timer if the workflow is due before the next scan. */
+  #wakeAt(key: WorkflowKey, wakeMs: number): void {
+    const delayMs = wakeMs - this.#options.deps.clock.now();
+    const text = workflowKeyString(key);
+    if (!this.#isOpen || delayMs > this.#options.scanIntervalMs || this.#activeTasks.has(text)) return;
+    if ((this.#wakeTimers.get(text)?.wakeMs ?? Infinity) <= wakeMs) return;
+    this.#cancelWakeTimer(text);
+    const run = (): void => {
+      this.#wakeTimers.delete(text);
+      this.wake(key);
+    };
+    this.#wakeTimers.set(text, { wakeMs, timer: this.#options.deps.clock.setTimer(Math.max(0, delayMs), run) });
+  }
+
+  async #scanForDueWorkflows(): Promise<void> {
+    const { deps, scanIntervalMs } = this.#options;
+    let nextMs: number;
+    try {
+      const nowMs = deps.clock.now();
+      nextMs = await this.#wakeDueWorkflows([...new Set(deps.registered.map(({ name }) => name))], nowMs);
+      await this.#purgeExpiredWorkflows(nowMs);
+    } catch (error) {
+      deps.logger.warn('the scan for due workflows failed', { error: toError(error) });
+      nextMs = Math.min(SCAN_RETRY_MS, scanIntervalMs);
+    }
+    if (!this.#isOpen) return;
+    this.#options.onScan();
+    this.#scanTimer = deps.clock.setTimer(nextMs, () => void this.#scanForDueWorkflows());
+  }
+
+  /** @returns the delay until the next scan */
+  async #wakeDueWorkflows(names: readonly string[], nowMs: number): Promise<number> {
+    const { deps, scanIntervalMs } = this.#options;
+    const question = {
+      names,
+      versions: deps.registered,
+      beforeMs: nowMs + scanIntervalMs,
+      limit: MAX_DUE_WORKFLOWS_PER_SCAN,
+    };
+    const due = await deps.store('scanning for due workflows', (store) => store.due(question));
+    for (const { name, id, wakeMs } of due) {
+      if (wakeMs > nowMs) this.#wakeAt({ name, id }, wakeMs);
+      else if (!this.#activeTasks.has(workflowKeyString({ name, id }))) this.wake({ name, id });
+    }
+    // A full page means that more workflows may be due after the last one.
+    const last = due.length === MAX_DUE_WORKFLOWS_PER_SCAN ? due.at(-1) : undefined;
+    if (last === undefined) return scanIntervalMs;
+    // The backlog of one type must not hide the others.
+    const others = names.filter((name) => name !== last.name);
+    const othersMs = others.length === 0 ? scanIntervalMs : await this.#wakeDueWorkflows(others, nowMs);
+    return Math.min(othersMs, Math.max(MIN_SCAN_INTERVAL_MS, last.wakeMs - nowMs));
+  }
+
+  async #purgeExpiredWorkflows(nowMs: number): Promise<void> {
+    const { deps, retentionMs } = this.#options;
+    if (nowMs - this.#lastPurgeMs < PURGE_INTERVAL_MS) return;
+    const times = { nowMs, endedBeforeMs: nowMs - retentionMs, limit: PURGE_BATCH_SIZE };
+    const purged = await deps.storeOnce('purging finished workflows', (store) => store.purge(times));
+    if (purged < PURGE_BATCH_SIZE) this.#lastPurgeMs = nowMs;
+  }
+}

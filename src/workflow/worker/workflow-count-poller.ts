@@ -1,0 +1,56 @@
+// Polls workflow counts for gauges, so that collecting metrics puts no load on the store.
+import { toError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
+
+/** Often enough for a gauge: metrics are collected every 15 to 60 seconds. */
+const REFRESH_INTERVAL_MS = seconds(15);
+/** Polls a slow store less often, so that counting uses at most 1% of its time. */
+const INTERVAL_TO_QUERY_TIME_RATIO = 100;
+
+export interface WorkflowCountPollerDependencies extends Pick<
+  ActivationDependencies,
+  'store' | 'clock' | 'logger' | 'telemetry'
+> {
+  readonly names: readonly string[];
+}
+
+export class WorkflowCountPoller {
+  readonly #deps: WorkflowCountPollerDependencies;
+  #nextRefreshMs = -Infinity;
+  #isOpen = true;
+
+  constructor(deps: WorkflowCountPollerDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Called with each scan. */
+  refreshIfDue(): void {
+    const { clock, telemetry } = this.#deps;
+    const nowMs = clock.now();
+    if (!telemetry.wantsCounts || nowMs < this.#nextRefreshMs) return;
+    this.#nextRefreshMs = nowMs + REFRESH_INTERVAL_MS;
+    void this.#refreshCounts(nowMs);
+  }
+
+  /** Stops reporting counts. */
+  close(): void {
+    this.#isOpen = false;
+    if (this.#deps.telemetry.wantsCounts) this.#deps.telemetry.count([]);
+  }
+
+  async #refreshCounts(startedMs: number): Promise<void> {
+    const { clock, logger, telemetry, names } = this.#deps;
+    try {
+      const counts = await this.#deps.store('counting workflows', (store) => store.count(names));
+      // Report zero for unused workflow names, so that their series exist from the start.
+      const missing = names.filter((name) => !counts.some((count) => count.name === name));
+      const none = missing.map((name) => ({ name, status: 'running', count: 0 }) as const);
+      if (this.#isOpen) telemetry.count([...counts, ...none]);
+    } catch (error) {
+      logger.warn('could not count unfinished workflows for metrics', { error: toError(error) });
+    }
+    const tookMs = clock.now() - startedMs;
+    this.#nextRefreshMs = Math.max(this.#nextRefreshMs, startedMs + tookMs * INTERVAL_TO_QUERY_TIME_RATIO);
+  }
+}

@@ -1,0 +1,324 @@
+// The runtime extension behind `Workflows`. Connects the store, activations, relay and event handlers.
+import { RedactingLogger } from '../runtime/hooks/handler-log.js';
+import { PulseworkError, toError } from '../core/base/errors.js';
+import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
+import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
+import { OperationStalls } from '../runtime/base/operation-stalls.js';
+import { TimedCalls } from '../runtime/base/timed-calls.js';
+import type { ActivationDependencies } from './worker/activation-dependencies.js';
+import { ActivationScheduler } from './worker/activation-scheduler.js';
+import type { Command } from './replay/command.js';
+import { createEventHandler } from './worker/event-handler.js';
+import { createDeterminismGuardFactory, type RunWithDeterminismGuard } from './define/determinism.js';
+import type { RunningStep } from './define/definition.js';
+import { ExecutionCache } from './worker/execution-cache.js';
+import type { OutboxRowBuilderOptions } from './worker/outbox-row-builder.js';
+import type { InstantiatedWorkflows } from './define/workflow-plans.js';
+import type { RunnableWorkflow } from './define/runnable-workflow.js';
+import { createControllerActivation, controllerRecordVersions } from './controllers/controllers.js';
+import { createTriggerHandlers } from './worker/trigger-handlers.js';
+import { TriggerLagTracker } from './worker/trigger-lag-tracker.js';
+import { ProgressFeed } from './worker/progress-feed.js';
+import { withPayloadCodec } from './encoded-store.js';
+import { WorkflowEndNotifier } from './workflow-end-notifier.js';
+import { WAKE_ONLY_MARKER_TIME } from './events/marker-event.js';
+import { randomSeed } from './events/workflow-ids.js';
+import { DirectEventWriter } from './worker/direct-event-writer.js';
+import type { IntakeDependencies } from './worker/event-intake.js';
+import { BarrierMarkerPublisher } from './worker/barrier-marker-publisher.js';
+import { PlainDataWarning } from './worker/plain-data-warning.js';
+import { StrandedWorkflowMonitor } from './worker/stranded-workflow-monitor.js';
+import { WorkflowOutboxRelay } from './worker/relay.js';
+import { WorkflowCountPoller } from './worker/workflow-count-poller.js';
+import { WorkflowTelemetry } from './worker/workflow-telemetry.js';
+import { isQueryNotification, createQueryTask, queryRecordVersionOf, queryRecordKeyOf } from './remote-query.js';
+import type { ResolvedWorkflowsOptions } from './workflows-options.js';
+
+/** Lets a lease survive two failed renewals. */
+const RENEWALS_PER_LEASE = 3;
+/** A failed store call is retried by the next scan at the latest. Its stall waits this much longer for that. */
+const STORE_STALL_EXPIRY_MARGIN_MS = 10_000;
+/** Caps warnings about unregistered children, in case their names are generated dynamically. */
+const MAX_UNREGISTERED_CHILD_WARNINGS = 100;
+
+export class WorkflowEngine implements ActivationDependencies, IntakeDependencies, RuntimeExtension {
+  readonly clock: ActivationDependencies['clock'];
+  readonly logger: ActivationDependencies['logger'];
+  readonly promiseScope: ActivationDependencies['promiseScope'];
+  readonly redact: ActivationDependencies['redact'];
+  readonly aroundStep: ActivationDependencies['aroundStep'];
+  readonly random: () => number;
+  readonly idRandom: () => number;
+  readonly owner: string;
+  readonly leaseMs: number;
+  readonly heartbeatMs: number;
+  readonly executions: ExecutionCache;
+  readonly feed: ProgressFeed;
+  readonly telemetry: WorkflowTelemetry;
+  readonly outgoing: OutboxRowBuilderOptions;
+  readonly handlers: RuntimeExtension['handlers'];
+  readonly names: readonly string[];
+  readonly registered: readonly WorkflowVersion[];
+  readonly changes: ActivationDependencies['changes'];
+  readonly endNotifier: WorkflowEndNotifier;
+  readonly directEventWriter: DirectEventWriter;
+  readonly plainDataWarning: PlainDataWarning | undefined;
+  readonly #barrierMarkerPublisher: BarrierMarkerPublisher;
+  readonly #options: ResolvedWorkflowsOptions;
+  readonly #store: WorkflowStore;
+  readonly #instantiatedWorkflows: InstantiatedWorkflows;
+  readonly #timedStoreCalls: TimedCalls;
+  readonly #storeStalls: OperationStalls;
+  readonly #activationScheduler: ActivationScheduler;
+  readonly #outboxRelay: WorkflowOutboxRelay;
+  readonly #countPoller: WorkflowCountPoller;
+  /** Unregistered child workflow names that were already logged. */
+  readonly #unregisteredChildren = new Set<string>();
+  /** For the workflow types that topics signal. */
+  readonly #triggerLagByWorkflow = new Map<string, TriggerLagTracker>();
+  #uninstallDeterminismGuard: (() => void) | undefined;
+
+  constructor(
+    options: ResolvedWorkflowsOptions,
+    instantiatedWorkflows: InstantiatedWorkflows,
+    context: ExtensionContext,
+  ) {
+    const { clock, environment, callTimeoutMs, transport, workflowCodec } = context.options;
+    const { leaseMs, scanIntervalMs, redact } = options;
+    const logger = redact === undefined ? context.options.logger : new RedactingLogger(context.options.logger, redact);
+    if (transport.isVolatile === true && options.store.name !== 'memory')
+      logger.warn(
+        'the workflow store is durable, but the broker is in memory: a restart loses published messages and remote step requests; use embedded({ store: sqliteStore({ dir }) })',
+        { store: options.store.name },
+      );
+    this.clock = clock;
+    this.logger = logger;
+    this.leaseMs = leaseMs;
+    this.executions = new ExecutionCache(options.minJournalEntriesToCache);
+    this.telemetry = new WorkflowTelemetry(context.telemetry);
+    this.feed = new ProgressFeed(this.telemetry);
+    const { audience } = context.publishers;
+    this.outgoing = { clock, audience, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
+    this.random = options.random ?? environment.random;
+    this.idRandom = options.random ?? environment.randomForIds;
+    // The heartbeat also detects events that other workers append to an active workflow's inbox.
+    this.heartbeatMs = Math.min(leaseMs / RENEWALS_PER_LEASE, scanIntervalMs);
+    this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
+    this.names = [...new Set(instantiatedWorkflows.workflows.map(({ name }) => name))];
+    const versions = instantiatedWorkflows.workflows.map(({ name, options: { version } }) => ({ name, version }));
+    this.registered = [...versions, ...controllerRecordVersions(this.names), ...versions.map(queryRecordVersionOf)];
+    this.changes = options.store.changes;
+    this.endNotifier = new WorkflowEndNotifier(this.changes);
+    this.directEventWriter = new DirectEventWriter(this, context.publishers);
+    this.#barrierMarkerPublisher = new BarrierMarkerPublisher(context, this.owner);
+    this.#options = options;
+    this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
+    this.#store = withPayloadCodec(options.store, workflowCodec, this.plainDataWarning);
+    this.aroundStep = context.plugins.wrapSteps();
+    const guard = options.globalGuard ?? context.globalGuard;
+    this.promiseScope = guard.createPromiseScope;
+    this.redact = options.redact;
+    const watch = createDeterminismGuardFactory(options.determinismGuard, guard, logger);
+    this.#instantiatedWorkflows =
+      watch === undefined ? instantiatedWorkflows : withDeterminismGuard(instantiatedWorkflows, watch);
+    if (watch !== undefined) this.#uninstallDeterminismGuard = guard.install();
+    this.#timedStoreCalls = new TimedCalls(clock, callTimeoutMs, context.stalls);
+    const expiryMs = scanIntervalMs + STORE_STALL_EXPIRY_MARGIN_MS;
+    this.#storeStalls = new OperationStalls({ clock, stalls: context.stalls, scope: { kind: 'storage' }, expiryMs });
+    this.#outboxRelay = new WorkflowOutboxRelay({
+      deps: this,
+      stalls: context.stalls,
+      publish: (pending) => this.directEventWriter.relay(pending),
+    });
+    const { names } = this;
+    this.#countPoller = new WorkflowCountPoller({
+      store: (what, call) => this.storeOnce(what, call),
+      clock,
+      logger,
+      telemetry: this.telemetry,
+      names,
+    });
+    this.#activationScheduler = this.#createActivationScheduler();
+    this.handlers = names.flatMap((name) => this.#createHandlers(name));
+  }
+
+  #createActivationScheduler(): ActivationScheduler {
+    const { scanIntervalMs, concurrency, retentionMs } = this.#options;
+    const stranded = new StrandedWorkflowMonitor(this, (key, terminates) => this.wake(key, terminates));
+    const onScan = (): void => {
+      void stranded.check();
+      this.#outboxRelay.wake();
+      this.#countPoller.refreshIfDue();
+    };
+    return new ActivationScheduler({
+      deps: this,
+      concurrency,
+      scanIntervalMs,
+      retentionMs,
+      onScan,
+      createControllerTask: (key) => createControllerActivation(key, this) ?? createQueryTask(key, this),
+    });
+  }
+
+  #createHandlers(name: string): RuntimeExtension['handlers'] {
+    const triggers = this.newest(name)?.options.triggers ?? [];
+    if (triggers.some(({ kind }) => kind === 'signal'))
+      this.#triggerLagByWorkflow.set(name, new TriggerLagTracker(this.clock));
+    return [
+      createEventHandler(name, () => this, this.redact, this.outgoing.audience?.workflowCodec),
+      ...createTriggerHandlers(name, triggers, () => this, this.redact, this.#triggerLagByWorkflow.get(name)),
+    ];
+  }
+
+  get storeName(): string {
+    return this.#options.store.name;
+  }
+
+  get capabilities(): NonNullable<WorkflowStore['capabilities']> {
+    return this.#options.store.capabilities ?? {};
+  }
+
+  get retentionMs(): number {
+    return this.#options.retentionMs;
+  }
+
+  get scanIntervalMs(): number {
+    return this.#options.scanIntervalMs;
+  }
+
+  start(): void {
+    this.logger.info('workflows started; workflows held by a stopped worker resume when their leases expire', {
+      workflows: this.names,
+      store: this.#options.store.name,
+      leaseMs: this.leaseMs,
+    });
+    for (const lag of this.#triggerLagByWorkflow.values()) lag.start();
+    this.#activationScheduler.start();
+  }
+
+  async drain(): Promise<void> {
+    await this.#activationScheduler.drain();
+    await this.#outboxRelay.drain();
+  }
+
+  interrupt(reason: Error): void {
+    this.#activationScheduler.interrupt(reason);
+  }
+
+  async close(): Promise<void> {
+    this.#stopAllWork();
+    try {
+      await this.storeOnce('closing the workflow store', (store) => store.close());
+    } finally {
+      this.#timedStoreCalls.close();
+      await this.#instantiatedWorkflows.close();
+    }
+  }
+
+  destroy(): void {
+    this.#timedStoreCalls.close();
+  }
+
+  /** Stops all work but leaves the store open. */
+  #stopAllWork(): void {
+    this.#activationScheduler.abandon();
+    this.#storeStalls.close();
+    this.#outboxRelay.close();
+    this.feed.close();
+    this.#countPoller.close();
+    this.#uninstallDeterminismGuard?.();
+    for (const lag of this.#triggerLagByWorkflow.values()) lag.close();
+    this.#barrierMarkerPublisher.close();
+    this.endNotifier.close();
+  }
+
+  store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
+    const answer = this.storeOnce(what, call);
+    answer.then(
+      () => this.#storeStalls.clear(what),
+      (error: unknown) => {
+        if (error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST') this.#storeStalls.clear(what);
+        else this.#storeStalls.failed(what, toError(error));
+      },
+    );
+    return answer;
+  }
+
+  storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
+    return this.#timedStoreCalls.run(what, () => call(this.#store), `the workflow store ${this.#options.store.name}`);
+  }
+
+  turn(): Promise<void> {
+    return new Promise((resolve) => this.clock.nextTurn(resolve));
+  }
+
+  /** The newest first. */
+  versions(name: string): readonly RunnableWorkflow[] {
+    const own = this.#instantiatedWorkflows.workflows.filter((workflow) => workflow.name === name);
+    return own.toSorted((a, b) => b.options.version - a.options.version);
+  }
+
+  workflowFor({ name, version }: Pick<WorkflowRecord, 'name' | 'version'>): RunnableWorkflow | undefined {
+    return this.#instantiatedWorkflows.workflows.find(
+      (workflow) => workflow.name === name && workflow.options.version === version,
+    );
+  }
+
+  newest(name: string): RunnableWorkflow | undefined {
+    return this.versions(name)[0];
+  }
+
+  newSeed(): string {
+    return randomSeed(this.idRandom);
+  }
+
+  stubFor(workflow: WorkflowKey, command: Command): ((context: RunningStep) => unknown) | undefined {
+    return this.#options.stepStubs(workflow, command);
+  }
+
+  onChild(name: string): void {
+    if (
+      this.names.includes(name) ||
+      this.#unregisteredChildren.has(name) ||
+      this.#unregisteredChildren.size >= MAX_UNREGISTERED_CHILD_WARNINGS
+    )
+      return;
+    this.#unregisteredChildren.add(name);
+    const about = { workflow: name, here: this.names };
+    this.logger.warn(
+      'child workflow is not registered on this worker; its parent waits until another worker runs it',
+      about,
+    );
+  }
+
+  onOutgoing(): void {
+    this.#outboxRelay.wake();
+  }
+
+  onEnded(key: WorkflowKey): void {
+    this.endNotifier.ended(key);
+  }
+
+  wake(key: WorkflowKey, terminates: boolean): void {
+    this.#activationScheduler.wake(key, terminates);
+    if (isQueryNotification(key)) this.#activationScheduler.wake(queryRecordKeyOf(key));
+  }
+
+  dispatch(key: WorkflowKey, terminates: boolean): void {
+    if (!this.names.includes(key.name) || !this.#activationScheduler.wakeUnlessBusy(key, terminates))
+      this.sendMarker(key, WAKE_ONLY_MARKER_TIME);
+  }
+
+  sendMarker(key: WorkflowKey, sentMs: number): void {
+    const lag = this.#triggerLagByWorkflow.get(key.name);
+    if (lag === undefined) void this.#barrierMarkerPublisher.send(key, sentMs);
+    else lag.reportWatermark(sentMs, (readUpToMs) => void this.#barrierMarkerPublisher.send(key, readUpToMs));
+  }
+}
+
+function withDeterminismGuard(
+  bound: InstantiatedWorkflows,
+  watch: (workflow: string) => RunWithDeterminismGuard,
+): InstantiatedWorkflows {
+  return { ...bound, workflows: bound.workflows.map((workflow) => ({ ...workflow, watch: watch(workflow.name) })) };
+}
