@@ -23,7 +23,7 @@ function started(accounts: readonly string[]) {
   return { id: 'm', input: { month: 'm', accounts: [...accounts] } };
 }
 
-it('the closing adds up 200 accounts, each once', { timeout: 60_000 }, async () => {
+it('the month-end closing workflow totals 200 accounts and counts each once', { timeout: 60_000 }, async () => {
   const { log, statement, closing } = books();
   await using test = await testWorkflow([closing, statement]);
   await test.start(closing, started(accountsOf(200)));

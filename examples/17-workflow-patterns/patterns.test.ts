@@ -22,22 +22,28 @@ it.each([
   { primaryMs: 1_000, provider: 'primary', calls: ['primary answered'] },
   { primaryMs: 3_000, provider: 'primary', calls: ['primary answered', 'backup aborted'] },
   { primaryMs: 9_000, provider: 'backup', calls: ['backup answered', 'primary aborted'] },
-])('a hedged request stops the loser when the primary takes $primaryMs ms', async (expected) => {
-  const calls: string[] = [];
-  const rates: Rates = {
-    async quote(provider, signal) {
-      signal.addEventListener('abort', () => calls.push(`${provider} aborted`));
-      await delay(test, provider === 'primary' ? expected.primaryMs : seconds(2), signal);
-      calls.push(`${provider} answered`);
-      return provider.length;
-    },
-  };
-  await using test = await testWorkflow(HedgedQuote, { resolve: () => new HedgedQuote(rates) });
-  await test.start(HedgedQuote, { id: 'q', input: { hedgeAfterMs: seconds(2) } });
-  await test.advanceBy(seconds(10));
-  expect(await test.result(HedgedQuote, 'q')).toEqual({ provider: expected.provider, cents: expected.provider.length });
-  expect(calls).toEqual(expected.calls);
-});
+])(
+  'a hedged request returns the first answer and stops the other call when the primary takes $primaryMs ms',
+  async (expected) => {
+    const calls: string[] = [];
+    const rates: Rates = {
+      async quote(provider, signal) {
+        signal.addEventListener('abort', () => calls.push(`${provider} aborted`));
+        await delay(test, provider === 'primary' ? expected.primaryMs : seconds(2), signal);
+        calls.push(`${provider} answered`);
+        return provider.length;
+      },
+    };
+    await using test = await testWorkflow(HedgedQuote, { resolve: () => new HedgedQuote(rates) });
+    await test.start(HedgedQuote, { id: 'q', input: { hedgeAfterMs: seconds(2) } });
+    await test.advanceBy(seconds(10));
+    expect(await test.result(HedgedQuote, 'q')).toEqual({
+      provider: expected.provider,
+      cents: expected.provider.length,
+    });
+    expect(calls).toEqual(expected.calls);
+  },
+);
 
 it('a child that misses its deadline is cancelled, and its parent completes', async () => {
   await using test = await testWorkflow([Submission, Review]);
@@ -51,7 +57,7 @@ it('a child that misses its deadline is cancelled, and its parent completes', as
   await expect(test.result(Review, 'b')).rejects.toMatchObject({ code: 'WORKFLOW_CANCELLED' });
 });
 
-it('the window of children stays full across continueAsNew, and never overflows', async () => {
+it('a sliding window of child workflows keeps running across continueAsNew and never exceeds its size', async () => {
   const loading = new Set<number>();
   const sizes: number[] = [];
   const load = async (page: number): Promise<number> => {
@@ -73,7 +79,7 @@ it('the window of children stays full across continueAsNew, and never overflows'
   expect(Math.max(...sizes)).toBe(WINDOW);
 });
 
-it('a digest restarts on the next notification, and loses none that arrive while it sends', async () => {
+it('a digest workflow restarts on the next notification, and loses none that arrive while it sends a mail', async () => {
   const mails: string[] = [];
   const send = async (user: string, lines: readonly string[]): Promise<void> => {
     await delay(test, seconds(10));

@@ -138,7 +138,7 @@ it.each(documented.filter(({ type }) => TABULATED.includes(type)))(
   },
 );
 
-it('every optional member of an exported option type without a section has a docstring', () => {
+it('option types that the manual does not cover have a docstring on every optional member', () => {
   const exported = new Set(textOf('test/architecture/public-api.txt').match(/\b\w+Options\b/g));
   for (const { type } of documented) exported.delete(type);
   const bare = [...exported].flatMap((type) =>

@@ -7,7 +7,7 @@ import { createProgram } from '../../src/cli/main.js';
 import { commandLines } from './command-line.js';
 import { releaseFile } from './stored-data.js';
 
-it('the CLI accepts every command, argument and flag of 76e3c06c, and requires no new one', async () => {
+it('the CLI accepts every command, argument and flag of release 76e3c06c, and adds no required one', async () => {
   const file = releaseFile('76e3c06c', 'command-line.json');
   const released = JSON.parse(readFileSync(file, 'utf8')) as Record<string, string[]>;
   const current = commandLines(createProgram(new Cli(process as never), await loadCommands()));

@@ -109,7 +109,7 @@ const INSTALLS: Record<string, (project: string) => Promise<string>> = {
 };
 
 it.each(Object.entries(INSTALLS))(
-  'the package installed by %s runs a released program with its own transport, codec and stores',
+  'the package installed by %s runs an application written for an earlier release with a custom transport and stores',
   { timeout },
   async (_, install) => {
     const project = newProject();

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { runProgram } from '../support/process/run-node.js';
 import { releaseFile } from './stored-data.js';
 
-it('an application written for 76e3c06c runs through the operations API and the test kit', async () => {
+it('an application written for release 76e3c06c still works with the current operations API and test kit', async () => {
   const { exit, stdout, stderr } = await runProgram(releaseFile('76e3c06c', 'application.ts'));
 
   expect(exit, stderr).toBe(0);

@@ -76,12 +76,15 @@ it('at least 150 conformance cases cite a rule, and all titles are unique', () =
 it.each([
   ['transport', conformanceCases],
   ['workflow-store', workflowStoreCases],
-])('the %s suite keeps every released title, and its descriptions are unique', (suite, cases) => {
-  const titles = new Set(cases.map(({ title }) => title));
-  const released = textOf(`test/conformance/released-${suite}-titles.txt`).trim().split('\n');
-  expect(released.filter((title) => !titles.has(title))).toEqual([]);
-  expect(new Set(cases.map(({ description }) => description)).size).toBe(cases.length);
-});
+])(
+  'the %s suite still has every case title of earlier releases, and its case descriptions are unique',
+  (suite, cases) => {
+    const titles = new Set(cases.map(({ title }) => title));
+    const released = textOf(`test/conformance/released-${suite}-titles.txt`).trim().split('\n');
+    expect(released.filter((title) => !titles.has(title))).toEqual([]);
+    expect(new Set(cases.map(({ description }) => description)).size).toBe(cases.length);
+  },
+);
 
 it('every rule that a conformance case cites has a description', () => {
   const bare = conformanceCases

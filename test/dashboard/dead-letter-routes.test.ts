@@ -285,7 +285,7 @@ async function twoTopics(logger?: Logger): Promise<{ view: LetterDashboard; left
   return { view, left };
 }
 
-it('a redrive by search covers every topic, but no letter that arrives after the count', async () => {
+it('a redrive by search covers every topic, but skips dead letters that arrive after the matches were counted', async () => {
   const { view, left } = await twoTopics();
   const counted = await view.count({ action: 'redrive', search: 'K1' });
   await storeLetter(world, 'k1', '{}');

@@ -213,7 +213,7 @@ it.each([
   expect(await statusAfter30Seconds()).toBe('Connected');
 });
 
-it('a handler that starts failing after a busy minute is failing within 5 s', async () => {
+it('the dashboard shows "Failing" within 5 s when a handler starts to fail after a minute of successes', async () => {
   const { world, detail } = await start(
     defineHandler({ ...base, redelivery, handle: ({ payload }) => (payload === 0 ? success() : retry('down')) }),
   );

@@ -56,7 +56,7 @@ it.each([
   }
 });
 
-it('redaction keeps the other fields when a rule matches its own replacement', () => {
+it('redaction keeps the other JSON fields when its pattern also matches the replacement text', () => {
   const redact = (text: string): string => text.replace(/token=\S+/, 'token=***');
 
   expect(JSON.parse(renderValue({ call: { url: '/?token=abc', id: 1 } }, redact).text)).toEqual({
@@ -74,7 +74,7 @@ it('renderValue renders a 5 MB string of escaped characters', () => {
   expect(renderValue(value, undefined).text).toHaveLength(JSON.stringify(value, null, 2).length);
 });
 
-it('a preview is redacted again only when the value or the rule has changed', async () => {
+it('a redacted preview is cached until the value or the redaction rule changes', async () => {
   const previews = new ValuePreviewCache();
   const redact = vi.fn((text: string) => text);
   const value = Buffer.from('first value');

@@ -78,7 +78,7 @@ it('`pulsework release` and `skip` unblock a key, and fail if no such key is blo
   await expect.poll(() => handled, WAIT).toEqual(['ann-1', 'bob-2']);
 });
 
-it('the commands for all workers reject a wrong handler, a missing key and a config without "status"', async () => {
+it('`pause`, `release` and `status` exit with 2 for an unknown handler, a missing key or a config without "status"', async () => {
   const { setup, run } = await application(charge);
   const results = [
     await run('pause', 'chrage'),

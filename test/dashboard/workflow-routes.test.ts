@@ -71,7 +71,7 @@ test('the workflow timeline distinguishes abandoned, expired and pending waits',
   ]);
 });
 
-test('a condition is shown as a condition, and is not offered as a signal', async (context) => {
+test('the timeline labels a flow.condition() wait as a condition, and does not list it among the signals to send', async (context) => {
   const waits = defineWorkflow({
     name: 'waits',
     version: 1,
@@ -104,7 +104,7 @@ test('the workflow routes redact every read and download, and truncate large val
   expect((await callApi(shop.board, input!.download)).body).toBe(`${filler}[redacted]`);
 });
 
-test('the workflow routes can read while the broker is down', async (context) => {
+test('the dashboard API still returns workflow data while the broker is down', async (context) => {
   const broker = await startDevBroker();
   const shop = await openShop(context, { transport: wire({ serviceUrl: broker.serviceUrl }) });
   await failOrder(shop, 'tea');

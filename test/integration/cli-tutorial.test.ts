@@ -131,29 +131,33 @@ test('on the development broker, a dead letter survives a restart and is redrive
   expect(existsSync(join(project, '.pulsework/dev.json'))).toBe(false);
 });
 
-test('on Pulsar, the redrive succeeds and reaches no other subscription', LONG, async ({ pulsar }) => {
-  const namespace = `public/tutorial-${randomUUID()}`;
-  const orders = `persistent://${namespace}/orders`;
-  const options = ['--url', pulsar.serviceUrl, '--namespace', namespace];
-  const auditBacklog = async () => (await pulsar.admin.stats(orders)).subscriptions['audit']!.msgBacklog;
-  await pulsar.admin.createNamespace(namespace);
-  for (const topic of [orders, `persistent://${namespace}/receipts`])
-    await pulsar.admin.createSubscription(topic, 'audit');
-  saveHandler(BROKEN);
-  const worker = start('run', '--health-port', '0', ...options);
-  await pulsework('publish', 'orders', 'orders.ndjson', ...options);
-  await worker.prints(/unsupported currency EUR/);
-  expect(await worker.stop('SIGTERM')).toBe(0);
-  expect(await pulsework('dead-letters', 'list', ...options)).toContain('unsupported currency EUR');
-  const before = await auditBacklog();
+test(
+  "on Pulsar, the tutorial's dead letter is redriven successfully and reaches no other subscription",
+  LONG,
+  async ({ pulsar }) => {
+    const namespace = `public/tutorial-${randomUUID()}`;
+    const orders = `persistent://${namespace}/orders`;
+    const options = ['--url', pulsar.serviceUrl, '--namespace', namespace];
+    const auditBacklog = async () => (await pulsar.admin.stats(orders)).subscriptions['audit']!.msgBacklog;
+    await pulsar.admin.createNamespace(namespace);
+    for (const topic of [orders, `persistent://${namespace}/receipts`])
+      await pulsar.admin.createSubscription(topic, 'audit');
+    saveHandler(BROKEN);
+    const worker = start('run', '--health-port', '0', ...options);
+    await pulsework('publish', 'orders', 'orders.ndjson', ...options);
+    await worker.prints(/unsupported currency EUR/);
+    expect(await worker.stop('SIGTERM')).toBe(0);
+    expect(await pulsework('dead-letters', 'list', ...options)).toContain('unsupported currency EUR');
+    const before = await auditBacklog();
 
-  saveHandler(FIXED);
-  await redriveAndCheck(...options);
+    saveHandler(FIXED);
+    await redriveAndCheck(...options);
 
-  expect(await pulsework('tail', 'receipts', '--no-follow', ...options)).toContain('{"orderId":"A-2"}');
-  expect(before).toBeGreaterThanOrEqual(2);
-  expect(await auditBacklog()).toBe(before);
-});
+    expect(await pulsework('tail', 'receipts', '--no-follow', ...options)).toContain('{"orderId":"A-2"}');
+    expect(before).toBeGreaterThanOrEqual(2);
+    expect(await auditBacklog()).toBe(before);
+  },
+);
 
 test('a CommonJS config with decorators and workflows shares one copy of Pulsework with the CLI', LONG, async () => {
   writeFileSync(

@@ -133,7 +133,11 @@ describe.each([
     },
   );
 
-  test('the boost hash routes like a default pulsar-client producer', async ({ pulsar, module, connect }) => {
+  test('keyHash "boost" sends each key to the same partition as a default pulsar-client producer', async ({
+    pulsar,
+    module,
+    connect,
+  }) => {
     const name = pulsar.newTopic();
     await pulsar.admin.createPartitionedTopic(name, 3);
     const keys = numbers(100).map((text, index) => text + 'kü語-order'.repeat(4).slice(0, index % 30));

@@ -55,7 +55,9 @@ function recorder() {
   return { runs, handle, release: gate.resolve };
 }
 
-test('a worker that turns slow returns its unstarted producer batches at once', async ({ pulsar }) => {
+test('a worker busy with long jobs returns its prefetched batches to the broker, and another worker runs them', async ({
+  pulsar,
+}) => {
   const name = pulsar.newTopic();
   const [first, second] = [recorder(), recorder()];
   await startWorker(pulsar, name, first.handle, { concurrency: 4 });
@@ -70,7 +72,9 @@ test('a worker that turns slow returns its unstarted producer batches at once', 
   first.release();
 });
 
-test('a worker that turns slow returns unbatched messages once its runs have ended', async ({ pulsar }) => {
+test('a worker whose handler becomes slow returns prefetched unbatched messages to the broker for another worker', async ({
+  pulsar,
+}) => {
   const name = pulsar.newTopic();
   const [first, second] = [recorder(), recorder()];
   const handleSlowly = async (delivery: Delivery<string>): Promise<Outcome> => {
@@ -100,7 +104,9 @@ test('a paused worker returns its prefetched messages without using an attempt',
   expect(second.runs.filter((run) => !run.endsWith('#1'))).toEqual([]);
 });
 
-test('a draining worker with one long job runs the short jobs that it cannot return', async ({ pulsar }) => {
+test('a worker that waits for a long job during graceful shutdown still handles the short jobs it receives', async ({
+  pulsar,
+}) => {
   const name = pulsar.newTopic();
   const { runs, handle, release } = recorder();
   const { runtime } = await startWorker(pulsar, name, handle);
@@ -130,7 +136,9 @@ test('a worker does not recreate the partitions of a deleted topic, and resumes 
   await vi.waitFor(() => expect(runs).toHaveLength(4), PATIENCE);
 });
 
-test('a worker without a retry topic warns of the retries that wait in one', async ({ pulsar }) => {
+test('a worker without retryTopic logs a warning when messages are still waiting on its old retry topic', async ({
+  pulsar,
+}) => {
   const name = pulsar.newTopic();
   let failures = 0;
   const old = await startWorker(pulsar, name, () => (failures++, retryAfter(600_000)), { retryTopic: true });

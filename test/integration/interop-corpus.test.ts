@@ -94,7 +94,7 @@ function storedForm(payload: unknown): unknown {
 
 describe.concurrent('a message of the corpus', () => {
   test.for(SAMPLES)(
-    'from %s, %s, has the same values everywhere and survives an edited redrive',
+    'from %s, %s, decodes to the same values in a handler, tail and its dead letter, and survives an edited redrive',
     async ([writer, sample], { pulsar, clients, transport }) => {
       const source = pulsar.newTopic('corpus');
       const ask = (command: string, name = source) => clients[writer].request(command, { topic: name, sample });
@@ -194,7 +194,7 @@ test.for([
   },
 );
 
-test('a retry topic that already has the definition of a Connect Avro message keeps its offset', async ({
+test('a Kafka Connect Avro message still decodes after passing through a retry topic that already has its schema', async ({
   pulsar,
   clients,
   transport,

@@ -47,7 +47,9 @@ test("a worker behind the proxy uses the broker's message size limit", async ({ 
   });
 });
 
-test('a pattern without topics and a dry run also use the limit of the broker', async ({ secured }) => {
+test("behind the proxy, a pattern that matches no topic and `publish --dry-run` use the broker's message size limit", async ({
+  secured,
+}) => {
   const access = secured.access();
   const { client } = closedAfterTest(wire(wireOptionsFor(access)));
   const env = { PULSAR_URL: access.serviceUrl, PULSAR_TOKEN: access.token };

@@ -50,7 +50,7 @@ describe.concurrent('conformance with batch index acknowledgement and strict del
 });
 
 test(
-  'the embedded broker gives the same results with batch index acknowledgement',
+  'random programs give the same results on the embedded broker and on Pulsar with batch index acknowledgement',
   PATIENT,
   async ({ startBroker }) => {
     // With transactions on, Pulsar 4.0.7 still withholds the acknowledged messages of a batch after a seek.

@@ -59,7 +59,9 @@ test.for([
   expect([...attempts]).toEqual([1]);
 });
 
-test('a single worker receives the prefetched messages that it released, once each', async ({ pulsar }) => {
+test('a lone worker that returned prefetched messages to the broker later handles each once, as attempt 1', async ({
+  pulsar,
+}) => {
   const { name, publish, startWorker, attempts } = await setUp(pulsar, 4);
   const worker = await startWorker({ concurrency: 1, prefetch: 1 }, true);
   await publish(20);

@@ -123,7 +123,7 @@ test('isTopicMissing() is false for existing topics and true for an absent one',
 });
 
 test.for(['producer_request_hold', 'producer_exception'])(
-  'a backlog quota with %s is reported, and deduplication drops no retry',
+  'a backlog quota with %s is reported as a stall, and broker deduplication does not drop the retried publishes',
   { timeout: 180_000 },
   async (policy, { pulsar }) => {
     const { admin } = pulsar;

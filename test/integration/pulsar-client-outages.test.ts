@@ -35,7 +35,9 @@ test('an unreachable broker degrades health, and the runtime logs the cause', as
   expect(lines).toContainEqual(expect.stringMatching(/^pulsar-client: .*Connection refused/));
 });
 
-test("transports with different module objects all receive the client's log", async ({ module }) => {
+test("two transports created from different pulsar-client module objects both receive the native client's log lines", async ({
+  module,
+}) => {
   const server = await WireServer.start();
   const both = [module, { ...module }].map((each) => observedTransport({ module: each, serviceUrl: server.url }));
   for (const { transport } of both) await transport.publisher('t');

@@ -153,7 +153,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     { name: 'batches', options: {} },
     { name: 'chunks', options: { batching: false, chunking: true, maxChunkBytes: 1_024 } },
   ] as const)(
-    'stores unconfirmed $name once and in key order across a split and a merge',
+    'stores $name that are in flight during a segment split or merge once and in key order',
     async ({ options }, context) => {
       const scalable = await newTopic().create();
       const client = connect(context);
@@ -199,7 +199,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     },
   );
 
-  test('reports the message in a sealed segment that holds up its successors, and keeps key order', async (context) => {
+  test('has health name the unacknowledged message in a sealed segment that blocks later segments, and keeps key order', async (context) => {
     const scalable = await newTopic().create();
     const { handler, state, publish } = recorder(scalable.name);
     state.isBlocked = true;
@@ -224,7 +224,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
   });
 
   test.for([0, 2])(
-    'is followed by a running worker after the migration of a topic with %i partitions',
+    'that is migrated from a classic topic with %i partitions keeps delivering to a running worker in key order',
     async (partitions, context) => {
       const scalable = newTopic();
       const name = classicName(scalable);
@@ -250,7 +250,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     },
   );
 
-  test('stalls a transactional worker with the remedy when its classic topic is migrated', async (context) => {
+  test('that is migrated from a classic topic stalls a transactional worker, whose health gives the new name to use', async (context) => {
     const scalable = newTopic();
     // A broker's first topic can take longer to load than a worker may take to start.
     await admin().createTopic(classicName(scalable));
@@ -438,7 +438,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     await context.expect.poll(figures).toMatchObject({ backlog: 2, consumers: [{ unacked: 2 }], isMissing: false });
   });
 
-  test('gives the example the same output as the embedded broker', async () => {
+  test('makes example 16 print its expected output on a real broker', async () => {
     const run = await runProgram('examples/16-scalable-topics/main.ts', {
       env: { PULSAR_URL: serviceUrl, PULSAR_ADMIN_URL: adminUrl },
     });

@@ -26,7 +26,7 @@ async function start(pool: pg.Pool, { schema }: PostgresPlace) {
   return { runtime, lines, store: postgresWorkflowStore({ pool, schema }) };
 }
 
-test('a worker whose clock is an hour ahead takes no live lease, ends no wait and fires no tick early', async ({
+test('a worker whose clock is an hour ahead does not expire leases, end waits or fire schedules early', async ({
   postgres,
 }) => {
   const { runtime, lines, store } = await start(await poolWithServerClock(postgres, -HOUR), postgres);

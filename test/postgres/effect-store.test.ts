@@ -76,7 +76,7 @@ test('the effect store shares its records with the idempotency store in the same
 });
 
 test.for(['read committed', 'repeatable read', 'serializable'])(
-  'the outcome of a concurrent transaction is found after waiting for it (%s)',
+  'begin() waits for a concurrent transaction with the same key, and its recorded outcome is then found (%s)',
   async (isolation, { postgres }) => {
     const pool = postgres.newPool({ options: `-c default_transaction_isolation=${isolation.replace(' ', '\\ ')}` });
     const place = await placeIn({ pool, schema: postgres.schema });

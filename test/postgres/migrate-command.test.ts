@@ -54,22 +54,25 @@ test.for(Object.keys(CONFIGS))(
   },
 );
 
-test.for(['applied', 'printed'])('a granted role can use the stores after the SQL is %s', async (how, { postgres }) => {
-  const { role, url } = await postgres.newRole();
-  const args = ['migrate', '--grant', role, ...(how === 'printed' ? ['--print'] : [])];
-  const { code, stdout } = await runCli(args, { config: twoStores(postgres) });
-  expect(code).toBe(0);
-  if (how === 'printed') await postgres.pool.query(stdout);
-  else expect(stdout).toBe(`postgres ${postgres.schema}: migrated; granted access to ${role}\n`);
+test.for(['applied', 'printed'])(
+  'a role named in `migrate --grant` can use the stores when the SQL is %s',
+  async (how, { postgres }) => {
+    const { role, url } = await postgres.newRole();
+    const args = ['migrate', '--grant', role, ...(how === 'printed' ? ['--print'] : [])];
+    const { code, stdout } = await runCli(args, { config: twoStores(postgres) });
+    expect(code).toBe(0);
+    if (how === 'printed') await postgres.pool.query(stdout);
+    else expect(stdout).toBe(`postgres ${postgres.schema}: migrated; granted access to ${role}\n`);
 
-  const options = { pool: postgres.newPool({ connectionString: url }), schema: postgres.schema };
-  const [attempts, workflows] = [postgresAttemptStore(options), postgresWorkflowStore(options)];
-  await Promise.all([attempts.open(), workflows.open()]);
-  await attempts.begin('key', { attempt: 1, alone: false });
-  const workflow = { version: 1, input: null, seed: 's', attributes: {} };
-  expect(await workflows.start({ name: 'job', id: '1' }, workflow, 0)).toBe(true);
-  await Promise.all([attempts.close(), workflows.close()]);
-});
+    const options = { pool: postgres.newPool({ connectionString: url }), schema: postgres.schema };
+    const [attempts, workflows] = [postgresAttemptStore(options), postgresWorkflowStore(options)];
+    await Promise.all([attempts.open(), workflows.open()]);
+    await attempts.begin('key', { attempt: 1, alone: false });
+    const workflow = { version: 1, input: null, seed: 's', attributes: {} };
+    expect(await workflows.start({ name: 'job', id: '1' }, workflow, 0)).toBe(true);
+    await Promise.all([attempts.close(), workflows.close()]);
+  },
+);
 
 test('the printed SQL brings every older schema to the current structure, and is repeatable', async ({ postgres }) => {
   const { pool, schema } = postgres;

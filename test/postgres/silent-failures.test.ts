@@ -95,35 +95,38 @@ describe('a worker whose connection goes silent', () => {
     },
   };
 
-  test.for(Object.keys(OPERATIONS))('loses its locks after any statement of %s', async (operation, { postgres }) => {
-    for (let lostAt = 1, isComplete = false; !isComplete; lostAt++) {
-      await postgres.pool.query(`DROP SCHEMA IF EXISTS ${postgres.schema} CASCADE`);
-      if (operation !== 'migrating the schema')
-        await postgresEffects({ pool: postgres.pool, schema: postgres.schema }).open();
-      const { proxy, name, options } = await proxied(postgres);
-      let statements = 0;
-      const lost = deferred<boolean>();
-      proxy.onRequest = (text) => {
-        if (/^[QPB]/.test(text) && ++statements === lostAt) {
-          proxy.silence();
-          lost.resolve(false);
-        }
-        // Shortens the server's idle timeouts, and keeps the length of the message.
-        return text.replaceAll(/(idle_\w+_timeout(?: = |', '))\d{5}/g, '$1  150');
-      };
-      // A busy machine can reach the shortened timeout early, which fails the operation.
-      const completed = OPERATIONS[operation]!(options).then(
-        () => true,
-        () => false,
-      );
-      isComplete = await Promise.race([lost.promise, completed]);
-      proxy.swallowsNew = true;
-      proxy.silence();
+  test.for(Object.keys(OPERATIONS))(
+    'has its locks released by the server, whichever statement of %s was its last',
+    async (operation, { postgres }) => {
+      for (let lostAt = 1, isComplete = false; !isComplete; lostAt++) {
+        await postgres.pool.query(`DROP SCHEMA IF EXISTS ${postgres.schema} CASCADE`);
+        if (operation !== 'migrating the schema')
+          await postgresEffects({ pool: postgres.pool, schema: postgres.schema }).open();
+        const { proxy, name, options } = await proxied(postgres);
+        let statements = 0;
+        const lost = deferred<boolean>();
+        proxy.onRequest = (text) => {
+          if (/^[QPB]/.test(text) && ++statements === lostAt) {
+            proxy.silence();
+            lost.resolve(false);
+          }
+          // Shortens the server's idle timeouts, and keeps the length of the message.
+          return text.replaceAll(/(idle_\w+_timeout(?: = |', '))\d{5}/g, '$1  150');
+        };
+        // A busy machine can reach the shortened timeout early, which fails the operation.
+        const completed = OPERATIONS[operation]!(options).then(
+          () => true,
+          () => false,
+        );
+        isComplete = await Promise.race([lost.promise, completed]);
+        proxy.swallowsNew = true;
+        proxy.silence();
 
-      const busy = `pg_stat_activity WHERE (state <> 'idle' OR pid IN (SELECT pid FROM pg_locks))`;
-      await expect.poll(() => countOf(postgres, busy, name), { message: `statement ${lostAt}` }).toBe(0);
-    }
-  });
+        const busy = `pg_stat_activity WHERE (state <> 'idle' OR pid IN (SELECT pid FROM pg_locks))`;
+        await expect.poll(() => countOf(postgres, busy, name), { message: `statement ${lostAt}` }).toBe(0);
+      }
+    },
+  );
 
   test('loses the row lock of a workflow whose large history it stops reading', async ({ postgres }) => {
     const { proxy, name, options } = await proxied(postgres);
@@ -168,7 +171,7 @@ describe('a worker whose connection goes silent', () => {
     await expect(startAndAcquireLease(second)).rejects.toMatchObject({ code: 'STORE_LOCKED' });
   });
 
-  test("does not block the limiter's start, which every limited workflow repeats", async ({
+  test('while it locks an existing limiter workflow does not block a repeated start() of that workflow', async ({
     postgres: { pool, schema },
   }) => {
     const store = postgresWorkflowStore({ pool, schema });
@@ -183,7 +186,9 @@ describe('a worker whose connection goes silent', () => {
     holder.release(true);
   });
 
-  test('causes a stall while a message waits for its effects transaction', async ({ postgres }) => {
+  test('in an effects transaction makes another worker that needs the same idempotency key report a stall', async ({
+    postgres,
+  }) => {
     const { pool, schema } = postgres;
     const held = await begin(postgresEffects({ pool, schema }), 'billing\torder');
     const store = postgresEffects({ pool, schema });

@@ -199,7 +199,7 @@ async function plantSecrets(newStore: () => WorkflowStore, workflowCodec: Workfl
 
 const NOTHING = { inStore: [], onTopics: [] };
 
-test('without a codec, the search finds every secret', async () => {
+test('without a codec, the planted secrets are readable in the store and on the workflow topics', async () => {
   const store = memoryWorkflowStore();
   expect(await plantSecrets(() => store, undefined)).toEqual({
     inStore: PLACES.filter((place) => place !== 'invalid'),

@@ -79,7 +79,9 @@ async function mixedCalls(store: WorkflowStore): Promise<unknown> {
   };
 }
 
-test('36 mixed writes share two commits and match the memory store', async ({ postgres: { pool, schema } }) => {
+test('36 mixed workflow writes are grouped into two commits and give the same results as the memory store', async ({
+  postgres: { pool, schema },
+}) => {
   expect(await mixedCalls(postgresWorkflowStore({ pool, schema }))).toEqual(await mixedCalls(memoryWorkflowStore()));
   expect((await pool.query(`SELECT DISTINCT xmin::text FROM ${schema}.workflow`)).rows).toHaveLength(2);
 });

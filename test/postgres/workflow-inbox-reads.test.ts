@@ -9,7 +9,9 @@ import { VirtualFleet } from '../support/workflow/virtual-fleet.js';
 
 const START = { id: 'a', input: 0 };
 
-test('steps that return at once need no inbox reads', async ({ postgres: { pool, schema } }) => {
+test('a workflow whose steps return immediately completes without querying the store for incoming events', async ({
+  postgres: { pool, schema },
+}) => {
   const fleet = new VirtualFleet(() => postgresWorkflowStore({ pool, schema }));
   const job = define('job', async (flow) => (await flow.step('one', () => 1)) + (await flow.step('two', () => 2)));
   const inner = fleet.newStore();

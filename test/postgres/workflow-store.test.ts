@@ -84,7 +84,7 @@ test('a lease is not released when an event arrives while the release waits for 
   expect(await other.due({ names: ['fulfil'], beforeMs: 4_999, limit: 9 })).toHaveLength(1);
 });
 
-test('a renewal reports an event that arrived while it waited for a row lock', async ({ postgres }) => {
+test('a lease renewal reports a signal that arrived while the renewal waited for a row lock', async ({ postgres }) => {
   const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
   const held = await begunIn(one);
   const goOn = await holdRows(postgres);

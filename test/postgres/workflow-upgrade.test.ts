@@ -89,7 +89,9 @@ describe('upgrade, rollback and mixed fleet', () => {
   });
 });
 
-test("a later release's schema addition is applied once and does not lock out this release", async ({ postgres }) => {
+test('a table added by a later release is created once, and this release can still migrate the same schema', async ({
+  postgres,
+}) => {
   const { schema } = postgres;
   const pool = postgres.newPool({ max: 1 });
   const later = [...ADDITIVE_MIGRATIONS, 'CREATE TABLE later AS SELECT 1 AS x'];
@@ -99,7 +101,7 @@ test("a later release's schema addition is applied once and does not lock out th
   expect((await pool.query(`SELECT x FROM ${schema}.later`)).rows).toEqual([{ x: 1 }]);
 });
 
-test('a role without DDL privileges can skip a new index but not a new table', async ({ postgres }) => {
+test('a migration without DDL privileges skips a new index but fails on a new table', async ({ postgres }) => {
   const { pool, schema } = postgres;
   await migrate(postgres.newPool({ max: 1 }), schema, 'test', MIGRATIONS, []);
   const { role, url } = await postgres.newRole();

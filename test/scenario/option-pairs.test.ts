@@ -31,7 +31,7 @@ function rowsBreaking(rule: Rule): Row[] {
 const names = (message: string, path: string, row: Row): boolean =>
   [path.split('.').at(-1)!, row[path]!].some((word) => word !== UNSET && message.includes(word));
 
-it('every option in the source has sample values', () => {
+it('every option declared in the source has sample values for the option combination tests', () => {
   const declared = declaredOptions();
   const missing = [...declared]
     .filter(([path]) => !(path in LEVELS) && !ALWAYS_SET.includes(path))
@@ -55,7 +55,7 @@ describe.each([
   let generated: Application[] | undefined;
   const applications = (): Application[] => (generated ??= generateApplications(style, seed));
 
-  it('set every pair of options together, unless the pair itself is a conflict', () => {
+  it('are generated for every pair of options, except pairs that are known to conflict', () => {
     const rows = applications().map(({ row }) => row);
     const isIn = (rule: Rule, path: string): boolean =>
       Object.keys(rule).some((key) => !rule[key]!.includes(UNSET) && `${path}.`.startsWith(`${key}.`));
@@ -79,11 +79,11 @@ describe.each([
     600_000,
   );
 
-  it('give the same results in a sample that runs under NestJS', async () => {
+  it('handle a success, a retry and a dead letter under NestJS (first 12 applications)', async () => {
     expect(await failuresOf(applications().slice(0, 12), throughNest)).toEqual([]);
   });
 
-  it('give the same results in a sample that runs as processes of the real CLI', async () => {
+  it('handle a success, a retry and a dead letter when run as real CLI processes (one application)', async () => {
     const sample = applications().filter(
       ({ row }) => row['handler.deadLetter'] === UNSET && row['runtime.workflows'] !== UNSET,
     );

@@ -32,23 +32,26 @@ test.each([
   ['a second CONNECT', encodeCommand('CONNECT', { clientVersion: 'raw' }), /CONNECT/],
   ['a SEND without a producer', sendFrame(0), /unknown producer/],
   ['a FLOW without permits', encodeCommand('FLOW', { consumerId: 1, messagePermits: 0 }), /positive integer/],
-])('%s closes only its own connection', async (title, frame, reason) => {
-  const topic = title.replaceAll(' ', '-');
-  const [good, bad] = [await open(), await open()];
-  await good.ask('PRODUCER', { topic, producerId: 1, requestId: 1 });
-  await bad.ask('SUBSCRIBE', subscribe(topic));
-  bad.send('FLOW', { consumerId: 1, messagePermits: 1 });
-  good.raw(sendFrame(0));
-  const { messageId } = await bad.next('MESSAGE');
+])(
+  'the server closes the connection that sends %s, and keeps serving other connections',
+  async (title, frame, reason) => {
+    const topic = title.replaceAll(' ', '-');
+    const [good, bad] = [await open(), await open()];
+    await good.ask('PRODUCER', { topic, producerId: 1, requestId: 1 });
+    await bad.ask('SUBSCRIBE', subscribe(topic));
+    bad.send('FLOW', { consumerId: 1, messagePermits: 1 });
+    good.raw(sendFrame(0));
+    const { messageId } = await bad.next('MESSAGE');
 
-  bad.raw(frame);
-  await bad.closed;
+    bad.raw(frame);
+    await bad.closed;
 
-  expect((await bad.next('ERROR')).message).toMatch(reason);
-  expect((await good.ask('SUBSCRIBE', subscribe(topic))).name).toBe('SUCCESS');
-  good.send('FLOW', { consumerId: 1, messagePermits: 1 });
-  expect(await good.next('MESSAGE')).toMatchObject({ messageId });
-});
+    expect((await bad.next('ERROR')).message).toMatch(reason);
+    expect((await good.ask('SUBSCRIBE', subscribe(topic))).name).toBe('SUCCESS');
+    good.send('FLOW', { consumerId: 1, messagePermits: 1 });
+    expect(await good.next('MESSAGE')).toMatchObject({ messageId });
+  },
+);
 
 test('a command before CONNECT closes the connection', async () => {
   const connection = await open(false);

@@ -18,7 +18,7 @@ async function start(hooks: Partial<BrokerStore>) {
   return { broker, serviceUrl: closedAfterTest(await serveBroker(broker)).serviceUrl };
 }
 
-test('an ack set does not store the earlier acknowledgements of its batch again', async () => {
+test('successive ack sets for one batch write each batch index to the store only once', async () => {
   const stored: number[] = [];
   const { broker, serviceUrl } = await start({ acknowledge: ({ batchIndex }) => void stored.push(batchIndex) });
   const connection = closedAfterTest(await RawConnection.open(serviceUrl));

@@ -224,7 +224,7 @@ describe('a subscription that reassembles chunks', () => {
   });
 
   it.each(['exclusive', 'failover'] as const)(
-    'reassembles an expired message once when its other chunks arrive on %s',
+    'delivers a message once when its remaining chunks arrive after its buffered chunk expired, on %s',
     async (type) => {
       const world = new World();
       const { take } = await world.subscribe({ type });

@@ -133,7 +133,7 @@ it('a chunk of a message above the size limit is dead-lettered', async () => {
 });
 
 it.each([19_900, 50_000])(
-  'a message of %i bytes is dead-lettered whole by a broker that accepts 20,000',
+  "a chunked message of %i bytes is dead-lettered whole when the broker's size limit is 20,000 bytes",
   async (size) => {
     const clock = new FakeClock();
     const transport = embedded({ clock, options: { maxMessageBytes: 20_000 } });

@@ -43,7 +43,7 @@ describe('K-27: ordered nacks on the embedded transport', () => {
     expect(await received(subscription)).toBe('A2 A3 A4');
   });
 
-  it('a nack holds back nothing when keySharedNegativeAckOrdering is off', async () => {
+  it('a nack does not block later messages of its key when keySharedNegativeAckOrdering is off', async () => {
     const test = new TestTransport({ keySharedNegativeAckOrdering: false });
     const subscription = await subscribed(test);
     await published(test, 'A1', 'A2');
@@ -61,7 +61,7 @@ describe('K-40: ordered nack negotiation', () => {
     return states;
   };
 
-  it('the transport has the capability unless keySharedNegativeAckOrdering is off', () => {
+  it('the transport declares "ordered-negative-ack" unless keySharedNegativeAckOrdering is off', () => {
     const has = (on: boolean): boolean =>
       new TestTransport({ keySharedNegativeAckOrdering: on }).transport.capabilities.has('ordered-negative-ack');
     expect([has(true), has(false)]).toEqual([true, false]);
@@ -74,15 +74,18 @@ describe('K-40: ordered nack negotiation', () => {
     ['without the option', { orderedNegativeAck: undefined }, true, undefined],
     ['on Shared', { type: 'shared' }, true, undefined],
     ['with keySharedNegativeAckOrdering off', {}, false, undefined],
-  ])('the subscription state matches the actual ordering %s', async (_what, spec, on, kept) => {
-    const test = new TestTransport({ keySharedNegativeAckOrdering: on });
-    const subscription = await subscribed(test, spec);
-    expect(statesOf(subscription).map(({ orderedNegativeAck }) => orderedNegativeAck)).toEqual([kept]);
-    await published(test, 'A1');
-    subscription.negativeAcknowledgeOrdered([(await next(subscription)).id], []);
-    await published(test, 'A2');
-    expect(await received(subscription)).toBe(kept === true ? '' : 'A2');
-  });
+  ])(
+    'the subscription state reports ordered nacks only if a nack blocks its key (%s)',
+    async (_what, spec, on, kept) => {
+      const test = new TestTransport({ keySharedNegativeAckOrdering: on });
+      const subscription = await subscribed(test, spec);
+      expect(statesOf(subscription).map(({ orderedNegativeAck }) => orderedNegativeAck)).toEqual([kept]);
+      await published(test, 'A1');
+      subscription.negativeAcknowledgeOrdered([(await next(subscription)).id], []);
+      await published(test, 'A2');
+      expect(await received(subscription)).toBe(kept === true ? '' : 'A2');
+    },
+  );
 
   it('the state reports ordered nacks again after a reconnect', async () => {
     const test = new TestTransport();

@@ -132,7 +132,7 @@ describe('G-14: producer access modes', () => {
     await Promise.all([expect(waiting).rejects.toMatchObject({ code: 'ALREADY_CLOSED' }), test.transport.close()]);
   });
 
-  it('exclusive and waiting producers keep their roles when the topic is deleted', async () => {
+  it('after a topic deletion, the exclusive producer still has access and the waiting producer still waits', async () => {
     const test = new TestTransport();
     const first = await open(test, { accessMode: 'exclusive' });
     const waiting = open(test, { accessMode: 'wait-for-exclusive' });

@@ -53,7 +53,7 @@ describe('S-43: added partitions', () => {
     expect([test.stats().backlog, subscription.topics().length]).toEqual([0, 3]);
   });
 
-  it('start a timer only when they appear, and close cancels it', async () => {
+  it('start a 60 s discovery timer only once they exist, and closing the subscription cancels it', async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders', 1);
     const subscription = await test.open();

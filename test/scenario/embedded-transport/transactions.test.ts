@@ -94,7 +94,7 @@ describe.each<SubscriptionType>(['shared', 'key-shared'])('transactional acks on
 });
 
 describe.each<SubscriptionType>(['exclusive', 'failover'])('transactional acks on %s', (type) => {
-  it('an abort redelivers every unacknowledged message, and so does a later request (T-17)', async () => {
+  it('an abort redelivers every unacknowledged message, and so does a later redeliver() of one message (T-17)', async () => {
     const { test, begin } = world();
     const subscription = await test.subscribe({ type });
     await test.clock.advanceBy(2_000);

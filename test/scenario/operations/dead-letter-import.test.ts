@@ -96,7 +96,7 @@ it('an import skips the letters that are still there, so repeating it adds nothi
   expect(numbersOf(await listAll(world.letters()))).toEqual([0, 2, 1, 3]);
 });
 
-it('an import gives a new id to a letter whose id another letter has, and still skips it the second time', async () => {
+it('an imported dead letter gets a new id if its id is taken, and a second import does not duplicate it', async () => {
   await world.store(1);
   const [{ id }] = (await listAll(world.letters())) as [DeadLetter];
   const text = JSON.stringify({ ...UNVERSIONED, id });
@@ -107,13 +107,16 @@ it('an import gives a new id to a letter whose id another letter has, and still 
   expect((await listAll(world.letters())).map((letter) => letter.id === id)).toEqual([true, false]);
 });
 
-it.each([true, false])('an import reads an export without a format (with a config: %s)', async (hasConfig) => {
-  await importText(JSON.stringify(UNVERSIONED), world.letters(hasConfig ? [world.handler()] : []));
+it.each([true, false])(
+  'an import accepts an export that has no format version (with a config: %s)',
+  async (hasConfig) => {
+    await importText(JSON.stringify(UNVERSIONED), world.letters(hasConfig ? [world.handler()] : []));
 
-  expect(await listAll(world.letters())).toMatchObject([
-    { id: '3:0:-1', failedAtMs: 5_000, key: 'k0', payload: { n: 0 } },
-  ]);
-});
+    expect(await listAll(world.letters())).toMatchObject([
+      { id: '3:0:-1', failedAtMs: 5_000, key: 'k0', payload: { n: 0 } },
+    ]);
+  },
+);
 
 it.each([
   [{ format: 2 }, 'upgrade Pulsework'],

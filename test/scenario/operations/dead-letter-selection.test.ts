@@ -44,7 +44,7 @@ it('unrelated errors from one function form separate groups, and a purge of one 
   expect(await remaining()).toEqual([1, 2]);
 });
 
-it('a stored fingerprint selects the letters of all its groups', async () => {
+it('filtering by the pulsework-fingerprint property selects every dead letter that has it, across groups', async () => {
   await failWith([gatewayError('test card used'), gatewayError('timeout'), 'no error']);
   const [first] = await listAll(world.letters());
 
@@ -53,7 +53,7 @@ it('a stored fingerprint selects the letters of all its groups', async () => {
   expect(numbersOf(found)).toEqual([0, 1]);
 });
 
-it('the fingerprint of an error without a stack does not select the same error with a cause', async () => {
+it('two errors without a stack that differ only by their cause get fingerprints that select one dead letter each', async () => {
   const errors = [new Error('fetch failed'), new Error('fetch failed', { cause: new Error('certificate expired') })];
   await failWith(errors.map((error) => Object.assign(error, { stack: '' })));
   const { groups } = await world.letters().groups();
@@ -103,7 +103,7 @@ it('a dead letter does not inherit internal properties', async () => {
   expect(letter!.payload).toEqual({ n: 0 });
 });
 
-it('a letter with move marks from another producer is listed under its own id and survives an unrelated purge', async () => {
+it("a dead letter with another producer's pulsework-moved-from property keeps its id and survives an unrelated purge", async () => {
   for (const n of [0, 1]) await storeLetter(world, `k${n}`, `{"n":${n}}`, MOVE_MARKS);
 
   await world.letters().purge({ key: 'no-such-key' });
@@ -120,7 +120,7 @@ it.each([
   { handler: undefined, since: undefined, limit: 5 },
   { topic: 'orders-billing-DLQ', subscription: 'billing', fingerprint: undefined },
   { topic: undefined },
-])('a purge rejects the lost selection %o', async (selection) => {
+])('a purge whose filters have no value is rejected and deletes nothing (%o)', async (selection) => {
   await world.store(2);
 
   await expect(world.letters().purge(selection as PurgeOptions)).rejects.toThrow('no filter has a value');
@@ -133,7 +133,7 @@ it.each<[PurgeOptions, number[]]>([
   [{ ids: [] }, [0, 1]],
   [{ search: 'K1' }, [0]],
   [{ dryRun: undefined }, []],
-])('a purge of %o leaves %j', async (selection, expected) => {
+])('a purge with the filter %o leaves the dead letters %j', async (selection, expected) => {
   await world.store(2);
 
   await world.letters().purge(selection);

@@ -95,7 +95,7 @@ it('a redrive gives a dead letter all its attempts again and keeps its trace', a
   expect(await listAll(letters)).toMatchObject([{ traceId, cause: 'redeliveries-exhausted' }]);
 });
 
-it('a redrive reruns an idempotent handler after poison, once per key', async () => {
+it('a redrive reruns an idempotent handler that dead-lettered the message, once per idempotency key', async () => {
   const guard = idempotent({ store: memoryIdempotencyStore(), ttlMs: 600_000, key: () => 'same' });
   const handlers = [world.handler({ idempotent: guard, concurrency: 1 })];
   await world.fail(handlers, 2);
@@ -119,7 +119,7 @@ it.each([false, true])('a redrive publishes outgoing messages with transactional
   expect(await listAll(letters)).toEqual([]);
 });
 
-it('a redrive runs a renamed class handler with its resolver and only its message plugins', async () => {
+it("a redrive runs a renamed class handler through its resolver, and calls a plugin's onSettled but not onStart", async () => {
   const events: unknown[] = [];
   @Handler({ subscription: 'billing' })
   class Billing {
@@ -208,7 +208,7 @@ it.each([false, 'retries'])(
   },
 );
 
-it('a redrive keeps the dead letters if the destination rejects their replacements', async () => {
+it('a redrive to a terminated source topic fails with TOPIC_TERMINATED and keeps the dead letters', async () => {
   await world.store(3);
   broker.createSubscription('orders', 'billing');
   broker.terminate('orders');
@@ -264,7 +264,7 @@ it('two concurrent redrives and an unload run each dead letter once', async () =
   expect(numbersOf(world.runs)).toEqual([...Array(100).keys()]);
 });
 
-it('a scattered purge leaves fewer acknowledged ranges than a broker persists', async () => {
+it('purging every second of 20,100 dead letters keeps the rest and leaves fewer than 10,000 acknowledgement holes', async () => {
   await world.store(20_100);
   const letters = world.letters();
 

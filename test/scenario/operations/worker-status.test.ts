@@ -179,7 +179,7 @@ it('a pause stops all workers, lasts through a deploy, and ends with a resume', 
   expect(handled.toSorted()).toEqual([1, 2, 3]);
 });
 
-it('a pause applies to decorated classes and workflow handlers, but not to a namesake with another subscription', async () => {
+it('a pause applies to class and workflow handlers, but not to a same-named handler on another subscription', async () => {
   @Handler({ subscription: 'shipping' })
   class Shipping {
     @Subscribe(topic('orders'))
@@ -283,7 +283,7 @@ it('missing status topics cause one warning each with the remedy, and fail neith
   expect(world.log.find(({ level }) => level === 'warn')?.fields['error']).toContain('pulsework provision');
 });
 
-it('a worker whose control reader is cut off warns and reports it, but stays healthy', async () => {
+it('a worker that cannot read the control topic logs a warning and shows it in its status, but reports no stall', async () => {
   const { world, start, summary, warnings, transportWith } = cluster();
   let observer: TransportObserver | undefined;
   const runtime = await start(defineHandler(base), {

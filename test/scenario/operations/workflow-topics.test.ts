@@ -45,14 +45,14 @@ it.each([
   expect(await listAll(letters)).toEqual([]);
 });
 
-it("a redrive keeps a workflow's dead letter instead of writing it to a memory store", async () => {
+it("a redrive skips and keeps a workflow's dead letter when the workflow store is in memory", async () => {
   const { letters } = await withDeadLetter('orders', 'memory');
 
   expect(await letters.redrive()).toMatchObject({ completed: 0, skipped: 1 });
   expect(await listAll(letters)).toHaveLength(1);
 });
 
-it("a redrive skips a remote step's request unless the handler cannot reply or a route is given", async () => {
+it('a redrive skips a dead-lettered remote step request, unless `via` is set or the handler sends no reply', async () => {
   const { broker } = embedded();
   const world = new DeadLetterWorld(() => embedded({ broker }));
   const handler = world.handler({ publishes: [workflowEvents('pay')] });

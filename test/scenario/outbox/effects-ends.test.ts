@@ -143,7 +143,7 @@ describe('an effect store commit whose response', () => {
     );
   });
 
-  it('is lost before it took effect reruns the handler without counting an attempt', async () => {
+  it('is lost while nothing was committed makes the handler run again without counting an attempt', async () => {
     const { world, facts } = await ordered({ store: firstCommitBy(() => Promise.reject(unknownCommit())) });
     await world.clock.advanceBy(10_000);
     expect(await facts()).toEqual({ written: [1], runs: 2, deadLetters: 0, backlog: 0 });
@@ -193,7 +193,7 @@ describe("an effect store's database", () => {
     expect(await facts()).toEqual({ written: [1], runs: 1, deadLetters: 0, backlog: 0 });
   });
 
-  it('that holds an outcome from a newer version keeps the message without dead-lettering it', async () => {
+  it('that holds an outcome in a newer format leaves the message unacknowledged, neither handled nor dead-lettered', async () => {
     const recorded = { version: 2, kind: 'success', messages: [] } as never;
     const { world, runtime, facts } = await ordered({
       store: (inner) => ({
@@ -210,12 +210,15 @@ describe("an effect store's database", () => {
   it.each([
     ['onError', { onError: [on(PulseworkError, (error) => poison(error))] }, 1, []],
     ['outage', { outage: [{ dependency: 'billing database', errors: [PulseworkError] }] }, 0, ['billing database']],
-  ])("error follows the handler's %s rule", async (_rule, more, deadLetters, dependenciesDown) => {
-    const { world, runtime, facts } = await ordered({ store: reachable({ is: true }), more });
-    await world.clock.advanceBy(10_000);
-    expect(await facts()).toMatchObject({ runs: 0, deadLetters });
-    expect(runtime.health()[0]).toMatchObject({ dependenciesDown });
-  });
+  ])(
+    "that is unreachable causes the outcome that the handler's %s option specifies",
+    async (_rule, more, deadLetters, dependenciesDown) => {
+      const { world, runtime, facts } = await ordered({ store: reachable({ is: true }), more });
+      await world.clock.advanceBy(10_000);
+      expect(await facts()).toMatchObject({ runs: 0, deadLetters });
+      expect(runtime.health()[0]).toMatchObject({ dependenciesDown });
+    },
+  );
 });
 
 describe('a handler with effects and a timeout', () => {
@@ -225,7 +228,7 @@ describe('a handler with effects and a timeout', () => {
   it.each([
     ['before the run is abandoned', 1_500],
     ['after the run is abandoned', 10_000],
-  ])('has a late success rolled back and counted as a failure %s', async (_name, handleMs) => {
+  ])('is rolled back and fails with HANDLER_TIMED_OUT if it returns success too late (%s)', async (_name, handleMs) => {
     let key = '';
     const { world, inner, facts } = await ordered({
       store: (real) => ({

@@ -7,13 +7,13 @@ import { payloadOf } from '../../support/fixtures/runtime-world.js';
 
 const mails = topic('mails');
 
-it('outbox.add rejects a message in place of the transaction', () => {
+it('outbox.add throws when its first argument is a message instead of a transaction', () => {
   const { outbox } = worldWithOutbox();
   for (const first of [mails.message(1), [mails.message(1)]])
     expect(() => outbox.add(first as never)).toThrow('takes your open transaction first, then messages, got a message');
 });
 
-it('the relay publishes a commit that arrives during a claim without waiting for the poll', async () => {
+it('the relay publishes a row committed while it was fetching rows, without waiting for the next poll', async () => {
   const { world, outbox, add } = worldWithOutbox();
   const claim = outbox.store.claim.bind(outbox.store);
   outbox.store.claim = (options) => {
@@ -46,7 +46,7 @@ it.each([
   { topics: 1, claimed: 16 },
   { topics: 6, claimed: 66 },
 ])(
-  'the relay holds $claimed MiB for $topics stalled topics and still publishes to others',
+  'the relay buffers only $claimed MiB of rows for $topics stalled topics, and still publishes to other topics',
   async ({ topics, claimed }) => {
     const { world, outbox, add } = worldWithOutbox();
     const outage: Plugin = {

@@ -194,7 +194,7 @@ describe('an outbox message that the broker rejects permanently', () => {
     expect([await outbox.refused(), await outbox.skip(1), await outbox.release(1)]).toEqual([[], false, false]);
   });
 
-  it('is published before the rest of its key once it is released and accepted', async () => {
+  it('is published before later messages with its key after outbox.release(), once the broker accepts it', async () => {
     const { world, outbox, add } = worldWithOutbox();
     let old = true;
     await world.publish('receipts', 0);

@@ -160,7 +160,7 @@ describe('an ordered batch with a message that blocks its key', () => {
 });
 
 describe('a batch under load', () => {
-  it('runs a bounded number of times with retries, a full maxHeld and a retry topic', async () => {
+  it('runs each of 1,000 messages once per attempt and empties the backlog, with maxHeld reached and a retry topic', async () => {
     const world = new BatchWorld();
     const messages = 1_000;
     let runs = 0;

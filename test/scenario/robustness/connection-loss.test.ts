@@ -246,7 +246,7 @@ describe('a lost connection', () => {
 });
 
 describe('a lost connection on one of two topics', () => {
-  it("does not block the other topic's message that was queued behind a dropped one", async () => {
+  it('does not block a message from the other topic that waited behind a same-key message from the lost topic', async () => {
     let lose: (() => void) | undefined;
     const inner = embedded({ broker: world.broker });
     const transport = transportWith(inner, {

@@ -63,7 +63,7 @@ describe('a graceful shutdown', () => {
     expect(await ends(runtime.drain({ deadlineMs: seconds(5) }), seconds(300))).toBe(true);
   });
 
-  it('ends when the resolver never closes', async () => {
+  it('ends even if close() of the dependency resolver never resolves', async () => {
     const runtime = await start(() => success(), {}, { resolve: { resolve: () => ({}), close: never } });
     expect(await ends(runtime.drain({ deadlineMs: seconds(5) }), seconds(300))).toBe(true);
   });
@@ -298,7 +298,7 @@ describe('an aroundHandler hook', () => {
 });
 
 describe('a timeout', () => {
-  it('of a handler covers a payload schema that never resolves', async () => {
+  it('of a handler ends a run whose payload validation never resolves', async () => {
     const validate = (): Promise<never> => never();
     const runtime = await world.start({
       handlers: [
@@ -318,7 +318,7 @@ describe('a timeout', () => {
     expect(runtime.health()[0]?.running).toBe(0);
   });
 
-  it("of a broker call covers an outgoing message's schema that never resolves", async () => {
+  it('of a broker call ends a run when the validation of its outgoing message never resolves', async () => {
     // Otherwise the slot is gone for ever.
     const hanging = topic('receipts', {
       payload: { '~standard': { version: 1, vendor: 'x', validate: () => never() } },

@@ -100,11 +100,11 @@ describe('a handler', () => {
     ['returns a forged success without messages', () => ({ ...success(), messages: undefined })],
     ['returns a success with a null message', () => success(null as never)],
     ['returns an outcome without its failure', () => ({ ...poison('x'), failure: undefined })],
-  ])('that %s neither crashes the process nor loses its slot', async (_, bad) => {
+  ])('that %s does not crash the process, and the next message is handled', async (_, bad) => {
     expect(await survive(bad)).toEqual(SURVIVED);
   });
 
-  it('with an error rule for a non-class is rejected by on() or at start', async () => {
+  it('with an onError rule whose first argument is not an error class is rejected by on() or at start', async () => {
     // `instanceof` throws on an arrow function: no message may meet such a rule.
     expect(() => on((() => undefined) as never, () => poison('never'))).toThrow(
       /the first argument must be an error class/,

@@ -126,7 +126,7 @@ describe('runtime limits', () => {
     ['every limit 1', { maxHeld: 1, maxHeldBytes: 1, maxLaneMessages: 1, prefetch: 1, concurrency: 1 }],
     ['one slot and key ordering', { concurrency: 1, type: 'key-shared', ordering: 'key' }],
     ['partition ordering', { type: 'failover', ordering: 'partition', maxLaneMessages: 1 }],
-  ] as [string, HandlerOptions][])('with %s slow processing but never stop it', async (_, options) => {
+  ] as [string, HandlerOptions][])('such as %s still let the handler empty the backlog', async (_, options) => {
     let failures = 0;
     await start(
       (d) => {

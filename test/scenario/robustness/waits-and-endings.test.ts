@@ -198,7 +198,7 @@ class BankDown extends Error {}
 const bank = { outage: [{ dependency: 'bank', errors: [BankDown], retryAfterMs: seconds(1) }] };
 
 describe('an outage', () => {
-  it('pauses a second subscription that reports a dependency already being probed', async () => {
+  it('pauses a second subscription after one run if its handler reports the same dependency as down', async () => {
     let runs = 0;
     const first = define('first', () => dependencyDown('bank'));
     const second = define('second', () => (runs++, dependencyDown('bank')), { concurrency: 1 });
@@ -211,7 +211,7 @@ describe('an outage', () => {
     expect(runs).toBe(1);
   });
 
-  it('still ends for other subscriptions if an operator pauses the one that probes', async () => {
+  it('ends for other subscriptions even if an operator pauses the subscription that probes the dependency', async () => {
     let down = true;
     const ask = (): Outcome => {
       if (down) throw new BankDown('x');
@@ -303,7 +303,7 @@ describe('two handlers that share a retry topic', () => {
     await expect(world.start({ handlers })).rejects.toThrow(/retry letter topic .*again/);
   });
 
-  it("as one's source and the other's retry topic are rejected at start", async () => {
+  it("are rejected at start if one consumes the other's retry topic as its source", async () => {
     const handlers = [define('a', () => success(), { retryTopic: true }), define('a-s-RETRY', () => success())];
     await expect(world.start({ handlers })).rejects.toThrow(/a-s-RETRY/);
   });

@@ -93,7 +93,7 @@ async function auditsOfOneOrder(config: PulseworkConfig): Promise<unknown[]> {
 }
 
 describe('the test kit', () => {
-  it('can start one config repeatedly, each time with its references, hooks and an empty workflow store', async () => {
+  it('can start one config twice, running its hooks and workflows afresh each time', async () => {
     const { shop, config } = createShop();
 
     expect(await auditsOfOneOrder(config)).toEqual(['accepted A-1', 'shipped A-1']);
@@ -116,7 +116,7 @@ describe('the test kit', () => {
     await expect(testRuntime(config)).rejects.toThrow('bind it as a singleton');
   });
 
-  it('delivers distinct signals and long sleeps to a workflow', async () => {
+  it('delivers two signals of the same name to a workflow and skips its 30-day sleep in virtual time', async () => {
     const sum = defineWorkflow({
       name: 'sum',
       version: 1,
@@ -163,7 +163,7 @@ describe('the test kit', () => {
     expect([total, kit.clock.now()]).toEqual([5, startMs + days(1)]);
   });
 
-  it('sets the references of a workflow under testWorkflow', async () => {
+  it('sets the injected RuntimeRef under testWorkflow, so that a workflow step can publish', async () => {
     await using test = await testWorkflow(Ship, { resolve: createShop().config.resolve });
     test.broker.createSubscription('audits', 'reader');
     await test.start(Ship, { id: 'A-1', input: 'A-1' });
@@ -174,7 +174,7 @@ describe('the test kit', () => {
 });
 
 describe('startApplication', () => {
-  it('sets each listed RuntimeRef, which returns to the older runtime when a newer one closes', async () => {
+  it('points a listed RuntimeRef at the newest runtime, and back at the older one when the newest closes', async () => {
     const reference = new RuntimeRef();
     const early = reference.get();
     const first = await startApplication({ references: [reference] }, embedded());
@@ -252,7 +252,7 @@ it('/runningz stays 200 during an outage that fails /readyz, and is 503 during a
 });
 
 describe('a redrive', () => {
-  it("runs the handler with the CLI process's own runtime and workflow references, between onStart and onStop", async () => {
+  it("from the CLI runs the config's onStart and onStop, and its handler can start a workflow", async () => {
     const { serviceUrl } = closedAfterTest(await startDevBroker());
     const env = { PULSAR_URL: serviceUrl, PULSEWORK_LOG_LEVEL: 'warn' };
     const [worker, command] = [createShop(), createShop()];
@@ -307,7 +307,7 @@ describe('a redrive', () => {
     expect(answers).toEqual(['lamp']);
   });
 
-  it('leaves the references and hooks of an application that runs in the same process', async () => {
+  it('does not rerun the hooks or break the RuntimeRef of an application in the same process', async () => {
     const broker = new EmbeddedBroker({ clock: systemClock });
     const { shop, config } = createShop();
     const { runtime } = await startApplication(config, embedded({ broker }));

@@ -24,7 +24,7 @@ describe('batch handler timeouts', () => {
     expect(world.settled).toEqual(['success#1', 'success#1']);
   });
 
-  it('that started in a plugin are suspended while the delivery waits for its batch', async () => {
+  it('do not count the wait for the batch, even if a plugin started the timer earlier', async () => {
     const around = async (_: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> => {
       await world.wait(10);
       return next();
@@ -131,7 +131,7 @@ describe('a graceful shutdown with a batch handler', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('interrupts a batch at the deadline and returns its messages without raising their count', async () => {
+  it('interrupts a batch at the deadline and returns its messages to the broker without counting a redelivery', async () => {
     const runtime = await world.startBatches(
       (all) => new Promise((_, reject) => all[0]?.signal.addEventListener('abort', () => reject(new Error('cut')))),
       { redelivery: { maxDeliveries: 1 } },

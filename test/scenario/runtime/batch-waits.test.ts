@@ -53,7 +53,7 @@ describe('a delivery that waits for its batch', () => {
     expect(world.settled.slice(-3)).toEqual(['success#1', 'success#1', 'success#1']);
   });
 
-  it('rejects with DELIVERY_PUT_OFF inside plugins when the subscription pauses, and a plugin cannot turn that into an outcome', async () => {
+  it("fails a plugin's next() with DELIVERY_PUT_OFF on a pause, and stays unsettled even if the plugin catches it", async () => {
     const seen: string[] = [];
     const aroundHandler = async (_: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> => {
       try {

@@ -140,7 +140,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(world.backlog('accounts', 's')).toBe(0);
     });
 
-    it('also results from poison, and is named by the topic with partition ordering', async () => {
+    it('can be caused by a poison outcome, and is listed under the topic name with partition ordering', async () => {
       const runtime = await world.start({
         handlers: [
           defineHandler({
@@ -170,7 +170,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(subscription.release(Buffer.from('a'))).toBe(true);
     });
 
-    it('is required for release() and skip(), which return false for other keys', async () => {
+    it('can be skipped only once, and release() and skip() return false for keys that are not blocked', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       expect([subscription.release('b'), subscription.skip('nobody'), subscription.skip('b')]).toEqual([
         false,

@@ -100,7 +100,7 @@ const SHAPES: readonly { readonly title: string; readonly shape: Shape; readonly
 ];
 
 describe.each(SHAPES)('$title', ({ shape, options }) => {
-  it('settle as scripted without faults', async () => {
+  it("are each acknowledged or dead-lettered according to the handler's outcome when no call fails", async () => {
     const { handled, dead, backlog, letters, follow } = await run(shape, options, 0, 'throws');
     expect([...handled].sort()).toEqual([...GOOD, 'deferred'].sort());
     expect([...dead].sort()).toEqual([...DEAD].sort());

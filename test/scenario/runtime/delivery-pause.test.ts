@@ -111,7 +111,7 @@ describe('K-53: the deliveryPause circuit breaker', () => {
     expect([runs.length, pause()?.state]).toEqual([WINDOW, 'open']);
   });
 
-  it('admits only one window while half-open, even with free slots', async () => {
+  it('runs only one window of trial messages while half-open, even with free concurrency slots', async () => {
     let up = false;
     await start(
       async () => {
@@ -272,14 +272,14 @@ describe('K-53: a half-open circuit breaker', () => {
     expect([runs.length, pause()?.state]).toEqual([WINDOW, 'closed']);
   });
 
-  it('replaces deferred messages in its window with others', async () => {
+  it('does not count deferred messages as trials, and closes when other messages succeed', async () => {
     await halfOpen(({ payload }) => (Number(payload) <= WINDOW ? defer(days(1)) : success()));
     await publish(3 * WINDOW);
     await world.clock.advanceBy(0);
     expect([runs.length, pause()?.state]).toEqual([3 * WINDOW, 'closed']);
   });
 
-  it('replaces messages behind a blocked key in its window with others', async () => {
+  it('does not count messages behind a blocked key as trials, and closes when other keys succeed', async () => {
     await halfOpen(({ key }) => (key === 'stuck' ? poison('bad') : success()), {
       type: 'key-shared',
       ordering: 'key',

@@ -191,7 +191,7 @@ describe('a timed-out run that ignores its signal', () => {
     ['it ends', 2, ['other', 'first', 'first', 'second']],
     ['it ends', 1, ['other', 'first', 'second']],
     ['it is released', 2, ['other', 'first', 'second', 'first']],
-  ])('blocks its key until %s, with maxDeliveries %i', async (until, maxDeliveries, expected) => {
+  ])('blocks later messages of its key until %s, with maxDeliveries %i', async (until, maxDeliveries, expected) => {
     const world = newWorld();
     const writes: unknown[] = [];
     const write: Handle = async ({ payload, attempt }) => {
@@ -221,7 +221,7 @@ describe('pattern handlers that reject every message', () => {
     [/orders-.+/, 'orders-eu', ['-a-DLQ', '-b-DLQ']],
     [/dead-.+/, 'dead-orders-DLQ', ['-a-DLQ', '-b-DLQ']],
     [/.*-DLQ/, 'orders-s-DLQ', ['-a-DLQ', '-a-DLQ-b-DLQ', '-b-DLQ', '-b-DLQ-a-DLQ']],
-  ])('create no endless chain of topics with %s', async (pattern, name, suffixes) => {
+  ])('do not create an endless chain of dead letter topics with the pattern %s', async (pattern, name, suffixes) => {
     const world = newWorld();
     const reject = (each: string) =>
       defineHandler({ name: each, subscription: each, source: { pattern }, handle: () => poison('bad') });

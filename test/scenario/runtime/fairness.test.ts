@@ -138,7 +138,7 @@ describe('messages over a fairness quota', () => {
     expect([world.backlog('letters', 's'), runtime.health()[0]?.throttled]).toEqual([0, 0]);
   });
 
-  it('do not wait for a quota held by a delivery that lost its connection before it ran', async () => {
+  it('still run after a disconnect drops a waiting delivery that held the quota', async () => {
     const blocking = async ({ payload, attempt }: Delivery): Promise<Outcome> => {
       if (payload === 'a/k1#1' && attempt === 1) return retryAfter(100);
       await after(payload === 'x/k#1' ? 1_000 : 10);
@@ -215,7 +215,7 @@ describe('fairness quotas', () => {
     expect(world.backlog('letters', 's')).toBe(0);
   });
 
-  it('do not block an outage probe', async () => {
+  it('do not delay the message that probes whether a failed dependency has recovered', async () => {
     let backMs = seconds(10);
     const asking = (): Outcome | Promise<Outcome> => (nowMs() < backMs ? dependencyDown('post') : slowly());
     await start(asking, { concurrency: 4, fairness: { by: tenantOf, maxConcurrent: 1, ratePerSecond: 0.01 } });

@@ -84,7 +84,7 @@ describe('an idempotent handler', () => {
     await world.end();
   });
 
-  it('remembers a poison outcome from an error rule', async () => {
+  it("dead-letters a duplicate without running again if onError mapped the first run's error to poison", async () => {
     let runs = 0;
     const { world, handler } = setUp(
       () => {

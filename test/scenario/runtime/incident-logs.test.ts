@@ -34,7 +34,7 @@ async function startOutage(options: Partial<RuntimeOptions> = {}) {
   return { world, cut, runtime, fail, lines };
 }
 
-it('an outage logs each cause once, then summaries, and pairs each stall with its end', async () => {
+it('an outage logs each cause once, then summaries, and logs "stall ended" for each "progress stalled"', async () => {
   const { world, cut, runtime, lines } = await startOutage();
 
   await world.clock.advanceBy(100_000);
@@ -89,7 +89,7 @@ it('maxLogRepeats: Infinity logs every failed call as a warning', async () => {
   expect(lines('warn').length).toBeGreaterThan(10 * HANDLERS);
 });
 
-it('a slow call names the dependency that it waits for', async () => {
+it('the "progress stalled" warning names the store or broker that has not responded', async () => {
   const world = new World();
   world.endsEarly = true;
   const attemptStore: AttemptStore = Object.assign(memoryAttemptStore(), {
@@ -116,7 +116,7 @@ it('a slow call names the dependency that it waits for', async () => {
   );
 });
 
-it('a skipped message is a debug line', async () => {
+it('a skipped message is logged at debug level', async () => {
   const world = new World();
   const handle = () => skip('not for us');
   await world.start({

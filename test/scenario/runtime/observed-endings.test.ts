@@ -80,7 +80,7 @@ describe('a delivery that gets its outcome before its batch runs', () => {
     expect(world.telemetry.batches).toEqual([1]);
   });
 
-  it('is not reported as a single run if telemetry declined its batch', async () => {
+  it("does not trigger telemetry's startRun if startBatch returned undefined", async () => {
     const single: string[] = [];
     const handler = defineHandler({ ...common, batch: { maxWaitMs: 10 }, handle: () => success() });
     const telemetry = {

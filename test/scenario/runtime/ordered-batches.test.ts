@@ -31,7 +31,7 @@ describe('with one message per key', () => {
     expect(world.batches).toEqual(['a1#1', 'a2#1', 'a3#1']);
   });
 
-  it('a batch waits for other keys only while no message is queued behind it', async () => {
+  it('a partial batch starts before maxWaitMs once a second message arrives for one of its keys', async () => {
     await world.startBatches(() => success(), { ...BY_KEY, batch: { maxWaitMs: seconds(5) } });
     await world.publishAll('a1 b1', true);
     await world.clock.advanceBy(seconds(1));
@@ -55,7 +55,7 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])('with maxMessagesPerKey an
     return world.batches;
   };
 
-  it('a batch takes consecutive messages', async () => {
+  it('a batch contains consecutive messages of one key, up to the limit', async () => {
     expect(await run(() => success(), {}, 'a1 a2 a3 a4 a5 a6')).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a5#1 a6#1']);
     expect(world.backlog('orders', 's')).toBe(0);
   });
@@ -68,7 +68,7 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])('with maxMessagesPerKey an
     expect(world.settled).toEqual(['success#1', 'retry#1', 'success#2', 'success#1', 'success#1']);
   });
 
-  it('a split never runs a message before its failed predecessor', async () => {
+  it('splitting a failed batch never runs a message before an earlier failed message of its key', async () => {
     const written: string[] = [];
     await run((all) => {
       if (all.some(({ payload, attempt }) => payload === 'a2' && attempt === 1)) throw new Error('bad row');
@@ -95,14 +95,14 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])('with maxMessagesPerKey an
     expect(world.settled).toEqual(['success#1', 'retry#1', 'success#1', 'success#1']);
   });
 
-  it('a blocked key keeps the later messages unacknowledged', async () => {
+  it("a failed message that blocks its key stays in the backlog with the key's later messages", async () => {
     await run((all) => all.map(({ payload }) => (payload === 'a2' ? poison('bad') : success())), {
       onDeadLetter: 'block-key',
     });
     expect(world.backlog('orders', 's')).toBe(3);
   });
 
-  it('an outage probes with the first message only', async () => {
+  it("during a dependency outage, only the key's first message is retried until it succeeds", async () => {
     const batches = await run(() => (world.batches.length <= 2 ? dependencyDown('database') : success()));
     expect(batches.slice(0, 3)).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a1#1', 'a1#1']);
     expect(batches.slice(3).join(' ')).toBe('a2#1 a3#1 a4#1');
@@ -125,7 +125,7 @@ it.each<[HandlerOptions, string]>([
     },
     'cannot be combined with "idempotent"',
   ],
-])('startup rejects maxMessagesPerKey in combination %#', async (options, problem) => {
+])('startup rejects maxMessagesPerKey with incompatible handler options (case %#)', async (options, problem) => {
   await expect(world.startBatches(() => success(), { ...options, batch: { maxMessagesPerKey: 2 } })).rejects.toThrow(
     problem,
   );
@@ -135,7 +135,7 @@ describe('splitting', () => {
   const options = { batch: { maxMessages: 100 }, redelivery: { maxDeliveries: 10 } };
   const rows = (count: number): string => Array.from({ length: count }, (_, row) => row).join(' ');
 
-  it('backs off during an outage, and only messages that failed alone use an attempt', async () => {
+  it('of failed batches backs off when every batch fails, and counts an attempt only for single-message batches', async () => {
     let isUp = false;
     await world.startBatches(() => {
       if (!isUp) throw new Error('too many connections');

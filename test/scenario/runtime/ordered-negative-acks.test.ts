@@ -162,7 +162,7 @@ describe('with ordered nacks, a failed message', () => {
     expect(runs).toEqual(['-1#1', '-2#1', '-1#2']);
   });
 
-  it('does not cost the returned messages of its key an attempt, a report or a warning (K-45)', async () => {
+  it('causes no extra attempt, settlement report or warning for the later messages of its key (K-45)', async () => {
     const { runs } = await start(failsOnce('A1'));
     await publish('A1', 'A2');
     await world.clock.advanceBy(DELAY_MS);

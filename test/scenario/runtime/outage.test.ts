@@ -50,7 +50,7 @@ class Bank {
 }
 
 describe('a dependency outage', () => {
-  it('is tested with two messages after 10 s, backing off up to a minute, and uses no attempts', async () => {
+  it('is probed with two messages after 10 s, backing off up to a minute, without counting attempts', async () => {
     const bank = new Bank();
     bank.backMs = minutes(5);
     await bank.world.start({ handlers: [handler('pay', bank.ask, { concurrency: 1 })] });
@@ -86,7 +86,7 @@ describe('a dependency outage', () => {
     await bank.world.end();
   });
 
-  it('also pauses a subscription that declares the dependency without error classes, whose own errors stay ordinary failures', async () => {
+  it('also pauses a handler that lists the dependency without error classes, but its own errors start no outage', async () => {
     const bank = new Bank();
     const along: number[] = [];
     const startMs = bank.world.clock.now();

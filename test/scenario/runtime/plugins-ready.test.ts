@@ -107,7 +107,7 @@ describe('a plugin that hangs', () => {
 });
 
 describe('rateLimit', () => {
-  it('spaces the runs of a backlog, and each waits in its slot', async () => {
+  it("starts a backlog's runs at the configured rate, and waiting runs occupy concurrency slots", async () => {
     const at: number[] = [];
     const begunMs = world.clock.now();
     const limit = rateLimit({ perSecond: 2, burst: 1 });

@@ -279,7 +279,7 @@ describe('a shutdown with plugins', () => {
     ]);
   });
 
-  it('aborts a run through every plugin at the deadline, settles nothing, and closes all plugins', async () => {
+  it('aborts a running handler at the deadline, leaves its message unacknowledged, and closes all plugins', async () => {
     const untilTold = ({ signal }: Delivery): Promise<Outcome> =>
       new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error('told to end'))));
     const hanging = traced('a', { onDrain: () => (trace.push('a drain'), new Promise(() => undefined)) });
@@ -344,7 +344,7 @@ describe('a shutdown with plugins', () => {
     expect(unended()).toEqual([]);
   });
 
-  it('rejects publishes that a plugin still holds back', async () => {
+  it('fails a publish with ALREADY_CLOSED if an aroundPublish hook has not passed it on', async () => {
     const holding: Plugin = { name: 'a', aroundPublish: () => new Promise(() => undefined) };
     const runtime = await start(() => success(), [holding]);
     const publishing = runtime.publisher(receipts).publish(1);

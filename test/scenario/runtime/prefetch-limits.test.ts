@@ -51,7 +51,7 @@ async function publishJobs(first: number, count: number, ms: number): Promise<vo
 const jobsOf = (name: string): number[] => runs.filter(({ worker }) => worker === name).map(({ job }) => job);
 
 describe.each<HandlerOptions>([{}, { retryTopic: true }])('with %j', (options) => {
-  it('a worker that turns slow returns its prefetched messages without using an attempt', async () => {
+  it('a worker that turns slow returns prefetched messages to the broker, and another runs them as attempt 1', async () => {
     await startWorker('a', options);
     await publishJobs(100, 10, 0);
     await world.clock.advanceBy(100);
@@ -67,7 +67,7 @@ describe.each<HandlerOptions>([{}, { retryTopic: true }])('with %j', (options) =
     expect(runs.map(({ attempt }) => attempt)).toEqual([1, 1, 1, 1]);
   });
 
-  it('a draining worker with one long job does not hold short jobs', async () => {
+  it('new messages go to another worker while a worker that is shutting down finishes a long job', async () => {
     const leaving = await startWorker('a', options);
     await publishJobs(0, 1, seconds(20));
     await world.clock.advanceBy(100);
@@ -88,14 +88,14 @@ it('a slow worker requests messages only for its free slots', async () => {
   expect(world.broker.stats('jobs').subscriptions.get('s')?.unacked).toBe(2);
 });
 
-it('an explicit prefetch stays with a slow worker', async () => {
+it('a slow worker keeps its prefetched messages if the prefetch option is set explicitly', async () => {
   await startWorker('a', { prefetch: 4 });
   await publishJobs(0, 10, seconds(30));
   await world.clock.advanceBy(seconds(20));
   expect(world.broker.stats('jobs').subscriptions.get('s')?.unacked).toBe(6);
 });
 
-it('a paused worker returns new messages and keeps its waiting retry', async () => {
+it('a paused worker returns new messages to the broker at once, and a pending retry keeps its attempt count', async () => {
   const paused = await startWorker('a');
   await world.publish('jobs', { job: 0, ms: 0, fails: true });
   await world.clock.advanceBy(100);
@@ -108,7 +108,7 @@ it('a paused worker returns new messages and keeps its waiting retry', async () 
   expect(runs.at(-1)).toEqual({ worker: 'b', job: 0, attempt: 2 });
 });
 
-it('a slow worker keeps the rest of a started producer batch and returns the next one', async () => {
+it('a slow worker finishes the producer batch that it started, and another worker gets the next batch', async () => {
   const batch = (first: number) => [0, 1, 2].map((offset) => ({ job: first + offset, ms: seconds(10) }));
   await startWorker('a');
   await publishJobs(100, 10, 0);
@@ -124,7 +124,7 @@ it('a slow worker keeps the rest of a started producer batch and returns the nex
   ]);
 });
 
-it('a slow Key_Shared worker returns messages in key order', async () => {
+it('key order is kept when a second worker takes over messages from a slow Key_Shared worker', async () => {
   const ordered = { type: 'key-shared', ordering: 'key' } as const;
   await startWorker('a', ordered);
   for (let job = 0; job < 40; job++)
@@ -137,7 +137,7 @@ it('a slow Key_Shared worker returns messages in key order', async () => {
   expect(jobsOf('b').length).toBeGreaterThan(0);
 });
 
-it('a draining Failover worker releases the partitions without a running job', async () => {
+it('a Failover worker that is shutting down hands its idle partitions to the standby while a job still runs', async () => {
   world.broker.createPartitionedTopic('jobs', 4);
   const leaving = await startWorker('a', { type: 'failover' });
   await world.publish('jobs-partition-0', { job: 0, ms: seconds(20) });
@@ -150,7 +150,7 @@ it('a draining Failover worker releases the partitions without a running job', a
   await world.clock.advanceBy(seconds(20));
 });
 
-it('a batch handler holds a small multiple of concurrency times maxBytes', async () => {
+it("a batch handler's unacknowledged payloads stay within three times concurrency × maxBytes", async () => {
   const sizes: number[] = [];
   const handler = defineHandler({
     name: 'h',

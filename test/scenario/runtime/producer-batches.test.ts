@@ -129,7 +129,7 @@ describe('a graceful shutdown', () => {
     expect(warnings()).toHaveLength(warned);
   });
 
-  it('stops starting runs before the deadline', async () => {
+  it('stops partway through a producer batch in time to meet its deadline, and warns', async () => {
     const worker = await start({ concurrency: 1 });
     await publish(range(100));
     await world.clock.advanceBy(50);

@@ -204,7 +204,7 @@ describe.each<[ErrorCode, boolean]>([
     },
   );
 
-  it('keeps a dead letter, even if onDeadLetterRefused would drop it', async () => {
+  it('does not lose a dead letter, even if onDeadLetterRefused would acknowledge the message', async () => {
     const service = new Service();
     await service.start(() => poison('invalid'), { onDeadLetterRefused: () => 'acknowledge' });
     await service.send(0);
@@ -349,7 +349,7 @@ describe('messages that choose a missing output topic', () => {
     expect(new Set(service.attempts)).toEqual(new Set([1]));
   });
 
-  it('cause no pause after a success with another topic', async () => {
+  it('do not pause the handler if a publish to another topic has just succeeded', async () => {
     const service = new Service();
     await service.start((value) => success(route(value).message(value)));
     service.reject('missing', 'TOPIC_NOT_FOUND');

@@ -154,7 +154,7 @@ describe('with an AttemptStore', () => {
     await store.close();
   });
 
-  it('a shutdown returns messages that wait behind a crash suspect, and starts no more runs', async () => {
+  it('a shutdown leaves messages in the backlog, without running them, if they wait to run alone after a crash', async () => {
     const deaths = new Deaths();
     for (const value of ['killer', 'a']) await deaths.world.publish('jobs', value);
     deaths.does = ({ payload }) => (payload === 'killer' ? 'dies' : 'hangs');

@@ -4,7 +4,7 @@ import { SHAPES } from '../../campaign/retry-rules/retry-program.js';
 import { retryRulesCampaign } from '../../campaign/retry-rules/retry-rules-campaign.js';
 
 it.each(Array.from({ length: SHAPES }, (_, seed) => seed))(
-  'the retry rules campaign finds no violations with seed %i',
+  'retries keep their limits, delays and order across workers and rolling restarts (seed %i)',
   async (seed) => {
     expect(await retryRulesCampaign.run(seed, 0, {})).toEqual([]);
   },

@@ -75,7 +75,7 @@ describe.each(Object.entries(transports))('a scalable topic on %s', (_, connect)
     { scalable: true, target: classic, text: 'audit is not named "topic://", but the transaction is scalable' },
     { scalable: false, target: orders, text: 'orders is scalable, but the transaction is not' },
   ])(
-    'rejects the other kind of topic in a transaction with scalable: $scalable',
+    'cannot be used in a classic transaction, nor a classic topic in a scalable one (scalable: $scalable)',
     async ({ scalable, target, text }) => {
       const runtime = closedAfterTest(await Runtime.start({ transport: await connect(), handlers: [], logger }));
 

@@ -153,7 +153,7 @@ describe('the settlement window (maxPendingSettlements)', () => {
     expect([worker.runtime.state, worker.backlog()]).toEqual(['closed', 0]);
   });
 
-  it('runs other keys while the next message of a key waits for the receipt', async () => {
+  it("lets other keys run while a key's next message waits for the previous acknowledgement receipt", async () => {
     const worker = await new Worker().send(9, 3);
     await worker.start(done, { type: 'key-shared', ordering: 'key', concurrency: 1 });
     expect(worker.runs).toEqual(range(3));
@@ -161,7 +161,7 @@ describe('the settlement window (maxPendingSettlements)', () => {
     expect(worker.runs).toEqual(range(6));
   });
 
-  it('does not fill the queue of a single ordered partition', async () => {
+  it('lets an ordered partition run its whole backlog without a warning about maxLaneMessages', async () => {
     const worker = await new Worker().send(30);
     await worker.start(done, { type: 'exclusive', ordering: 'partition', maxLaneMessages: 5 });
     await worker.clock.advanceBy(seconds(1));
@@ -268,12 +268,15 @@ describe('outgoing messages in the settlement window', () => {
   it.each<[string, HandlerOptions]>([
     ['retry topic messages', { retryTopic: true }],
     ['dead letters', { redelivery: { maxDeliveries: 1 } }],
-  ])('include %s, so that failures do not occupy the slots', async (_, options) => {
-    const worker = await new Worker().send(200);
-    await worker.start(() => retry('failed'), options);
-    await worker.clock.advanceBy(5 * RECEIPT_MS);
-    expect(worker.runs).toEqual(range(200));
-  });
+  ])(
+    'include %s, so that failed messages free their concurrency slots before the publish is confirmed',
+    async (_, options) => {
+      const worker = await new Worker().send(200);
+      await worker.start(() => retry('failed'), options);
+      await worker.clock.advanceBy(5 * RECEIPT_MS);
+      expect(worker.runs).toEqual(range(200));
+    },
+  );
 
   it('count towards the byte limit', async () => {
     const worker = await new Worker().send(100);

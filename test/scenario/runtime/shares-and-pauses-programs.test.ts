@@ -88,7 +88,7 @@ class Program {
 }
 
 it.each(Array.from({ length: 20 }, (_, i) => i + 1))(
-  'fairness, ordering and the circuit breaker work together in the random program with seed %d',
+  'random traffic with fairness, ordering and the circuit breaker loses no message and keeps key order (seed %d)',
   async (seed) => {
     const program = new Program(seed);
     const { world } = program;

@@ -161,7 +161,7 @@ describe('a failing store', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('stalls a handler with effects', async () => {
+  it('makes a handler with a transactional inbox (effects) report a stall until the store recovers', async () => {
     const world = new World();
     const store = memoryOutbox({ clock: world.clock }).effects();
     const worker = await start(world, {

@@ -67,7 +67,7 @@ describe('telemetry for a run', () => {
     });
   });
 
-  it('covers one attempt each, and attributes the dead letter to the last', async () => {
+  it('is reported once per attempt, and only the last attempt includes the dead letter publish', async () => {
     await world.start({ handlers: [handler(() => retry('no'))] });
     await world.publish('orders', 'a');
     await world.clock.advanceBy(seconds(5));

@@ -151,7 +151,7 @@ describe('a grouped transaction', () => {
     expect(groupSizes).toEqual([2, 2, 1]);
   });
 
-  it('stays within the concurrency while commits are slow', async () => {
+  it('contains at most `concurrency` input messages while commits are slow', async () => {
     faults.commit = () => delay(seconds(2));
     await publish(100);
     await start();
@@ -159,7 +159,7 @@ describe('a grouped transaction', () => {
     expect([Math.max(...groupSizes), await sortedOutputs()]).toEqual([16, range(100)]);
   });
 
-  it('batches outgoing messages, unless their topic decides otherwise', async () => {
+  it('enables producer batching, unless the topic disables it, uses chunking or names its producer', async () => {
     const topics = [
       topic('compressed', { producer: { compression: 'zlib' } }),
       topic('unbatched', { producer: { batching: false } }),
@@ -173,7 +173,7 @@ describe('a grouped transaction', () => {
     });
   });
 
-  it('commits a whole call of a batch handler', async () => {
+  it('commits all messages of one batch handler call together', async () => {
     await publish(40);
     const handler = defineHandler({ ...GROUPED, batch: { maxMessages: 40 }, handle: (all) => all.map(echo) });
     await world.start({ handlers: [handler], transport: faultyTransport() });
@@ -181,7 +181,7 @@ describe('a grouped transaction', () => {
     expect([groupSizes, await outputs()]).toEqual([[40], range(40)]);
   });
 
-  it('leaves dead letters out, and takes inputs from the retry topic', async () => {
+  it('excludes dead-lettered messages, and includes messages consumed from the retry topic', async () => {
     await publish(6);
     await start(
       (delivery) => {
@@ -243,7 +243,7 @@ describe('the other messages of a group', () => {
     expect(await outputs('jobs-s-DLQ')).toHaveLength(60);
   });
 
-  it('commit after the transaction timeout when a publish hangs, and never wait for it again', async () => {
+  it("commit after the transaction timeout, without a second run, when one message's publish hangs", async () => {
     faults.publish = (value) => (value === BAD ? new Promise(() => undefined) : undefined);
     await publish(10);
     await start();

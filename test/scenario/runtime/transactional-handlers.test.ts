@@ -168,7 +168,7 @@ describe('a transactional ack that failed or may have failed', () => {
     expect(await world.deadLetters('jobs', 's')).toEqual([]);
   });
 
-  it('is followed by aborts until one succeeds', async () => {
+  it('aborts the transaction, retrying the abort until it succeeds', async () => {
     scripted.script.acknowledge = [answerLost()];
     scripted.script.abort = [fails(), hangs];
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1, 1] });
@@ -186,7 +186,7 @@ describe("a transactional handler's commit", () => {
     expect(scripted.asked).toEqual([...WHOLE('t1'), 't1 commit', 't1 commit']);
   });
 
-  it('whose response is lost is followed only by redelivery requests', async () => {
+  it('whose response is lost is not repeated or aborted, and the handler does not run again', async () => {
     scripted.script.commit = [answerLost()];
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1] });
     const [first, ...then] = scripted.asked.slice(5);

@@ -85,7 +85,7 @@ describe('a transactional handler with ordering', () => {
     await world.drain(runtime);
   });
 
-  it('lets the next message of a key run some time after a commit with an unknown outcome', async () => {
+  it('delays the next message of a key after a commit with an unknown outcome, but eventually runs it', async () => {
     scripted.script.commit = [answerLost('TRANSACTION_OUTCOME_UNKNOWN', false)];
     const { runtime, runs } = await start(echo, { type: 'key-shared', ordering: 'key' });
     for (const value of [1, 2]) await world.publish('jobs', value, { key: 'k' });
@@ -246,7 +246,7 @@ describe('a graceful shutdown with a transactional handler', () => {
     },
   );
 
-  it('returns a message that awaits redelivery after an abort', async () => {
+  it('completes and leaves a message in the backlog if it awaits redelivery after an abort', async () => {
     scripted.script.acknowledge = [fails('TRANSACTION_CONFLICT', false)];
     const { runtime } = await start(echo);
     await world.publish('jobs', 1);

@@ -27,22 +27,25 @@ it.each<[HandlerOptions, number]>([
   [ORDERED, seconds(4)],
   [ORDERED, seconds(20)],
   [{ fairness: { ratePerSecond: 0.2 }, maxLaneMessages: 20 }, 0],
-])('a backlog of one key is no stall while messages succeed (%j, runs of %i ms)', async (options, runMs) => {
-  const runtime = await world.start({
-    handlers: [handlerOf(() => sleep(world.clock, runMs).then(() => success()), options)],
-  });
-  for (let job = 0; job < 100; job++) await world.publish('jobs', job, { key: 'big' });
-  const states = new Set<string | undefined>();
-  for (let second = 0; second < 90; second++) {
-    await world.clock.advanceBy(seconds(1));
-    states.add(runtime.health()[0]?.state);
-  }
-  expect([...states]).toContain('paused');
-  expect([...states]).not.toContain('degraded');
-  expect(warnings('progress stalled')).toEqual([]);
-});
+])(
+  'health never reports degraded for a long backlog of one key whose messages succeed (%j, runs of %i ms)',
+  async (options, runMs) => {
+    const runtime = await world.start({
+      handlers: [handlerOf(() => sleep(world.clock, runMs).then(() => success()), options)],
+    });
+    for (let job = 0; job < 100; job++) await world.publish('jobs', job, { key: 'big' });
+    const states = new Set<string | undefined>();
+    for (let second = 0; second < 90; second++) {
+      await world.clock.advanceBy(seconds(1));
+      states.add(runtime.health()[0]?.state);
+    }
+    expect([...states]).toContain('paused');
+    expect([...states]).not.toContain('degraded');
+    expect(warnings('progress stalled')).toEqual([]);
+  },
+);
 
-it('a full key queue behind a hanging run is a stall after a minute', async () => {
+it("health reports degraded after a minute if a key's queue is full behind a hanging handler", async () => {
   world.endsEarly = true;
   const runtime = await world.start({ handlers: [handlerOf(() => new Promise(() => undefined), ORDERED)] });
   for (let job = 0; job < 30; job++) await world.publish('jobs', job, { key: 'big' });
@@ -50,7 +53,7 @@ it('a full key queue behind a hanging run is a stall after a minute', async () =
   expect(runtime.health()[0]).toMatchObject({ state: 'degraded', pausedBy: ['lane-full'] });
 });
 
-it('a worker warns of retries left in a removed retry topic, and a second handler finishes them', async () => {
+it('a worker warns of messages left in a retry topic that it no longer uses, and a handler on that topic runs them', async () => {
   const old = await world.start({ handlers: [handlerOf(() => retryAfter(seconds(200)), { retryTopic: true })] });
   for (const job of [1, 2]) await world.publish('jobs', job);
   await world.clock.advanceBy(100);

@@ -24,7 +24,7 @@ const review = defineWorkflow({
   },
 });
 
-it('the control primitives survive a restart in testWorkflow, and show as span events', async () => {
+it('detached children, signal handlers, scopes and timeouts appear as span events across a workflow restart', async () => {
   const sdk = new OtelSdk();
   sdk.register();
   onTestFinished(() => OtelSdk.unregister());

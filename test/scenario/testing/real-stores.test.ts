@@ -27,7 +27,7 @@ async function relayed(options: Parameters<typeof testRuntime>[0]): Promise<unkn
   return kit.published(orders).map(({ payload }) => payload);
 }
 
-test('testRuntime rejects the real outbox of a config and leaves its messages until realStores is set', async () => {
+test('testRuntime rejects a config with a production outbox, and relays its messages only with realStores: true', async () => {
   const outbox = await outboxWithMessage();
   const config = defineConfig({ outbox });
 
@@ -49,15 +49,18 @@ test.each([
     'idempotent',
     { idempotent: idempotent({ store: real(memoryIdempotencyStore()), key: () => 'A-1', ttlMs: 60_000 }) },
   ],
-])('testRuntime rejects a real %s store only in a config', async (name, option) => {
-  const handlers = [defineHandler({ ...handler, ...option })];
+])(
+  'testRuntime rejects a real %s store in a config, but accepts it on handlers passed directly',
+  async (name, option) => {
+    const handlers = [defineHandler({ ...handler, ...option })];
 
-  await expect(testRuntime(defineConfig({ handlers }))).rejects.toThrow(`"${name}" of handler "billing" uses`);
-  await using kit = await testRuntime(handlers);
-  await kit.publish(orders, 'A-1');
-  await kit.settled();
-  expect(kit.outcomes()).toMatchObject([{ outcome: 'success' }]);
-});
+    await expect(testRuntime(defineConfig({ handlers }))).rejects.toThrow(`"${name}" of handler "billing" uses`);
+    await using kit = await testRuntime(handlers);
+    await kit.publish(orders, 'A-1');
+    await kit.settled();
+    expect(kit.outcomes()).toMatchObject([{ outcome: 'success' }]);
+  },
+);
 
 test('testRuntime accepts the memory stores of a config and replaces its real attempt store', async () => {
   const attemptStore = real(memoryAttemptStore());

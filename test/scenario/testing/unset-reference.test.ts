@@ -13,7 +13,7 @@ async function waitingOn(reference: RuntimeRef, errors: unknown[]): Promise<Test
   return kit;
 }
 
-test('an unlisted reference fails after 30 s of virtual time', async () => {
+test('waiting on a RuntimeRef that is not listed in `references` fails after 30 s of virtual time', async () => {
   const errors: unknown[] = [];
   await using kit = await waitingOn(new RuntimeRef(), errors);
 
@@ -23,7 +23,7 @@ test('an unlisted reference fails after 30 s of virtual time', async () => {
   expect(errors).toMatchObject([{ code: 'ILLEGAL_STATE', message: expect.stringContaining('"references"') }]);
 });
 
-test('closing the kit ends the wait of an unlisted reference', async () => {
+test('closing the test kit fails a wait on a RuntimeRef that is not listed in `references`', async () => {
   const errors: unknown[] = [];
   const kit = await waitingOn(new RuntimeRef(), errors);
 
@@ -32,7 +32,7 @@ test('closing the kit ends the wait of an unlisted reference', async () => {
   await expect.poll(() => errors).toMatchObject([{ code: 'ILLEGAL_STATE' }]);
 });
 
-test('a reference that the test sets later resumes the handler', async () => {
+test('a handler that waits on an unset RuntimeRef continues once the test sets it', async () => {
   const errors: unknown[] = [];
   const reference = new RuntimeRef();
   await using kit = await waitingOn(reference, errors);

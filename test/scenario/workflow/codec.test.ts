@@ -33,7 +33,7 @@ function logging() {
   return { lines, logger: consoleLogger({ level: 'warn', write: (line) => void lines.push(line) }) };
 }
 
-it('a plain history continues under a codec, and then under a new key', async () => {
+it('a workflow started without a codec continues after a codec is added and after its key is rotated', async () => {
   await using test = await testWorkflow(collect);
   await test.start(collect, { id: 'a', input: 'plain' });
   await test.signal(collect, 'a', 'add', 1n);
@@ -168,7 +168,7 @@ it("a step's reply is encoded in an outbox that another process relays", async (
   await Promise.all([(await starting).close(), test.advanceBy(minutes(1))]);
 });
 
-it('an event that imitates encoded data is dead-lettered and does not block its workflow', async () => {
+it("a signal whose payload fakes the codec's marker is dead-lettered and does not block its workflow", async () => {
   await using test = await testWorkflow(collect);
   await test.start(collect, { id: 'a', input: 'first' });
   const event = { v: 1, id: 'a', kind: 'signal', name: 'add', eventId: 'e', payload: { $pulsework: 'encoded' } };

@@ -6,7 +6,11 @@ import { runControl } from '../../campaign/workflow-control/control-run.js';
 it.each([
   { hasFaults: false, seeds: 20 },
   { hasFaults: true, seeds: 4 },
-])('generated scopes, children and reused ids keep their rules: %j', { timeout: 300_000 }, async (sample) => {
-  for (let seed = 1; seed <= sample.seeds; seed++)
-    expect(controlViolations(await runControl(seed, sample)), `seed ${seed}`).toEqual([]);
-});
+])(
+  'random workflows with cancellation scopes, children and reused ids violate no invariant: %j',
+  { timeout: 300_000 },
+  async (sample) => {
+    for (let seed = 1; seed <= sample.seeds; seed++)
+      expect(controlViolations(await runControl(seed, sample)), `seed ${seed}`).toEqual([]);
+  },
+);

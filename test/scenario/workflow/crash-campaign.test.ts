@@ -14,7 +14,7 @@ beforeAll(async () => {
   bases = await countedBases();
 }, 120_000);
 
-it("workflows end correctly under the crash campaign's faults", { timeout: 120_000 }, async () => {
+it('random workflows end correctly when a crash or fault is injected at a call', { timeout: 120_000 }, async () => {
   const violations: string[] = [];
   for (let n = 1; n <= RUNS && violations.length === 0; n++) {
     const seed = n * SEED_STRIDE;
@@ -26,7 +26,7 @@ it("workflows end correctly under the crash campaign's faults", { timeout: 120_0
   expect(violations).toEqual([]);
 });
 
-it("the campaign's seeds give distinct combinations of program, call and fault", () => {
+it('each seed of the workflow crash tests selects a distinct combination of program, call and fault', () => {
   const programs = new Set<string>();
   const seeds = seedsOfAllCuts(bases);
   for (let seed = 2; seed <= seeds; seed += 2) programs.add(JSON.stringify(programOf(seed, bases)));
@@ -45,12 +45,15 @@ const SAYS: Readonly<Record<Mistake, RegExp>> = {
   'renames-messages': /the messages of receipts are/,
 };
 
-it.each(MISTAKES)('the campaign detects the injected mistake %s', async (mistake) => {
-  const found: string[] = [];
-  for (let seed = 1; seed < 200 && !SAYS[mistake].test(found.join('\n')); seed++) {
-    const { violations } = await runCrash(programOf(seed, bases), mistake);
-    found.push(...violations);
-  }
+it.each(MISTAKES)(
+  'the workflow crash tests report a violation for the deliberately injected bug %s',
+  async (mistake) => {
+    const found: string[] = [];
+    for (let seed = 1; seed < 200 && !SAYS[mistake].test(found.join('\n')); seed++) {
+      const { violations } = await runCrash(programOf(seed, bases), mistake);
+      found.push(...violations);
+    }
 
-  expect(found.join('\n')).toMatch(SAYS[mistake]);
-});
+    expect(found.join('\n')).toMatch(SAYS[mistake]);
+  },
+);

@@ -31,22 +31,27 @@ function compiled(experimentalDecorators: boolean): WorkflowClass {
   return load(...Object.values(imports));
 }
 
-it.each([true, false])('own and inherited methods work and replay (experimentalDecorators: %s)', async (mode) => {
-  const Counter = compiled(mode);
-  await using test = await testWorkflow(Counter);
-  for (const id of ['a', 'b']) await test.start('counter', { id, input: 10 });
-  expect(await test.update('counter', 'a', 'add', '4')).toBe(4);
-  await expect(test.update('counter', 'a', 'add', 7)).rejects.toMatchObject({ code: 'WORKFLOW_VALUE_INVALID' });
-  test.kill();
-  await test.restart();
-  expect([await test.query('counter', 'a', 'times', 3), await test.query('counter', 'b', 'times', 3)]).toEqual([12, 0]);
-  await test.signal('counter', 'b', 'reset', 11);
-  await expect(test.signal('counter', 'b', 'rest', 1)).rejects.toThrow('declared signals: reset');
-  expect(await test.result('counter', 'b')).toBe(11);
-  await test.update('counter', 'a', 'add', 6);
-  expect(await test.result('counter', 'a')).toBe(10);
-  expect(test.steps).toEqual(['add', 'add']);
-});
+it.each([true, false])(
+  'own and inherited decorated methods handle updates, queries and signals (experimentalDecorators: %s)',
+  async (mode) => {
+    const Counter = compiled(mode);
+    await using test = await testWorkflow(Counter);
+    for (const id of ['a', 'b']) await test.start('counter', { id, input: 10 });
+    expect(await test.update('counter', 'a', 'add', '4')).toBe(4);
+    await expect(test.update('counter', 'a', 'add', 7)).rejects.toMatchObject({ code: 'WORKFLOW_VALUE_INVALID' });
+    test.kill();
+    await test.restart();
+    expect([await test.query('counter', 'a', 'times', 3), await test.query('counter', 'b', 'times', 3)]).toEqual([
+      12, 0,
+    ]);
+    await test.signal('counter', 'b', 'reset', 11);
+    await expect(test.signal('counter', 'b', 'rest', 1)).rejects.toThrow('declared signals: reset');
+    expect(await test.result('counter', 'b')).toBe(11);
+    await test.update('counter', 'a', 'add', 6);
+    expect(await test.result('counter', 'a')).toBe(10);
+    expect(test.steps).toEqual(['add', 'add']);
+  },
+);
 
 const contract = workflowContract({
   name: 'cart',
@@ -67,7 +72,7 @@ class Cart {
   }
 }
 
-it('a method without schemas uses those of the contract', async () => {
+it("a decorated update method without schemas parses its input with the workflow contract's schema", async () => {
   await using test = await testWorkflow(Cart);
   await test.start(contract, { id: 'a', input: null });
   expect(await test.update(contract, 'a', 'add', '4')).toBe(5);

@@ -66,7 +66,7 @@ const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
 ];
 
 it.each(CHANGES)(
-  'code with %s blocks the workflow with the difference, and corrected code continues it',
+  'changed code with %s blocks the workflow with WORKFLOW_DIVERGED until the old code is restored',
   async (_what, run, says) => {
     await using test = await testWorkflow(old);
     await test.start(old, START);

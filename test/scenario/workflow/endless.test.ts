@@ -126,7 +126,7 @@ describe('a completed step does not run again', () => {
     await Promise.all([runtime.close(), clock.advanceBy(seconds(1))]);
   });
 
-  it('and is recorded when the workflow is terminated as it ends', async () => {
+  it('and its result is recorded if the workflow is terminated just as the step finishes', async () => {
     let charged: (id: string) => void = () => undefined;
     const memory = memoryWorkflowStore();
     const store = storeWith(memory, {

@@ -63,7 +63,7 @@ async function setUp(options: Partial<RuntimeOptions> = {}) {
 }
 
 describe('concurrent Workflows.start calls', () => {
-  it('both join the runtime', async () => {
+  it('both register their handlers with the runtime and can run workflows', async () => {
     const { clock, runtime, start, run } = await setUp();
     const [slow, orders] = [start(['slow']), start(['orders'])];
     await clock.advanceBy(1_000);

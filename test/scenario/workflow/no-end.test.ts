@@ -75,7 +75,7 @@ it.each([
     'a sleep that races with the step',
     (flow: Flow) => flow.race({ read: flow.step('read', hang), limit: flow.sleep('limit', days(2)) }),
   ],
-])('with a hanging step, the test kit advances time to %s', async (_what, run) => {
+])('the test kit advances virtual time past a hanging step until %s fires', async (_what, run) => {
   const job = defineWorkflow({
     name: 'job',
     version: 1,

@@ -71,7 +71,7 @@ it.each([
   expect([bank.balances.get('ann'), bank.balances.get('bob')]).toEqual([ann, bob]);
 });
 
-it('an expense approval sends reminders every eight hours, escalates after three, and accepts a decision', async () => {
+it('an approval workflow sends a reminder every eight hours, escalates after three reminders, and accepts a decision', async () => {
   const mails: string[] = [];
   const Approval = defineWorkflow({
     name: 'expense',

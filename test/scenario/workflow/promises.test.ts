@@ -101,7 +101,7 @@ it('a workflow blocked by an unserialisable step result does not repeat the step
   expect(test.steps).toEqual(['charge']);
 });
 
-it('a late success is compensated when a later attempt fails, also after a restart', async () => {
+it('a step attempt that succeeds after its timeout is compensated if the retry fails, even after a restart', async () => {
   const charge = ({ attempt, signal }: StepContext) =>
     attempt === 1 ? once(signal, 'abort').then(() => 7) : poison('no');
   const refunds: number[] = [];

@@ -43,7 +43,7 @@ function withTenant(request: PublishRequest, tenant = 'none'): PublishRequest {
   };
 }
 
-it("a plugin adds the caller's context to a start, and the caller reads it at once", async () => {
+it('attributes that a publish plugin adds to a workflow start are visible in describe() immediately', async () => {
   const tenant = new AsyncLocalStorage<string>();
   onTestFinished(() => tenant.disable());
   const workflows = await startWith((request, next) => next(withTenant(request, tenant.getStore())));
@@ -66,7 +66,7 @@ it('a plugin sees signals and the events between parents and children', async ()
   expect(await workflows.describe(child, 'c')).toMatchObject({ attributes: { tenant: 'acme' } });
 });
 
-it('a plugin runs once for a start that is published because the store failed', async () => {
+it('a publish plugin runs only once when a workflow start falls back to the broker after a store failure', async () => {
   const store = memoryWorkflowStore();
   vi.spyOn(store, 'start').mockRejectedValueOnce(new Error('connection lost'));
   const workflows = await startWith((request, next) => next(withTenant(request, 'acme')), store);

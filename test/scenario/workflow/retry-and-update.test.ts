@@ -18,7 +18,7 @@ function failingOn(...calls: number[]) {
   return () => (calls.includes(++call) ? poison('down') : call);
 }
 
-it('a workflow retry reuses values, sleeps, messages and handled failures, but not the work of its catch block', async () => {
+it('a workflow retry reuses values, sleeps, publishes and handled failures, but reruns its finally block', async () => {
   const ship = failingOn(1);
   const main = define(async (flow) => {
     const values = [flow.uuid(), flow.now()].join();

@@ -41,7 +41,7 @@ async function started(handle: (delivery: Delivery) => Outcome, options: Handler
   return { workflows, after };
 }
 
-it("a slow remote step reply wins over another subscription's dead letter, which does not fail a later workflow with the same id", async () => {
+it("a remote step's slow reply completes it despite another subscription's dead letter, also when the id is reused", async () => {
   const { workflows, after } = await started((delivery) =>
     delivery.attempt === 1 ? retryAfter(minutes(20)) : stepResult(delivery, 'paid'),
   );
@@ -92,7 +92,7 @@ const replyAfter =
   (delivery) =>
     delivery.attempt === 1 ? retryAfter(ms) : stepResult(delivery, 'paid');
 
-it("a dead letter from an audit handler in another process does not overtake a remote step's reply", async () => {
+it('a remote step completes with its slow reply although an audit handler in another process dead-letters the request', async () => {
   const run = await deployed({ remote: [failingAudit, replyAfter(minutes(20))] });
 
   expect(await run('a', minutes(21))).toMatchObject({ result: 'paid' });

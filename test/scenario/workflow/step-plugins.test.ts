@@ -68,7 +68,7 @@ it('a plugin cannot run an attempt twice', async () => {
   await expect(test.result(double, 'a')).rejects.toThrow('next() of aroundStep was called twice');
 });
 
-it('a handler rejects a plugin that wraps steps', async () => {
+it('startup fails if a plugin with aroundStep is registered on a single handler', async () => {
   const plugin: Plugin = { name: 'steps', aroundStep: (_, next) => next() };
   const handler = defineHandler({
     name: 'a',

@@ -150,7 +150,7 @@ it("a step's signal aborts at its timeout, and the step is retried once it has e
   expect(ends).toEqual(['step "work" timed out after 5 s']);
 });
 
-it('a step that ignores its timeout is abandoned after the same time again, and not retried earlier', async () => {
+it('a step that ignores its abort signal is abandoned and retried only after twice its timeout', async () => {
   let running = 0;
   let most = 0;
   const Job = oneStep(
@@ -240,7 +240,7 @@ describe('a step that repeatedly crashes its process', () => {
     expect(test.violations).toEqual([]);
   });
 
-  it('does not hide a divergence between code and history', async () => {
+  it('still lets replay block the workflow if the code no longer matches the history', async () => {
     const parcel = (then: string) =>
       workflow(async (flow) => {
         const work = flow.step('work', () => (beganMs.push(test.clock.now()), new Promise(() => undefined)));

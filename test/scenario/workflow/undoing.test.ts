@@ -141,7 +141,7 @@ it('with onCancel: rerun, an aborted step runs again and is compensated', async 
   expect(log).toEqual(['charge 1', 'charge 2', `refund ${test.runs[0]?.idempotencyKey}`]);
 });
 
-it('a cancelled step that is lost in a crash can still report a result to compensate', async () => {
+it('a step of a cancelled workflow runs again after a crash, and its result is compensated', async () => {
   const log: string[] = [];
   let hangs = true;
   const Job = workflow(async (flow) => {

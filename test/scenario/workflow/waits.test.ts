@@ -57,7 +57,7 @@ it.each([
   expect(logger.warn.mock.calls.some(([line]) => String(line).includes('won the race'))).toBe(warns);
 });
 
-it('a run that started in format 1 still passes a signal to the loser of a race', async () => {
+it('in a workflow with journal format 1, a signal wait that lost a race still consumes the signal', async () => {
   const store = memoryWorkflowStore();
   const key = { name: 'job', id: '1' };
   await store.open();

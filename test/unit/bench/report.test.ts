@@ -57,7 +57,7 @@ it('time per message is also reported as a rate, with inverted percentiles and r
   expect(rates[1]?.ratioP90).toBeCloseTo(1 / 2.2);
 });
 
-it('lessBaseline subtracts the baseline round by round', () => {
+it("lessBaseline adds a report row with each round's baseline sample subtracted", () => {
   const benchmark = benchmarkOf({}, { name: 'held', baseline: 'bare', lessBaseline: true });
   const samples = samplesOf({ bare: [{ bytes: 40 }, { bytes: 90 }], held: [{ bytes: 160 }, { bytes: 210 }] });
   const row = rowsOf(benchmark, samples).find(({ variant }) => variant === 'held, less bare');

@@ -53,7 +53,7 @@ describe('pairedRatios', () => {
     expect(pairedRatios([10, 30, 90], [10, 10, 90]).median).toBe(1);
   });
 
-  it('has the spread of the ratios', () => {
+  it('returns the median and the 10th and 90th percentiles of the ratios', () => {
     const samples = Array.from({ length: 11 }, (_, n) => 10 * n);
     const baseline = samples.map(() => 10);
 

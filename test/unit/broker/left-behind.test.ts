@@ -76,17 +76,20 @@ describe('injected faults', () => {
     expect([client.disconnects, test.clock.pendingTimers]).toEqual([1, []]);
   });
 
-  it.each([true, false])('fail a batch with failPublish (stored: %s)', async (stored) => {
-    const { broker } = new TestBroker();
-    broker.inject({ failPublish: { stored } });
-    const producer = broker.producer({ topic: 't' });
+  it.each([true, false])(
+    'reject a batch publish with CONNECTION_LOST when failPublish is set (stored: %s)',
+    async (stored) => {
+      const { broker } = new TestBroker();
+      broker.inject({ failPublish: { stored } });
+      const producer = broker.producer({ topic: 't' });
 
-    await expect(producer.publishBatch([message('1'), message('2')], 0)).rejects.toMatchObject({
-      code: 'CONNECTION_LOST',
-      retriable: true,
-    });
-    expect(broker.stats('t').messagesIn).toBe(stored ? 2 : 0);
-  });
+      await expect(producer.publishBatch([message('1'), message('2')], 0)).rejects.toMatchObject({
+        code: 'CONNECTION_LOST',
+        retriable: true,
+      });
+      expect(broker.stats('t').messagesIn).toBe(stored ? 2 : 0);
+    },
+  );
 });
 
 describe('S-44: deduplication', () => {

@@ -94,7 +94,7 @@ describe("the cluster campaign's health check", () => {
   const correct = reporting(0, 16_000, 59_000);
   const judge = (samples: HealthSample[], fault = kill) => judgeHealth({ faults: [fault], samples, sightings });
 
-  it('accepts a stall that is reported until it ends', () => {
+  it("accepts a processing stall that a worker's health status reports until it ends", () => {
     expect(judge(correct)).toEqual([]);
   });
 
@@ -109,13 +109,13 @@ describe("the cluster campaign's health check", () => {
     ]);
   });
 
-  it('detects a stall that outlasts its report', () => {
+  it('detects a processing stall that continues after the worker stops reporting it', () => {
     expect(judge(reporting(0, 16_000, 30_000))).toEqual([
       `${ON}/ordered: input 7 waited 30 s from 00:00:30 with no stall reported`,
     ]);
   });
 
-  it('accepts a backlog only while earlier inputs of the same key make progress', () => {
+  it('reports a waiting message as stalled unless earlier messages of its key are being completed', () => {
     const afterResultOf = (n: number) =>
       judgeHealth({
         faults: [],
@@ -129,7 +129,7 @@ describe("the cluster campaign's health check", () => {
     expect(afterResultOf(16)).toEqual(stalled);
   });
 
-  it('does not count a report from the other namespace', () => {
+  it('detects a stall that only a worker in another namespace reported', () => {
     const samples = reporting(0, 16_000, 59_000, { namespace: 'public/dedup-off' });
     expect(judge(samples, { ...kill, kind: 'unload' })).toEqual([
       `${ON}/ordered: input 7 waited 49 s from 00:00:11 with no stall reported`,

@@ -100,7 +100,7 @@ it('the differential comparison detects missing, duplicate and reordered message
   for (const other of others) expect(found('shared', view(), view(other)), JSON.stringify(other)).not.toEqual([]);
 });
 
-it('the differential comparison allows any Shared consumer to get a message, but only its owner on Key_Shared', () => {
+it('the differential comparison lets brokers pick different consumers on Shared, but not on Key_Shared', () => {
   const both = { consumersBefore: 2, figures: undefined };
   const elsewhere = view().arrivals.map(({ text }) => ({ slot: 1, text }));
   const theirs = view({ ...both, arrivals: elsewhere, held: elsewhere });

@@ -72,7 +72,7 @@ describe('judgeHeap', () => {
     expect(growth).toBeLessThan(0);
   });
 
-  it('ignores growth only within slackBytes', () => {
+  it('treats a growing heap as flat only if the growth is within slackBytes', () => {
     const growing = samplesOf(50, (n) => 10_000_000 + n * 50_000);
 
     expect(judgeHeap(growing, { ...LIMITS, slackBytes: 3_000_000 }).isFlat).toBe(true);

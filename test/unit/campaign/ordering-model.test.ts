@@ -43,7 +43,7 @@ function rules(): readonly string[] {
 }
 
 describe('the observer of the ordering model', () => {
-  it('accepts messages that each wait for the previous one', () => {
+  it("reports no violation when a key's messages are handled one after another", () => {
     publish('A', 2);
     run(0, SUCCESS);
     acknowledge(0, 0);
@@ -54,7 +54,7 @@ describe('the observer of the ordering model', () => {
     expect(rules()).toEqual([]);
   });
 
-  it('detects a message that overtakes an earlier one of the same key only', () => {
+  it('reports an order violation only when a message overtakes an earlier one of the same key', () => {
     publish('A');
     publish('B');
     publish('A');

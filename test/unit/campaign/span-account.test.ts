@@ -44,7 +44,7 @@ describe('SpanAccount', () => {
     expect(account.violations()).toEqual(['span "process orders" was left to the close of its runtime to be ended']);
   });
 
-  it('reports a span that ends without being open', () => {
+  it('reports a span that ends without being open as ended twice', () => {
     const account = new SpanAccount();
     account.onEnd(span('1'));
 

@@ -17,7 +17,7 @@ describe('the transaction-kills check', () => {
     expect(judged([FIRST, LAST])).toEqual({ committed: 1, aborted: 0, cut: 1, violations: [] });
   });
 
-  it('accepts that an unconfirmed job is in no transaction', () => {
+  it('does not report a job as lost if its send was never confirmed', () => {
     expect(violations([...FIRST, 'send 0.0.3'], LAST)).toEqual([]);
   });
 

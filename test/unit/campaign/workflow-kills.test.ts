@@ -88,7 +88,7 @@ it("the workflow-kills check allows a remote step's handler to run twice for one
   expect(judged(JOURNAL, [...EFFECTS, { ...effect(1, 'reserve w0'), remote: true }])).toEqual([]);
 });
 
-it('the workflow-kills check detects an effect of a step without a recorded end, unless the workflow was cancelled', () => {
+it('the workflow-kills check detects a side effect of an unfinished step, unless the workflow was cancelled', () => {
   const failed: JournalEntry = {
     kind: 'attempt-failed',
     at: 3,

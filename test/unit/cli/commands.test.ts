@@ -114,7 +114,7 @@ it('run exits with 1 after a fatal outcome', async () => {
   });
 });
 
-it('dev names the fix for a port that is in use', async () => {
+it('`dev` suggests --port 0 when its port is in use', async () => {
   const { port } = new URL(closedAfterTest(await startDevBroker()).serviceUrl);
 
   expect((await runCli(['dev', '--memory', '--port', port], { cwd: emptyFolder() })).stderr).toContain('--port 0');
@@ -138,7 +138,7 @@ it('explain finds the handlers that a module exports', async () => {
   expect(result.json()).toMatchObject([{ handlers: [{ ordering: 'key' }] }]);
 });
 
-it('the official parser accepts the AsyncAPI document', async () => {
+it('the AsyncAPI parser accepts the output of `explain --asyncapi`', async () => {
   const tree: z.ZodType = z.object({ id: z.string(), children: z.array(z.lazy(() => tree)) });
   const payload = z.object({ id: z.bigint(), at: z.date().optional() });
   const other = topic('acme/eu/orders', { payload, codec: avroCodec(payload, { name: 'Order' }) });

@@ -16,7 +16,7 @@ function project(files: Readonly<Record<string, string>> = {}): string {
   return join(parent, 'worker');
 }
 
-it('the tutorial shows the handler of the default project', () => {
+it('the getting-started guide contains the handler source that `init` generates', () => {
   expect(textOf('docs/getting-started.md')).toContain(DEFAULT_TEMPLATE.sourceFiles['src/billing.ts']);
 });
 
@@ -27,7 +27,7 @@ it('the templates use the tested package versions', () => {
     });
 });
 
-it('the rules file has exactly the documented alerts', () => {
+it('the generated deploy/alerts.yaml has exactly the alerts of the observability guide', () => {
   const section = textOf('docs/guides/observability.md').split('\n## Alerts')[1]!.split('\n#')[0]!;
   const documented = section.match(/(?<=\| `).*(?=` \|$)/gm);
 
@@ -43,7 +43,7 @@ it('the minimal template writes no deployment files', async () => {
 });
 
 it.each(['../pulsework.tgz', 'pulsework.tgz'])(
-  'init puts the package %s within reach of a Docker build',
+  '`init` puts the tarball %s in the project as pulsework.tgz, so that a Docker build can install it',
   async (path) => {
     const cwd = project({
       [path]: '',

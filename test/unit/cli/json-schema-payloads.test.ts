@@ -104,7 +104,7 @@ it.each([
   ['default', undefined, users.pulsar.schema, '{"id":2}'],
   ['unversioned', users, undefined, '{"id":2,"note":null}'],
 ])(
-  'dead-letters shows a payload as stored and encodes its edit like the application: %s',
+  "`dead-letters` shows a payload as stored, and redrives an edited one with the topic's codec: %s",
   async (name, codec, schema, text) => {
     const { id, payload } = await deadLetter(name, codec, '{"id":1}', schema);
     const redrive = ['dead-letters', 'redrive', id, '--via', 'source', '--payload', '{"id":2}', '--yes'];

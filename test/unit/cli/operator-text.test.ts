@@ -27,6 +27,6 @@ it.each([
   ['{\n  "a": yes\n}', 'line 2, column 8'],
   ['{"n": 7', 'line 1, column 8'],
   ['', 'line 1, column 1'],
-])('jsonProblem places the mistake in %j at %s', (text, place) => {
+])('jsonProblem reports the syntax error in %j at %s', (text, place) => {
   expect(describeJsonSyntaxError(text)).toContain(`${place}: `);
 });

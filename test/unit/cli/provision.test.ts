@@ -58,7 +58,7 @@ it('provision --print lists topics, subscriptions and grants without a broker', 
   ]);
 });
 
-it('the commands cover the event topic and the declared topics of a decorated workflow', async () => {
+it("`provision` prints grants for a decorated workflow's event, output and dead letter topics", async () => {
   const lines = await provisionCommands({ workflows: workflowsWith([topic('receipts')]) });
 
   expect(short(lines).filter((line) => line.startsWith('#'))).toEqual([
@@ -68,7 +68,7 @@ it('the commands cover the event topic and the declared topics of a decorated wo
   ]);
 });
 
-it('a pattern handler gets its named dead letter topic and a namespace grant', async () => {
+it("`provision` creates a pattern handler's dead letter topic and grants access to the namespace", async () => {
   const handlers = [defineHandler({ ...base, source: { pattern: /orders-.*/ }, deadLetterTopic: 'failed' })];
 
   expect(short(await provisionCommands({ handlers }, { role: 'w' }))).toEqual([

@@ -79,7 +79,7 @@ it('publish keeps large integers in payloads and keys', async () => {
   );
 });
 
-it('publish validates against the config, unless --no-validate is given', async () => {
+it("`publish` validates payloads against the topic's schema in the config, unless --no-validate is given", async () => {
   const setup = {
     env,
     config: configFor(topic('valid', { payload: z.object({ id: z.string() }) })),

@@ -37,7 +37,7 @@ describe('a .env file', () => {
     expect(readEnvFile(saved('.env', contents))).toEqual({ A: '1', B: 'é' });
   });
 
-  it('has empty, quoted and multi-line values', () => {
+  it('may contain empty, quoted and multi-line values', () => {
     const text = 'A=\nB= # none\nC="a\\nb \\"c\\""\nD=\'x\n  \n#y\'\nE={"a":"b=c"}\nF=`it\'s`\nG="C:\\dir\\"\n';
 
     expect(readEnvFile(saved('.env', text))).toEqual({

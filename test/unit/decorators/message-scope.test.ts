@@ -72,7 +72,7 @@ it.each<[string, (container: Container) => unknown]>([
     expect(events.filter((event) => event.includes(tenant))).toEqual([`${tenant} saw ${tenant}`, `disposed ${tenant}`]);
 });
 
-it('a singleton that depends on the delivery is rejected', async () => {
+it('a singleton service that injects the current message (DELIVERY) is rejected', async () => {
   const container = new Container();
   container.bind(Session).toSelf().inSingletonScope();
 

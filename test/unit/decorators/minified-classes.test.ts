@@ -56,22 +56,25 @@ describe.each(['idempotent', 'effects'])('a handler class with %s', (kind) => {
     };
   }
 
-  it('finds a record after the minified name changes', async () => {
+  it('does not handle a duplicate again after the minified class name changes', async () => {
     const { withClass } = releases();
     expect([await withClass('e'), await withClass('Xte')]).toEqual([1, 0]);
   });
 
-  it.each(['e', 'Billing'])('finds a record that was stored under the class name %s', async (name) => {
-    const { withClass, withFunction } = releases();
-    expect([await withFunction(`${name}.charge`), await withClass(name)]).toEqual([1, 0]);
-  });
+  it.each(['e', 'Billing'])(
+    'does not handle a duplicate again if it was recorded under the class name %s',
+    async (name) => {
+      const { withClass, withFunction } = releases();
+      expect([await withFunction(`${name}.charge`), await withClass(name)]).toEqual([1, 0]);
+    },
+  );
 
-  it('separates classes on different topics that had the same minified name', async () => {
+  it('does not share deduplication records with a class of the same minified name on another topic', async () => {
     const { withClass } = releases();
     expect([await withClass('e'), await withClass('e', { source: 'refunds' })]).toEqual([1, 1]);
   });
 
-  it('keeps the records of an unminified release with the name option', async () => {
+  it('still skips duplicates recorded before minification if the name option gives the old class name', async () => {
     const { withClass } = releases();
     expect([await withClass('Billing'), await withClass('e', { name: 'Billing' })]).toEqual([1, 0]);
   });

@@ -142,7 +142,7 @@ describe('closing the audit log', () => {
     expect(control.linesAt('error')).toMatchObject([{ fields: { records: 3, inAll: 3 } }]);
   });
 
-  it('stops waiting when the runtime does, and counts each record once', async () => {
+  it('stops waiting when the close signal aborts, and counts each unwritten record once as lost', async () => {
     const plugin = await control.start(auditLog({ write: slowly(seconds(4)) }));
     for (let attempt = 1; attempt <= 3; attempt += 1) plugin.onSettled?.(report({ attempt }));
     const over = new AbortController();

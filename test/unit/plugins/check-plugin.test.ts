@@ -179,7 +179,7 @@ it(
   },
 );
 
-it('checkPlugin accepts behaviour declared with replaces or holdsBack', async () => {
+it('checkPlugin lets a plugin skip or delay handler runs if `replaces` or `holdsBack` is set', async () => {
   const replacing: Partial<Plugin> = { aroundHandler: () => skip('switched off') };
 
   expect(await problemsOf(replacing, { replaces: true })).toEqual([]);

@@ -58,7 +58,7 @@ describe('drainOnSignals', () => {
     expect(control.asked).toEqual(['drain', 'close']);
   });
 
-  it('counts a signal once if a launcher forwards it again', async () => {
+  it('ignores a repeat of the same signal within 500 ms, as when npm forwards Ctrl-C', async () => {
     // npm forwards a Ctrl-C which its child has got from the terminal already.
     await control.start(drainOnSignals({ processSignals }));
     processSignals.send('SIGINT');

@@ -114,7 +114,7 @@ describe('/readyz', () => {
     expect(await get('/readyz')).toMatchObject({ status: 503, body: { reasons: ['the runtime is shutting down'] } });
   });
 
-  it('reports a shutdown once when subscriptions are draining, even before onDrain', async () => {
+  it('returns 503 with a single shutdown reason when subscriptions are draining, even before onDrain', async () => {
     control.subscriptions = [health({ state: 'draining' }), health({ state: 'draining', handler: 'mail' })];
     await start();
     expect(await get('/readyz')).toMatchObject({ status: 503, body: { reasons: ['the runtime is shutting down'] } });

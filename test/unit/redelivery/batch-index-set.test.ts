@@ -14,7 +14,7 @@ const scope = (...indexes: number[]): BatchIndexSet => {
   return others.reduce<BatchIndexSet>((all, index) => withIndex(all, index), indexSetOf(first));
 };
 
-it('a batch scope of one message is a plain number', () => {
+it('a batch scope (a set of batch indexes) with one index is stored as a plain number', () => {
   expect(scope(3)).toBe(3);
 });
 

@@ -76,14 +76,14 @@ describe('K-43: the key blocked by a nack', () => {
 });
 
 describe('K-44: a key blocked by a nack', () => {
-  it('returns only strictly later entries of that key to the broker', () => {
+  it('has its later entries sent back to the broker, while earlier entries and other keys are delivered', () => {
     guards.add(message(5), DELAY_MS);
     expect(guards.turnsBack(message(6))).toBe(true);
     expect(guards.turnsBack(message(4))).toBe(false);
     expect(guards.turnsBack(message(6, { key: 'b' }))).toBe(false);
   });
 
-  it('lets the retry and the rest of its batch through', () => {
+  it('still allows delivery of the nacked message and the rest of its batch', () => {
     guards.add(message(5, { batchIndex: 1 }), DELAY_MS);
     expect([0, 1, 2].map((batchIndex) => guards.turnsBack(message(5, { batchIndex })))).toEqual([false, false, false]);
   });
@@ -97,13 +97,13 @@ describe('K-44: a key blocked by a nack', () => {
     expect(guards.turnsBack(message(8))).toBe(true);
   });
 
-  it('returns every message of a later batch', () => {
+  it('has every message of a later batch sent back to the broker', () => {
     guards.add(message(5), DELAY_MS);
     expect([0, 1, 2].map((batchIndex) => guards.turnsBack(message(6, { batchIndex })))).toEqual([true, true, true]);
     expect(guards.size).toBe(1);
   });
 
-  it('treats any entry of a later ledger as later', () => {
+  it('has an entry of a later ledger sent back to the broker, even with a lower entry id', () => {
     guards.add(message(5), DELAY_MS);
     expect(guards.turnsBack({ ...message(0), id: { ...message(0).id, ledgerId: 2 } })).toBe(true);
   });
@@ -130,7 +130,7 @@ describe('K-46: a key blocked by a nack', () => {
     expect(guards.turnsBack(message(2))).toBe(false);
   });
 
-  it('is released when the broker redelivers a returned message', () => {
+  it('is released when the broker redelivers the later messages that were sent back to it', () => {
     guards.add(message(1), DELAY_MS);
     expect(guards.turnsBack(message(2))).toBe(true);
     expect(guards.turnsBack(message(3))).toBe(true);
@@ -139,7 +139,7 @@ describe('K-46: a key blocked by a nack', () => {
     expect(guards.size).toBe(0);
   });
 
-  it('stays blocked behind another returned message that has not been redelivered yet', () => {
+  it('stays blocked until every message that was sent back to the broker has been redelivered', () => {
     guards.add(message(1), DELAY_MS);
     expect([2, 4].map((entryId) => guards.turnsBack(message(entryId)))).toEqual([true, true]);
     expect([2, 3, 5].map((entryId) => guards.turnsBack(message(entryId)))).toEqual([false, false, true]);
@@ -173,7 +173,7 @@ describe('K-46: a key blocked by a nack', () => {
     expect(guards.turnsBack(message(3))).toBe(false);
   });
 
-  it('uses the latest expiry, which each nack renews', async () => {
+  it('stays blocked until the latest expiry of its nacks, and a new nack extends that time', async () => {
     guards.add(message(1), 100_000);
     guards.add(message(2), DELAY_MS);
     await clock.advanceBy(159_999);

@@ -53,7 +53,7 @@ describe('the nack delay', () => {
     ]);
   });
 
-  it('ends in a plain redelivery request by id, so any client can have a backoff (N-15)', async () => {
+  it('elapses in the client, which then requests redelivery by message id alone (N-15)', async () => {
     const redeliver = vi.fn(() => Promise.resolve());
     const bench = new TrackerBench({ redeliver, backoff: exponentialBackoff(), random });
     bench.tracker.negativeAcknowledge({ id: idOf(1), redeliveryCount: 3 });

@@ -75,7 +75,7 @@ describe('the nack tracker', () => {
     expect(bench.requests).toEqual([{ afterMs: 200, ids: ['1:1:-1'] }]);
   });
 
-  it('returns only pending entries from takeAll, and forgets those in flight too', async () => {
+  it('is empty after takeAll, which returns only the entries whose redelivery was not yet requested', async () => {
     const bench = new TrackerBench();
     bench.answers.push(pending);
     bench.holdUntil(100, idOf(1));

@@ -160,7 +160,7 @@ describe('the nack tracker', () => {
     expect([bench.tracker.size, bench.tracker.has(idOf(1)), bench.tracker.nextDueMs]).toEqual([1, true, undefined]);
   });
 
-  it('distinguishes pending entries from those in flight', async () => {
+  it('reports isPending as false for an entry whose redelivery request is in flight', async () => {
     const bench = new TrackerBench();
     bench.answers.push(pending);
     bench.holdUntil(100, idOf(1));

@@ -39,13 +39,13 @@ describe('K-51: ordered admission', () => {
     expect(gaveBack).toEqual([]);
   });
 
-  it('returns a later message to the broker', () => {
+  it('sends a message back to the broker while an earlier one of its key is unacknowledged', () => {
     const [, second] = arrive(1, 2);
     expect(admission.acquire(second!)).toEqual(returned('earlier-message-unresolved'));
     expect(gaveBack).toEqual([2]);
   });
 
-  it('treats keys and topics independently', () => {
+  it('admits a message while another key, or the same key on another topic, has an unacknowledged one', () => {
     arrive(1);
     const other = message(2, { key: 'b' });
     const elsewhere = message(3, { topic: 'persistent://public/default/other' });
@@ -130,7 +130,7 @@ describe('K-51: an unacknowledged message keeps blocking its key', () => {
 });
 
 describe('K-51: acquiring a message again', () => {
-  it('gives the same answer and returns nothing to the broker twice', () => {
+  it('gives the same result as before, and requests its redelivery only once', () => {
     const [first, second] = arrive(1, 2);
     expect([admission.acquire(first!), admission.acquire(first!)]).toEqual([admitted, admitted]);
     expect(admission.acquire(second!)).toEqual(returned('earlier-message-unresolved'));
@@ -139,14 +139,14 @@ describe('K-51: acquiring a message again', () => {
     expect(gaveBack).toEqual([2]);
   });
 
-  it('reports each message of a returned batch as returned, but returns the entry once', () => {
+  it("rejects each message of a blocked batch, but requests the batch's redelivery only once", () => {
     arrive(1);
     const [a, b, c] = arriveBatch(2, [0, 1, 2]);
     expect([a!, b!, c!, b!].map((one) => admission.acquire(one).outcome)).toEqual(Array(4).fill('returned'));
     expect(gaveBack).toEqual([2]);
   });
 
-  it('distinguishes the old copy from the redelivered one', () => {
+  it('admits the redelivered copy and still rejects the copy that was sent back to the broker', () => {
     const [first, old] = arrive(1, 2);
     admission.acquire(first!);
     admission.acquire(old!);
@@ -172,14 +172,14 @@ describe('K-51: acquiring a message again', () => {
     expect(admission.acquire(again!)).toEqual(admitted);
   });
 
-  it('reports an acknowledged message as returned, without contacting the broker', () => {
+  it('does not admit an acknowledged message, and does not request its redelivery', () => {
     const [first] = arrive(1);
     admission.acknowledged(first!.id);
     expect(admission.acquire(first!).outcome).toBe('returned');
     expect(gaveBack).toEqual([]);
   });
 
-  it('treats a clone of a message object as its latest delivery', () => {
+  it('gives a clone of a message object the same result as the original', () => {
     const [first, second] = arrive(1, 2);
     expect(admission.acquire({ ...second! })).toEqual(returned('earlier-message-unresolved'));
     expect(admission.acquire({ ...first! })).toEqual(admitted);
@@ -213,7 +213,7 @@ describe('returning a batch entry', () => {
 });
 
 describe('ordered admission across connections', () => {
-  it('reports messages from a replaced connection as superseded (K-52)', () => {
+  it('does not admit messages that arrived before a reconnect, but admits their redeliveries (K-52)', () => {
     const [first, second] = arrive(1, 2);
     admission.acquire(first!);
     admission.connected(TOPIC, 2, true);
@@ -226,7 +226,7 @@ describe('ordered admission across connections', () => {
     expect(gaveBack).toEqual([]);
   });
 
-  it('reports messages as superseded while disconnected, and after a reconnect without ordering support (K-52)', () => {
+  it("does not admit a lost connection's messages, even after a reconnect without ordering support (K-52)", () => {
     const [first] = arrive(1);
     admission.connectionLost(TOPIC);
     expect(admission.acquire(first!)).toEqual(returned('superseded-connection'));
@@ -234,7 +234,7 @@ describe('ordered admission across connections', () => {
     expect(admission.acquire(first!)).toEqual(returned('superseded-connection'));
   });
 
-  it('admits messages without a guarantee or tracking on a connection without ordering support (K-52)', () => {
+  it('admits messages in any order, and tracks none, on a connection without ordering support (K-52)', () => {
     admission.connected(TOPIC, 2, false);
     const [first, second] = [message(1, { connection: 2 }), message(2, { connection: 2 })];
     admission.arrived([first]);
@@ -249,7 +249,7 @@ describe('ordered admission across connections', () => {
     expect(admission.isEmpty).toBe(true);
   });
 
-  it('keeps its state when the same connection is reported twice', () => {
+  it('keeps a key blocked when the same connection is reported twice', () => {
     const [, second] = arrive(1, 2);
     admission.connected(TOPIC, 1, true);
     expect(admission.acquire(second!)).toEqual(returned('earlier-message-unresolved'));

@@ -47,7 +47,7 @@ it.each([
   [DECIMAL, '19.999', 19.999],
   [CONNECT_DECIMAL, '"1234"', '-26588.24'],
   [{ type: 'string', 'java-class': 'java.math.BigDecimal' }, '19.90', '19.90'],
-])('autoCodec converts JSON only if it fits the definition: %j, %s', (type, json, a) => {
+])('autoCodec converts a JSON field of type %j with the value %s only if the value fits the type', (type, json, a) => {
   expect(
     autoCodec()
       .codecFor(jsonSchema(type))
@@ -70,11 +70,11 @@ it('lossless JSON reads the key __proto__ as a property', () => {
 it.each([
   ['2', '19.90'],
   [-1, Buffer.from([7, 198])],
-])('avroCodec reads a decimal whose scale is %j', (scale, a) => {
+])('avroCodec decodes a decimal whose schema has the non-standard scale %j without throwing', (scale, a) => {
   expect(avroCodec(record('R', { a: { ...DECIMAL, scale } })).decode(Buffer.from([4, 7, 198]))).toEqual({ a });
 });
 
-it.each(['1e16', '1e+22', '6.02e23', '1.50'])('an edit of Avro accepts the double %s', (text) => {
+it.each(['1e16', '1e+22', '6.02e23', '1.50'])('editing an Avro payload can set a double field to %s', (text) => {
   const codec = avroCodec(record('R', { a: 'double' }));
   const payload = edited(codec, codec.encode({ a: 1 }), () => parseLossless(`{"a":${text}}`, true));
 
@@ -97,7 +97,7 @@ describe('an edit of JSON', () => {
     [STATE, '"paid"', '"open"', '"open"'],
     [{ type: 'array', items: MILLIS }, '[1.000000001,2.000000002]', '["1970-01-01T00:00:02.000Z"]', '[2.000000002]'],
   ])(
-    'writes a value of %j, stored as %s and given as %s, in the form that its readers expect',
+    "of a field of type %j from %s to %s writes the value in a format that the topic's consumers can read",
     (type, stored, json, written) => {
       expect(edit(type, stored, json)).toBe(`{"a":${written}}`);
     },
@@ -127,7 +127,7 @@ describe('an edit of Avro', () => {
   /** Created 1, Deleted 2, Deleted 3, and null. */
   const stored = Buffer.from([6, 0, 2, 2, 4, 2, 6, 0, 0]);
 
-  it('keeps the union branch of moved and changed items, and accepts bytes as the commands print them', () => {
+  it('keeps the union branch of moved and changed array items, and accepts bytes as { base64 }', () => {
     const payload = edited(codec, stored, () => ({
       events: [{ id: 3 }, { id: 1 }, { id: 4 }],
       raw: { base64: '/w==' },
@@ -141,7 +141,7 @@ describe('an edit of Avro', () => {
   });
 });
 
-it('an edit of a pair can change its key', () => {
+it('editing a KeyValue message can change its key and leave its payload bytes unchanged', () => {
   const codec = keyValueCodec(stringCodec, jsonSchemaCodec(record('R', { a: 'double' })), { encoding: 'separated' });
   const original = { key: 'old', payload: Buffer.from('{"a":1.0}') };
 

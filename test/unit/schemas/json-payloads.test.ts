@@ -42,7 +42,7 @@ it.each([
   ['Date', z.date(), new Date(0)],
   ['Set', z.set(z.int()), new Set([1])],
   ['Map', z.any(), new Map([['a', 1]])],
-])('a publisher and the outbox reject a %s that JSON would lose', async (kind, field, value) => {
+])('a publisher and the outbox reject a payload with a %s, which JSON cannot represent', async (kind, field, value) => {
   const source = topic('in', { payload: z.object({ field }) });
   const { publisher, outbox } = await consuming(source);
 
@@ -50,7 +50,7 @@ it.each([
   await expect(outbox.prepare(source.message({ field: value }))).rejects.toThrow(`payload.field is a ${kind}`);
 });
 
-it('publishing a Date that no local handler reads warns once', async () => {
+it('publishing a z.date() field to a topic with no local handler logs one warning that suggests z.coerce.date', async () => {
   const { kit, problems } = await consuming(topic('in'));
   const out = topic('out', { payload: z.object({ at: z.date() }) });
 
@@ -60,7 +60,7 @@ it('publishing a Date that no local handler reads warns once', async () => {
   expect(problems().match(/payload\.at is a Date.*z\.coerce\.date/g)).toHaveLength(1);
 });
 
-it('a publisher accepts a Date that the schema parses again, and a Set that the schema strips', async () => {
+it('a publisher accepts a Date for z.coerce.date(), and a Set in a field that the schema strips', async () => {
   const { kit, publisher, seen, problems } = await consuming(
     topic('in', { payload: z.object({ at: z.coerce.date() }) }),
   );
@@ -87,7 +87,7 @@ const onceBy = (key: (order: z.infer<typeof Order>) => string) => ({
 it.each([
   ['directly', (id: string) => id],
   ['through a hash', (id: string) => createHash('sha256').update(id).digest('hex')],
-])('an idempotent handler never deduplicates on a rounded id that is used %s', async (_, keyOf) => {
+])('a message is dead-lettered if its idempotency key uses an id that JSON parsing rounded (%s)', async (_, keyOf) => {
   const { kit, receive } = await consuming(
     orders,
     onceBy(({ id }) => keyOf(String(id))),
@@ -123,7 +123,7 @@ it('the lossless codec keeps 64-bit ids apart', async () => {
   expect(seen).toMatchObject([{ id: 1_234_567_890_123_456_789n }, { id: 1_234_567_890_123_456_790n }]);
 });
 
-it("a topic can publish the validator's output, unless it cannot be read back", async () => {
+it('encode: "output" publishes the validator\'s output, and rejects output that is not valid as input', async () => {
   const payload = z.object({ role: z.string().default('guest'), age: z.string().transform(Number).optional() });
   const users = topic('users', { payload, encode: 'output' });
   const { kit, publisher } = await consuming(users);

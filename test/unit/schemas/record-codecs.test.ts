@@ -56,7 +56,7 @@ describe.each([
     );
   });
 
-  it('carries the values of a derived schema unchanged', () => {
+  it('round-trips a nested record with a schema derived from Zod', () => {
     const Tree = z.object({
       get children() {
         return z.array(Tree);

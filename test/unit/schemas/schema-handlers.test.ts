@@ -73,7 +73,7 @@ it('outgoing messages and outbox rows of several versions carry their schemas', 
   expect(kit.broker.schemas.versions(kit.broker.fullName('users'))).toHaveLength(2);
 });
 
-it('a workflow publishes with the schema', async () => {
+it("a message published by a workflow carries its topic's Avro schema, so a handler can decode it", async () => {
   const ids = topic('ids', { codec: avroCodec(z.object({ id: z.bigint() }), NAMED) });
   const announce = defineWorkflow({
     name: 'announce',

@@ -203,7 +203,7 @@ async function onSubscription(side: BrokerSide, one: Made<typeof ofSubscription>
 }
 
 it.each(Object.keys(sqliteDrivers))(
-  'a durable broker on %s that is reopened at each restart behaves like one that keeps running',
+  'a durable broker on %s behaves the same whether or not it is reopened from disk, under random operations',
   { timeout: 120_000 },
   async (driver) => {
     let program = 0;

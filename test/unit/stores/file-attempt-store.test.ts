@@ -108,7 +108,7 @@ describe('the attempt file', () => {
     expect(await readFile(path, 'utf8')).toBe(text);
   });
 
-  it('is rejected and left unchanged if it has foreign contents', async () => {
+  it('is rejected with STORE_FORMAT_UNKNOWN and left unchanged if its format is not recognised', async () => {
     await writeFile(path, 'root:x:0:0\n');
 
     await expect(newStore().open()).rejects.toMatchObject({ code: 'STORE_FORMAT_UNKNOWN' });

@@ -189,7 +189,7 @@ describe('idempotency keys in SQLite', () => {
     database.close();
   });
 
-  it('and attempts in SQLite validate their store options', () => {
+  it('use a store that rejects invalid options, as does the SQLite attempt store', () => {
     expect(() => sqliteIdempotencyStore({ paths: 'x' } as never)).toThrow(
       expect.objectContaining({
         problems: [

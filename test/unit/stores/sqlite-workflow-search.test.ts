@@ -48,7 +48,7 @@ describe.each([
     [{ name: 'order' }, 'name (name=? AND '],
     [{ status: 'completed' }, 'status (status=? AND '],
     [{ name: 'order', status: 'completed' }, 'status_name (status=? AND name=? AND '],
-  ] as const)('reads one index range in order for the filter %o', (filter, range) => {
+  ] as const)('uses an index range scan and no temporary sort for the filter %o', (filter, range) => {
     const page = { ...filter, order, after: records[1_150] };
     const plans = [planOf(page), planOf({ ...page, attributes: { even: 'true' } }), planOf({ ...filter, order })];
     expect(plans[0]).toContain(`pulsework_workflow_${range}${beyond})`);
@@ -57,7 +57,7 @@ describe.each([
     expect(planOf({ ...page, attributes: { even: 'true', customer: '8' } })).toContain('(rowid=?)');
   });
 
-  it('finds a common attribute across several scan windows', async () => {
+  it('returns 1,100 matches in order for an attribute that half of the workflows have', async () => {
     const found = await store.list({ attributes: { odd: 'true' }, order, limit: 1_100 });
     const odd = records.filter((_, n) => n % 2 === 1).map(({ id }) => id);
     expect(found.map(({ id }) => id)).toEqual((order === 'newest' ? odd.toReversed() : odd).slice(0, 1_100));

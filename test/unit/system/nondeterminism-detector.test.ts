@@ -29,7 +29,7 @@ const CALLS: readonly [string, () => unknown, string][] = [
 ];
 
 it.each(CALLS)(
-  'the global guard reports each use of %s with its call site, even after an await',
+  'each call of %s in workflow code is reported as nondeterministic with its call site, even after an await',
   async (what, call, instead) => {
     release = systemGlobalGuard.install();
     const uses = await usesOf(async () => {
@@ -46,7 +46,7 @@ it.each(CALLS)(
   },
 );
 
-it('the global guard reports nothing outside workflow code, and the globals still work', async () => {
+it('Date, timers and random functions work outside workflow code and are not reported as nondeterministic', async () => {
   release = systemGlobalGuard.install();
   const uses = await usesOf(() => undefined);
   const before = performance.timeOrigin;
@@ -61,7 +61,7 @@ it('the global guard reports nothing outside workflow code, and the globals stil
   expect(uses).toEqual([]);
 });
 
-it('the global guard does not report a Date built from a fixed value', async () => {
+it('new Date() with a fixed value is not reported as nondeterministic', async () => {
   release = systemGlobalGuard.install();
 
   expect(
@@ -69,7 +69,7 @@ it('the global guard does not report a Date built from a fixed value', async () 
   ).toEqual([]);
 });
 
-it("the global guard does not report Node's internal use of timers", async () => {
+it("Node's internal use of timers is not reported as nondeterministic", async () => {
   release = systemGlobalGuard.install();
 
   expect(await usesOf(() => AbortSignal.timeout(1_000))).toEqual([]);
@@ -81,7 +81,7 @@ function now(): unknown[] {
   return [Date, Date.now, Math.random, setTimeout, ofCrypto, nodeCrypto.randomBytes, fetch];
 }
 
-it('the global guard restores the globals only when its last user releases it', () => {
+it('the nondeterminism guard restores the patched globals only when its last user releases it', () => {
   const originals = now();
   const first = systemGlobalGuard.install();
   const second = systemGlobalGuard.install();

@@ -66,7 +66,7 @@ describe('run metrics', () => {
     expect((points?.[0]?.value as Histogram | undefined)?.buckets.boundaries.slice(0, 3)).toEqual([0.005, 0.01, 0.025]);
   });
 
-  it('record the duration once, up to the first failed settlement call', async () => {
+  it('record one duration for a run whose ack fails, ending at the first failed ack', async () => {
     const { sdk, runtime, telemetry } = started();
     const run = startRun(telemetry);
     await runtime.clock.advanceBy(10);
@@ -304,7 +304,7 @@ describe('outbox gauges', () => {
     });
   });
 
-  it("sum to the leader's values, and report 0 once no runtime leads", async () => {
+  it('report the values of the runtime that leads the outbox relay, and 0 once no runtime leads', async () => {
     const first = started();
     const second = started({}, first.sdk);
     first.runtime.outbox = standby;

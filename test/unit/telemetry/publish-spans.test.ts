@@ -79,7 +79,7 @@ describe('a publish span', () => {
     expect(sdk.span(`send ${TO}`).parentSpanContext?.spanId).toBe(sdk.span('request').spanContext().spanId);
   });
 
-  it('ignores a run from another telemetry implementation', () => {
+  it('has no parent if the handler run was started by another telemetry implementation', () => {
     const { sdk, telemetry } = started();
     const run: RunObserver = {
       within: (call) => call(),
@@ -154,17 +154,20 @@ describe('a trace context already on an outgoing message', () => {
     expect(span.links.map(({ context: { spanId } }) => spanId)).toEqual([CREATION]);
   });
 
-  it.each(['dead-letter', 'retry-letter'] as const)('is kept as the origin on a %s', (kind) => {
-    const { sdk, telemetry } = started();
-    const run = startRun(telemetry);
-    const publish = startPublish(telemetry, { kind, run, properties: { traceparent: TRACEPARENT } });
-    publish.done(ID);
+  it.each(['dead-letter', 'retry-letter'] as const)(
+    'is saved in pulsework-origin-traceparent when a %s is published',
+    (kind) => {
+      const { sdk, telemetry } = started();
+      const run = startRun(telemetry);
+      const publish = startPublish(telemetry, { kind, run, properties: { traceparent: TRACEPARENT } });
+      publish.done(ID);
 
-    const span = sdk.span(`send ${TO}`);
-    expect(publish.properties['pulsework-origin-traceparent']).toBe(TRACEPARENT);
-    expect(publish.properties['traceparent']).toContain(span.spanContext().spanId);
-    expect(span.links.map(({ context: { spanId } }) => spanId)).toEqual([CREATION]);
-  });
+      const span = sdk.span(`send ${TO}`);
+      expect(publish.properties['pulsework-origin-traceparent']).toBe(TRACEPARENT);
+      expect(publish.properties['traceparent']).toContain(span.spanContext().spanId);
+      expect(span.links.map(({ context: { spanId } }) => spanId)).toEqual([CREATION]);
+    },
+  );
 
   it('does not overwrite an earlier origin trace', () => {
     const { sdk, telemetry } = started();
@@ -235,18 +238,21 @@ describe('acknowledgement spans', () => {
     ['off', 0, 0],
     ['errors', 0, 1],
     ['all', 1, 1],
-  ] as const)('with "settleSpans: %s" number %i on success and %i on failure', (settleSpans, whenDone, whenFailed) => {
-    const { sdk, telemetry } = started({ settleSpans });
-    startRun(telemetry).startAcknowledge?.()?.done();
-    expect(sdk.names.filter((each) => each === name)).toHaveLength(whenDone);
-    sdk.spans.length = 0;
+  ] as const)(
+    'with "settleSpans: %s" are created %i times for a successful ack and %i times for a failed ack',
+    (settleSpans, whenDone, whenFailed) => {
+      const { sdk, telemetry } = started({ settleSpans });
+      startRun(telemetry).startAcknowledge?.()?.done();
+      expect(sdk.names.filter((each) => each === name)).toHaveLength(whenDone);
+      sdk.spans.length = 0;
 
-    startRun(telemetry).startAcknowledge?.()?.failed(new Error('lost'));
-    const failed = sdk.spans.filter((span) => span.name === name);
-    expect(failed.map(({ kind, status: { code } }) => [kind, code])).toEqual(
-      Array.from({ length: whenFailed }, () => [SpanKind.CLIENT, SpanStatusCode.ERROR]),
-    );
-  });
+      startRun(telemetry).startAcknowledge?.()?.failed(new Error('lost'));
+      const failed = sdk.spans.filter((span) => span.name === name);
+      expect(failed.map(({ kind, status: { code } }) => [kind, code])).toEqual(
+        Array.from({ length: whenFailed }, () => [SpanKind.CLIENT, SpanStatusCode.ERROR]),
+      );
+    },
+  );
 
   it("are children of the run's span", () => {
     const { sdk, telemetry } = started({ settleSpans: 'all' });

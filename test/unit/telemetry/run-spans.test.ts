@@ -123,7 +123,7 @@ describe('the span of a run', () => {
     ['1.44', ['messaging.system']],
     ['1.45', ['messaging.system.name']],
     ['dup', ['messaging.system', 'messaging.system.name']],
-  ] as const)('with "semconv: %s" names the system by %j', (semconv, expected) => {
+  ] as const)('with "semconv: %s" has the value "pulsar" in the attributes %j', (semconv, expected) => {
     const { sdk, telemetry } = started({ semconv });
     startRun(telemetry).settled(settled());
 
@@ -213,7 +213,7 @@ describe("a run's span status", () => {
     ['fatal', { outcome: 'fatal', settlement: 'leave', failure: { reason: 'x' } }, 'fatal'],
   ];
 
-  it.each(cases)('and error type are correct for %s', (_name, report, errorType) => {
+  it.each(cases)('is ERROR, with an error.type attribute, only for a failure: %s', (_name, report, errorType) => {
     const { sdk, telemetry } = started();
     startRun(telemetry).settled(settled(report));
 
@@ -254,7 +254,7 @@ describe("a run's span status", () => {
 });
 
 describe("a run's span ends", () => {
-  it('at the first failed settlement call, and ignores later events', () => {
+  it('at the first failed call to settle the message, and later events do not change it', () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
     run.settlementFailed('acknowledging', new Error('connection lost'), settled());

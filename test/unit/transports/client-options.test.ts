@@ -34,14 +34,14 @@ it.each<[ProducerOptions, number[]]>([
   [{}, [0, 1, 2, 3]],
   [{ batching: true }, [0, 0, 0, 1]],
   [{ batching: { byKey: false, maxMessages: 2 } }, [0, 0, 1, 1]],
-])('the producer options %j put messages in the entries %j', async (producer, entries) => {
+])('with the producer options %j, four messages are batched into the entry ids %j', async (producer, entries) => {
   const jobs = (await start(embedded())).publisher(topic('jobs', { producer }));
   const ids = await Promise.all(['a', 'a', 'a', 'b'].map((key) => jobs.publish(1, { key })));
 
   expect(ids.map(({ entryId }) => entryId)).toEqual(entries);
 });
 
-it('one producer name can be used with different settings', async () => {
+it('publishers with the same producer name and different compression can all publish to one topic', async () => {
   const runtime = await start(embedded());
   const publishing = (['lz4', 'zlib', 'lz4'] as const).map((compression) =>
     runtime.publisher(topic('jobs', { producer: { producerName: 'p', compression } })).publish(1),
@@ -77,7 +77,7 @@ it.each<[string, () => Transport, HandlerOptions]>([
   await expect(start(offline, options)).rejects.toThrow(problem);
 });
 
-it('a transport that does not declare support cannot publish to an encrypted topic', async () => {
+it('creating a publisher with encryptWith throws if the transport does not declare support for it', async () => {
   const transport = Object.defineProperty(embedded(), 'unsupportedOptions', { value: undefined });
   const runtime = await start(transport);
 

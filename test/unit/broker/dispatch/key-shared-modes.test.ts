@@ -157,7 +157,7 @@ describe('K-07: a second Key_Shared consumer', () => {
 });
 
 describe('K-15: with allowOutOfOrder', () => {
-  it('a key moves to a new consumer without draining', async () => {
+  it("a key moves to a new consumer without waiting for the old consumer's acknowledgements", async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2', { allowOutOfOrder: true });
     await test.publish('1@A');

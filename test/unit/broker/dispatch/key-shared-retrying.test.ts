@@ -364,7 +364,7 @@ describe('K-31: the keySharedMaxRetryingPositions limit', () => {
     expect(c1.take()).toBe('3@A 4@B');
   });
 
-  it('has statistics that start at zero and are summed over partitions', async () => {
+  it('is tracked in retryingHashes and retryingPositions, which start at zero and are summed over partitions', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('t', 2);
     test.broker.createSubscription('t', 's');

@@ -89,7 +89,7 @@ describe('Failover', () => {
     expect([b.take(), a.take(), b.active, a.active]).toEqual(['1 2', '2', [true, false], [true]]);
   });
 
-  it('notifies a standby consumer immediately', async () => {
+  it('tells a new standby consumer immediately that it is inactive', async () => {
     const test = new TestBroker();
     const topic = 'persistent://public/default/q-partition-0';
     await test.connect('failover', 'a', { topic });

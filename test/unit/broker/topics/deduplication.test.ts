@@ -48,7 +48,7 @@ describe('S-44: deduplication', () => {
     expect(place(await elsewhere.publish(message('x'), 5))).toBe('2:0');
   });
 
-  it('gives a returning producer its last sequence id', async () => {
+  it('tells a reconnecting producer its last sequence id', async () => {
     const test = deduplicating();
     const first = open(test);
     expect(first.lastSequenceId).toBe(-1);
@@ -69,7 +69,7 @@ describe('S-44: deduplication', () => {
     expect(await publish(producer, 3)).toBe(NOWHERE);
   });
 
-  it('survives an unload and a restart', async () => {
+  it('still drops duplicates after a topic unload and a broker restart', async () => {
     const test = deduplicating();
     const producer = open(test);
     await publish(producer, 0);

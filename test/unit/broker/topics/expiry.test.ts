@@ -70,7 +70,7 @@ describe('S-29: message TTL', () => {
 });
 
 describe('expireMessages', () => {
-  it('keeps recent messages next to an entry that the store rejected', async () => {
+  it('expires only the old messages, even if a failed write left a gap among the recent ones', async () => {
     const refusing = { append: (): Stored => undefined, acknowledge: () => undefined };
     const test = new TestBroker({ store: refusing });
     const client = await test.connect('shared', 'c', { permits: 0 });

@@ -35,7 +35,7 @@ describe('S-43: growPartitions', () => {
     expect(test.broker.stats('p')).toMatchObject({ partitions: 3, messagesIn: 1, entries: 1 });
   });
 
-  it('ignores the current partition count and rejects a smaller one', () => {
+  it('does nothing if the partition count is unchanged, and rejects a smaller count', () => {
     const { broker } = new TestBroker();
     broker.createPartitionedTopic('p', 2);
     broker.growPartitions('p', 2);

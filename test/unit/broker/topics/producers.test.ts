@@ -164,7 +164,7 @@ describe('a producer', () => {
     await publish(next);
   });
 
-  it('attaches to one partition, not to a partitioned topic', () => {
+  it('can be created on a single partition, but fails with NOT_SUPPORTED on the partitioned topic', () => {
     const { broker } = new TestBroker();
     broker.createPartitionedTopic('p', 2);
     expect(() => broker.producer({ topic: 'p' })).toThrow(expect.objectContaining({ code: 'NOT_SUPPORTED' }));

@@ -106,7 +106,7 @@ describe('G-13: a terminated topic', () => {
     expect(again.ends).toBe(1);
   });
 
-  it('includes all partitions of a partitioned topic', async () => {
+  it('with partitions returns the last message id of each partition and rejects publishes', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     const id = await test.broker.publish('p', message('x', { key: 'a' }));

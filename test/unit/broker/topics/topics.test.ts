@@ -319,7 +319,7 @@ describe('broker calls', () => {
     expect(client.received).toEqual(['1']);
   });
 
-  it('keep a property named __proto__', async () => {
+  it('deliver a message property named __proto__ unchanged', async () => {
     const test = new TestBroker();
     const properties = copyProperties(JSON.parse('{"__proto__":"x","length":"y"}') as Record<string, string>);
     let seen = NO_PROPERTIES;

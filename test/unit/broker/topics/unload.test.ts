@@ -21,7 +21,7 @@ describe.each(SUBSCRIPTION_TYPES)('a topic unload with a %s subscription', (type
     expect((await test.connect(type, 'c2')).take()).toBe('1 3');
   });
 
-  it("voids the old consumer's permits and fails its calls", async () => {
+  it('delivers nothing more to the old consumer, whose ack, redeliver and seek fail with CONNECTION_LOST', async () => {
     const test = new TestBroker({ activeConsumerFailoverDelayMs: 0 });
     const client = await test.connect(type);
     await test.publish('1');
@@ -97,7 +97,7 @@ describe('a topic unload', () => {
     expect(test.stats().backlog).toBe(0);
   });
 
-  it('keeps delivery times', async () => {
+  it('keeps a delayed message until its delivery time', async () => {
     const test = new TestBroker();
     await test.connect('shared');
     void test.broker.publish(TOPIC, message('late', { deliverAtMs: test.clock.now() + 5_000 }));

@@ -8,7 +8,7 @@ import { faultyStore, worldOf } from './transaction-kit.js';
 
 const OPEN: TxnHeader = { state: 'OPEN', timeoutMs: 60_000, createdAtMs: 1_000, finalizedAtMs: null, owner: null };
 
-it('T-06: the active transaction count drops those ended elsewhere, but not those begun during its scan', async () => {
+it('T-06: the active transaction limit stops counting ended transactions, but counts one begun during the recount', async () => {
   const memory = memoryMetadataStore();
   await memory.open();
   let goOn: () => void = () => undefined;

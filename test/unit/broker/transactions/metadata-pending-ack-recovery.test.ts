@@ -58,7 +58,7 @@ describe('pending ack recovery', () => {
     expect(after.subscription.cursor.markDelete).toBe(4);
   });
 
-  it('watches, scans, reads headers and applies outcomes before it serves queued calls (T-41)', async () => {
+  it('applies the outcomes of ended transactions before it records a queued ack (T-41)', async () => {
     const world = await SegmentWorld.with(A, B);
     const before = await world.subscribed();
     await before.acks.acknowledge(A, places(1));

@@ -78,7 +78,7 @@ it('pending acks apply the outcome of a transaction that ends just after an ack 
 });
 
 describe('pending acks without store notifications', () => {
-  it('learn outcomes when the subscription is used, at most once a second', async () => {
+  it('are applied after a commit by polling the store, at most once a second', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks, subscription, clock } = await world.subscribed({}, untold(world.metadata));
     await acks.acknowledge(A, places(1));
@@ -226,7 +226,7 @@ describe("a transaction's outcome on a subscription", () => {
     expect(subscription.restarted().cursor.isAcked(1)).toBe(true);
   });
 
-  it('has its undeleted operations removed at the next event (T-40)', async () => {
+  it('is applied once, and a failed deletion of its ack records is retried at the next event (T-40)', async () => {
     const world = await SegmentWorld.with(A);
     let fails = true;
     const remove = world.metadata.delete.bind(world.metadata);

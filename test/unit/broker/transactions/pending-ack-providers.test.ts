@@ -31,17 +31,20 @@ describe('pending ack storage', () => {
     [TOPIC, false],
     ['topic://public/default/orders', true],
     ['non-persistent://public/default/orders', false],
-  ])('for %s uses the metadata store (%s) or otherwise a log (T-43)', async (topic, isInMetadata) => {
-    const world = await SegmentWorld.with(A);
-    const logs = memoryPendingAckLogs();
-    const { acks } = pendingAcksOf(new TestSubscription(topic), providerOver(world, logs));
-    await acks.acknowledge(A, places(1));
-    const inLog = await (await logs.open({ topic, subscription: 's' })).read();
-    const [op, ...more] = await world.records.acksOf(topic, 's');
-    expect(more).toEqual([]);
-    // Of what is in a log, the operation says only that the subscription takes part.
-    expect([op?.op.ledgerId, inLog.length]).toEqual(isInMetadata ? [7, 0] : [0, 1]);
-  });
+  ])(
+    'for %s writes acks either to the metadata store (%s) or to a pending ack log (T-43)',
+    async (topic, isInMetadata) => {
+      const world = await SegmentWorld.with(A);
+      const logs = memoryPendingAckLogs();
+      const { acks } = pendingAcksOf(new TestSubscription(topic), providerOver(world, logs));
+      await acks.acknowledge(A, places(1));
+      const inLog = await (await logs.open({ topic, subscription: 's' })).read();
+      const [op, ...more] = await world.records.acksOf(topic, 's');
+      expect(more).toEqual([]);
+      // Of what is in a log, the operation says only that the subscription takes part.
+      expect([op?.op.ledgerId, inLog.length]).toEqual(isInMetadata ? [7, 0] : [0, 1]);
+    },
+  );
 });
 
 describe('a pending ack log', () => {

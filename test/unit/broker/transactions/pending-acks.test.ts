@@ -176,7 +176,7 @@ describe('an acknowledgement without a transaction', () => {
     expect(acks.transactions).toEqual([]);
   });
 
-  it("during a transactional ack's write leaves the other messages to be redelivered on abort (T-14)", async () => {
+  it('of one message while a transactional ack is being stored still lets an abort redeliver the others (T-14)', async () => {
     const world = loggedWorld();
     await world.acks.open();
     const recording = world.acks.acknowledge(A, places(3, 4));
@@ -217,7 +217,7 @@ describe('a message with a pending transactional ack', () => {
     expect([0, 1, 2].filter((index) => world.acks.unackedOf(3)?.has(index))).toEqual([2]);
   });
 
-  it("leaves its consumer's unacknowledged messages before the commit (T-19)", async () => {
+  it('stops counting as unacknowledged for its consumer before the commit (T-19)', async () => {
     const { acks, subscription } = loggedWorld({ batches: { 4: 3 } });
     await acks.acknowledge(A, places(3, '4/1', '4/0'));
     expect(subscription.take()).toEqual(['left 3', 'left 4/0/1']);

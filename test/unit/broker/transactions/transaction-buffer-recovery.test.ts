@@ -37,7 +37,7 @@ async function topicWith(...transactions: readonly string[]) {
   return { world, records, op, opened };
 }
 
-it('transaction buffer recovery reads the header of a leftover operation, even before the watermark', async () => {
+it('transaction buffer recovery hides an aborted entry whose write record remains, even before the watermark', async () => {
   const { world, records, op, opened } = await topicWith(A, B);
   await op(A);
   await records.writeWatermark(SEGMENT, { ledgerId: 1, entryId: 1 });
@@ -56,13 +56,16 @@ it('transaction buffer recovery treats an entry without records as committed bef
 it.each<[FinalState, number[]]>([
   ['COMMITTED', []],
   ['ABORTED', [0]],
-])('transaction buffer recovery applies a %s transaction and deletes its operation', async (state, dropped) => {
-  const { world, records, op, opened } = await topicWith(A);
-  await op(A);
-  await world.end(A, state);
-  expect(await opened()).toEqual({ dropped, readEnd: 1 });
-  expect(await records.writesTo(SEGMENT)).toEqual([]);
-});
+])(
+  'transaction buffer recovery applies the outcome of a %s transaction and deletes its write record',
+  async (state, dropped) => {
+    const { world, records, op, opened } = await topicWith(A);
+    await op(A);
+    await world.end(A, state);
+    expect(await opened()).toEqual({ dropped, readEnd: 1 });
+    expect(await records.writesTo(SEGMENT)).toEqual([]);
+  },
+);
 
 it('transaction buffer recovery stops reads at the first entry of an open transaction', async () => {
   const { world, op, opened } = await topicWith(A, B);

@@ -116,7 +116,7 @@ describe("a topic's transaction buffer", () => {
     expect(await world.records.writesTo(TOPIC)).toHaveLength(1);
   });
 
-  it("keeps a transaction's operation until the watermark or an abort record makes it unnecessary (T-45)", async () => {
+  it("deletes a transaction's write record on abort, or after a commit once earlier transactions end (T-45)", async () => {
     const world = new World();
     const [open, committed, aborted] = [await world.begin(), await world.begin(), await world.begin()];
     await world.publishIn(open, 'o');
@@ -131,7 +131,7 @@ describe("a topic's transaction buffer", () => {
     expect(await ops()).toEqual([]);
   });
 
-  it('finds a commit without notifications when a consumer next sends permits', async () => {
+  it("delivers committed messages at the consumer's next flow request if the store sends no notifications", async () => {
     const world = new World(untold);
     const client = await reader(world);
     const [one, two] = [await world.begin(), await world.begin()];
@@ -196,7 +196,7 @@ describe('a reloaded topic with transactions', () => {
     expect(again.take()).toBe('o behind');
   });
 
-  it('applies an outcome from while it was unloaded, after repeated read failures', async () => {
+  it('delivers nothing while metadata reads fail, and delivers a committed message once they succeed', async () => {
     let fails = false;
     const world = new World((metadata) =>
       changed(metadata, {
@@ -222,7 +222,7 @@ describe('a reloaded topic with transactions', () => {
     expect(again.take()).toBe('a');
   });
 
-  it('lets an open transaction continue with its existing operation', async () => {
+  it('lets an open transaction publish again and commit, without a second write record', async () => {
     const world = new World();
     const id = await world.begin();
     const client = await reader(world);

@@ -96,7 +96,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     expect(transactionKey(await world.coordinator().newTransaction(TIMEOUT))).toBe('0_1');
   });
 
-  it('T-35: finds participants from their operations, without registration', async () => {
+  it('T-35: notifies a subscription that acknowledged in the transaction, although it never registered', async () => {
     const id = await coordinator.newTransaction(TIMEOUT);
     await world.records.appendOp(transactionKey(id), ackOn('billing'));
     await coordinator.end(id, 'commit');

@@ -57,7 +57,7 @@ describe('the timeout sweep', () => {
     expect(await stateOf(late)).toBe('ABORTED');
   });
 
-  it('T-05, T-37: succeeds whether a concurrent commit wins or loses', async () => {
+  it('T-05, T-37: does not fail when it races with a commit, and aborts the transaction only if the commit fails', async () => {
     for (let turns = 0; turns < 12; turns++) {
       const id = await coordinator.newTransaction({ timeoutMs: 1 });
       await world.clock.advanceBy(2);
@@ -125,7 +125,7 @@ describe('transaction garbage collection', () => {
     expect(await stateOf(id)).toBeUndefined();
   });
 
-  it('T-37: keeps the header and republishes events while operations remain', async () => {
+  it("T-37: keeps a transaction's header and resends its outcome while its write or ack records remain", async () => {
     const id = await coordinator.newTransaction(HOUR);
     const key = transactionKey(id);
     await world.records.appendOp(key, ackOn('billing'));
@@ -178,7 +178,7 @@ describe('transaction garbage collection', () => {
     expect(await world.records.hasOps(transactionKey(id))).toBe(true);
   });
 
-  it('leaves only the counter after more than a thousand transactions', async () => {
+  it('deletes all records of more than a thousand ended transactions', async () => {
     const participant = await new Participant(world.records, 'billing').start();
     for (let at = 0; at < 1_050; at++) {
       const id = await coordinator.newTransaction(HOUR);
@@ -265,7 +265,7 @@ describe("the coordinator's sweep timer", () => {
     await slow.close();
   });
 
-  it('keeps running if it is armed during an idle check', async () => {
+  it('keeps running if a sweep is requested while it checks whether it can stop', async () => {
     const answers: ((isNeeded: boolean) => void)[] = [];
     const timer = new SweepTimer({
       clock: world.clock,

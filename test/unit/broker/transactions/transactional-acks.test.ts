@@ -216,7 +216,7 @@ it("a restarted broker restores open transactions' acks and applies outcomes fro
   expect(broker.stats().backlog).toBe(2);
 });
 
-it("acks in a pending ack log follow their transaction's outcome after a broker restart (T-43)", async () => {
+it('after a broker restart, an abort redelivers a message in the pending ack log and a commit acks it (T-43)', async () => {
   const broker = new TestBroker({ transactions: { store: memoryMetadataStore() } });
   const { transactions } = broker.broker;
   const [aborted, committed] = [

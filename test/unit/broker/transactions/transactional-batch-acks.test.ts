@@ -113,7 +113,7 @@ describe.each(SINGLE_TYPES)('transactional batch index acks on %s', (type) => {
     expect(client.take()).toBe('');
   });
 
-  it('indexes under a cumulative ack that redeliverAll skipped are redelivered on abort (T-17)', async () => {
+  it('redeliverAll skips the indexes of a pending cumulative ack, and an abort redelivers them (T-17)', async () => {
     const { broker, end } = await worldWith();
     const client = await connect(broker);
     await broker.batch('a', 'b', 'c');

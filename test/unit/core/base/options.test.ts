@@ -32,7 +32,7 @@ describe('unknown options', () => {
     expect(problemsOf((check) => check.unknownOptions(options, KNOWN))[0]).toContain(`unknown option "${key}"`);
   });
 
-  it('get suggestions that include additional allowed names', () => {
+  it('are compared with the additional allowed names too when a correction is suggested', () => {
     const named = ['handle', ...KNOWN];
     expect(problemsOf((check) => check.unknownOptions({ handler: 1, colour: 1 }, KNOWN, '', named))).toEqual([
       'unknown option "handler", did you mean "handle"?',

@@ -109,7 +109,7 @@ describe('K-53: the circuit breaker', () => {
     expect([failure.state, failure.openDurationMs, failure.timesOpened]).toEqual(['open', 10, 3]);
   });
 
-  it('decides early only while half-open and with at least one result', () => {
+  it('evaluates an incomplete trial window only while half-open and with at least one result', () => {
     const failure = machine();
     failure.evaluateHalfOpenResults();
     failure.halfOpen();
@@ -125,7 +125,7 @@ describe('K-53: the circuit breaker', () => {
     expect([failure.state, failure.openDurationMs]).toEqual(['open', 2_000]);
   });
 
-  it('matches a model that keeps all results', () => {
+  it('has the same state and delay as a reference model for random sequences of results', () => {
     const policies = fc.record({
       windowSize: fc.integer({ min: 1, max: 8 }),
       failureRatio: fc.constantFrom(0.1, 0.25, 0.5, 0.75, 1),
@@ -217,7 +217,7 @@ describe("K-53: the circuit breaker's view of a settlement", () => {
     ['defer', defer(1), 1, undefined],
     ['dependencyDown', dependencyDown('bank'), 1, undefined],
     ['fatal', fatal('stop'), 1, undefined],
-  ])('classifies %s correctly (case %#)', (_, outcome, attempt, failed) => {
+  ])('tells whether %s counts as a failure (case %#)', (_, outcome, attempt, failed) => {
     expect(countsAsFailure(settlementFor(outcome, settlementFacts({ attempt })))).toBe(failed);
   });
 

@@ -9,7 +9,7 @@ import {
 const hostile = JSON.parse('{"__proto__":"a","constructor":"b","length":"c","größe":"d"}') as Record<string, string>;
 
 describe('copyProperties', () => {
-  it('keeps names of Object members', () => {
+  it('copies properties that are named like Object members, such as __proto__', () => {
     const copy = copyProperties(hostile);
     expect(Object.entries(copy)).toEqual(Object.entries(hostile));
   });

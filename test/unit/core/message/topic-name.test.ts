@@ -93,7 +93,7 @@ describe('partition names', () => {
 });
 
 describe('derived topic names', () => {
-  it("of dead letter and retry topics follow Java's and omit the partition (D-08)", () => {
+  it('end in -<subscription>-DLQ or -RETRY as in the Java client, without the partition suffix (D-08)', () => {
     expect(deadLetterTopicName('persistent://a/b/t-partition-4', 'billing')).toBe('persistent://a/b/t-billing-DLQ');
     expect([deadLetterTopicName(topic('t'), 'billing'), retryTopicName(topic('t'), 'billing')]).toEqual([
       't-billing-DLQ',

@@ -59,7 +59,7 @@ describe('a topic pattern excludes', () => {
     expect(patternOf('.*', 'non-persistent').matches(full('orders'))).toBe(false);
   });
 
-  it("other subscriptions' dead letter topics unless it names them", () => {
+  it("other subscriptions' dead letter topics, unless the pattern asks for their suffix or opts in", () => {
     const patterns = [
       patternOf('.*'),
       patternOf('.*-DLQ'),

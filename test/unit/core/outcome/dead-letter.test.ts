@@ -220,7 +220,7 @@ describe('dead letter size limits', () => {
     ]);
   });
 
-  it('drop the origin and the cause last, even for a repeated dead letter', () => {
+  it('drop the origin and cause properties last, even for a message that was dead-lettered before', () => {
     const message = { properties: propertiesOf() };
     const essential = ['ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause', 'pulsework-dead-letter-version'];
     const room = essential.reduce(

@@ -115,12 +115,12 @@ describe('a retry topic message', () => {
     expect({ ...properties }).toEqual({ mine: 'yes' });
   });
 
-  it("republished by Java includes Java's additional attempts", () => {
+  it('that the Java client retried again counts those retries as attempts', () => {
     const both = { RECONSUMETIMES: '5', 'pulsework-attempt': '2', 'pulsework-republished': '4' };
     expect(readRetryLetter(received(both)).letter.attempts).toBe(3);
   });
 
-  it('that was only deferred counts no further attempt', () => {
+  it('keeps its attempt count when it is republished without a new attempt', () => {
     const once = readRetryLetter(comesBack(buildRetryLetterMessage(received({}), undefined, facts))).letter;
     const twice = readRetryLetter(comesBack(buildRetryLetterMessage(received({}), once, facts))).letter;
 

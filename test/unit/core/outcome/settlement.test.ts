@@ -102,7 +102,7 @@ describe('settlementFor', () => {
 });
 
 describe('failed runs', () => {
-  it('are dead-lettered beyond the last attempt too', () => {
+  it('are dead-lettered when the attempt number exceeds maxDeliveries', () => {
     expect(shown(settlementFor(retry(), facts({ attempt: 9 })))).toBe('dead-letter redeliveries-exhausted');
   });
 
@@ -194,7 +194,7 @@ describe('outage probes', () => {
     [0, 5, 32],
     [0, 2_000, 60_000],
     [90_000, 3, 90_000],
-  ])('with retryAfterMs %i delay probe %i by %i ms', (delayMs, probes, waits) => {
+  ])('with retryAfterMs %i: probe number %i waits %i ms', (delayMs, probes, waits) => {
     expect(outageProbeDelayMs(delayMs, probes)).toBe(waits);
   });
 });

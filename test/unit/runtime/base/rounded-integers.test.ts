@@ -10,7 +10,7 @@ it.each([
   ['-9007199254740993', 'payload'],
   ['{"a":[1,{"id":12345678901234567891}],"b":2}', 'payload.a[].id'],
   ['{"ref":"123456789012345","id":9007199254740993}', 'payload.id'],
-])('the check for precision loss finds an integer in %s', (json, field) => {
+])('the precision loss check names the field whose integer would be rounded in %s', (json, field) => {
   expect(new Set(atEachOffset(json))).toEqual(new Set([field]));
 });
 
@@ -20,6 +20,6 @@ it.each([
   '"9007199254740993"',
   '[1e300,123456789012345]',
   '0.12345678901234567',
-])('the check for precision loss finds nothing in %s', (json) => {
+])('the precision loss check finds no rounded integer in %s', (json) => {
   expect(new Set(atEachOffset(json))).toEqual(new Set([undefined]));
 });

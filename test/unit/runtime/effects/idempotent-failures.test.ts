@@ -65,7 +65,7 @@ describe('an idempotent run that loses its lease', () => {
     expect((await first).kind).toBe('success');
   });
 
-  it('twice fails with IDEMPOTENCY_LEASE_LOST', async () => {
+  it('a second time fails with IDEMPOTENCY_LEASE_LOST', async () => {
     world.store.record = async () => false;
     world.store.claim = async () => ({ kind: 'claimed' });
 
@@ -116,7 +116,7 @@ describe('an idempotency store that fails', () => {
     expect(failures()).toEqual(['recording an idempotency key failed', 'recording an idempotency key failed']);
   });
 
-  it('after recording gives the retry the recorded outcome', async () => {
+  it('after saving the outcome fails the run, and the retry returns that outcome without running the handler', async () => {
     const inner = memoryIdempotencyStore();
     world.store = {
       ...brokenStore('record', down),

@@ -45,13 +45,13 @@ describe('an idempotency key with a recorded outcome', () => {
     ['skip', skip('not for us')],
     ['poison', poison('never')],
     ['a success without messages', success()],
-  ])('is also created by %s', async (_title, outcome) => {
+  ])('does not run the handler again after %s', async (_title, outcome) => {
     expect(await world.run(() => outcome)).toEqual(outcome);
 
     expect(await world.run(() => expect.unreachable('it must not run again'))).toEqual(outcome);
   });
 
-  it('runs again after its TTL', async () => {
+  it('lets the handler run again after the TTL expires', async () => {
     await world.run(() => success());
     await world.clock.advanceBy(TTL_MS);
 

@@ -49,7 +49,7 @@ describe('explain for non-persistent topics', () => {
     expect(consequences(worker)).toEqual(['the message is lost because the broker does not store it']);
   });
 
-  it('describes both cases when only some topics are non-persistent', () => {
+  it('lists both delayed nacks and in-memory waits when only some topics are non-persistent', () => {
     const worker = explained([topic('jobs'), topic(fleeting)]);
     expect(worker.keptByBroker).toBe('some');
     expect(line('waits', worker)).toBe('after delivery 1: 1 s, delayed nack or kept in memory');
@@ -60,7 +60,7 @@ describe('explain for non-persistent topics', () => {
   it.each([
     [/non-persistent:\/\/public\/default\/t.*/, 'none'],
     [/t.*/, 'all'],
-  ])('takes persistence from the scheme of the pattern %s', (pattern, keptByBroker) => {
+  ])('uses the scheme of the topic pattern %s to tell whether the broker stores messages', (pattern, keptByBroker) => {
     expect(explained({ pattern }).keptByBroker).toBe(keptByBroker);
   });
 });

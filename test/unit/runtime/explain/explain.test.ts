@@ -136,7 +136,7 @@ describe('the text of explain', () => {
     `);
   });
 
-  it('describes the consequences of ordering', () => {
+  it('says that an ordered handler runs messages in publish order and that a permanent failure blocks later ones', () => {
     const text = explained({
       type: 'failover',
       ordering: 'partition',
@@ -211,7 +211,7 @@ describe('a retry delay in explain', () => {
     expect(worstCaseMs).toBe(7_000);
   });
 
-  it('with jitter uses the retry topic across its whole range', () => {
+  it('with jitter is shown as sent to the retry topic, from its shortest to its longest value', () => {
     const backoff = exponentialBackoff({ minMs: minutes(20), maxMs: minutes(20), jitter: 'full' });
 
     expect(section('waits', { retryTopic: true, redelivery: { maxDeliveries: 2, backoff } })).toEqual([
@@ -280,7 +280,7 @@ describe('explain', () => {
     });
   });
 
-  it('describes the effect of an attempt store', () => {
+  it('says that an attempt store preserves attempt counts and retry times across a crash', () => {
     const consequences = (options = {}): string[] =>
       explain([worker()], options).handlers[0]?.crashes.map(({ consequence }) => consequence) ?? [];
     const changed = consequences({ attemptStore: memoryAttemptStore() }).filter((c, i) => c !== consequences()[i]);

@@ -77,7 +77,7 @@ describe('repeated log lines', () => {
     expect(clock.pendingTimers).toEqual([]);
   });
 
-  it('are tracked for a bounded number of kinds, and the oldest is summarised on eviction', () => {
+  it('are counted for a bounded number of distinct lines, and evicting one logs its summary', () => {
     const { log, lines } = new Lines({ maxRepeats: 1 });
     log.error('first');
     log.error('first');

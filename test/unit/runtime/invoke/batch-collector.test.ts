@@ -117,7 +117,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: small', '0: large']);
   });
 
-  it('immediately after a flush, as do later batches', async () => {
+  it('without waiting for maxWaitMs once flush() was called, and so do later batches', async () => {
     const bench = new Bench({ maxWaitMs: 1_000 });
     void bench.joinAll('a b');
     bench.collector.flush();
@@ -270,7 +270,7 @@ describe('a delivery that waits for its batch', () => {
   });
 });
 
-it('an abandoned batch frees its slot once and counts as one abandoned run', async () => {
+it('abandoning two deliveries of one batch frees one concurrency slot and counts as one abandoned run', async () => {
   const bench = new Bench({ maxMessages: 2, takesMs: 1_000 });
   void bench.joinAll('a b c d e f');
   const run = (name: string): HandlerRun => bench.runs.get(name)!;

@@ -110,7 +110,7 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     expect(runs.log).toEqual(['long starts at 0', 'later starts at 0']);
   });
 
-  it('ignores a second release of the same run', async () => {
+  it('keeps a suspect running alone when an earlier run is released twice', async () => {
     const a = runs.come('a', { forMs: 300 });
     runs.come('b', { forMs: 300 });
     runs.come('suspect', { suspect: true });
@@ -121,14 +121,14 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     expect(runs.log).toEqual(['a starts at 0', 'b starts at 0', 'suspect starts at 300']);
   });
 
-  it('handles a run that ends synchronously', () => {
+  it('stops isolating a suspect whose run ends synchronously', () => {
     const gate = new CrashIsolationGate();
     gate.requestPermit('suspect', true, (pass) => pass.release());
 
     expect(gate.runningSuspectKey).toBeUndefined();
   });
 
-  it('handles 20,000 waiting runs that end synchronously', () => {
+  it('starts all 20,000 waiting runs without a stack overflow when each ends synchronously', () => {
     const gate = new CrashIsolationGate();
     const suspect = gate.requestPermit('suspect', true, () => undefined);
     let ended = 0;

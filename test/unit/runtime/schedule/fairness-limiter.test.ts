@@ -55,7 +55,7 @@ describe('fairness with maxConcurrent', () => {
     expect([shares.waitingCount, shares.waitingBytes, clock.pendingTimers]).toEqual([0, 0, []]);
   });
 
-  it('forgets a key with no messages', () => {
+  it('keeps no state for a key after its last run has ended', () => {
     const shares = fairness({ maxConcurrent: 1 });
     for (let i = 0; i < 100; i++) {
       const one = record('x', `key-${i}`);
@@ -67,7 +67,7 @@ describe('fairness with maxConcurrent', () => {
     expect(shares.trackedKeyCount).toBe(0);
   });
 
-  it("counts a run that is taken out of turn towards the key's limit", () => {
+  it("counts a run that skipped its key's queue towards the key's limit", () => {
     const shares = fairness({ maxConcurrent: 1 });
     const [a1, a2, a3] = ['a1', 'a2', 'a3'].map((name) => record(name, 'a')) as [
       DeliveryRecord,
@@ -121,7 +121,7 @@ describe('fairness with ratePerSecond', () => {
     expect(clock.pendingTimers).toEqual([]);
   });
 
-  it('sets no timer while a key also waits for a run to end', () => {
+  it('sets no rate timer while a key is also blocked by maxConcurrent', () => {
     const shares = fairness({ ratePerSecond: 1, maxConcurrent: 1 });
     const [a1, a2] = [record('a1', 'a'), record('a2', 'a')];
     shares.enqueue(a1);

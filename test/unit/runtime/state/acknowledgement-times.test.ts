@@ -4,7 +4,7 @@ import { AcknowledgementTimes } from '../../../../src/runtime/state/acknowledgem
 const ENTRY = { ledgerId: 7, entryId: 20, partition: 1 };
 
 it.each([{ ledgerId: 8 }, { entryId: 21 }, { entryId: 36 }, { partition: 2 }])(
-  'acknowledgement times are kept separately for an entry with a different %o',
+  'two entries whose ids differ only in %o have separate acknowledgement times',
   (difference) => {
     const times = new AcknowledgementTimes();
     const other = { ...ENTRY, ...difference };

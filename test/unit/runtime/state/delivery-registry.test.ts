@@ -52,7 +52,7 @@ const fail = (record: DeliveryRecord): void =>
   record.scheduleRetry({ delayMs: 0, spendsAttempt: true, outage: undefined }, clock.now());
 
 describe('duplicates', () => {
-  it('of a waiting or running message update its record and do not run', () => {
+  it('of a waiting or running message replace the stored copy and do not run the handler again', () => {
     const record = admitNew(message(1));
     const copy = message(1, {}, 0, 2);
     expect(registry.admit(copy)).toEqual({ duplicateOf: 'in-progress', record });
@@ -128,7 +128,7 @@ describe('attempt numbers', () => {
     expect(admitNew(message(1, {}, 0)).attempt).toBe(2);
   });
 
-  it('follow a redelivery count raised by another process', () => {
+  it("are the broker's redelivery count plus one for a message that is new to this process", () => {
     expect(admitNew(message(1, {}, 4)).attempt).toBe(5);
   });
 
@@ -232,7 +232,7 @@ describe('producer batches', () => {
     expect(registry.admit(inBatch(1, 1))).toBeInstanceOf(DeliveryRecord);
   });
 
-  it('a bounded number of partly acknowledged entries is remembered', () => {
+  it('only the latest 10,000 partly acknowledged entries are remembered for duplicate detection', () => {
     for (let entry = 0; entry < 10_001; entry++) registry.markAcknowledged(admitNew(inBatch(entry, 0)));
     expect(registry.admit(inBatch(10_000, 0))).toEqual({ duplicateOf: 'acknowledged' });
     expect(registry.admit(inBatch(0, 0))).toBeInstanceOf(DeliveryRecord);
@@ -257,7 +257,7 @@ describe("a batch message that arrives during its entry's redelivery request", (
     answer = () => Promise.resolve();
   }
 
-  it('for the first time does not stop a failed request from being retried', async () => {
+  it('does not cancel the retry of that request if the message is a first delivery', async () => {
     await askedBack();
     registry.markAcknowledged(admitNew(inBatch(1, 1)));
     await clock.advanceBy(5_000);
@@ -265,7 +265,7 @@ describe("a batch message that arrives during its entry's redelivery request", (
     expect(asked).toEqual(['1', '1']);
   });
 
-  it('as a redelivery stops a failed request from being retried', async () => {
+  it('cancels the retry of that request if the message is the requested redelivery', async () => {
     await askedBack();
     registry.markAcknowledged(admitNew(inBatch(1, 0)));
     await clock.advanceBy(5_000);

@@ -61,7 +61,7 @@ describe('the test kit', () => {
     ]);
   });
 
-  it('waits in settled() for chains of handlers and event loop turns', async () => {
+  it('resolves settled() only after downstream handlers finish, even if they await setImmediate', async () => {
     const ran: string[] = [];
     const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
     const second = defineHandler({

@@ -73,7 +73,7 @@ it('nacks in one event loop turn form one deduplicated burst, and resolve once p
   expect([handedOver, handed]).toEqual([['1:0', '1:1'], 3]);
 });
 
-it('a queued nack is dropped when its entry is forgotten (R7)', async () => {
+it("forget() removes an entry's queued nack before it reaches the official client (R7)", async () => {
   const { clock, queue, handedOver } = world();
   const requests = [queue.add('1:0', idOf(0)), queue.add('1:1', idOf(1))];
   queue.cancelNack('1:0');

@@ -149,7 +149,7 @@ it('a queued nack is dropped when its message is redelivered or the connection i
   expect(consumer.nacked).toEqual(['(1,3,-1,-1)']);
 });
 
-it('a message that was not redelivered on the next connection is no longer nacked', async () => {
+it('a nack is not sent for a message that was last delivered two connections ago', async () => {
   const { consumer, clock, subscription } = await subscribed();
   const taking = subscription.receive(forever);
   await turn();

@@ -27,7 +27,7 @@ it('the id of an unbatched message is forgotten after an ack or a nack', () => {
   expect([ids.size, ids.findOfficialId(idOf(1)), ids.findAnyUnsettledId()]).toEqual([0, undefined, undefined]);
 });
 
-it('a batch can be nacked through any unsettled message until all are acknowledged', () => {
+it("a batch's entry id resolves to one of its unacknowledged messages until all are acknowledged", () => {
   const ids = withBatch();
   expect(ids.markAcknowledged(idOf(1, 0))).toBe(false);
   expect(String(ids.findUnsettledIdInEntry(idOf(1)))).toBe('b1');

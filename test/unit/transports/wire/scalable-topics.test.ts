@@ -64,7 +64,7 @@ it.each([
   expect(segmentRoutingHash(key)).toBe(hash);
 });
 
-it('a merged segment receives the rejected messages of both parents in call order, before later ones', async () => {
+it('after a segment merge, messages that the old segments rejected are resent in publish order, before new ones', async () => {
   const { server, client, push, confirm, terminate, roundTrip, count } = await start(HALVES);
   const publisher = await client.publisher(TOPIC, { batching: false });
   const receipts = [LOW, HIGH, LOW, HIGH].map((key) => publisher.publish(message(key)));
@@ -86,7 +86,7 @@ it('a merged segment receives the rejected messages of both parents in call orde
   expect((await Promise.all(receipts)).map(({ topic }) => topic.slice(-1))).toEqual(['0', '2', '2', '2', '2']);
 });
 
-it('a message on a scalable topic counts against maxPendingMessages until it is stored, also when it moves', async () => {
+it('a message counts against maxPendingMessages until it is stored, even when it is resent to another segment', async () => {
   const { server, client, push, confirm, terminate, roundTrip, count } = await start(HALVES);
   const publisher = await client.publisher(TOPIC, { batching: false, maxPendingMessages: 1 });
   const receipts = [LOW, LOW, LOW].map((key) => publisher.publish(message(key)));
@@ -103,7 +103,7 @@ it('a message on a scalable topic counts against maxPendingMessages until it is 
   expect((await Promise.all(receipts)).map(({ entryId }) => entryId)).toEqual([0, 1, 2]);
 });
 
-it('a publisher fetches the layout again if the update after a seal is lost', async () => {
+it('a publisher fetches the segment layout again if a segment is sealed and no layout update arrives', async () => {
   const { broker, server, clock, client, confirm, terminate, roundTrip } = await start([segment(0, 0, 0xffff)]);
   const receipt = (await client.publisher(TOPIC, { batching: false })).publish(message(HIGH));
   terminate(await server.command('SEND'));
@@ -131,7 +131,7 @@ it('a publish times out with the cause if a sealed segment gets no successor', a
   });
 });
 
-it('a segment waits for an undrained grandparent after the broker has removed its parent', async () => {
+it("a segment gets no permits until its grandparent segment's backlog is empty, even if its parent was removed", async () => {
   const stats = { msgBacklog: 1 };
   const { server, clock, client, roundTrip, count } = await start([segment(0, 0, 0xffff, 1), segment(3, 0, 0xffff)], {
     CONSUMER_STATS: ({ requestId }, peer) => peer.send('CONSUMER_STATS_RESPONSE', { requestId, ...stats }),

@@ -17,5 +17,6 @@ it.each([
   let count = 0;
   while (!queue.shouldOfferToOtherWorkers('job')) add(String(count++));
 
-  expect(count).toBe(kept);
-});
+    expect(count).toBe(kept);
+  },
+);

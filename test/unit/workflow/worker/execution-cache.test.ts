@@ -13,7 +13,7 @@ const key = (id: string) => ({ name: 'job', id });
 const MB = 2 ** 20;
 const execution = (bytes: number, entries = 100) => ({ entries, bytes, record: { seed: 's' } }) as unknown as Execution;
 
-it('the execution cache returns a long execution once, with its write version', () => {
+it('the execution cache returns a cached workflow with its write version, and removes it on that read', () => {
   const kept = new ExecutionCache();
   const long = execution(MB);
   kept.put(key('1'), long, 7);
@@ -23,7 +23,7 @@ it('the execution cache returns a long execution once, with its write version', 
   expect(kept.take(key('1'))).toBeUndefined();
 });
 
-it('the execution cache skips short executions and those above its size limit', () => {
+it('the execution cache does not store a workflow with under 100 journal entries or over 32 MiB', () => {
   const kept = new ExecutionCache();
   kept.put(key('short'), execution(MB, 99), 1);
   kept.put(key('huge'), execution(33 * MB), 1);

@@ -83,7 +83,7 @@ async function pass(seconds: number): Promise<void> {
   }
 }
 
-it('the workflow relay bounds its rows and retries during a long broker outage, then sends everything once in order', async () => {
+it('the workflow relay limits its reads and retries during a broker outage, then sends every message once, in order', async () => {
   failing.set('a', 'transient');
   for (let n = 0; n < 1_250; n++) await write(`w${n}`, 4);
   await pass(120);

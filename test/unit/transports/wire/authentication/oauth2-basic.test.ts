@@ -30,6 +30,9 @@ it.each([
   [['client_secret_basic'], 'basic', ['basic', 'basic']],
   [['client_secret_basic', 'client_secret_post'], 'post', ['post', 'post']],
   [undefined, 'basic', ['post', 'basic', 'basic']],
-])('the client gets tokens from an issuer that lists %j and accepts %s', async (listed, accepted, expected) => {
-  expect(await methodsUsed(listed, accepted)).toEqual(expected);
-});
+])(
+  'the client gets OAuth2 tokens from an issuer that advertises the auth methods %j and accepts only %s',
+  async (listed, accepted, expected) => {
+    expect(await methodsUsed(listed, accepted)).toEqual(expected);
+  },
+);

@@ -48,7 +48,7 @@ it.each([
   [['unload', 'commit', 'reconnect', 'unload', 'reconnect'], 1],
   [['unload', 'abort', 'reconnect'], 0],
   [['commit', 'unload', 'reconnect'], 0],
-] as const)('after the events %j, a transactional ack is resent %i times', async (order, expected) => {
+] as const)('after the events %j, a transactional ack is repeated as a plain ack %i times', async (order, expected) => {
   const { steps, repeats, subscription } = await acknowledgedInTransaction();
 
   for (const step of order) await steps[step]();

@@ -49,7 +49,7 @@ it.each([
   ['commit', COMMIT],
   ['abort', ABORT],
 ] as const)(
-  'the client resends the %s to each participant, with a low watermark that aborts nothing',
+  "the client resends the %s to the transaction's partitions and subscriptions, with a low watermark of -1",
   async (end, txnAction) => {
     const { server, transaction } = await begun();
 
@@ -92,7 +92,7 @@ it('client.destroy() does not wait for the second abort', async () => {
   expect(repeats().partition).toEqual([ABORT]);
 });
 
-it('the client keeps its guard transaction open and reports a stall until an unloading partition confirms the commit', async () => {
+it('the client resends a commit, holds back the low watermark and logs a stall until an unloading partition confirms', async () => {
   const { server, transaction, answers, clock, logger, guardEnded } = await begun();
   const lookups = count(server, 'LOOKUP');
   answers.partition = UNLOADING;
@@ -109,7 +109,7 @@ it('the client keeps its guard transaction open and reports a stall until an unl
   expect(logger.info).toHaveBeenCalledWith('stall ended', expect.objectContaining({ topic: TOPIC }));
 });
 
-it('client.close() ends the guard transaction only after the partition confirms the commit', async () => {
+it('client.close() keeps holding back the low watermark until the partition confirms the commit', async () => {
   const { client, server, transaction, answers, clock, guardEnded } = await begun();
   answers.partition = UNLOADING;
   await Promise.all([transaction.commit(), passes(clock, () => transaction.state === 'committed')]);
@@ -123,7 +123,7 @@ it('client.close() ends the guard transaction only after the partition confirms 
   await Promise.all([closing, passes(clock, guardEnded)]);
 });
 
-it('transactions begun on one coordinator within 2 s share a guard transaction', async () => {
+it('transactions begun within 2 s on one coordinator share the empty transaction that holds back the low watermark', async () => {
   const { client, server, clock } = await begun();
 
   for (let n = 0; n < 3; n++) await client.newTransaction({ timeoutMs: 10_000 });
@@ -180,7 +180,7 @@ it('the client resends a failed abort to participants once the coordinator is ba
   expect(repeats()).toEqual({ partition: [ABORT], subscription: [ABORT] });
 });
 
-it('the client warns and opens no more guard transactions if only super users may send outcomes', async () => {
+it('the client warns and stops holding back the low watermark if only super users may resend a commit', async () => {
   const { client, server, transaction, answers, logger } = await begun();
   answers.partition = { error: NOT_FOUND.transaction, message: 'TC client (worker) is not a super user' };
 

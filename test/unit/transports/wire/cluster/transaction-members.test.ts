@@ -41,7 +41,7 @@ describe('messages of a transaction', () => {
     ]);
   });
 
-  it('register concurrently with other transactions, and keep their publish order', async () => {
+  it("keep their publish order when two transactions' ADD_PARTITION_TO_TXN responses arrive in reverse", async () => {
     const asked: (() => void)[] = [];
     const { client, server } = await start({
       ADD_PARTITION_TO_TXN: ({ requestId }, peer) =>
@@ -156,7 +156,7 @@ describe('acknowledgements in a transaction', () => {
     expect(whole.txnidLeastBits).toBeUndefined();
   });
 
-  it('by another consumer do not count as acknowledged batch indexes, and an abort redelivers the message', async () => {
+  it('of part of a batch leave the other messages deliverable, and the last ack covers the whole entry', async () => {
     const { subscription, client, server, deliver } = await subscribed({ type: 'shared' });
     deliver(2, batchSection(['a', 'b', 'c']), { ackSet: [0b101n] });
     const [a, c] = await receiveMany(subscription, 2);

@@ -67,7 +67,7 @@ describe('a worker', () => {
     expect(count('stall ended')).toBe(1);
   });
 
-  it('reports a new partition that rejects its consumer', async () => {
+  it("shows the broker's error in health() while a new partition rejects its consumer, then recovers", async () => {
     let partitions = 1;
     const { script, clock, runtime } = await worker(['orders'], {
       PARTITIONED_METADATA: ({ requestId }, peer) =>
@@ -110,7 +110,7 @@ describe('lookups', () => {
           peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, response: 1, error: SERVICE_NOT_READY }),
       },
     ],
-  ])('of the %s skip an unready host without waiting', async (_, script) => {
+  ])("of a topic's %s move to the next host without delay when one answers ServiceNotReady", async (_, script) => {
     const [unready, ready] = [await broker(script), await broker()];
     const { client } = clientOf(unready, ready);
     await client.publisher('a');
@@ -121,7 +121,7 @@ describe('lookups', () => {
     expect(ready.received.filter(({ name }) => name === 'PRODUCER')).toHaveLength(2);
   });
 
-  it('keep asking an unready host while the other host is silent', async () => {
+  it('succeed by retrying a host that was not ready when the other host does not answer', async () => {
     const script: Script = {
       LOOKUP: (body, peer) => {
         delete script.LOOKUP;

@@ -38,15 +38,18 @@ it.each([
   [10, 160],
   [100, 16],
   [5_000, 16],
-])('the adaptive prefetch for 16 concurrent handlers of %i ms is %i', async (handlerMs, expected) => {
-  const { clock, take } = setUp();
-  const sizes: number[] = [];
-  for (let round = 0; round < 50; round++) {
-    sizes.push(take(16));
-    await clock.advanceBy(handlerMs);
-  }
-  expect(Math.max(...sizes)).toBe(expected);
-});
+])(
+  'with 16 concurrent handlers that take %i ms each, the adaptive prefetch peaks at %i messages',
+  async (handlerMs, expected) => {
+    const { clock, take } = setUp();
+    const sizes: number[] = [];
+    for (let round = 0; round < 50; round++) {
+      sizes.push(take(16));
+      await clock.advanceBy(handlerMs);
+    }
+    expect(Math.max(...sizes)).toBe(expected);
+  },
+);
 
 it('the adaptive prefetch shrinks within 200 ms when the handler becomes slow', async () => {
   const { clock, take } = setUp();

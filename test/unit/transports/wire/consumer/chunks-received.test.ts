@@ -108,7 +108,7 @@ describe('a chunked message', () => {
     expect(all('ACK').map(({ messageId }) => entries(messageId))).toEqual([[0, 1, 2]]);
   });
 
-  it('is redelivered through all its chunks and counts as one redelivery', async () => {
+  it('is nacked with the ids of all its chunks, and comes back with a redelivery count of 1', async () => {
     const { deliver, subscription, server, all } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
     await subscription.redeliver([(await subscription.receive(never))!.id]);
@@ -208,7 +208,7 @@ describe('duplicate chunks', () => {
     expect(entries(all('ACK')[0]?.messageId)).toEqual([0, 1, 2, 3, 4]);
   });
 
-  it('are acknowledged with a message in flight, or immediately after its ack', async () => {
+  it('are acknowledged together with their message, or immediately if it is already acknowledged', async () => {
     const { deliver, subscription, all, server } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
     const { id } = (await subscription.receive(never))!;
@@ -248,7 +248,7 @@ describe('an incomplete chunked message', () => {
     expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
   });
 
-  it('is redelivered and reassembled when its last chunk arrives late, without raising its count', async () => {
+  it('that was dropped is redelivered when its last chunk arrives, and keeps a redelivery count of 0', async () => {
     const { deliver, subscription, server } = await startSubscription(options);
     ['a', 'b', 'c'].forEach((uuid, entry) => deliver(entry, abc(0, {}, uuid)));
     deliver(3, abc(1, {}, 'a'));

@@ -40,7 +40,7 @@ it('wire() rejects invalid maxDecompressedBytes and adminUrl values', () => {
   expect(() => wire(options)).toThrow(/maxDecompressedBytes.*\n.*adminUrl/);
 });
 
-it('prefetched entries stay compressed once the queue has expanded by 64 MiB', async () => {
+it('a consumer stops decompressing prefetched entries once its queue holds 64 MiB of decompressed data', async () => {
   const { client, server } = await startClient();
   const subscription = await client.openSubscription({ topics: [TOPIC], subscription: 's' });
   const { deliver, settled } = new ScriptedTopic(server, (await server.command('SUBSCRIBE')).consumerId).face();
@@ -83,20 +83,23 @@ it.each([
     ['progress stalled'],
   ],
   ['one slow message beside a large delayed backlog', { unackedMessages: 1, msgBacklog: 250_000 }, []],
-])('a stall is logged within 10 s only at an unacked limit: %s', async (_what, stats, expected) => {
-  const { next, after, lines } = await start(
-    {},
-    {
-      CONSUMER_STATS: ({ requestId }, peer) => peer.send('CONSUMER_STATS_RESPONSE', { requestId, ...stats }),
-      GET_LAST_MESSAGE_ID: ({ requestId }, peer) =>
-        peer.send('GET_LAST_MESSAGE_ID_RESPONSE', { requestId, lastMessageId: { ledgerId: 2, entryId: 0 } }),
-    },
-  );
-  await next(0);
-  for (let step = 0; step < 40; step++) await after(250);
+])(
+  '"progress stalled" is logged within 10 s only if an unacked message limit is reached: %s',
+  async (_what, stats, expected) => {
+    const { next, after, lines } = await start(
+      {},
+      {
+        CONSUMER_STATS: ({ requestId }, peer) => peer.send('CONSUMER_STATS_RESPONSE', { requestId, ...stats }),
+        GET_LAST_MESSAGE_ID: ({ requestId }, peer) =>
+          peer.send('GET_LAST_MESSAGE_ID_RESPONSE', { requestId, lastMessageId: { ledgerId: 2, entryId: 0 } }),
+      },
+    );
+    await next(0);
+    for (let step = 0; step < 40; step++) await after(250);
 
-  expect(lines.map(({ text }) => text)).toEqual(expected);
-});
+    expect(lines.map(({ text }) => text)).toEqual(expected);
+  },
+);
 
 /** The consumer has received `entries` entries of `size` messages, which are every `every`th entry of the topic. */
 it.each([
@@ -110,7 +113,7 @@ it.each([
   ['batches at a limit of 200', { entries: 2, size: 100, every: 1, newer: 30, backlog: 32 }, true],
   ['batches at the default limit', { entries: 4, size: 500, every: 100, newer: 10, backlog: 410 }, true],
 ])(
-  "without adminUrl, the subscription's unacked limit is suspected only when plausible: %s",
+  'without adminUrl, a maxUnackedMessagesPerSubscription warning is logged only if the stats suggest it: %s',
   async (_what, topic, isSuspected) => {
     const { entries, size, every, newer, backlog: msgBacklog } = { size: 1, ...topic };
     const lastMessageId = { ledgerId: 1, entryId: (entries - 1) * every + newer };

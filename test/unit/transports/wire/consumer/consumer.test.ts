@@ -84,7 +84,7 @@ describe('unreadable entries', () => {
     expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
   });
 
-  it('repeated unreadable entries are logged only at 1, 10 and 100', async () => {
+  it('only the 1st, 10th and 100th unreadable entries are logged', async () => {
     const { deliver, settled, lines } = await startSubscription({ prefetch: 1_000 });
     for (let entry = 0; entry < 150; entry++) deliver(entry, section('x', { numChunksFromMsg: 2 }));
     await settled();

@@ -11,7 +11,7 @@ async function withEarlyMessage() {
   return { ...started, now: now! };
 }
 
-it('an early message is delivered when it is due, without a redelivery request', async () => {
+it('a delayed message that arrives early is held until it is due, without a redelivery request', async () => {
   const { subscription, after, now } = await withEarlyMessage();
   expect(now.id.entryId).toBe(1);
   const received: unknown[] = [];
@@ -22,13 +22,13 @@ it('an early message is delivered when it is due, without a redelivery request',
   expect(received).toEqual(['early']);
 });
 
-it('a cumulative acknowledgement that includes an early message is rejected', async () => {
+it('a cumulative ack is rejected if it covers a delayed message that is not yet due', async () => {
   const { subscription, now, all } = await withEarlyMessage();
   await expect(subscription.acknowledgeCumulative(now.id)).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
   expect(all('ACK')).toEqual([]);
 });
 
-it('an early message is dropped when the broker redelivers everything', async () => {
+it('a delayed message held by the client is dropped when the broker redelivers everything', async () => {
   const { subscription, after, now, deliver } = await withEarlyMessage();
   await subscription.redeliver([now.id]);
   await after(5_000);
@@ -36,7 +36,7 @@ it('an early message is dropped when the broker redelivers everything', async ()
   expect(await receiveTexts(subscription, 1)).toEqual(['next']);
 });
 
-it('closing ends a receive that waits for an early message', async () => {
+it('close() ends a receive that waits for a delayed message to become due', async () => {
   const { subscription } = await withEarlyMessage();
   const waiting = subscription.receive(never);
   await subscription.close();

@@ -20,7 +20,7 @@ it.each([
   [true, 50],
   [false, 1],
 ])(
-  'with adaptivePrefetch %s, a consumer requests at least %i more after 100 quick messages',
+  'with adaptivePrefetch %s, a consumer grants at least %i more permits after 100 messages are received quickly',
   async (adaptivePrefetch, least) => {
     const { subscription, deliver, granted, after } = await start({ prefetch: 2, adaptivePrefetch });
     await after(0);
@@ -47,7 +47,7 @@ async function pausedWithSurplus() {
   return { ...started, ...topic, server, subscription, script, replace, oldId: consumerId };
 }
 
-it('a replaced consumer returns its queued messages, and the new one is used after resume', async () => {
+it('replaceConsumer closes the old consumer to release its prefetched messages, and resume() uses the new one', async () => {
   const { subscription, server, all, replace, oldId } = await pausedWithSurplus();
   expect(await replace()).toBe(true);
   expect(await server.command('CLOSE_CONSUMER')).toMatchObject({ consumerId: oldId });
@@ -62,7 +62,7 @@ it('a replaced consumer returns its queued messages, and the new one is used aft
   expect(all('ACK')).toMatchObject([{ consumerId, messageId: [{ entryId: 1 }] }]);
 });
 
-it('a consumer is not replaced if the worker has started a message in the meantime', async () => {
+it('replaceConsumer keeps the old consumer and its queue if the worker has started a message meanwhile', async () => {
   const { subscription, server, replace } = await pausedWithSurplus();
   expect(await replace(false)).toBe(false);
   const { consumerId } = await server.command('SUBSCRIBE', 2);
@@ -70,7 +70,7 @@ it('a consumer is not replaced if the worker has started a message in the meanti
   expect(await receiveTexts(subscription, 3)).toEqual(['a', 'b', 'c']);
 });
 
-it('a consumer is not replaced if the broker rejects its replacement', async () => {
+it('replaceConsumer keeps the old consumer and its queue if the broker rejects the new one', async () => {
   const { subscription, server, script, replace } = await pausedWithSurplus();
   script.SUBSCRIBE = ({ requestId }, peer) => peer.send('ERROR', { requestId, error: 5, message: 'consumer limit' });
   expect(await replace()).toBe(false);
@@ -83,7 +83,7 @@ it.each([
   [3, 2],
   [4, 1],
 ])(
-  'a paused standalone consumer with 3 queued and %i unacknowledged messages registers %i times',
+  'a paused consumer resubscribes only if all unacked messages are queued (3 queued, %i unacked: %i subscribes)',
   async (unackedMessages, times) => {
     const script: Script = {
       CONSUMER_STATS: ({ requestId }, peer) => peer.send('CONSUMER_STATS_RESPONSE', { requestId, unackedMessages }),

@@ -51,7 +51,7 @@ async function start(type: SubscriptionSpec['type']) {
 }
 
 it.for(['exclusive', 'failover'] as const)(
-  'a consumer (%s) restarts a stalled dispatch, and stops at the first message',
+  'a consumer (%s) that receives nothing despite a backlog requests redelivery until a message arrives',
   async (type) => {
     const { subscription, deliver, pass, restarts, stalls } = await start(type);
 
@@ -67,7 +67,7 @@ it.for(['exclusive', 'failover'] as const)(
   },
 );
 
-it('a redelivery that the broker never serves is repeated and then reported until a message arrives', async () => {
+it('a consumer reports a stall if a redelivery request goes unanswered, and clears it when a message arrives', async () => {
   const { subscription, deliver, pass, stalls, restarts } = await start('exclusive');
   deliver(0, section('a'));
   const message = await subscription.receive(new AbortController().signal);
@@ -80,7 +80,7 @@ it('a redelivery that the broker never serves is repeated and then reported unti
   expect([await receiveTexts(subscription, 1), stalls.size]).toEqual([['a'], 0]);
 });
 
-it('a standby that the broker made active without a notice takes over', async () => {
+it('a Failover standby consumer becomes active when a message arrives without ACTIVE_CONSUMER_CHANGE', async () => {
   const { subscription, consumerId, say, deliver, settled, pass, restarts, stalls } = await start('failover');
   say('ACTIVE_CONSUMER_CHANGE', { consumerId, isActive: false });
   await settled();
@@ -108,17 +108,20 @@ it('a consumer requests no redelivery while the backlog is empty or is being ack
 it.for([
   ['key-shared', 11],
   ['shared', 10],
-] as const)('an idle %s consumer with a backlog has granted %i permits', async ([type, permits]) => {
-  const { subscription, deliver, pass, granted } = await start(type);
-  deliver(0, section('a'));
-  await receiveTexts(subscription, 1);
+] as const)(
+  'an idle consumer with a backlog grants an extra permit only on Key_Shared (%s: %i permits for a prefetch of 10)',
+  async ([type, permits]) => {
+    const { subscription, deliver, pass, granted } = await start(type);
+    deliver(0, section('a'));
+    await receiveTexts(subscription, 1);
 
-  await pass(12);
+    await pass(12);
 
-  expect(granted()).toBe(permits);
-});
+    expect(granted()).toBe(permits);
+  },
+);
 
-it('the backlog is polled only after a read, and keeps its value while the broker fails', async () => {
+it('backlog statistics are polled only after backlog() is called, and the last value is kept if a poll fails', async () => {
   const { subscription, broker, pass, all, client, clock } = await start('exclusive');
   broker.markDelete = broker.last;
   await pass(3);

@@ -63,7 +63,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(subscription.acquireForOrderedProcessing(a2!)).toEqual(returned('key-awaiting-retry'));
   });
 
-  it('returns a message whose predecessor is unacknowledged, even without a nack', async () => {
+  it('returns a message to the broker if an earlier one of its key is unacknowledged, even without a nack', async () => {
     const { arrived, subscription, told } = await startAdmitting();
     await arrived(['a1', 'a2']);
     const [, a2] = await takeAll(subscription);
@@ -72,7 +72,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(await told()).toEqual([[[], [2]]]);
   });
 
-  it('orders a batch by index, and returns the whole entry once', async () => {
+  it("admits a batch's messages in index order, and returns a blocked batch to the broker only once", async () => {
     const { deliver, settled, arrived, subscription, told } = await startAdmitting();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
@@ -92,7 +92,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(subscription.acquireForOrderedProcessing(last!)).toEqual(admitted);
   });
 
-  it('does not return an entry again after a nack has already returned it', async () => {
+  it('does not return an entry to the broker again after a nack has already returned it', async () => {
     const { deliver, settled, arrived, subscription, told } = await startAdmitting();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
@@ -104,7 +104,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(await told()).toEqual([[[1], [2]]]);
   });
 
-  it('cancels the ack timeout of a returned entry', async () => {
+  it('cancels the ack timeout of an entry that it returns to the broker', async () => {
     const { deliver, settled, arrived, subscription, askedBack, after } = await startAdmitting({ ackTimeoutMs: 5_000 });
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'never asked about']));
@@ -121,7 +121,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     ['after its ack timeout', ({ after }) => after(2_000)],
     ['after a redelivery request', async ({ subscription }) => subscription.redeliver([{ ...ID, batchIndex: -1 }])],
     ['after a nack by id', async ({ subscription }) => subscription.negativeAcknowledgeId(ID)],
-  ])('returns later messages while an admitted message awaits a retry %s', async (_, leave) => {
+  ])("returns a key's later messages to the broker while an earlier one awaits a retry %s", async (_, leave) => {
     const world = await startAdmitting({ ackTimeoutMs: 2_000 });
     const { arrived, subscription } = world;
     await arrived(['a1', 'a2']);
@@ -199,7 +199,7 @@ describe('K-52: orderedProcessingAdmission', () => {
     await expect(opening).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   });
 
-  it('with best-effort admits messages without a guarantee on an unsupporting broker', async () => {
+  it('with best-effort gives "admitted-without-guarantee" on a broker without ordered nacks', async () => {
     const { arrived, subscription, told } = await startAdmitting({}, { CONNECT: cannotKeepOrder });
     await arrived(['a1', 'a2']);
     const answers = (await takeAll(subscription)).map((one) => subscription.acquireForOrderedProcessing(one));
@@ -208,7 +208,7 @@ describe('K-52: orderedProcessingAdmission', () => {
     expect(await told()).toEqual([]);
   });
 
-  it('admits a message without a key without a guarantee', async () => {
+  it('gives "admitted-without-guarantee" for a message without a key', async () => {
     const { deliver, settled, subscription } = await startAdmitting();
     deliver(1, section('x'));
     await settled();
@@ -216,7 +216,7 @@ describe('K-52: orderedProcessingAdmission', () => {
     expect(subscription.acquireForOrderedProcessing(message)).toEqual({ outcome: 'admitted-without-guarantee' });
   });
 
-  it('returns messages from a replaced connection, even if they were admitted', async () => {
+  it('gives "superseded-connection" for messages received before a reconnect, even if they were admitted', async () => {
     const { arrived, subscription, server, clock, told } = await startAdmitting();
     await arrived(['a1', 'a2']);
     const [a1, a2] = await takeAll(subscription);
@@ -234,7 +234,7 @@ describe('K-52: orderedProcessingAdmission', () => {
     expect(await told()).toEqual([]);
   });
 
-  it('returns every message after close, and rejects a message from another topic', async () => {
+  it('gives "superseded-connection" after close, and throws for a message from another topic', async () => {
     const { arrived, subscription } = await startAdmitting();
     await arrived(['a1']);
     const message = await take(subscription);

@@ -89,14 +89,14 @@ describe('the nack delay', () => {
     expect(lines).toMatchObject([{ level: 'error', text: 'subscription "s": the backoff function failed: bug' }]);
   });
 
-  it('ends in one request for entries that are due together (N-21)', async () => {
+  it('triggers one redelivery request for all entries that are due together (N-21)', async () => {
     const { subscription, next, after } = await start();
     for (const entry of [1, 2, 3]) subscription.negativeAcknowledge(await next(entry));
 
     expect(await after(60_000)).toEqual([[1, 2, 3]]);
   });
 
-  it('on Exclusive ends in one redelivery of everything for all waiting nacks (N-31)', async () => {
+  it('on Exclusive triggers one redeliver-all request that covers every pending nack (N-31)', async () => {
     const { subscription, next, after } = await start({ type: 'exclusive', negativeAckBackoff: exponentialBackoff() });
     subscription.negativeAcknowledge(await next(1));
     await after(500);

@@ -56,7 +56,7 @@ describe('K-46: a key blocked by a nack on the consumer', () => {
     expect(await received()).toEqual(['a2', 'a3', 'a4']);
   });
 
-  it('is released by a committed ack even if no message was returned', async () => {
+  it('is released by a committed ack even if no later message was returned to the broker', async () => {
     const { arrived, subscription, received, client } = await start({}, cluster());
     await arrived(['a1']);
     const failed = await take(subscription);
@@ -117,7 +117,7 @@ describe('K-46: a key blocked by a nack on the consumer', () => {
 });
 
 describe('a partly nacked batch (K-47)', () => {
-  it('does not wait for messages that the redelivered ack set marks as acknowledged', async () => {
+  it('unblocks its key without waiting for messages that the redelivered ack set marks as acknowledged', async () => {
     const { deliver, arrived, subscription, received, settled } = await start();
     deliver(1, keyedBatch('a', ['x', 'y', 'z']));
     await settled();
@@ -147,7 +147,7 @@ describe('a partly nacked batch (K-47)', () => {
   });
 });
 
-it('a later message acknowledged before the nack is not returned (K-54)', async () => {
+it('an ordered nack does not return an already acknowledged later message to the broker (K-54)', async () => {
   const { arrived, subscription, received, told, after, deliverNamed } = await start();
   await arrived(['a1', 'a2', 'a3']);
   const [first, second] = [await take(subscription), await take(subscription)];

@@ -7,7 +7,7 @@ import type { Script } from '../../../../support/fakes/wire-server.js';
 import { cannotKeepOrder, keepsOrder, keyedBatch, start, take, takeAll } from './wire-consumer-order-kit.js';
 
 describe('an ordered nack on the wire consumer', () => {
-  it('lets other keys continue, and redelivers its key in order with only the nacked message counted (K-55)', async () => {
+  it("lets other keys continue, keeps its key in order, and raises only the nacked message's redelivery count (K-55)", async () => {
     const { arrived, subscription, told, received, after, askedBack, deliverNamed } = await start();
     await arrived(['a1', 'b2', 'a3', 'b4', 'a5', 'b6']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -186,7 +186,7 @@ describe('K-44: the receiver queue after an ordered nack', () => {
     expect(await received()).toEqual(['a4', 'a5']);
   });
 
-  it('delivers the rest of the nacked batch, and returns a later batch whole', async () => {
+  it('delivers the rest of the nacked batch, and returns a later batch of the key to the broker', async () => {
     const { deliver, subscription, told, received, settled } = await start();
     deliver(1, keyedBatch('a', ['x', 'y']));
     deliver(2, keyedBatch('a', ['u', 'v']));
@@ -219,7 +219,7 @@ describe('K-44: the receiver queue after an ordered nack', () => {
     expect(await received()).toEqual(['x', 'y']);
   });
 
-  it('does not return an entry that is being nacked behind an earlier one (K-22)', async () => {
+  it('does not list an entry as returned when it is nacked while an earlier nack is pending (K-22)', async () => {
     const { deliver, arrived, subscription, told, settled } = await start();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));

@@ -8,7 +8,7 @@ it.each([
   [28_000, 'connected'],
   [31_000, 'connection refused'],
 ])(
-  'when the broker starts after %i ms, retryTransient ends within its 30 s timeout with "%s"',
+  'retryTransient settles within its 30 s timeout when the broker starts after %i ms, with the result "%s"',
   async (startsAfterMs, expected) => {
     const clock = new FakeClock();
     const upAtMs = clock.now() + startsAfterMs;

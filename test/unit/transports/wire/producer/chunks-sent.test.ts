@@ -102,7 +102,7 @@ describe('a message published with chunking', () => {
     expect(decompress(await loadCodec(2), joined(chunks()), 250_000).equals(payload)).toBe(true);
   });
 
-  it('is split in two if only compression makes it fit, because consumers reject such an entry', async () => {
+  it('is sent as two chunks if it fits only after compression, because consumers would reject a single entry', async () => {
     const { client, chunks } = await start();
     const publisher = await client.publisher(TOPIC, { ...CHUNKING, compression: 'zlib' });
 

@@ -360,7 +360,7 @@ describe('publish capacity', () => {
     expect(admitted).toEqual([1]);
   });
 
-  it('admits 20,000 waiting messages that fail synchronously', () => {
+  it('is granted to 20,000 waiting messages without a stack overflow when each fails synchronously', () => {
     let failing = 0;
     const room: PendingPublishLimiter = roomFor(1, new PendingPublishByteBudget(100), (message) => {
       if (message.sequenceId !== 0) failing += 1;

@@ -31,14 +31,17 @@ function failingWith(error: number, text = 'scripted'): Script['SEND'] {
 it.each([
   ['a storage error', failingWith(PERSISTENCE_ERROR)],
   ['no answer', () => undefined],
-])('a publish fails if it got %s and a later sequence id was stored first', async (_, firstSend) => {
-  const { client } = await start(deduplicating(firstSend));
-  const publisher = await client.publisher(TOPIC, { batching: false });
+])(
+  'a publish whose first send got %s fails if a deduplicating broker has since stored a later sequence id',
+  async (_, firstSend) => {
+    const { client } = await start(deduplicating(firstSend));
+    const publisher = await client.publisher(TOPIC, { batching: false });
 
-  const results = await Promise.allSettled([publisher.publish(message('a')), publisher.publish(message('b'))]);
+    const results = await Promise.allSettled([publisher.publish(message('a')), publisher.publish(message('b'))]);
 
-  expect(results).toMatchObject([{ reason: { code: 'BROKER_ERROR' } }, { status: 'fulfilled' }]);
-});
+    expect(results).toMatchObject([{ reason: { code: 'BROKER_ERROR' } }, { status: 'fulfilled' }]);
+  },
+);
 
 it('a retry fails if a later sequence id has been stored meanwhile', async () => {
   const { client } = await start(deduplicating(failingWith(QUOTA_EXCEPTION)));

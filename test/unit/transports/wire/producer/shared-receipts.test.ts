@@ -43,7 +43,7 @@ describe('the receipts of one entry', () => {
     await expect(promise).resolves.toEqual({ ...place, batchIndex: -1, batchSize: 0 });
   });
 
-  it('all fail with the same error', async () => {
+  it('are all rejected with the same error when the entry fails', async () => {
     const receipts = new PendingReceipts(0);
     const promises = [0, 1].map(() => receipts.add(10, undefined));
     const error = new TransportError('CALL_TIMED_OUT', 'too late', { retriable: true });
