@@ -314,6 +314,8 @@ describe('a timeout', () => {
       ],
     });
     await world.publish('orders', 1);
+    await world.clock.advanceBy(0);
+    expect(runtime.health()[0]?.running).toBe(1);
     await world.clock.advanceBy(seconds(60));
     expect(runtime.health()[0]?.running).toBe(0);
   });
@@ -325,6 +327,8 @@ describe('a timeout', () => {
     });
     const runtime = await start(() => success(hanging.message(1)), { concurrency: 1, timeoutMs: 1_000 });
     await world.publish('orders', 1);
+    await world.clock.advanceBy(0);
+    expect(runtime.health()[0]?.running).toBe(1);
     await world.clock.advanceBy(seconds(300));
     expect(runtime.health()[0]?.running).toBe(0);
   });

@@ -238,8 +238,10 @@ describe('close() during a graceful shutdown', () => {
     expect(await closing).toEqual({ complete: false, stillRunning: [] });
     expect(world.backlog('orders', 's')).toBe(0);
   });
+});
 
-  it('and drain() from an onDrain hook share the one shutdown', async () => {
+describe('drain() from an onDrain hook', () => {
+  it('resolves with the report of the shutdown in progress', async () => {
     const seen: unknown[] = [];
     let drain = (): Promise<unknown> => Promise.reject(new Error('not started'));
     const runtime = await world.start({
