@@ -68,7 +68,12 @@ function ordered(source: Source): Benchmark {
 
 function publishing(source: Source): Benchmark {
   return benchmark(`worker/publishing/${inputOf(source)}`, source, [
-    variant(source, WIRE_LOOP, publishingWireLoop),
+    variant(source, WIRE_LOOP, publishingWireLoop()),
+    // The limit for a handler with default options, which also stores one entry per message.
+    {
+      ...variant(source, `${WIRE_LOOP}, no batching`, publishingWireLoop({ batching: false })),
+      otherBaselines: [OFFICIAL_LOOP, 'handler, default options'],
+    },
     variant(source, 'handler, default options', handler({}, { publishes: 'default' })),
     variant(source, 'handler, batching', handler({}, { publishes: 'batched' })),
     officialLoop(source, publishingOfficialLoop),

@@ -2,7 +2,7 @@
 // fastest way to write them.
 import { randomUUID } from 'node:crypto';
 import type { MessageId, ReceivedMessage } from '../../src/index.js';
-import type { WireClient, WireConsumer } from '../../src/wire.js';
+import type { WireClient, WireConsumer, WirePublisherOptions } from '../../src/wire.js';
 import { loadEntryPoint, type Build } from '../harness/builds.js';
 import {
   InFlight,
@@ -67,20 +67,22 @@ export const tracedWireLoop: Consume = loop(async ({ consumer, topicName, subscr
   await acknowledged;
 });
 
-export const publishingWireLoop: Consume = loop(async ({ client, consumer, topicName, round }) => {
-  const publisher = await client.publisher(outputOf(topicName));
-  const publishes = new InFlight();
-  let acknowledged: Promise<void> | undefined;
-  while (!round.isOver) {
-    const { id, payload } = checked(await consumer.receive(signal));
-    const receipt = publisher.publish({ payload: copyOrder(payload), properties: {} });
-    publishes.add(receipt, () => (acknowledged = consumer.acknowledge([id])));
-    round.count();
-    if (publishes.count >= MAX_PUBLISHES) await publishes.nextEnd();
-  }
-  await publishes.allEnded();
-  await acknowledged;
-});
+export function publishingWireLoop(options: WirePublisherOptions = {}): Consume {
+  return loop(async ({ client, consumer, topicName, round }) => {
+    const publisher = await client.publisher(outputOf(topicName), options);
+    const publishes = new InFlight();
+    let acknowledged: Promise<void> | undefined;
+    while (!round.isOver) {
+      const { id, payload } = checked(await consumer.receive(signal));
+      const receipt = publisher.publish({ payload: copyOrder(payload), properties: {} });
+      publishes.add(receipt, () => (acknowledged = consumer.acknowledge([id])));
+      round.count();
+      if (publishes.count >= MAX_PUBLISHES) await publishes.nextEnd();
+    }
+    await publishes.allEnded();
+    await acknowledged;
+  });
+}
 
 export const transactionalWireLoop: Consume = loop(async ({ client, consumer, topicName, round }) => {
   const publisher = await client.publisher(outputOf(topicName));
