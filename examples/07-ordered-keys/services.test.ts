@@ -12,7 +12,7 @@ async function start() {
   return { ledger, kit, book };
 }
 
-it('a failing account keeps its order while other accounts continue', async () => {
+it("a failing account's bookings are retried in order and do not delay other accounts", async () => {
   const { ledger, kit, book } = await start();
   for (const number of [1, 2]) for (const account of ['alice', 'bob']) await book(account, number);
   await kit.settled();

@@ -58,7 +58,7 @@ it('the workflow resumes after a restart', async () => {
   expect(log).toEqual(['charged A-1', 'reserved lamp']);
 });
 
-it('the workflow compensates all steps after a crash', async () => {
+it('an unpacked order is refunded and its stock released, even if the worker crashes at any of its first 20 calls', async () => {
   const events = [{ afterMs: 1_000, workflow: FulfilOrder, id: 'A-1', start: ORDER }];
   const scenario = (): CrashScenario & { readonly log: string[] } => {
     const { log, resolve } = shop();

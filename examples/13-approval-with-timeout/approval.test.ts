@@ -33,7 +33,7 @@ it('an expense is paid when the manager approves', async () => {
   expect(log).toEqual(['held', 'asked manager', 'paid']);
 });
 
-it('an approval escalates after a reminder and still accepts a late answer', async () => {
+it("an unanswered approval is escalated to the director after a reminder, and still accepts the manager's late answer", async () => {
   const { log, approval } = office();
   await using test = await testWorkflow(approval);
   await test.start(approval, START);
@@ -64,7 +64,7 @@ it('the held money is released on rejection or timeout', async () => {
   expect(log).not.toContain('paid');
 });
 
-it('an expense is held and paid once despite a crash at any call', async () => {
+it('an approved expense is paid even if the worker crashes at any broker or store call', async () => {
   const scenario = (): CrashScenario & { readonly log: readonly string[] } => {
     const { log, approval } = office();
     const decision = { signal: 'decision', payload: { by: 'manager', approved: true } };

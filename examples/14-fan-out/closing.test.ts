@@ -33,7 +33,7 @@ it('the month-end closing workflow totals 200 accounts and counts each once', { 
   expect(await test.published('closings')).toEqual([{ month: 'm', total: 19_900, failed: [] }]);
 });
 
-it('the closing names the accounts that cannot be closed', async () => {
+it('the month-end closing workflow lists the failed accounts in its result', async () => {
   const { statement, closing } = books(['acc-1', 'acc-4']);
   await using test = await testWorkflow([closing, statement]);
   await test.start(closing, started(accountsOf(6)));
@@ -41,7 +41,7 @@ it('the closing names the accounts that cannot be closed', async () => {
   expect(await test.result(closing, 'm')).toEqual({ month: 'm', total: 10, failed: ['acc-1', 'acc-4'] });
 });
 
-it('the month stays open when most accounts cannot be closed', async () => {
+it('the month-end closing workflow fails and unlocks the month when most accounts cannot be closed', async () => {
   const { log, statement, closing } = books(['acc-0', 'acc-1']);
   await using test = await testWorkflow([closing, statement]);
   await test.start(closing, started(accountsOf(3)));
@@ -50,7 +50,7 @@ it('the month stays open when most accounts cannot be closed', async () => {
   expect(log).toEqual(['lock m', 'write acc-2', 'unlock m']);
 });
 
-it('a cancelled closing cancels its children and unlocks the month', async () => {
+it('cancelling the month-end closing workflow unlocks the month, and its result rejects with WORKFLOW_CANCELLED', async () => {
   const { log, statement, closing } = books();
   await using test = await testWorkflow([closing, statement], { steps: { add: () => new Promise(() => undefined) } });
   await test.start(closing, started(accountsOf(3)));
@@ -60,17 +60,21 @@ it('a cancelled closing cancels its children and unlocks the month', async () =>
   expect(log).toEqual(['lock m', 'unlock m']);
 });
 
-it('the month is closed once despite a crash at any call', { timeout: 60_000 }, async () => {
-  const scenario = (): CrashScenario & { readonly log: readonly string[] } => {
-    const { log, statement, closing } = books();
-    const { id, input: start } = started(accountsOf(2));
-    const events = [{ afterMs: 1_000, workflow: closing, id, start }];
-    return { definitions: [closing, statement], events, lastsMs: minutes(5), log };
-  };
-  for await (const { scenario: world, run } of workflowCrashes(scenario, { faults: ['process-gone'] })) {
-    expect(run.violations).toEqual([]);
-    expect(run.workflows.map(({ status }) => status)).toEqual(['completed', 'completed', 'completed']);
-    expect([...new Set(world.log)].toSorted()).toEqual(['lock m', 'write acc-0', 'write acc-1']);
-    expect(await run.messageIds('closings')).toHaveLength(1);
-  }
-});
+it(
+  'the month-end closing workflow publishes one result even if the worker crashes at any broker or store call',
+  { timeout: 60_000 },
+  async () => {
+    const scenario = (): CrashScenario & { readonly log: readonly string[] } => {
+      const { log, statement, closing } = books();
+      const { id, input: start } = started(accountsOf(2));
+      const events = [{ afterMs: 1_000, workflow: closing, id, start }];
+      return { definitions: [closing, statement], events, lastsMs: minutes(5), log };
+    };
+    for await (const { scenario: world, run } of workflowCrashes(scenario, { faults: ['process-gone'] })) {
+      expect(run.violations).toEqual([]);
+      expect(run.workflows.map(({ status }) => status)).toEqual(['completed', 'completed', 'completed']);
+      expect([...new Set(world.log)].toSorted()).toEqual(['lock m', 'write acc-0', 'write acc-1']);
+      expect(await run.messageIds('closings')).toHaveLength(1);
+    }
+  },
+);

@@ -33,7 +33,7 @@ it('no test passes a regular expression to toEqual or toMatchObject', () => {
   expect(found).toEqual([]);
 });
 
-it('the check finds a bare regular expression and ignores one inside stringMatching', () => {
+it('the scan for regular expressions in assertions finds a bare one and ignores one inside stringMatching', () => {
   const text = 'expect(a).toMatchObject({\n  b: [/x/],\n});\nexpect(a).toEqual(expect.stringMatching(/x/));';
 
   expect(linesWithRegExp(text)).toEqual([2]);

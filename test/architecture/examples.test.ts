@@ -50,7 +50,7 @@ it.each(names)('example %s has a README that says how to run it and what to try 
   expect(text).toMatch(/^## Try next$/m);
 });
 
-it('the first example includes at least 200 orders, both ASCII and non-ASCII', () => {
+it('the input data of the first example has at least 200 orders, both ASCII and non-ASCII', () => {
   // oxlint-disable-next-line no-control-regex -- all of ASCII
   const isAscii = (line: string): boolean => /^[\x00-\x7f]*$/.test(line);
 
@@ -71,7 +71,7 @@ it('the first example reads orders from standard input', async () => {
 it.each([
   ['SIGINT', 130],
   ['SIGTERM', 143],
-] as const)('the first example drains on %s, even while it waits for input', async (name, exit) => {
+] as const)('the first example shuts down gracefully on %s, even while it waits for input', async (name, exit) => {
   const run = await runEmbedded(FIRST, {
     args: ['-'],
     inputStaysOpen: true,

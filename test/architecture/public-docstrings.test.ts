@@ -61,7 +61,7 @@ function reachableDocstrings(): readonly (readonly [path: string, text: string])
   return found;
 }
 
-it('no docstring that is reachable from an entry point cites a rule number', () => {
+it('no docstring that is reachable from an entry point cites an internal specification rule number', () => {
   const docstrings = reachableDocstrings();
 
   // No entry point exports this class; `EmbeddedBroker.subscribe` returns it.
@@ -69,7 +69,7 @@ it('no docstring that is reachable from an entry point cites a rule number', () 
   expect(docstrings.filter(([, text]) => RULE_NUMBER.test(text))).toEqual([]);
 });
 
-it('no docstring in core or ports cites a rule number', () => {
+it('no docstring in src/core or src/ports cites an internal specification rule number', () => {
   const docstrings = filesUnder('src/core', 'src/ports').flatMap((path) => docstringsIn(textOf(path)));
 
   expect(docstrings.filter((text) => RULE_NUMBER.test(text))).toEqual([]);

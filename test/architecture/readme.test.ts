@@ -22,7 +22,7 @@ it('the npm scripts in the README exist', () => {
   expect(Object.keys(manifest.scripts)).toEqual(expect.arrayContaining(scripts));
 });
 
-it('the README installs every package that it imports', () => {
+it("the README's npm install commands cover every package that its samples import", () => {
   const imported = [...readme.matchAll(/from '(?!node:|pulsework|\.)([^']+)'/g)].map(([, name]) => name);
   const installed = [...readme.matchAll(/^npm install (.*)$/gm)].flatMap(([, names = '']) => names.split(' '));
 

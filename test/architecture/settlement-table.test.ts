@@ -162,12 +162,12 @@ const cases = Object.entries(ENDINGS).flatMap(([outcome, { on = Object.keys(TYPE
   on.flatMap((type) => [false, true].map((batch) => ({ outcome, type, batch }))),
 );
 
-it('the settlement table has a row for each outcome', () => {
+it('the documented table of broker actions has a row for each handler outcome', () => {
   expect(rows.map(([outcome]) => outcome)).toEqual(Object.keys(ENDINGS));
 });
 
 it.each(cases)(
-  '$outcome on $type (batch: $batch) settles as documented, even if a call fails',
+  'the handler outcome $outcome on $type (batch: $batch) causes the documented broker action, even if a broker call fails',
   async ({ outcome, type, batch }) => {
     const normal = await observe(outcome, type, batch);
     const { acknowledged, runs, siblingRuns, deadLetters, retryLetters } = normal;

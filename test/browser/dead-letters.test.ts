@@ -67,7 +67,7 @@ it('a group redrive is still shown after a reload and can be cancelled, and the 
   expect((await world.letters().groups()).groups).toMatchObject([{ fingerprint: 'odd', count: 27 }]);
 });
 
-it('the dead letter view links the trace, keeps a rejected edit and reports a redrive that fails again', async (context) => {
+it('the dead letter view links to the trace, leaves an invalid edit in the form and reports a redrive that fails again', async (context) => {
   await world.store(1, { properties: FAILURE });
   const view = await LetterDashboard.start(world, {}, { traceUrl: 'http://localhost/trace/{traceId}' });
   const page = await browser.open(context, view.plugin, `/dead-letters/letters/${(await view.find('k0')).id}`);
@@ -156,7 +156,7 @@ it('the dead letter view explains that the topic is in use, and recovers', async
   expect(await page.locator(':focus').inputValue()).toBe('unsent');
 });
 
-it('the dead letter view shows a remedy when the transport cannot browse dead letters', async (context) => {
+it('the dead letter view suggests `pulsework dashboard` when the transport cannot browse dead letters', async (context) => {
   const inner = world.transport();
   const transport: Transport = {
     name: 'custom',
@@ -171,7 +171,7 @@ it('the dead letter view shows a remedy when the transport cannot browse dead le
   expect(await page.getByText('cannot browse dead letters').textContent()).toContain('run "pulsework dashboard"');
 });
 
-it('an operator purges selected letters, redrives the matches of a search and purges the rest of a handler', async (context) => {
+it("an operator purges selected dead letters, redrives the matches of a search and purges a handler's remaining dead letters", async (context) => {
   await world.store(3, { properties: { 'pulsework-reason': 'gateway answered 503' } });
   for (const key of ['t1', 't2', 't3']) await storeLetter(world, key, '{"n":9}', { 'pulsework-reason': 'test card' });
   const view = await LetterDashboard.start(world);

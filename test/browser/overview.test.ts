@@ -43,7 +43,7 @@ async function confirm(page: Page, key: string, name: string): Promise<void> {
   await page.getByRole('dialog').waitFor({ state: 'hidden' });
 }
 
-it('an operator finds blocked keys, then releases, skips, pauses and resumes by keyboard', async (context) => {
+it('an operator releases one blocked key, skips the message of another, and pauses and resumes the handler by keyboard', async (context) => {
   const handled: unknown[] = [];
   let isBroken = true;
   const handler = defineHandler({

@@ -8,7 +8,7 @@ import { RELEASES, releaseFile } from './stored-data.js';
 let listed: Record<string, string> | undefined;
 
 it.each(RELEASES)(
-  'the API keeps every export and member of %s, and its interfaces require no new member',
+  'the API still has every export and member of release %s, and its interfaces require no new member',
   (release) => {
     const released = JSON.parse(readFileSync(releaseFile(release, 'api.json'), 'utf8')) as Record<string, string>;
     const current = (listed ??= apiMembers(ROOT));

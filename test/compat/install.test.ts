@@ -150,25 +150,31 @@ it.for([
   },
 );
 
-it('the samples in the manual of 76e3c06c compile and print their documented output', { timeout }, async ({ skip }) => {
-  const git = (...args: string[]) => run(ROOT, 'git', ...args);
-  await git('cat-file', '-e', '76e3c06c').catch(() => skip('this clone does not contain commit 76e3c06c'));
-  const project = newProject();
-  await run(project, 'npm', 'install', tarball);
-  const outputs = new Map<string, string>();
-  for (const page of (await git('ls-tree', '-r', '--name-only', '76e3c06c', 'README.md', 'docs')).match(/.*\.md$/gm)!) {
-    const text = await git('show', `76e3c06c:${page}`);
-    const samples = text.matchAll(/^```ts\n(.*?)^```$(?:\n\nIt prints:\n\n^```text\n(.*?)^```$)?/gms);
-    for (const [at, [, code = '', prints]] of [...samples].entries()) {
-      // A sample that begins with a file name can be imported by the others on its page.
-      const name = join(page.replace(/\.md$/, ''), /^\/\/ ([\w-]+)\.ts\n/.exec(code)?.[1] ?? String(at));
-      mkdirSync(dirname(join(project, name)), { recursive: true });
-      writeFileSync(join(project, `${name}.ts`), code);
-      if (prints !== undefined) outputs.set(`${name}.js`, prints.trim());
+it(
+  'the samples in the manual of release 76e3c06c compile against the current package and print their documented output',
+  { timeout },
+  async ({ skip }) => {
+    const git = (...args: string[]) => run(ROOT, 'git', ...args);
+    await git('cat-file', '-e', '76e3c06c').catch(() => skip('this clone does not contain commit 76e3c06c'));
+    const project = newProject();
+    await run(project, 'npm', 'install', tarball);
+    const outputs = new Map<string, string>();
+    for (const page of (await git('ls-tree', '-r', '--name-only', '76e3c06c', 'README.md', 'docs')).match(
+      /.*\.md$/gm,
+    )!) {
+      const text = await git('show', `76e3c06c:${page}`);
+      const samples = text.matchAll(/^```ts\n(.*?)^```$(?:\n\nIt prints:\n\n^```text\n(.*?)^```$)?/gms);
+      for (const [at, [, code = '', prints]] of [...samples].entries()) {
+        // A sample that begins with a file name can be imported by the others on its page.
+        const name = join(page.replace(/\.md$/, ''), /^\/\/ ([\w-]+)\.ts\n/.exec(code)?.[1] ?? String(at));
+        mkdirSync(dirname(join(project, name)), { recursive: true });
+        writeFileSync(join(project, `${name}.ts`), code);
+        if (prints !== undefined) outputs.set(`${name}.js`, prints.trim());
+      }
     }
-  }
-  await compile(project, ...PEERS, '@nestjs', 'knex', 'pino');
+    await compile(project, ...PEERS, '@nestjs', 'knex', 'pino');
 
-  expect(outputs.size).toBeGreaterThan(20);
-  for (const [program, prints] of outputs) expect(await run(project, 'node', program), program).toBe(prints);
-});
+    expect(outputs.size).toBeGreaterThan(20);
+    for (const [program, prints] of outputs) expect(await run(project, 'node', program), program).toBe(prints);
+  },
+);

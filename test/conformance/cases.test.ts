@@ -33,7 +33,7 @@ const IN_USE = rulesIn(textOf(PAGE).replace(COVERAGE, ''));
 const numbersOfCase = ({ rules }: ConformanceCase): readonly string[] => rules.map((rule) => rule.slice(0, 4));
 const COVERED = new Set(conformanceCases.flatMap(numbersOfCase));
 
-it('every broker rule has a conformance case or a documented reason, and no case cites an unknown rule', () => {
+it('every specified broker rule has a conformance case or a documented exemption, and no case cites an unknown rule', () => {
   const named = [...COVERED, ...NOT_COVERED.keys()];
   expect(
     NUMBERS.filter((number) => !named.includes(number)),
@@ -49,7 +49,7 @@ it('every broker rule has a conformance case or a documented reason, and no case
   ).toEqual([]);
 });
 
-it('every client rule without a conformance case names the test that checks it', () => {
+it('every specified client rule without a conformance case is mapped to a test file that cites the rule', () => {
   const elsewhere = [...NOT_COVERED].map(([number, row]) => ({ number, file: /`(test\/\S+)`/.exec(row)?.[1] }));
   const tested = elsewhere.filter(({ file }) => file !== undefined);
   expect(
@@ -67,7 +67,7 @@ it('every client rule without a conformance case names the test that checks it',
   ).toEqual([]);
 });
 
-it('at least 150 conformance cases cite a rule, and all titles are unique', () => {
+it('at least 150 conformance cases cite a specification rule, and all case titles are unique', () => {
   expect(conformanceCases.filter(({ rules }) => rules.length > 0).length).toBeGreaterThanOrEqual(150);
   const titles = conformanceCases.map(({ title }) => title);
   expect(new Set(titles).size).toBe(titles.length);

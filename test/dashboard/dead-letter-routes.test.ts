@@ -86,7 +86,7 @@ it('the dashboard scans a dead letter topic once and leaves no subscription behi
   expect([...broker.stats(world.queue).subscriptions.keys()]).toEqual(['billing']);
 });
 
-it('the dashboard notices a removed dead letter although the backlog has grown', async () => {
+it('the dashboard stops listing a dead letter that was purged elsewhere, even if new dead letters arrived meanwhile', async () => {
   const view = await LetterDashboard.start(world);
   await world.store(2);
   await view.groups(2);
@@ -126,7 +126,7 @@ it("a redrive uses the worker's plugin instances and neither restarts nor closes
   expect(logger.info).toHaveBeenCalledWith('dead letter redrive ended', expect.objectContaining({ completed: 1 }));
 });
 
-it('a shutdown during a redrive lets the running handler finish and keeps the other dead letters', async () => {
+it('a shutdown during a redrive lets the running handler finish and leaves the other dead letters on their topic', async () => {
   const view = await LetterDashboard.start(world);
   await world.store(3);
   const group = (await view.groups(3)).items[0]?.id;
@@ -143,7 +143,7 @@ it('a shutdown during a redrive lets the running handler finish and keeps the ot
   expect(numbersOf(await listAll(world.letters()))).toEqual([1, 2]);
 });
 
-it('a redrive keeps every digit of an edited JSON payload', async () => {
+it('a redrive of an edited JSON payload does not round large integers or long decimals', async () => {
   const reader = world.handler({
     name: 'audit',
     subscription: 'audit',
@@ -188,7 +188,7 @@ it.each([
   await expect(view.count({ action: 'redrive', id: letter.id, payload: '{}' })).rejects.toThrow(reason);
 });
 
-it('purging a dead letter group without a handler leaves the other groups', async () => {
+it('purging the group of dead letters that belong to no handler does not delete the other groups', async () => {
   const view = await LetterDashboard.start(world);
   await storeLetter(world, 'ours', '{}');
   await storeLetter(world, 'foreign', '{}', { REAL_SUBSCRIPTION: 'other' });
@@ -199,7 +199,7 @@ it('purging a dead letter group without a handler leaves the other groups', asyn
   expect(await listAll(world.letters())).toMatchObject([{ key: 'ours' }]);
 });
 
-it('the API rejects a redrive or purge without a target, and a confirmation after a cancel', async () => {
+it('the dashboard API rejects a redrive or purge that selects no dead letters, and the confirmation of a cancelled redrive', async () => {
   const view = await LetterDashboard.start(world);
   await world.store(1);
   const counted = await view.count({ action: 'redrive', id: (await view.find('k0')).id });
@@ -234,7 +234,7 @@ it("redriving a corrected trigger message starts a workflow in the worker's memo
   expect(await workflows.handle(checkout, 'A-1').result()).toBe('shipped A-1');
 });
 
-it('a redrive works without a worker and leaves the workflow store open', async () => {
+it('a standalone dashboard redrives dead letters without closing the workflow store', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'pulsework-letters-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const store = sqliteWorkflowStore({ path: join(folder, 'workflows.db') });
@@ -259,7 +259,7 @@ it('a redrive works without a worker and leaves the workflow store open', async 
   expect(close).not.toHaveBeenCalled();
 });
 
-it('the dashboard keeps the known dead letters and reports the problem when the broker goes down', async () => {
+it('the dashboard still shows the dead letters it has read, and reports a problem, when the broker goes down', async () => {
   const server = await serveBroker(broker);
   onTestFinished(() => server.close());
   const view = await LetterDashboard.start(world, { transport: wire({ serviceUrl: server.serviceUrl }) });
@@ -297,7 +297,7 @@ it('a redrive by search covers every topic, but skips dead letters that arrive a
   expect(await left()).toEqual(['charge k0', 'charge k1', 'charge k2', 'mail k0', 'mail k2']);
 });
 
-it('a purge by handler or by selection deletes only those letters', async () => {
+it('a purge by handler or by selection deletes only the matching dead letters', async () => {
   const { view, left } = await twoTopics();
   const { items } = await view.call<LettersResponse>('letters?search=k0');
 
@@ -309,7 +309,7 @@ it('a purge by handler or by selection deletes only those letters', async () => 
   await expect(view.count({ action: 'purge', ids: [] })).rejects.toThrow('409');
 });
 
-it('the log of a purge names the cause, fingerprint and reasons of the deleted letters', async () => {
+it('the log of a purge names the cause, fingerprint and reasons of the deleted dead letters', async () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const { view } = await twoTopics(logger);
   const { id: group, fingerprint, handler } = (await view.groups(6)).items[0]!;

@@ -167,7 +167,7 @@ it('the overview names the dependency that is down', async () => {
   expect(await attention()).toMatchObject([{ level: 'error', cause: 'Waiting for bank to recover. Error: HTTP 503' }]);
 });
 
-it('the handler status reports a backlog that keeps growing, but not a single burst', async () => {
+it('the handler status is "Falling behind" while the backlog keeps growing, but not after a single burst', async () => {
   const { world, detail } = await start(defineHandler({ ...base, handle: () => defer(120_000) }));
   const labels: string[] = [];
   for (const messages of [0, 0, 200, 60, 0]) {
@@ -193,7 +193,7 @@ function standaloneMonitor(world: World, handler: HandlerDefinition): Monitor {
 it.each([
   ['delayed nacks', { redelivery }],
   ['a retry topic', { redelivery: { backoff: fixedBackoff(3_600_000) }, retryTopic: true }],
-])('a standalone dashboard reports a handler that fails every run, with %s', async (_, options) => {
+])('a standalone dashboard shows "Failing" for a handler that fails every message, with %s', async (_, options) => {
   let isBroken = false;
   const handler = defineHandler({ ...base, ...options, handle: () => (isBroken ? retry('rejected') : success()) });
   const { world } = await start(handler);
@@ -225,7 +225,7 @@ it('the dashboard shows "Failing" within 5 s when a handler starts to fail after
   expect((await detail()).status.label).toBe('Failing');
 });
 
-it('a standalone dashboard detects a stuck subscription and ignores delayed messages', async () => {
+it('a standalone dashboard shows "No progress" for an unconsumed backlog, but not for delayed messages', async () => {
   const handler = defineHandler(base);
   const { world, act } = await start(handler);
   const monitor = standaloneMonitor(world, handler);
@@ -241,7 +241,7 @@ it('a standalone dashboard detects a stuck subscription and ignores delayed mess
   expect(await statusAfterAMinute()).toBe('No progress');
 });
 
-it('the admin API reader explains a denied request, and aborts an unanswered one on close', async () => {
+it('the admin API reader suggests the missing permission on HTTP 403, and aborts an unanswered request on close', async () => {
   const server = createServer(({ url }, response) => void (url?.includes('denied') && response.writeHead(403).end()));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const transport = wire({

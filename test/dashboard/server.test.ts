@@ -55,13 +55,16 @@ it.each<[Record<string, string>, DashboardOptions, number]>([
   [{ host: 'localhost:9999', origin: 'http://localhost:3000' }, {}, 403],
   [{ origin: 'null' }, {}, 403],
   [{ 'sec-fetch-site': 'cross-site' }, {}, 403],
-])('the dashboard server answers headers %j under options %j with %d', async (headers, options, expected) => {
-  const { status, removed } = await startServer(options);
+])(
+  'a dashboard request with the headers %j and the server options %j gets HTTP status %d',
+  async (headers, options, expected) => {
+    const { status, removed } = await startServer(options);
 
-  expect(await status('/api/item?id=1&download=payload', headers)).toBe(expected);
-  expect(await status('/api/remove', headers, '{"id":"1"}')).toBe(expected);
-  expect(removed).toEqual(expected === 200 ? ['1'] : []);
-});
+    expect(await status('/api/item?id=1&download=payload', headers)).toBe(expected);
+    expect(await status('/api/remove', headers, '{"id":"1"}')).toBe(expected);
+    expect(removed).toEqual(expected === 200 ? ['1'] : []);
+  },
+);
 
 it('the dashboard server serves its assets with or without the path prefix, and no other files', async () => {
   const { status } = await startServer({ publicUrl });
@@ -72,7 +75,7 @@ it('the dashboard server serves its assets with or without the path prefix, and 
   expect(await status('/pulsework')).toBe(307);
 });
 
-it('a GET request or an invalid body changes nothing', async () => {
+it('the dashboard server rejects an action that is sent as GET or with an invalid body, and does not run it', async () => {
   const { status, removed, lines } = await startServer();
 
   expect(await status('/api/remove?id=1')).toBe(404);
@@ -84,7 +87,7 @@ it('a GET request or an invalid body changes nothing', async () => {
   expect(JSON.stringify(lines)).not.toContain('private');
 });
 
-it('the dashboard server logs a change without the token or the body', async () => {
+it("the dashboard server logs an operator's action without the token or the request body", async () => {
   const server = await startServer();
 
   await callApi(server, 'remove', { id: '7', payload: 'private' });
@@ -101,7 +104,7 @@ it('the dashboard server logs a change without the token or the body', async () 
   ]);
 });
 
-it('the dashboard server rejects and logs a change in read-only mode', async () => {
+it('the dashboard server rejects a write request with 403 in read-only mode, and logs it', async () => {
   const server = await startServer({ readOnly: true });
 
   expect(await callApi(server, 'remove', { id: '7' })).toEqual({
@@ -160,7 +163,7 @@ it('dashboard() reports all invalid options together', () => {
   expect(() => dashboard(options)).toThrow(/readonly.*"port".*"token".*"publicUrl".*"traceUrl"/s);
 });
 
-it('a drain does not wait for an unfinished dashboard request', async () => {
+it('a graceful shutdown does not wait for an unfinished dashboard request', async () => {
   const { plugin, runtime } = await startWorker();
   const socket = connect(Number(new URL(plugin.url!).port), '127.0.0.1').on('error', () => undefined);
   const closed = new Promise((resolve) => socket.on('close', resolve));
@@ -199,7 +202,7 @@ it('no other entry point, including the CLI, loads the dashboard code', async ()
   expect(entryPoints.filter(loadsDashboard)).toEqual(['src/dashboard.ts']);
 });
 
-it('the dashboard server logs rejected requests without their token or query, and limits those lines', async () => {
+it('the dashboard server logs rejected requests without their token or query, and rate-limits these log lines', async () => {
   const { status, lines } = await startServer();
 
   await status('/api/session', { 'x-pulsework-token': '' });
@@ -218,6 +221,9 @@ it('the dashboard server logs rejected requests without their token or query, an
 it.each([
   [{}, 'set "publicUrl"'],
   [{ publicUrl }, 'make the proxy pass on the Host header'],
-])('the dashboard under options %j answers an unknown host with the advice to %s', (options, advice) => {
-  expect(() => new AccessControl(TOKEN, options).checkHost({ host: 'dashboard:8090' })).toThrow(advice);
-});
+])(
+  'the dashboard with the options %j answers a request for an unknown host with the advice to %s',
+  (options, advice) => {
+    expect(() => new AccessControl(TOKEN, options).checkHost({ host: 'dashboard:8090' })).toThrow(advice);
+  },
+);

@@ -46,7 +46,7 @@ test('the dashboard starts, forks, exports and deletes a workflow, and deletes a
   expect([await workflows.describe('parcel', 'a'), await workflows.schedules.list()]).toEqual([undefined, []]);
 });
 
-test('a bulk retry changes only the listed workflows, skips one that has changed, and logs both', async (context) => {
+test('a bulk retry affects only the previewed workflows, skips one whose status has changed since, and logs the selected and skipped ids', async (context) => {
   const shop = await openShop(context);
   await failOrders(shop, { a: 'eu', b: 'eu', c: 'us' });
   const { workflows } = await select(shop, 'action=retry&attribute.region=eu');
@@ -79,7 +79,7 @@ test('a bulk retry selects at most 1,000 workflows, and neither cancelled ones n
   expect([new Set(workflows.map(({ id }) => id)).size, hasMore]).toEqual([1_000, true]);
 });
 
-test('the CLI retries and cancels in bulk after listing the workflows', async (context) => {
+test('`workflows retry-all` asks for confirmation, and with --yes, `retry-all` and `cancel-all` change the matching workflows', async (context) => {
   const broker = await startDevBroker();
   context.onTestFinished(() => broker.close());
   const shop = await openShop(context, { transport: wire({ serviceUrl: broker.serviceUrl }) });

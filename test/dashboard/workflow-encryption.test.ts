@@ -18,7 +18,9 @@ const order = defineWorkflow({
   run: async (flow, input) => `${input} ${await flow.signal('packed')}`,
 });
 
-test('the CLI and the dashboard use the workflow codec of the config', async ({ onTestFinished }) => {
+test('the CLI and the dashboard encode and decode workflow payloads with the configured workflowCodec', async ({
+  onTestFinished,
+}) => {
   const broker = await startDevBroker();
   onTestFinished(() => broker.close());
   const { serviceUrl } = broker;

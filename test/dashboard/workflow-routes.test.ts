@@ -112,7 +112,7 @@ test('the dashboard API still returns workflow data while the broker is down', a
   for (const path of READS) expect(JSON.stringify((await callApi(shop.board, path)).body)).toContain('tea');
 });
 
-test('the workflow routes reject inapplicable actions, and log actions without payloads', async (context) => {
+test('the workflow routes reject an action on an unknown workflow or one in the wrong status, and log actions without payloads', async (context) => {
   const shop = await openShop(context);
   await failOrder(shop, 'tea');
   await shop.workflows.start('approval', { id: 'a', input: 'go' });
@@ -139,7 +139,7 @@ test('the overview summarizes the workflows that need attention, with capped cou
   ]);
 });
 
-test('SharedReads reuses a result for 50 times the duration of the read, or until it is cleared', async () => {
+test('ReadCache reuses a result for 50 times the duration of the read, or until it is cleared', async () => {
   const clock = new FakeClock();
   const reads = new ReadCache(clock);
   let count = 0;
@@ -156,7 +156,7 @@ test('SharedReads reuses a result for 50 times the duration of the read, or unti
   expect(await poll(200)).toBe(3);
 });
 
-test('`pulsework dashboard` redacts and retries the workflows of another worker', async (context) => {
+test('`pulsework dashboard` shows a redacted error for a workflow that failed in another process, and can retry that workflow', async (context) => {
   const broker = await startDevBroker();
   context.onTestFinished(() => broker.close());
   const shop = await openShop(context, { transport: wire({ serviceUrl: broker.serviceUrl }) });

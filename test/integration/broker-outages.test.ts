@@ -70,7 +70,7 @@ test.for([
   ['pulsar+ssl', 'adminUrl', 'this port does not speak TLS'],
   ['pulsar+ssl', 'serviceUrl', 'this port does not speak TLS'],
 ] as const)(
-  'the first attempt with %s:// on the port of %s logs "%s"',
+  'a worker that connects with %s:// to the port of %s logs "%s" on its first attempt',
   PATIENT,
   async ([scheme, port, cause], { pulsar }) => {
     const log: string[] = [];
@@ -81,7 +81,7 @@ test.for([
 );
 
 test.for(['frozen', 'down'] as const)(
-  'with the broker %s, a busy worker drains and exits',
+  'with the broker %s, a busy worker still exits with code 0 on SIGTERM and reports an incomplete shutdown',
   PATIENT,
   async (fault, { pulsar, proxy }) => {
     const program = await bundledProgram('test/support/process/draining-worker.ts');

@@ -104,7 +104,9 @@ test.for([
   ]);
 });
 
-test('doctor compares codecs with the registered schema', async ({ pulsar }) => {
+test("doctor reports a codec that is incompatible with the topic's registered schema, and accepts a compatible one", async ({
+  pulsar,
+}) => {
   const { run, problems } = await namespaceWith(pulsar);
   const reading = (fields: z.ZodRawShape) =>
     defineHandler({ ...base, source: topic('orders', { codec: avroCodec(z.object(fields), { name: 'Order' }) }) });

@@ -79,28 +79,32 @@ test('promtool accepts the alert rules', async ({ skip }) => {
   expect(await run(project, 'promtool', 'check', 'rules', 'deploy/alerts.yaml')).toMatch(/SUCCESS: \d\d rules/);
 });
 
-test('the commands of the Dockerfile give a worker that runs on Pulsar', LONG, async ({ pulsar }) => {
-  const namespace = `public/image-${randomUUID()}`;
-  await pulsar.admin.createNamespace(namespace);
-  const image = await buildImage(project, join(folder, 'docker'));
-  const cluster = {
-    PULSAR_URL: pulsar.serviceUrl,
-    PULSAR_ADMIN_URL: pulsar.address.adminUrl,
-    PULSEWORK_NAMESPACE: namespace,
-  };
-  const inImage = (command: string[]) => startProcess(image.cwd, { ...env, ...image.env, ...cluster }, command);
-  await inImage([image.command[0]!, 'provision']).prints(/orders-billing-DLQ/);
+test(
+  'a worker built with the commands of the generated Dockerfile handles messages on Pulsar',
+  LONG,
+  async ({ pulsar }) => {
+    const namespace = `public/image-${randomUUID()}`;
+    await pulsar.admin.createNamespace(namespace);
+    const image = await buildImage(project, join(folder, 'docker'));
+    const cluster = {
+      PULSAR_URL: pulsar.serviceUrl,
+      PULSAR_ADMIN_URL: pulsar.address.adminUrl,
+      PULSEWORK_NAMESPACE: namespace,
+    };
+    const inImage = (command: string[]) => startProcess(image.cwd, { ...env, ...image.env, ...cluster }, command);
+    await inImage([image.command[0]!, 'provision']).prints(/orders-billing-DLQ/);
 
-  const worker = inImage([...image.command, '--health-host', '127.0.0.1', '--health-port', '0']);
-  const port = await worker.prints(/(?<="port":)\d+/);
-  await pulsework('publish', 'orders', 'orders.ndjson', '--url', pulsar.serviceUrl, '--namespace', namespace);
+    const worker = inImage([...image.command, '--health-host', '127.0.0.1', '--health-port', '0']);
+    const port = await worker.prints(/(?<="port":)\d+/);
+    await pulsework('publish', 'orders', 'orders.ndjson', '--url', pulsar.serviceUrl, '--namespace', namespace);
 
-  await worker.prints(/charged A-1.*shipped A-1/s);
-  expect((await fetch(`http://127.0.0.1:${port}/runningz`)).status).toBe(200);
-  expect(await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()).toContain('pulsework_subscription_degraded');
-  expect(await worker.stop('SIGTERM')).toBe(0);
-  expect(existsSync(join(image.cwd, 'node_modules/typescript'))).toBe(false);
-});
+    await worker.prints(/charged A-1.*shipped A-1/s);
+    expect((await fetch(`http://127.0.0.1:${port}/runningz`)).status).toBe(200);
+    expect(await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()).toContain('pulsework_subscription_degraded');
+    expect(await worker.stop('SIGTERM')).toBe(0);
+    expect(existsSync(join(image.cwd, 'node_modules/typescript'))).toBe(false);
+  },
+);
 
 test('on the development broker, a dead letter survives a restart and is redriven after the fix', LONG, async () => {
   saveHandler(BROKEN);

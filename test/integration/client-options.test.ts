@@ -94,7 +94,10 @@ describe.each([
     expect(Buffer.from(large).equals(letter?.payload ?? Buffer.of())).toBe(true);
   });
 
-  test('a named exclusive producer excludes other producers', async ({ pulsar, connect }) => {
+  test('an exclusive producer is registered under its producerName, and a second exclusive producer is fenced', async ({
+    pulsar,
+    connect,
+  }) => {
     const name = pulsar.newTopic();
     await (await publisher(connect(), name, { producerName: 'leader', accessMode: 'exclusive' })).publish('a');
     const second = await publisher(connect(), name, { accessMode: 'exclusive' });
@@ -190,7 +193,7 @@ describe.each([
 describe('wire only', () => {
   const test = onWire;
 
-  test('consumer priority overrides the name order on Failover, and subscription properties are stored', async ({
+  test('on Failover, priorityLevel outranks the consumer name in choosing the active consumer, and subscriptionProperties reach the broker', async ({
     pulsar,
     connect,
   }) => {
@@ -208,7 +211,7 @@ describe('wire only', () => {
       .toMatchObject({ subscriptions: { s: { activeConsumerName: 'b', subscriptionProperties } } });
   });
 
-  test('an HTTP service URL serves handlers, publishers and patterns', async ({ pulsar }) => {
+  test('handlers, publishers and pattern subscriptions connect through an HTTP service URL', async ({ pulsar }) => {
     const connect = (): Transport => wireFromEnv({}, { PULSAR_URL: pulsar.address.adminUrl });
     const name = await pulsar.admin.newTopicWithPolicy('deduplication', false);
     await pulsar.admin.createPartitionedTopic(name, 2);

@@ -26,15 +26,19 @@ beforeEach(async ({ skip }) => {
 
 afterAll(() => cluster?.stop());
 
-test('npm start prints the same on the embedded broker and on the cluster', { timeout: TIMEOUT_MS }, async () => {
-  const expected = readFileSync(join(ROOT, 'examples/01-first-handler/expected-output.txt'), 'utf8');
+test(
+  'npm start prints the same output on the embedded broker and on a real cluster',
+  { timeout: TIMEOUT_MS },
+  async () => {
+    const expected = readFileSync(join(ROOT, 'examples/01-first-handler/expected-output.txt'), 'utf8');
 
-  expect(await npmStart('')).toBe(expected);
-  expect(await npmStart(cluster!.serviceUrl)).toBe(expected);
-  expect(await cluster!.admin.call('GET', '/persistent/public/default')).toContainEqual(
-    expect.stringContaining('/example-'),
-  );
-});
+    expect(await npmStart('')).toBe(expected);
+    expect(await npmStart(cluster!.serviceUrl)).toBe(expected);
+    expect(await cluster!.admin.call('GET', '/persistent/public/default')).toContainEqual(
+      expect.stringContaining('/example-'),
+    );
+  },
+);
 
 test('three workers lose nothing when a broker is killed', { timeout: TIMEOUT_MS }, async ({ skip }) => {
   const missing = postgresMissing();

@@ -41,7 +41,9 @@ test('a dead letter scan prefetches even when the caller iterates slowly', async
   await listing.return();
 });
 
-test('a chunked dead letter is counted correctly and removed with all its chunks', async ({ pulsar }) => {
+test('a chunked dead letter causes no warning about an incomplete scan, and its redrive acknowledges all its chunks', async ({
+  pulsar,
+}) => {
   const world = worldOn(pulsar);
   const publisher = await world.transport().publisher(world.queue, { initialSubscription: 'billing', chunking: true });
   const payload = Buffer.from(JSON.stringify({ n: 7, padding: 'x'.repeat(6_000_000) }));
@@ -58,7 +60,9 @@ test('a chunked dead letter is counted correctly and removed with all its chunks
   expect((await pulsar.admin.stats(world.queue)).subscriptions['billing']?.msgBacklog).toBe(0);
 });
 
-test('encrypted dead letters need the key, and their replacements stay encrypted', async ({ pulsar }) => {
+test('an encrypted dead letter cannot be read or redriven without the key, and is still encrypted after it fails again', async ({
+  pulsar,
+}) => {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'secp521r1' });
   const keyless = worldOn(pulsar);
   const app = String(privateKey.export({ type: 'sec1', format: 'pem' }));

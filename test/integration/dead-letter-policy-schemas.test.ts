@@ -41,7 +41,9 @@ test.for([
   },
 );
 
-test('a second worker can dead-letter a message whose schema has an invalid default', async ({ pulsar }) => {
+test('two publishers in turn can write dead letters with an Avro schema that has an invalid default value', async ({
+  pulsar,
+}) => {
   const transport = closedAfterTest(wire({ serviceUrl: pulsar.serviceUrl }));
   const topic = pulsar.newTopic();
   const codec = avroCodec({ type: 'record', name: 'R', fields: [{ name: 'n', type: ['null', 'int'], default: 1 }] });

@@ -73,7 +73,7 @@ it('cutAfter() applies to the next connection when none is open', async () => {
   expect(line.text).toBe('abc');
 });
 
-it('cutNext() cuts future connections in turn and spares open ones', async () => {
+it('each cutNext() call cuts one future connection after the given byte count, and open connections are unaffected', async () => {
   const open = new Line();
   await open.say('before');
   proxy.cutNext('to-client', 1);
@@ -126,7 +126,7 @@ it('a frozen proxy buffers data until it heals', async () => {
   expect([whileFrozen, line.text]).toEqual(['a', 'ab']);
 });
 
-it('the proxy resets a connection that lost bytes when it heals', async () => {
+it('heal() closes a connection whose bytes the proxy discarded after lose()', async () => {
   const line = new Line();
   await line.say('a');
   proxy.lose();

@@ -91,7 +91,9 @@ test('a worker whose handler becomes slow returns prefetched unbatched messages 
   expect(second.runs.length).toBeGreaterThan(30);
 });
 
-test('a paused worker returns its prefetched messages without using an attempt', async ({ pulsar }) => {
+test('a paused worker returns its prefetched messages to the broker, and another worker handles them as attempt 1', async ({
+  pulsar,
+}) => {
   const name = pulsar.newTopic();
   const [first, second] = [recorder(), recorder()];
   const { runtime } = await startWorker(pulsar, name, first.handle);
@@ -149,7 +151,7 @@ test('a worker without retryTopic logs a warning when messages are still waiting
   await vi.waitFor(() => expect(warnings.join()).toContain('retry topic that no handler reads'), PATIENCE);
 });
 
-test('the dead letter policy ends a loop of redeliver() calls', async ({ pulsar }) => {
+test('deadLetterPolicy dead-letters a message once redeliver() calls exceed maxRedeliverCount', async ({ pulsar }) => {
   const name = pulsar.newTopic();
   const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl }));
   const consumer = await client.subscribe({

@@ -176,7 +176,11 @@ test('messages survive a topic unload', async ({ pulsar, java }) => {
   expect(texts(await java.readAll(pulsar.serviceUrl, topic))).toEqual(['before', 'after']);
 });
 
-test('a client keeps using the proxy and reconnects after a cut', async ({ pulsar, proxy, java }) => {
+test('a Java client reconnects through the fault-injection proxy after the proxy cuts its connection', async ({
+  pulsar,
+  proxy,
+  java,
+}) => {
   const topic = pulsar.newTopic();
   const consumer = await java.subscribe(proxy.serviceUrl, topic, { subscription: 's' });
   const acceptedBefore = proxy.acceptedConnections;

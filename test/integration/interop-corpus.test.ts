@@ -94,7 +94,7 @@ function storedForm(payload: unknown): unknown {
 
 describe.concurrent('a message of the corpus', () => {
   test.for(SAMPLES)(
-    'from %s, %s, decodes to the same values in a handler, tail and its dead letter, and survives an edited redrive',
+    'written by %s as %s decodes to the same values in a handler, in tail and as a dead letter, and can be edited and redriven',
     async ([writer, sample], { pulsar, clients, transport }) => {
       const source = pulsar.newTopic('corpus');
       const ask = (command: string, name = source) => clients[writer].request(command, { topic: name, sample });

@@ -112,7 +112,7 @@ for (const { client, test } of CLIENTS) {
     expect(letter?.properties['ORIGIN_MESSAGE_ID']).toMatch(/^\d+:\d+:[012]:1$/);
   });
 
-  test(`a dead letter from ${client} is consumed, and keeps its origin when it is dead-lettered again`, async ({
+  test(`a dead letter from ${client} is consumed, and keeps REAL_TOPIC and ORIGIN_MESSAGE_ID when it is dead-lettered again`, async ({
     pulsar,
     java,
     peer,

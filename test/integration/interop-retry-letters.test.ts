@@ -82,7 +82,7 @@ test('Java reads the retry count, delay and origin of a Pulsework retry message'
   }
 });
 
-test('Java continues retrying a Pulsework retry message up to its own limit, and keeps the origin', async ({
+test('Java retries a Pulsework retry message up to maxRedeliverCount, then dead-letters it with the original topic and message id', async ({
   pulsar,
   java,
 }) => {
@@ -120,7 +120,7 @@ test('Java continues retrying a Pulsework retry message up to its own limit, and
   });
 });
 
-test('a handler continues a Java retry message with its count and original properties, and dead-letters it with its origin', async ({
+test('a handler continues the attempt count of a Java retry message, and dead-letters it with the original topic and message id', async ({
   pulsar,
   java,
 }) => {

@@ -271,7 +271,7 @@ test('the dead letters of a handler without a schema codec keep the schema of th
   expect(await java('auto', letters(source), 'json-user')).toMatch(/^JSON .*"Ann"/);
 });
 
-test('start fails for a source that the codec cannot read, an incompatible schema, or an output topic that enforces a schema', async ({
+test('a worker fails to start if its codec does not match the schema of its source topic or of an output topic', async ({
   pulsar,
   typedJava: java,
   source,
@@ -287,7 +287,7 @@ test('start fails for a source that the codec cannot read, an incompatible schem
   );
 });
 
-test('the official client exchanges JSON, writes Avro, and rejects other schema uses at start', async ({
+test('the official client reads and writes JSON schemas and writes Avro, but an Avro or int8 handler fails at start', async ({
   pulsar,
   typedJava: java,
   source,

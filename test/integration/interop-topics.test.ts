@@ -73,7 +73,10 @@ test('a reader starts after or at a message id from Java, also inside a batch', 
   expect(await rest(inclusive)).toEqual(names(6).slice(2));
 });
 
-test('an exclusive producer and a Java producer exclude each other', async ({ pulsar, java }) => {
+test('an exclusive producer cannot open while a Java producer is connected, and Java cannot open a producer after it', async ({
+  pulsar,
+  java,
+}) => {
   const topic = pulsar.newTopic();
   const shared = await java.openProducer(pulsar.serviceUrl, topic);
   await expect(clientOf(pulsar).publisher(topic, { ...shown, accessMode: 'exclusive' })).rejects.toMatchObject({

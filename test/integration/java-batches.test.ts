@@ -123,7 +123,9 @@ describe.each([
     await expect.poll(jobs.distinctRuns, PATIENT).toBe(30);
   });
 
-  test('a cursor reset redelivers the finished messages in the batch of a waiting retry', async ({ jobs }) => {
+  test('a cursor reset redelivers the already handled messages of a batch in which one message waits for a retry', async ({
+    jobs,
+  }) => {
     const worker = await jobs.start(({ payload }) => (payload === 9 ? retryAfter(hours(1)) : success()));
     await jobs.publish(range(10), 10);
     await expect.poll(() => worker.health(), PATIENT).toMatchObject([{ kept: 1, running: 0, pendingSettlements: 0 }]);

@@ -134,55 +134,66 @@ test(
   },
 );
 
-test('a repeated provision keeps messages, positions and wider grants', LIMIT, async ({ broker }) => {
-  const { namespace, full, run } = await managedNamespace(broker, 'repeated');
-  await broker.admin.createTopic(full('orders'));
-  await broker.admin.call('POST', `/persistent/${namespace}/orders/permissions/${WORKER}`, ['produce']);
-  const front = closedAfterTest(
-    await Runtime.start({ transport: transportOf(broker, ADMIN), namespace, handlers: [] }),
-  );
-  const tail = defineHandler({
-    name: 'tail',
-    source: orders,
-    subscription: 'tail',
-    initialPosition: 'latest',
-    handle: () => success(),
-  });
-  const statuses = async () => {
-    const result = await run(['provision', '--json', '--role', WORKER, '--partitions', '3'], {
-      handlers: [charge, tail],
+test(
+  'running provision again changes no backlog or subscription position, and revokes no existing permission',
+  LIMIT,
+  async ({ broker }) => {
+    const { namespace, full, run } = await managedNamespace(broker, 'repeated');
+    await broker.admin.createTopic(full('orders'));
+    await broker.admin.call('POST', `/persistent/${namespace}/orders/permissions/${WORKER}`, ['produce']);
+    const front = closedAfterTest(
+      await Runtime.start({ transport: transportOf(broker, ADMIN), namespace, handlers: [] }),
+    );
+    const tail = defineHandler({
+      name: 'tail',
+      source: orders,
+      subscription: 'tail',
+      initialPosition: 'latest',
+      handle: () => success(),
     });
-    expect(result).toMatchObject({ code: 0, stderr: '' });
-    return (result.json() as ProvisionStep[]).map(({ status }) => status);
-  };
-  await front.publisher(orders).publish('before');
+    const statuses = async () => {
+      const result = await run(['provision', '--json', '--role', WORKER, '--partitions', '3'], {
+        handlers: [charge, tail],
+      });
+      expect(result).toMatchObject({ code: 0, stderr: '' });
+      return (result.json() as ProvisionStep[]).map(({ status }) => status);
+    };
+    await front.publisher(orders).publish('before');
 
-  expect(await statuses()).toEqual(['exists', ...Array<string>(12).fill('created')]);
-  await front.publisher(orders).publish('between');
-  expect(await statuses()).toEqual(Array<string>(13).fill('exists'));
+    expect(await statuses()).toEqual(['exists', ...Array<string>(12).fill('created')]);
+    await front.publisher(orders).publish('between');
+    expect(await statuses()).toEqual(Array<string>(13).fill('exists'));
 
-  const { subscriptions } = await broker.admin.stats(full('orders'));
-  expect(subscriptions).toMatchObject({ billing: { msgBacklog: 2 }, tail: { msgBacklog: 1 } });
-  const permissions = await broker.admin.call('GET', `/persistent/${namespace}/orders/permissions`);
-  expect((permissions as Record<string, string[]>)[WORKER]?.toSorted()).toEqual(['consume', 'produce']);
-});
+    const { subscriptions } = await broker.admin.stats(full('orders'));
+    expect(subscriptions).toMatchObject({ billing: { msgBacklog: 2 }, tail: { msgBacklog: 1 } });
+    const permissions = await broker.admin.call('GET', `/persistent/${namespace}/orders/permissions`);
+    expect((permissions as Record<string, string[]>)[WORKER]?.toSorted()).toEqual(['consume', 'produce']);
+  },
+);
 
-test('provision names a missing namespace and a role that is not an administrator', LIMIT, async ({ broker }) => {
-  const { run, topics } = await managedNamespace(broker, 'denied');
-  const elsewhere = defineHandler({
-    name: 'other',
-    source: 'public/typo/orders',
-    subscription: 's',
-    handle: () => success(),
-  });
+test(
+  'provision fails with an explanation when a namespace is missing or the role is not an administrator',
+  LIMIT,
+  async ({ broker }) => {
+    const { run, topics } = await managedNamespace(broker, 'denied');
+    const elsewhere = defineHandler({
+      name: 'other',
+      source: 'public/typo/orders',
+      subscription: 's',
+      handle: () => success(),
+    });
 
-  const missing = await run(['provision'], { handlers: [charge, elsewhere] });
-  const denied = await run(['provision'], { handlers: [charge] }, WORKER);
+    const missing = await run(['provision'], { handlers: [charge, elsewhere] });
+    const denied = await run(['provision'], { handlers: [charge] }, WORKER);
 
-  expect([missing.code, missing.stderr]).toEqual([1, expect.stringContaining('namespace public/typo does not exist')]);
-  expect([denied.code, denied.stderr]).toEqual([3, expect.stringContaining('provision as an administrator')]);
-  expect(await topics()).toEqual([]);
-});
+    expect([missing.code, missing.stderr]).toEqual([
+      1,
+      expect.stringContaining('namespace public/typo does not exist'),
+    ]);
+    expect([denied.code, denied.stderr]).toEqual([3, expect.stringContaining('provision as an administrator')]);
+    expect(await topics()).toEqual([]);
+  },
+);
 
 test(
   'doctor finds idle topics that the broker would delete, and provision protects them',

@@ -29,45 +29,49 @@ async function committed(broker: RealPulsar, output: string): Promise<string[]> 
   }
 }
 
-test('a lost receipt aborts the transaction, and the next one commits the output once', LIMIT, async ({ broker }) => {
-  const proxy = closedAfterTest(await new SharedPulsar(broker).proxy());
-  await broker.admin.createSubscription('receipts', 'reader');
-  let publishes = 0;
-  const loseSecondReceipt: Plugin = {
-    name: 'lose-receipt',
-    aroundPublish: (request, next) => {
-      if (request.topic.endsWith('receipts') && ++publishes === 2) proxy.cutAfter('to-client', 1);
-      return next(request);
-    },
-  };
-  const attempts = new Set<number>();
-  const handler = defineHandler({
-    name: 'h',
-    source: topic('orders'),
-    subscription: 's',
-    transactional,
-    handle: ({ attempt }) => {
-      attempts.add(attempt);
-      return success(topic('receipts').message(1), topic('receipts').message(2));
-    },
-  });
-  const transport = wire({ serviceUrl: proxy.serviceUrl });
-  const runtime = closedAfterTest(
-    await Runtime.start({ transport, logger, handlers: [handler], plugins: [loseSecondReceipt] }),
-  );
-  const expected: string[] = [];
-  // An unrelated response can trigger the cut before the message is sent. The next order then tries again.
-  for (let order = 0; order < 10 && publishes <= 2; order++) {
-    publishes = 0;
-    await runtime.publisher(topic('orders')).publish(order);
-    await expect.poll(async () => (await broker.admin.stats('orders')).subscriptions['s']?.msgBacklog, WAIT).toBe(0);
-    expected.push('1', '2');
-  }
+test(
+  'a lost publish receipt aborts the transaction, and the retry commits each outgoing message once',
+  LIMIT,
+  async ({ broker }) => {
+    const proxy = closedAfterTest(await new SharedPulsar(broker).proxy());
+    await broker.admin.createSubscription('receipts', 'reader');
+    let publishes = 0;
+    const loseSecondReceipt: Plugin = {
+      name: 'lose-receipt',
+      aroundPublish: (request, next) => {
+        if (request.topic.endsWith('receipts') && ++publishes === 2) proxy.cutAfter('to-client', 1);
+        return next(request);
+      },
+    };
+    const attempts = new Set<number>();
+    const handler = defineHandler({
+      name: 'h',
+      source: topic('orders'),
+      subscription: 's',
+      transactional,
+      handle: ({ attempt }) => {
+        attempts.add(attempt);
+        return success(topic('receipts').message(1), topic('receipts').message(2));
+      },
+    });
+    const transport = wire({ serviceUrl: proxy.serviceUrl });
+    const runtime = closedAfterTest(
+      await Runtime.start({ transport, logger, handlers: [handler], plugins: [loseSecondReceipt] }),
+    );
+    const expected: string[] = [];
+    // An unrelated response can trigger the cut before the message is sent. The next order then tries again.
+    for (let order = 0; order < 10 && publishes <= 2; order++) {
+      publishes = 0;
+      await runtime.publisher(topic('orders')).publish(order);
+      await expect.poll(async () => (await broker.admin.stats('orders')).subscriptions['s']?.msgBacklog, WAIT).toBe(0);
+      expected.push('1', '2');
+    }
 
-  expect(await committed(broker, 'receipts')).toEqual(expected);
-  expect(publishes).toBeGreaterThan(2);
-  expect([...attempts]).toEqual([1]);
-});
+    expect(await committed(broker, 'receipts')).toEqual(expected);
+    expect(publishes).toBeGreaterThan(2);
+    expect([...attempts]).toEqual([1]);
+  },
+);
 
 test.for([false, true])(
   'a second worker does not repeat the committed part of a batch (unload: %s)',

@@ -67,18 +67,22 @@ test.for([
   },
 );
 
-test('a role that is not a superuser can commit, and one warning is logged', LIMIT, async ({ broker }) => {
-  for (const namespace of ['public/default', 'pulsar/system']) {
-    await broker.admin.call('POST', `/namespaces/${namespace}/permissions/worker`, ['produce', 'consume']);
-  }
-  const lines: string[] = [];
-  const logger = { debug: vi.fn(), info: vi.fn(), warn: (line: string) => void lines.push(line), error: vi.fn() };
-  const authentication = tokenAuthentication(security.token('worker'));
-  const { move, read } = await worker(broker, 'ordinary', { authentication, logger });
+test(
+  'a role that is not a superuser can commit transactions, and the client warns once about the missing superuser rights',
+  LIMIT,
+  async ({ broker }) => {
+    for (const namespace of ['public/default', 'pulsar/system']) {
+      await broker.admin.call('POST', `/namespaces/${namespace}/permissions/worker`, ['produce', 'consume']);
+    }
+    const lines: string[] = [];
+    const logger = { debug: vi.fn(), info: vi.fn(), warn: (line: string) => void lines.push(line), error: vi.fn() };
+    const authentication = tokenAuthentication(security.token('worker'));
+    const { move, read } = await worker(broker, 'ordinary', { authentication, logger });
 
-  await move('a');
-  await move('b');
+    await move('a');
+    await move('b');
 
-  expect(await read(2)).toEqual(['a', 'b']);
-  await expect.poll(() => lines.filter((line) => line.includes('super users')), { timeout: WAIT_MS }).toHaveLength(1);
-});
+    expect(await read(2)).toEqual(['a', 'b']);
+    await expect.poll(() => lines.filter((line) => line.includes('super users')), { timeout: WAIT_MS }).toHaveLength(1);
+  },
+);

@@ -191,7 +191,7 @@ describe('transactions', PATIENT, () => {
     expect(texts(await receiveAll(consumer, 1))).toEqual(['in one']);
   });
 
-  test('acknowledging a message in two transactions conflicts, and a repeated or expired commit has an unknown outcome', async ({
+  test('acknowledging a message in two transactions conflicts, and committing a finished or expired one reports an unknown outcome', async ({
     broker,
   }) => {
     await using world = await connected(broker);

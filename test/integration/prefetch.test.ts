@@ -76,7 +76,9 @@ test('a lone worker that returned prefetched messages to the broker later handle
   expect([...attempts]).toEqual([1]);
 });
 
-test('a fast consumer releases its enlarged receive queue to other consumers when it pauses', async ({ pulsar }) => {
+test('a paused consumer returns the messages that adaptivePrefetch buffered, and another consumer receives them', async ({
+  pulsar,
+}) => {
   const { name, client, publish, startWorker, attempts } = await setUp(pulsar, 1);
   const consumer = await client.subscribe({ topics: [name], subscription: 's', prefetch: 4, adaptivePrefetch: true });
   await publish(1_000);

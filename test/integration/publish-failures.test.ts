@@ -76,7 +76,9 @@ async function namespaceWith({ admin, serviceUrl }: SharedPulsar, policies: Reco
   return { namespace, full, warnings, runs, start, read };
 }
 
-test('a missing or deleted output topic is reported and uses no attempts', async ({ pulsar }) => {
+test('a missing or deleted output topic is reported as TopicNotFound, and the failed publish does not count as an attempt', async ({
+  pulsar,
+}) => {
   const { full, warnings, runs, start, read } = await namespaceWith(pulsar, NO_AUTO_CREATION);
   await pulsar.admin.createTopic(full('orders'));
   const { input, stalls } = await start(forward, { publishes: [receipts], redelivery: { maxDeliveries: 1 } });
@@ -123,7 +125,7 @@ test('isTopicMissing() is false for existing topics and true for an absent one',
 });
 
 test.for(['producer_request_hold', 'producer_exception'])(
-  'a backlog quota with %s is reported as a stall, and broker deduplication does not drop the retried publishes',
+  'a backlog quota with %s degrades health until it is lifted, and broker deduplication does not drop the retried publishes',
   { timeout: 180_000 },
   async (policy, { pulsar }) => {
     const { admin } = pulsar;
@@ -150,7 +152,9 @@ test.for(['producer_request_hold', 'producer_exception'])(
   },
 );
 
-test('the dead letters and retry messages of a non-persistent topic are stored', async ({ pulsar }) => {
+test('a handler on a non-persistent topic writes its dead letters and retry messages to persistent topics', async ({
+  pulsar,
+}) => {
   const { namespace, start, read } = await namespaceWith(pulsar);
   const handle = (value: unknown): Outcome => (value === 1 ? poison('invalid') : retryAfter(hours(1), 'later'));
   const { input } = await start(handle, { retryTopic: true }, topic(`non-persistent://${namespace}/ticks`));

@@ -71,7 +71,10 @@ test('a message is redelivered although the rest of its batch arrives after the 
   expect(texts(await take(subscription, 3))).toEqual(['0', '1', '2']);
 });
 
-test('a batch leaves the backlog after a seek into it', async ({ module, pulsar }) => {
+test('after a seek into the middle of a batch, acknowledging the remaining messages empties the backlog', async ({
+  module,
+  pulsar,
+}) => {
   const { transport } = observedTransport({ module, serviceUrl: pulsar.serviceUrl });
   const topic = pulsar.newTopic();
   const subscription = await transport.subscribe(specOf(topic));
@@ -126,7 +129,7 @@ test('a payload with a zero byte is dead-lettered unchanged', async ({ module, p
   await expect.poll(() => backlogOf(pulsar, topic), PATIENT).toBe(0);
 });
 
-test('an ordering key that the addon cannot read causes one warning', async ({ module, pulsar }) => {
+test('binary ordering keys, which pulsar-client cannot read, cause a single warning', async ({ module, pulsar }) => {
   const { transport, linesWith } = observedTransport({ module, serviceUrl: pulsar.serviceUrl });
   const topic = pulsar.newTopic();
   const subscription = await transport.subscribe(specOf(topic, { type: 'key-shared' }));
@@ -143,7 +146,7 @@ test.for([
   ['shared', ['later']],
   ['key-shared', []],
 ] as const)(
-  '%s: an encrypted entry is reported and kept until it is skipped',
+  '%s: an encrypted entry is reported as unreadable and stays in the backlog until it is skipped at the broker',
   async ([type, delivered], { module, pulsar }) => {
     const { transport, stalls } = observedTransport({ module, serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic();
@@ -196,7 +199,7 @@ test('a user-supplied client causes one warning that end-to-end encryption is no
   expect(linesWith('does not enable end-to-end encryption')).toHaveLength(1);
 });
 
-test('a reopened named producer loses nothing to deduplication, and a repeated id is dropped', async ({
+test("with deduplication, a reopened named producer's new message is stored, and a repeated sequence id is dropped", async ({
   module,
   pulsar,
 }) => {

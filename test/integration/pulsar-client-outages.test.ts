@@ -55,7 +55,7 @@ test('an unresponsive broker is reported until it answers again', async ({ modul
 });
 
 test.for(['serviceUrl', 'client'])(
-  'a consumer recovers from a rejected reconnect (option %s)',
+  'a consumer whose reconnect is rejected with ConsumerBusy resumes once the subscription is free (option %s)',
   async (option, { module, pulsar, proxy }) => {
     const { serviceUrl } = proxy;
     const client = option === 'client' ? closedAfterTest(new module.Client({ serviceUrl })) : undefined;
@@ -78,7 +78,9 @@ test.for(['serviceUrl', 'client'])(
   },
 );
 
-test('a consumer keeps trying while its topic is not ready', async ({ module }) => {
+test('a consumer retries its reconnect while the broker answers ServiceNotReady, and recovers afterwards', async ({
+  module,
+}) => {
   const script: Script = {};
   const server = closedAfterTest(await WireServer.start(script));
   const { transport, stalls } = observedTransport({ module, serviceUrl: server.url, operationTimeoutMs: 600_000 });
@@ -102,7 +104,9 @@ function rejectProducers(script: Script, error: number): () => void {
   };
 }
 
-test('a producer that loses its permission fails with that cause, and a new one works', async ({ module }) => {
+test('a publish fails with NOT_ALLOWED after the producer loses its permission, and a new producer works once it is restored', async ({
+  module,
+}) => {
   const script: Script = {};
   const { transport } = observedTransport({ module, serviceUrl: closedAfterTest(await WireServer.start(script)).url });
   const publisher = await transport.publisher('t');
@@ -113,7 +117,9 @@ test('a producer that loses its permission fails with that cause, and a new one 
   expect(await (await transport.publisher('t')).publish(message('a'), 0)).toMatchObject({ ledgerId: 1 });
 });
 
-test('a backlog quota is reported while it holds a message back', async ({ module }) => {
+test('the transport reports ProducerBlockedQuotaExceeded while a backlog quota blocks a publish', async ({
+  module,
+}) => {
   const script: Script = {};
   const { transport, stalls } = observedTransport({
     module,
@@ -155,7 +161,9 @@ test.for([
   },
 );
 
-test('destroy ends pending calls and disconnects from a broker that does not answer them', async ({ module }) => {
+test('destroy() ends pending publish, receive and close calls, and disconnects from a broker that does not answer them', async ({
+  module,
+}) => {
   const ignore = (): void => undefined;
   const server = closedAfterTest(
     await WireServer.start({ SEND: ignore, CLOSE_PRODUCER: ignore, CLOSE_CONSUMER: ignore }),

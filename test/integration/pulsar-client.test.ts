@@ -202,7 +202,7 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('acknowledging one message leaves its batch in the backlog, and an id from an unknown batch is rejected (R8)', async ({
+  test('acknowledging one message of a batch leaves the batch in the backlog, and acknowledging an unknown batch is rejected (R8)', async ({
     module,
     pulsar,
     java,

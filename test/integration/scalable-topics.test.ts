@@ -199,7 +199,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     },
   );
 
-  test('has health name the unacknowledged message in a sealed segment that blocks later segments, and keeps key order', async (context) => {
+  test('holds back later segments while a sealed segment has an unacknowledged message, and health() names that message', async (context) => {
     const scalable = await newTopic().create();
     const { handler, state, publish } = recorder(scalable.name);
     state.isBlocked = true;
@@ -250,7 +250,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     },
   );
 
-  test('that is migrated from a classic topic stalls a transactional worker, whose health gives the new name to use', async (context) => {
+  test('reports its new name in health() and in the start error of a transactional worker that still uses its classic topic name', async (context) => {
     const scalable = newTopic();
     // A broker's first topic can take longer to load than a worker may take to start.
     await admin().createTopic(classicName(scalable));
@@ -269,7 +269,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     await expect(start(context, [handler])).rejects.toThrow(`name it ${scalable.name}`);
   });
 
-  test('carries schemas, delays, retries, dead letters and redrives across a split', async (context) => {
+  test('delivers delayed, retried and redriven Avro messages after a segment split', async (context) => {
     const scalable = await newTopic().create();
     const Job = z.object({ kind: z.string() });
     const jobs = topic(scalable.name, { payload: Job, codec: avroCodec(Job, { name: 'Job' }) });
@@ -306,7 +306,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     await context.expect.poll(() => done).toContain('redriven');
   });
 
-  test('receives the messages of an outbox and starts workflows, across a split', async (context) => {
+  test('receives outbox messages that each start a workflow, before and after a segment split', async (context) => {
     const scalable = await newTopic().create();
     const orders = topic(scalable.name, { payload: z.string() });
     const [Database] = Object.values(sqliteDrivers);
@@ -362,7 +362,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
   );
 
   test.for([{ group: false }, { group: true }])(
-    'gets each output of a transactional handler once across splits, with %o',
+    'receives each output of a transactional handler exactly once while segments split, with %o',
     async (transactional, context) => {
       const [input, output] = await Promise.all([newTopic().create(), newTopic().create()]);
       const [inputs, outputs] = [topic<number>(input.name), topic<number>(output.name)];

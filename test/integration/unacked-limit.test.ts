@@ -35,22 +35,25 @@ async function blockedWorker(pulsar: SharedPulsar, policy: string, adminUrl?: st
 test.for([
   ['maxUnackedMessagesPerConsumer', false],
   ['maxUnackedMessagesPerSubscription', true],
-] as const)('%s is reported as a stall until it clears (adminUrl: %s)', async ([policy, usesAdmin], { pulsar }) => {
-  const { runtime, problems, done, recover } = await blockedWorker(
-    pulsar,
-    policy,
-    usesAdmin ? pulsar.address.adminUrl : undefined,
-  );
+] as const)(
+  'reaching %s degrades health, and health returns to running once the limit no longer blocks delivery (adminUrl: %s)',
+  async ([policy, usesAdmin], { pulsar }) => {
+    const { runtime, problems, done, recover } = await blockedWorker(
+      pulsar,
+      policy,
+      usesAdmin ? pulsar.address.adminUrl : undefined,
+    );
 
-  await expect.poll(() => runtime.stalls(), WAIT).toMatchObject([{ kind: 'unacked-limit', subscription: 's' }]);
-  expect(runtime.health()[0]?.state).toBe('degraded');
-  expect(problems()).toContain(`raise ${policy}`);
+    await expect.poll(() => runtime.stalls(), WAIT).toMatchObject([{ kind: 'unacked-limit', subscription: 's' }]);
+    expect(runtime.health()[0]?.state).toBe('degraded');
+    expect(problems()).toContain(`raise ${policy}`);
 
-  recover();
-  await expect.poll(() => [done.size, runtime.health()[0]?.state], WAIT).toEqual([MESSAGES, 'running']);
-});
+    recover();
+    await expect.poll(() => [done.size, runtime.health()[0]?.state], WAIT).toEqual([MESSAGES, 'running']);
+  },
+);
 
-test('without adminUrl, maxUnackedMessagesPerSubscription is logged as a possible cause of the stall', async ({
+test('without adminUrl, a worker that stops receiving messages logs maxUnackedMessagesPerSubscription as a possible cause', async ({
   pulsar,
 }) => {
   const { problems } = await blockedWorker(pulsar, 'maxUnackedMessagesPerSubscription');

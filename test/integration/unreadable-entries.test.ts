@@ -216,7 +216,7 @@ test.for(['shared', 'key-shared', 'exclusive'] as const)(
   },
 );
 
-test('a cumulative acknowledgement cannot pass an unreadable entry until it is skipped at the broker', async ({
+test('a cumulative acknowledgement beyond an unreadable entry is rejected until that entry is skipped at the broker', async ({
   pulsar,
 }) => {
   const name = await topicWith(pulsar, [['stored', ENCRYPTED], ['behind']]);

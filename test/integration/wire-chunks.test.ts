@@ -118,7 +118,9 @@ describe('a chunked message in the runtime', () => {
     expect(runs).toEqual([1, 2, 3].map((attempt) => [true, attempt]));
   });
 
-  test('gets an unchunked dead letter with its origin id when it fits in one entry', async ({ pulsar }) => {
+  test('is dead-lettered unchunked, with ORIGIN_MESSAGE_ID set, if its payload fits in one entry', async ({
+    pulsar,
+  }) => {
     const name = pulsar.newTopic();
     const payload = largeText(5_000);
     const letters = await openClient(pulsar.serviceUrl).subscribe({ topics: [`${name}-s-DLQ`], subscription: 'desk' });
@@ -133,7 +135,9 @@ describe('a chunked message in the runtime', () => {
     expect(await backlogOf(pulsar, name, (entries) => entries === 0)).toBe(0);
   });
 
-  test('gets a complete dead letter when it exceeds the broker limit', async ({ pulsar }) => {
+  test("is dead-lettered with its whole payload even if it exceeds the broker's message size limit", async ({
+    pulsar,
+  }) => {
     const name = pulsar.newTopic();
     const payload = largeText(SIX_MB);
     const letters = await subscribeChunked(pulsar, `${name}-s-DLQ`, { subscription: 'reader' });

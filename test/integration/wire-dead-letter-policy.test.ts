@@ -14,7 +14,7 @@ test.for([
   { cause: 'nack', values: ['good', 'bad'] },
   { cause: 'ack timeout', values: ['bad'] },
 ])(
-  'deadLetterPolicy dead-letters only the failed message of $values after its last $cause',
+  'deadLetterPolicy dead-letters only the failed message among $values, after its last allowed $cause',
   async ({ cause, values }, { pulsar }) => {
     const topic = pulsar.newTopic();
     const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl }));

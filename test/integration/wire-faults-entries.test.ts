@@ -55,7 +55,7 @@ test('a message corrupted on the way to the broker is rejected, resent and arriv
   expect(await backlogOf(pulsar, topic)).toBe(0);
 });
 
-test('a consumer at its unacknowledged message limit recovers, even when it loses its connection', async ({
+test('a consumer blocked at its unacknowledged message limit receives all messages after it reconnects and acknowledges', async ({
   pulsar,
   proxy,
 }) => {

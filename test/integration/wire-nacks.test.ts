@@ -142,7 +142,7 @@ describe('acknowledgements and pending nacks', () => {
     expect(texts(await receiveAll(consumer, 1))).toEqual(['c']);
   });
 
-  test('acknowledging the rest of a batch keeps the nack, and only the nacked message is redelivered (N-27, N-22)', async ({
+  test('acknowledging the rest of a batch does not cancel a nack, and only the nacked message is redelivered (N-27, N-22)', async ({
     pulsar,
   }) => {
     const topic = pulsar.newTopic();
@@ -181,7 +181,10 @@ describe('a nacked message that waits for its delay', () => {
     expect([textOf(message), message.redeliveryCount]).toEqual(['a', 0]);
   });
 
-  test('is redelivered at once after a lost connection, and not requested again (N-29)', async ({ pulsar, proxy }) => {
+  test('is redelivered at once after a lost connection, and not a second time when the delay ends (N-29)', async ({
+    pulsar,
+    proxy,
+  }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a']);
     const consumer = await subscribe(proxy.serviceUrl, topic, { negativeAckRedeliveryDelayMs: 2_000 });

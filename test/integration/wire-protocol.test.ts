@@ -139,7 +139,7 @@ describe('a subscription', () => {
     expect((await pulsar.admin.stats(topic)).subscriptions['s']?.msgBacklog).toBe(3);
   });
 
-  test('redelivers a batch with an increased count, and with an ack set if the broker tracks batch indexes', async ({
+  test('redelivers a batch with a higher redelivery count, and with an ack set if the broker tracks batch indexes', async ({
     pulsar,
     java,
   }) => {

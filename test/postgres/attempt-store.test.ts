@@ -61,7 +61,7 @@ const test = base.extend<{ readonly live: (name: string) => Promise<Living> }>({
 });
 
 describe('an attempt store shared by several processes', () => {
-  test('a message running in a live process is not a crash suspect to others, which see its attempt count', async ({
+  test('other processes read the attempt count of a message that a live process is handling, and do not suspect it of a crash', async ({
     live,
   }) => {
     const [one, other] = [await live('one'), await live('other')];
@@ -72,7 +72,7 @@ describe('an attempt store shared by several processes', () => {
     expect(await other.store.find(A)).toMatchObject({ attempts: 3 });
   });
 
-  test('the running messages of a dead process immediately become crash suspects for live processes', async ({
+  test('when a process dies, live processes immediately mark the messages it was handling as possible causes of the crash', async ({
     live,
   }) => {
     const [one, other] = [await live('one'), await live('other')];
@@ -86,7 +86,9 @@ describe('an attempt store shared by several processes', () => {
     expect(await (await live('third')).store.find('lives')).toMatchObject({ suspect: false, deaths: 0 });
   });
 
-  test('concurrent lookups after a crash all return the same record and count the crash once', async ({ live }) => {
+  test('concurrent find() calls after a crash all return the same attempt count and count the crash once', async ({
+    live,
+  }) => {
     const [one, ...others] = await Promise.all(['one', 'two', 'three', 'four'].map(live));
     await one?.store.begin(A, { attempt: 1, alone: true });
     await one?.process.die();
@@ -96,7 +98,10 @@ describe('an attempt store shared by several processes', () => {
     expect(found).toEqual([verdict, verdict, verdict]);
   });
 
-  test('a lookup waits while another process is recording a crash', async ({ live, postgres: { pool, schema } }) => {
+  test('find() waits while another process is recording a crash, and then returns the updated counts', async ({
+    live,
+    postgres: { pool, schema },
+  }) => {
     const [one, other] = [await live('one'), await live('other')];
     await one.store.begin(A, { attempt: 1, alone: true });
     await one.process.die();
@@ -112,7 +117,7 @@ describe('an attempt store shared by several processes', () => {
     expect(await found).toEqual({ attempts: 1, notBeforeMs: undefined, suspect: true, deaths: 1 });
   });
 
-  test('the messages of a process that was only disconnected are not crash suspects after it reconnects', async ({
+  test('the in-flight messages of a process that only lost its connection are not suspected of a crash after it reconnects', async ({
     live,
   }) => {
     const one = await live('one');
@@ -131,7 +136,7 @@ describe('an attempt store shared by several processes', () => {
     expect(await other.store.find(B)).toMatchObject({ attempts: 1, suspect: true });
   });
 
-  test('a crash that another process recorded is reverted when the disconnected process reconnects', async ({
+  test('a crash recorded for a process that only lost its connection is reverted when that process reconnects', async ({
     live,
   }) => {
     const [one, other] = [await live('one'), await live('other')];
@@ -144,7 +149,7 @@ describe('an attempt store shared by several processes', () => {
     expect(await other.store.find(A)).toEqual({ attempts: 1, notBeforeMs: undefined, suspect: false, deaths: 0 });
   });
 
-  test('a process that closes the store leaves no crash suspects', async ({ live }) => {
+  test('the in-flight messages of a process that closes the store are not suspected of a crash', async ({ live }) => {
     const [one, other] = [await live('one'), await live('other')];
     await one.store.begin(A, { attempt: 2, alone: true });
     await one.store.close();

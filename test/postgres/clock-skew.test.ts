@@ -54,7 +54,9 @@ test('a worker whose clock is an hour ahead does not expire leases, end waits or
   await store.close();
 });
 
-test("a client whose clock is an hour ahead stores the database's time", async ({ postgres }) => {
+test('a workflow started by a client whose clock is an hour ahead gets its creation time from the database', async ({
+  postgres,
+}) => {
   const { runtime, store } = await start(await poolWithServerClock(postgres, -HOUR), postgres);
   const client = await WorkflowClient.connect({ runtime, store, contracts: [checkout] });
   const handle = await client.start(checkout, { id: 'order', input: null });

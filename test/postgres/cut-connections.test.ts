@@ -21,7 +21,7 @@ function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-test('effects are written once, outbox messages arrive and workflows complete while connections are cut repeatedly', async ({
+test('transactional inbox writes happen once, outbox messages arrive and workflows complete while connections are cut repeatedly', async ({
   postgres,
 }) => {
   const { pool, schema } = postgres;

@@ -41,7 +41,9 @@ test('doctor has no database findings for an application without PostgreSQL', as
   expect(await databaseFindings({}, [])).toEqual([]);
 });
 
-test('doctor asks for migrate until a limited role has its tables, rights and indexes', async ({ postgres }) => {
+test('doctor reports missing tables and rights until `migrate --grant` has run, and warns about missing indexes', async ({
+  postgres,
+}) => {
   const { role, url } = await postgres.newRole();
   const limited = postgres.newPool({ connectionString: url });
   const migrate = (...args: string[]) => runCli(['migrate', ...args], { config: configOf(postgres, postgres.pool) });
@@ -62,9 +64,12 @@ test.for([
   [{ max: 2 }, '^error pool.*allows 2 connections.*to 6 or more'],
   [{ max: 5 }, '^warning pool.*allows 5 connections.*to 6 or more'],
   [{ max: 1_000_000 }, '^warning pool.*the server accepts'],
-] as const)('doctor reports a pool with the options %j', async ([options, expected], { postgres }) => {
-  expect(await problems(postgres, postgres.newPool(options))).toEqual([expect.stringMatching(expected)]);
-});
+] as const)(
+  'doctor reports a problem for a connection pool with the options %j',
+  async ([options, expected], { postgres }) => {
+    expect(await problems(postgres, postgres.newPool(options))).toEqual([expect.stringMatching(expected)]);
+  },
+);
 
 test('doctor reports a pool without an error listener', async ({ postgres }) => {
   const pool = new pg.Pool({ connectionString: postgres.url });
@@ -90,7 +95,10 @@ test('doctor reports clock skew', async ({ postgres }) => {
   expect(found).toEqual([expect.stringMatching(/^warning clock.* 3\d{3} s ahead/)]);
 });
 
-test('doctor reports session locks behind PgBouncer in transaction mode', async ({ postgres, skip }) => {
+test('doctor reports an error when the stores need session locks but PgBouncer is in transaction mode', async ({
+  postgres,
+  skip,
+}) => {
   const missing = pgbouncerMissing();
   skip(missing !== undefined, missing);
   const pool = postgres.newPool({ connectionString: await startPgBouncer(postgres.url, 'pool_mode = transaction') });

@@ -43,7 +43,7 @@ describe('with an unresponsive server', () => {
     await (await beginIn(store)).rollback();
   });
 
-  test('begin() fails with STORE_UNREACHABLE, but only after the wait limit for other transactions', async ({
+  test("begin() fails with STORE_UNREACHABLE, but not before the time it may wait for another transaction's lock has passed", async ({
     postgres,
   }) => {
     const { proxy, pool, clock, store } = await proxied(postgres);
@@ -103,7 +103,7 @@ test('a commit whose response is lost fails with STORE_COMMIT_UNKNOWN, and a ret
   expect(await store.begin('k', TIMES)).toEqual({ kind: 'recorded', outcome: DONE });
 });
 
-test('a commit whose connection the server terminates fails with STORE_COMMIT_UNKNOWN, and a retry can begin again', async ({
+test('a commit fails with STORE_COMMIT_UNKNOWN if the server terminates its connection, and a retry can begin a new transaction', async ({
   postgres,
 }) => {
   const store = await committedBy(postgres, async (client) => {
@@ -153,7 +153,7 @@ async function poolWith(postgres: PostgresPlace, set: string): Promise<pg.Pool> 
 }
 
 describe('connection settings', () => {
-  test('an effects commit is flushed to disk even with synchronous_commit = off', async ({ postgres }) => {
+  test('a transactional inbox commit is flushed to disk even with synchronous_commit = off', async ({ postgres }) => {
     const { schema } = postgres;
     const pool = await poolWith(postgres, 'SET synchronous_commit = off');
     const store = postgresEffects({ pool, schema });
@@ -170,7 +170,9 @@ describe('connection settings', () => {
   });
 
   for (const more of ['local', 'remote_write', 'remote_apply'])
-    test(`an effects transaction keeps the stricter synchronous_commit = ${more}`, async ({ postgres }) => {
+    test(`a transactional inbox transaction does not override the stricter setting synchronous_commit = ${more}`, async ({
+      postgres,
+    }) => {
       const { schema } = postgres;
       const pool = await poolWith(postgres, `SET synchronous_commit = ${more}`);
       const store = postgresEffects({ pool, schema });

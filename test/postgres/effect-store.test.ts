@@ -52,7 +52,9 @@ test('commit() fails when the handler rolled the transaction back itself', async
   await transaction.rollback();
 });
 
-test('a terminated connection leaves no writes and frees the key at once', async ({ postgres }) => {
+test('a transaction whose connection is terminated writes nothing and releases its idempotency key at once', async ({
+  postgres,
+}) => {
   const place = await placeIn(postgres);
   const transaction = await beginIn(place);
   await place.write(transaction.tx, 'a');
@@ -64,7 +66,9 @@ test('a terminated connection leaves no writes and frees the key at once', async
   await (await beginIn(place)).rollback();
 });
 
-test('the effect store shares its records with the idempotency store in the same schema', async ({ postgres }) => {
+test("the effect store and the idempotency store of one schema see each other's committed or claimed idempotency keys", async ({
+  postgres,
+}) => {
   const { pool, schema } = postgres;
   const place = await placeIn(postgres);
   await (await beginIn(place, 'a')).commit(DONE);
@@ -76,7 +80,7 @@ test('the effect store shares its records with the idempotency store in the same
 });
 
 test.for(['read committed', 'repeatable read', 'serializable'])(
-  'begin() waits for a concurrent transaction with the same key, and its recorded outcome is then found (%s)',
+  'begin() waits for a concurrent transaction with the same key, and afterwards begin() returns the committed outcome (%s)',
   async (isolation, { postgres }) => {
     const pool = postgres.newPool({ options: `-c default_transaction_isolation=${isolation.replace(' ', '\\ ')}` });
     const place = await placeIn({ pool, schema: postgres.schema });

@@ -44,7 +44,7 @@ async function structureOf({ pool, schema }: PostgresPlace): Promise<unknown[]> 
 }
 
 test.for(Object.keys(CONFIGS))(
-  'migrate finds the store used by %s and is repeatable',
+  'migrate creates the tables of the store used by %s, and a second run changes nothing',
   async (feature, { postgres }) => {
     const { pool, schema } = postgres;
     const run = () => runCli(['migrate', '--json'], { config: CONFIGS[feature]!({ pool, schema }) });
@@ -74,7 +74,9 @@ test.for(['applied', 'printed'])(
   },
 );
 
-test('the printed SQL brings every older schema to the current structure, and is repeatable', async ({ postgres }) => {
+test('the SQL from `migrate --print` upgrades every older schema to the current structure, and can be run again', async ({
+  postgres,
+}) => {
   const { pool, schema } = postgres;
   const unreachable = postgres.newPool();
   await unreachable.end();
@@ -93,7 +95,7 @@ test('the printed SQL brings every older schema to the current structure, and is
   client.release();
 });
 
-test("the printed SQL rejects another application's schema", async ({ postgres }) => {
+test("the SQL from `migrate --print` fails on another application's schema", async ({ postgres }) => {
   await postgres.pool.query(`CREATE SCHEMA ${postgres.schema}; CREATE TABLE ${postgres.schema}.theirs (x integer)`);
   const { stdout } = await runCli(['migrate', '--print'], { config: twoStores(postgres) });
 

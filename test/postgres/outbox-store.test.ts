@@ -65,7 +65,9 @@ describe('an outbox store (postgres)', () => {
 
 const record = (key: string) => encodeOutboxRecord('t', { payload: null, key, properties: {} });
 
-test('the outbox keeps per-key commit order when the writers of a key exclude each other', async ({ postgres }) => {
+test("the outbox relay reads a key's messages in commit order when a row lock serializes their writers", async ({
+  postgres,
+}) => {
   const { pool, schema } = postgres;
   const store = storeIn(postgres);
   await store.open();

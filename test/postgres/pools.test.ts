@@ -38,7 +38,7 @@ describe('behind PgBouncer', () => {
   });
 
   test.for(['server_round_robin = 0', 'server_round_robin = 1', 'default_pool_size = 1'])(
-    'the relay and the attempt store fail at start in transaction mode (%s)',
+    'the outbox relay and the attempt store fail at start in transaction mode (%s)',
     async (setting, { postgres }) => {
       const { schema } = postgres;
       const connectionString = await startPgBouncer(postgres.url, `pool_mode = transaction\n${setting}`);
@@ -86,7 +86,7 @@ describe('behind PgBouncer', () => {
     await runtime.drain();
   });
 
-  test('session mode has one relay leader and a working attempt store', async ({ postgres }) => {
+  test('in session mode, only one outbox relay becomes leader and the attempt store opens', async ({ postgres }) => {
     const connectionString = await startPgBouncer(postgres.url, 'pool_mode = session');
     const options = () => ({ pool: postgres.newPool({ connectionString, max: 1 }), schema: postgres.schema });
     const lead = await postgresOutbox(options()).store.lead();
@@ -100,13 +100,15 @@ describe('behind PgBouncer', () => {
 });
 
 describe('a pool that is too small', () => {
-  test('fails the start if the attempt store leaves no connection for the relay', async ({ postgres }) => {
+  test('makes the runtime fail to start if the attempt store leaves no connection for the outbox relay', async ({
+    postgres,
+  }) => {
     const options = { pool: postgres.newPool({ max: 1 }), schema: postgres.schema };
     const starting = start({ attemptStore: postgresAttemptStore(options), outbox: postgresOutbox(options) });
     await expect(starting).rejects.toThrow('raise the "max" pool option above 1');
   });
 
-  test('makes the relay log an error and free its connection for the application', async ({ postgres }) => {
+  test('makes the outbox relay log an error and free its connection for the application', async ({ postgres }) => {
     const pool = postgres.newPool({ max: 1 });
     const { runtime, lines } = await start({ outbox: postgresOutbox({ pool, schema: postgres.schema }) });
     await expect.poll(() => runtime.outboxHealth()?.role, PATIENT).toBe('leading');

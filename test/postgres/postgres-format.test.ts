@@ -65,7 +65,7 @@ test("another application's schema is rejected and left unchanged", async ({ pos
   expect(await tablesIn(postgres)).toEqual(['theirs']);
 });
 
-test('an existing empty schema is used', async ({ postgres }) => {
+test('a store creates its tables in an existing empty schema', async ({ postgres }) => {
   await postgres.pool.query(`CREATE SCHEMA ${postgres.schema}`);
   await database(postgres).ensureMigrated();
 

@@ -18,7 +18,10 @@ function placeIn({ url, schema }: PostgresPlace): StorePlace {
   return { kind: 'postgres', url, schema };
 }
 
-test('each key goes to exactly one of two processes that claim the same 400 keys', async ({ postgres, processes }) => {
+test('each of 400 idempotency keys is claimed by exactly one of two competing processes', async ({
+  postgres,
+  processes,
+}) => {
   const [one = [], other = []] = await raceForClaims(processes, placeIn(postgres));
 
   expect([...one, ...other].sort((a, b) => a - b)).toEqual(everyKey);
@@ -26,7 +29,7 @@ test('each key goes to exactly one of two processes that claim the same 400 keys
   expect(Math.min(one.length, other.length)).toBeGreaterThan(0);
 });
 
-test('the running messages of a killed process become crash suspects for live and new processes', async ({
+test('live and new processes mark the in-flight messages of a killed process as possible causes of the crash', async ({
   postgres,
   processes,
 }) => {

@@ -3,6 +3,6 @@ import { RELEASES, releasedReport, resumeStoredData } from '../compat/stored-dat
 import { test } from '../support/servers/postgres/postgres-test.js';
 
 for (const release of RELEASES)
-  test(`a worker finishes the work that ${release} left in PostgreSQL`, async ({ postgres }) => {
+  test(`a worker finishes the pending work that release ${release} stored in PostgreSQL`, async ({ postgres }) => {
     expect(await resumeStoredData(release, postgres)).toMatchObject(releasedReport(release, 'postgres'));
   });

@@ -96,7 +96,7 @@ describe('a worker whose connection goes silent', () => {
   };
 
   test.for(Object.keys(OPERATIONS))(
-    'has its locks released by the server, whichever statement of %s was its last',
+    'has its locks released by the server, no matter at which statement of %s the connection went silent',
     async (operation, { postgres }) => {
       for (let lostAt = 1, isComplete = false; !isComplete; lostAt++) {
         await postgres.pool.query(`DROP SCHEMA IF EXISTS ${postgres.schema} CASCADE`);
@@ -128,7 +128,9 @@ describe('a worker whose connection goes silent', () => {
     },
   );
 
-  test('loses the row lock of a workflow whose large history it stops reading', async ({ postgres }) => {
+  test('has its session ended by the server if it was reading a large workflow history under a row lock', async ({
+    postgres,
+  }) => {
     const { proxy, name, options } = await proxied(postgres);
     const store = postgresWorkflowStore(options);
     await store.open();
@@ -155,7 +157,7 @@ describe('a worker whose connection goes silent', () => {
     await expect.poll(() => countOf(postgres, 'pg_stat_activity WHERE true', name)).toBe(0);
   });
 
-  test('makes a workflow start that waits for its lock fail with STORE_LOCKED', async ({ postgres }) => {
+  test("makes another worker's start() of the workflow it has locked fail with STORE_LOCKED", async ({ postgres }) => {
     const [lost, healthy] = [await proxied(postgres), await proxied(postgres)];
     const [first, second] = [postgresWorkflowStore(lost.options), postgresWorkflowStore(healthy.options)];
     for (const store of [first, second]) await store.open();
@@ -171,7 +173,7 @@ describe('a worker whose connection goes silent', () => {
     await expect(startAndAcquireLease(second)).rejects.toMatchObject({ code: 'STORE_LOCKED' });
   });
 
-  test('while it locks an existing limiter workflow does not block a repeated start() of that workflow', async ({
+  test("does not block another worker's start() of an existing limiter workflow by holding that workflow's lock", async ({
     postgres: { pool, schema },
   }) => {
     const store = postgresWorkflowStore({ pool, schema });
@@ -186,7 +188,7 @@ describe('a worker whose connection goes silent', () => {
     holder.release(true);
   });
 
-  test('in an effects transaction makes another worker that needs the same idempotency key report a stall', async ({
+  test('blocks another worker that needs the idempotency key it holds, and that worker reports the reason in stalls()', async ({
     postgres,
   }) => {
     const { pool, schema } = postgres;
@@ -222,7 +224,9 @@ describe('a worker whose connection goes silent', () => {
 });
 
 describe('a live worker', () => {
-  test('sends heartbeats in an idle effects transaction and on its attempt session', async ({ postgres }) => {
+  test('sends heartbeat queries on its idle transactional inbox and attempt store connections', async ({
+    postgres,
+  }) => {
     const { clock, name, options } = await proxied(postgres);
     const attempts = postgresAttemptStore(options);
     await attempts.open();
@@ -239,7 +243,9 @@ describe('a live worker', () => {
     await attempts.close();
   });
 
-  test('keeps its effects transaction while a statement of the handler runs for a minute', async ({ postgres }) => {
+  test('can still commit its transactional inbox transaction after a statement of the handler ran for a minute', async ({
+    postgres,
+  }) => {
     const { proxy, clock, options } = await proxied(postgres, { max: 1 });
     const transaction = await begin(postgresEffects(options));
     const holder = await postgres.pool.connect();
@@ -271,7 +277,9 @@ describe('a live worker', () => {
 });
 
 describe('after a silent failover', () => {
-  test('one timeout replaces every connection of the pool', async ({ postgres }) => {
+  test('one timed-out call makes the store discard all pooled connections, and the next call succeeds', async ({
+    postgres,
+  }) => {
     const { proxy, pool, clock, options } = await proxied(postgres, { idleTimeoutMillis: 0 });
     const store = postgresIdempotencyStore(options);
     await store.claim('before', 'one', LEASE);
@@ -284,7 +292,7 @@ describe('after a silent failover', () => {
   });
 
   test.for(['is idle', 'runs a statement'])(
-    'an effects transaction fails if its handler %s',
+    'a transactional inbox transaction fails if its handler %s',
     async (state, { postgres }) => {
       const { proxy, pool, clock, name, options } = await proxied(postgres, { max: 1 });
       const transaction = await begin(postgresEffects(options));
@@ -326,7 +334,9 @@ describe('after a silent failover', () => {
   });
 });
 
-test('a read-only error replaces every connection of the pool', async ({ postgres }) => {
+test('a read-only error makes the store discard all pooled connections, and the next transaction commits', async ({
+  postgres,
+}) => {
   const pool = postgres.newPool({ idleTimeoutMillis: 0 });
   const store = postgresEffects({ pool, schema: postgres.schema });
   await store.open();
@@ -343,29 +353,34 @@ test('a read-only error replaces every connection of the pool', async ({ postgre
 });
 
 describe('timed-out calls do not pile up', () => {
-  test.for(['a direct connection', 'PgBouncer'])('on the server, through %s', async (route, { postgres, skip }) => {
-    const missing = route === 'PgBouncer' ? pgbouncerMissing() : undefined;
-    skip(missing !== undefined, missing);
-    const connectionString =
-      route === 'PgBouncer' ? await startPgBouncer(postgres.url, 'pool_mode = transaction') : postgres.url;
-    const { clock, name, options } = await proxied(postgres, { connectionString });
-    const store = postgresIdempotencyStore(options);
-    await store.claim('before', 'one', LEASE);
-    const holder = await postgres.pool.connect();
-    await holder.query(`BEGIN; LOCK TABLE ${postgres.schema}.idempotency`);
-    const claim = store.claim('key', 'one', LEASE).catch((error: unknown) => error);
-    await postgres.waiting(1, name);
-    await clock.advanceBy(15_000);
+  test.for(['a direct connection', 'PgBouncer'])(
+    'a statement that times out waiting for a lock is cancelled on the server, through %s',
+    async (route, { postgres, skip }) => {
+      const missing = route === 'PgBouncer' ? pgbouncerMissing() : undefined;
+      skip(missing !== undefined, missing);
+      const connectionString =
+        route === 'PgBouncer' ? await startPgBouncer(postgres.url, 'pool_mode = transaction') : postgres.url;
+      const { clock, name, options } = await proxied(postgres, { connectionString });
+      const store = postgresIdempotencyStore(options);
+      await store.claim('before', 'one', LEASE);
+      const holder = await postgres.pool.connect();
+      await holder.query(`BEGIN; LOCK TABLE ${postgres.schema}.idempotency`);
+      const claim = store.claim('key', 'one', LEASE).catch((error: unknown) => error);
+      await postgres.waiting(1, name);
+      await clock.advanceBy(15_000);
 
-    expect(await claim).toMatchObject({
-      ...UNREACHABLE,
-      message: expect.stringContaining('within 15000 ms') as string,
-    });
-    await postgres.waiting(0, name);
-    holder.release(true);
-  });
+      expect(await claim).toMatchObject({
+        ...UNREACHABLE,
+        message: expect.stringContaining('within 15000 ms') as string,
+      });
+      await postgres.waiting(0, name);
+      holder.release(true);
+    },
+  );
 
-  test('in the queue of a full pool', async ({ postgres }) => {
+  test('three calls that time out on a full pool leave only one waiter in its queue, and none of them runs later', async ({
+    postgres,
+  }) => {
     const { pool, clock, options } = await proxied(postgres, { max: 1 });
     const store = postgresIdempotencyStore(options);
     await store.claim('before', 'one', LEASE);
@@ -379,7 +394,7 @@ describe('timed-out calls do not pile up', () => {
   });
 });
 
-test("the pool's query_timeout replaces the statement timeout", async ({ postgres }) => {
+test("a longer query_timeout on the pool overrides the store's default statement timeout", async ({ postgres }) => {
   const { clock, name, options } = await proxied(postgres, { query_timeout: 600_000 });
   const store = postgresIdempotencyStore(options);
   await store.claim('before', 'one', LEASE);

@@ -81,32 +81,35 @@ const COMMITTED = [
   { payload: Buffer.alloc(0), key: undefined },
 ];
 
-test.for(Object.entries(LIBRARIES))('%s commits and rolls back outbox messages', async ([, open], { postgres }) => {
-  const schema = `${postgres.schema} $1?`;
-  const outbox = postgresOutbox({ pool: postgres.pool, schema });
-  await outbox.open();
-  const library = await open(postgres);
-  try {
-    const message = files.message(Buffer.from('rolled back'));
-    const failing = library.transaction(async (tx) => {
-      await outbox.add(tx, message);
-      throw new Error('declined');
-    });
-    await expect(failing).rejects.toThrow('declined');
-    await library.transaction((tx) =>
-      outbox.add(tx, ...COMMITTED.map(({ payload, key }) => files.message(payload, { key }))),
-    );
-    await expect(library.transaction((_, unwrapped) => outbox.add(unwrapped as never, message))).rejects.toThrow(
-      'wrap other transactions',
-    );
-    expect(() => library.withoutTransaction()).toThrow('needs a transaction');
+test.for(Object.entries(LIBRARIES))(
+  'outbox messages added in a %s transaction are stored on commit and discarded on rollback',
+  async ([, open], { postgres }) => {
+    const schema = `${postgres.schema} $1?`;
+    const outbox = postgresOutbox({ pool: postgres.pool, schema });
+    await outbox.open();
+    const library = await open(postgres);
+    try {
+      const message = files.message(Buffer.from('rolled back'));
+      const failing = library.transaction(async (tx) => {
+        await outbox.add(tx, message);
+        throw new Error('declined');
+      });
+      await expect(failing).rejects.toThrow('declined');
+      await library.transaction((tx) =>
+        outbox.add(tx, ...COMMITTED.map(({ payload, key }) => files.message(payload, { key }))),
+      );
+      await expect(library.transaction((_, unwrapped) => outbox.add(unwrapped as never, message))).rejects.toThrow(
+        'wrap other transactions',
+      );
+      expect(() => library.withoutTransaction()).toThrow('needs a transaction');
 
-    const lead = await outbox.store.lead();
-    const rows = (await lead?.claim({ limit: 9, exceptTopics: [], nowMs: 0 })) ?? [];
-    await lead?.end();
-    expect(rows.map((row) => ({ payload: row.payload, key: decodeOutboxRow(row).message.key }))).toEqual(COMMITTED);
-  } finally {
-    await library.close?.();
-    await postgres.pool.query(`DROP SCHEMA "${schema}" CASCADE`);
-  }
-});
+      const lead = await outbox.store.lead();
+      const rows = (await lead?.claim({ limit: 9, exceptTopics: [], nowMs: 0 })) ?? [];
+      await lead?.end();
+      expect(rows.map((row) => ({ payload: row.payload, key: decodeOutboxRow(row).message.key }))).toEqual(COMMITTED);
+    } finally {
+      await library.close?.();
+      await postgres.pool.query(`DROP SCHEMA "${schema}" CASCADE`);
+    }
+  },
+);

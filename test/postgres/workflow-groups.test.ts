@@ -118,7 +118,9 @@ test('a locked workflow row or key does not block other workflows', async ({ pos
   expect(await blocked).toEqual([WRITTEN, true]);
 });
 
-test('hanging connections delay only their own calls', async ({ postgres: { pool, schema } }) => {
+test('a workflow write succeeds while other writes are still waiting for a connection', async ({
+  postgres: { pool, schema },
+}) => {
   const network = gate();
   let toHang = 0;
   const connect: PostgresPool['connect'] = async () => {
@@ -139,7 +141,9 @@ test('hanging connections delay only their own calls', async ({ postgres: { pool
   expect(await preparedCount(pool)).toBe(0);
 });
 
-test('statements are prepared, and calls survive a session reset', async ({ postgres }) => {
+test('the workflow store prepares its statements, and its calls still succeed after DISCARD ALL', async ({
+  postgres,
+}) => {
   const pool = postgres.newPool({ max: 1, idleTimeoutMillis: 0 });
   const store = await leased(pool, postgres.schema);
   expect(await preparedCount(pool)).toBeGreaterThan(0);
@@ -149,7 +153,7 @@ test('statements are prepared, and calls survive a session reset', async ({ post
   expect(await store.acquire(keyOf(1), LEASE)).toMatchObject({ record: keyOf(1), writeVersion: 0 });
 });
 
-test('a plan made for a small table is replaced after the table grows', async ({ postgres }) => {
+test('a cached query plan stops using a sequential scan after the workflow table grows', async ({ postgres }) => {
   const [pool, clock, table] = [
     postgres.newPool({ max: 1, idleTimeoutMillis: 0 }),
     new FakeClock(),
@@ -171,7 +175,10 @@ test('a plan made for a small table is replaced after the table grows', async ({
   expect(await cachedPlan()).not.toContain('Seq Scan');
 });
 
-test('nothing is prepared behind PgBouncer in transaction mode', async ({ postgres, skip }) => {
+test('the workflow store uses no prepared statements behind PgBouncer in transaction mode', async ({
+  postgres,
+  skip,
+}) => {
   const missing = pgbouncerMissing();
   skip(missing !== undefined, missing);
   const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction');

@@ -113,7 +113,9 @@ test('a new lease owner sees writes that committed while it waited for a row loc
   expect(await taken).toMatchObject({ journal: [ENTRY], writeVersion: 1, epoch: held.epoch + 1 });
 });
 
-test('a write that waited behind a lease takeover is rejected entirely', async ({ postgres }) => {
+test('a workflow write fails with WORKFLOW_LEASE_LOST and stores nothing if another worker takes the lease while it waits', async ({
+  postgres,
+}) => {
   const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
   const held = await begunIn(one);
   const goOn = await holdRows(postgres);
@@ -131,7 +133,9 @@ test('a write that waited behind a lease takeover is rejected entirely', async (
   expect(await one.takeOutgoing({ ...LEASE, limit: 9 })).toEqual([]);
 });
 
-test('a write that is repeated while the first one still waits is applied once', async ({ postgres }) => {
+test('a workflow write that is repeated while the first call waits for a row lock is applied once', async ({
+  postgres,
+}) => {
   const store = await storeOf(postgres);
   const write = writeOf(await begunIn(store), { entries: [ENTRY] });
   const goOn = await holdRows(postgres);

@@ -34,20 +34,23 @@ const MISTAKES = Object.entries({
     'ParameterMustAccept<string>',
 });
 
-it.each([true, false])('a compiler error names its cause first (experimentalDecorators: %s)', (mode) => {
-  const folder = mkdtempSync(join(tmpdir(), 'pulsework-mistakes-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction');
-  const compilerOptions = { experimentalDecorators: mode };
-  const tsconfig = { extends: join(ROOT, 'tsconfig.json'), include: ['main.mts'], compilerOptions };
-  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
-  writeFileSync(join(folder, 'main.mts'), PRELUDE + MISTAKES.map(([code]) => code).join('\n'));
+it.each([true, false])(
+  'the TypeScript error for each common API mistake names the cause within three lines (experimentalDecorators: %s)',
+  (mode) => {
+    const folder = mkdtempSync(join(tmpdir(), 'pulsework-mistakes-'));
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+    symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction');
+    const compilerOptions = { experimentalDecorators: mode };
+    const tsconfig = { extends: join(ROOT, 'tsconfig.json'), include: ['main.mts'], compilerOptions };
+    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
+    writeFileSync(join(folder, 'main.mts'), PRELUDE + MISTAKES.map(([code]) => code).join('\n'));
 
-  const tsc = [join(ROOT, 'node_modules/typescript/bin/tsc'), '--pretty', 'false'];
-  const errors = spawnSync(process.execPath, tsc, { cwd: folder, encoding: 'utf8' })
-    .stdout.trim()
-    .split(/\n(?=\S)/);
+    const tsc = [join(ROOT, 'node_modules/typescript/bin/tsc'), '--pretty', 'false'];
+    const errors = spawnSync(process.execPath, tsc, { cwd: folder, encoding: 'utf8' })
+      .stdout.trim()
+      .split(/\n(?=\S)/);
 
-  expect(errors).toEqual(MISTAKES.map(([, cause]) => expect.stringContaining(cause) as unknown));
-  expect(errors.filter((error) => error.split('\n').length > 3)).toEqual([]);
-});
+    expect(errors).toEqual(MISTAKES.map(([, cause]) => expect.stringContaining(cause) as unknown));
+    expect(errors.filter((error) => error.split('\n').length > 3)).toEqual([]);
+  },
+);

@@ -78,7 +78,7 @@ test('an unsupported or invalid request gets an error, and the connection stays 
   });
 });
 
-test('invalid entries are rejected one by one, in the order of the sends', async () => {
+test('the server answers each corrupt or oversized SEND with an error, in order, and stores the valid messages around them', async () => {
   const connection = await open();
   await connection.ask('PRODUCER', { topic: 'entries', producerId: 1, requestId: 1 });
   const corrupt = Buffer.concat([sendFrame(1).subarray(0, -1), hex('ff')]);
@@ -96,7 +96,7 @@ test('invalid entries are rejected one by one, in the order of the sends', async
   ]);
 });
 
-test('the server survives damage to any byte of a conversation', async () => {
+test('the server still answers other connections after a client sends commands with a bit flipped in any one byte', async () => {
   const bystander = await open();
   const conversation = Buffer.concat([
     encodeCommand('SUBSCRIBE', { ...subscribe('d'), durable: false, startMessageId: { ledgerId: 1, entryId: 1 } }),

@@ -24,7 +24,7 @@ async function rest(reader: WireReader): Promise<ReceivedMessage[]> {
   return messages;
 }
 
-test('a reader starts at either end, an id or a time, and seeks', async () => {
+test('a reader starts at earliest, latest, a message id or a time, and can seek to a message id', async () => {
   const { transport, broker } = await start();
   const { client } = transport;
   await publishAll(await client.publisher(TOPIC, BATCHES_OF_THREE), SIX);
@@ -103,7 +103,7 @@ test('a schema can be registered without a producer, unless it is incompatible',
   expect(await transport.schemaOf(TOPIC)).toMatchObject({ type: 'string' });
 });
 
-test('a port that is in use is reported', async () => {
+test('serveBroker() fails with EADDRINUSE when its port is in use', async () => {
   const { broker, serviceUrl } = await start();
 
   await expect(serveBroker(broker, { port: Number(new URL(serviceUrl).port) })).rejects.toMatchObject({

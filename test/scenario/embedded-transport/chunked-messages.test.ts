@@ -152,7 +152,7 @@ describe('a chunking publisher', () => {
     expect(world.stats()?.backlog).toBe(0);
   });
 
-  it('gets the id -1:-1 for a duplicate, whose stored chunks are acknowledged with the original', async () => {
+  it('gets the id -1:-1 for a duplicate, and no chunk of the duplicate stays in the backlog once the original is acknowledged', async () => {
     const world = new World({ deduplication: true });
     const { subscription, take } = await world.subscribe();
     const publisher = await world.publisher({ maxChunkBytes: 1_024 });
@@ -187,7 +187,7 @@ describe('a chunking publisher', () => {
 });
 
 describe('a subscription that reassembles chunks', () => {
-  it('separates interleaved chunked messages, and returns the permits of all but the last chunks', async () => {
+  it('reassembles the interleaved chunks of two producers, even with a prefetch of 1', async () => {
     const world = new World();
     const { take } = await world.subscribe({ prefetch: 1 });
     const [p, q] = [world.producer('p'), world.producer('q')];
@@ -224,7 +224,7 @@ describe('a subscription that reassembles chunks', () => {
   });
 
   it.each(['exclusive', 'failover'] as const)(
-    'delivers a message once when its remaining chunks arrive after its buffered chunk expired, on %s',
+    'delivers a message whole and once even if its first chunk expired from the buffer before the others arrived, on %s',
     async (type) => {
       const world = new World();
       const { take } = await world.subscribe({ type });
@@ -363,7 +363,7 @@ describe('a subscription that reassembles chunks', () => {
     expect(textOf(await consumers[1 - active]?.take())).toBe('a0a1a2');
   });
 
-  it('excludes chunked messages from ordered nacks, and redelivers them on request (K-43)', async () => {
+  it('redelivers chunked messages with ordinary redelivery requests instead of ordered nacks (K-43)', async () => {
     const world = new World();
     const { subscription, take } = await world.subscribe({ type: 'key-shared', orderedNegativeAck: 'best-effort' });
     const publisher = await world.publisher({ maxChunkBytes: 1_024 });

@@ -65,7 +65,7 @@ async function deadLetters(transport: EmbeddedTransport, count: number): Promise
 }
 
 it.each(['maxUnackedPerConsumer', 'maxUnackedPerSubscription'])(
-  'reaching %s is reported as a stall within 10 s, and the stall clears after recovery',
+  'reaching %s is reported in stalls() within 10 s, and health returns to running once messages are acknowledged',
   async (limit) => {
     const clock = new FakeClock();
     let works = false;
@@ -85,7 +85,7 @@ it.each(['maxUnackedPerConsumer', 'maxUnackedPerSubscription'])(
 );
 
 it.each(['shared', 'key-shared', 'exclusive'] as const)(
-  '%s: orphaned chunks are reported, then dead-lettered, and so is a late chunk',
+  '%s: the chunks of an incomplete message are logged and later dead-lettered, as is a chunk that arrives afterwards',
   async (type) => {
     const clock = new FakeClock();
     const transport = embedded({ clock });
@@ -146,7 +146,7 @@ it.each([19_900, 50_000])(
   },
 );
 
-it('a cumulative acknowledgement cannot pass an unreadable entry', async () => {
+it('a cumulative acknowledgement beyond an unreadable entry fails with NOT_ALLOWED', async () => {
   const transport = embedded({ clock: new FakeClock() });
   const subscription = await transport.subscribe({ ...SPEC, topics: [TOPIC] });
   await chunkSender(transport, 2 ** 27)('a', 0);

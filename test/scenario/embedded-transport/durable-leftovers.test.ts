@@ -84,7 +84,7 @@ async function halfDone({ transport }: Life) {
 }
 
 describe('a transaction that was open when the broker crashed', () => {
-  it('is aborted when the next broker opens, without waiting for its timeout', async () => {
+  it('is aborted when the broker restarts, without waiting for its timeout', async () => {
     await halfDone(first());
     const after = next();
     const orders = await after.transport.subscribe({ ...SPEC, initialPosition: 'earliest' });
@@ -124,7 +124,7 @@ describe('a transaction that was open when the broker crashed', () => {
     await expect(committing).rejects.toMatchObject({ code: 'TRANSACTION_ENDED', state: 'ABORTED' });
   });
 
-  it('is left to time out if the disk is full, while the topics open and the failure is reported', async () => {
+  it('stays open until its timeout if a full disk prevents the abort at restart, and the broker still serves its topics', async () => {
     await halfDone(first());
     let isFull = true;
     const after = next((metadata) => {

@@ -41,7 +41,7 @@ it.each(['closed', 'killed'] as const)('a committed transaction survives after t
   await vi.waitFor(() => expect(here.transport.broker.stats('orders').subscriptions.get('s')?.backlog).toBe(0), 60_000);
 });
 
-it('a transaction that was open at a kill neither publishes nor acknowledges anything', async () => {
+it('a transaction that was open when the broker was killed neither publishes nor acknowledges anything', async () => {
   await underWay();
 
   await here.restart('killed');

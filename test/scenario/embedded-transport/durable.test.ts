@@ -206,7 +206,7 @@ describe('when the disk is full', () => {
     expect(await here.backlog()).toEqual(['b']);
   });
 
-  it('a new subscription is stored with the next successful write', async () => {
+  it('a subscription that could not be saved is saved with the next successful write', async () => {
     const here = world();
     await here.publish('a');
     here.isFull = true;
@@ -283,7 +283,7 @@ describe("the broker's database file", () => {
     expect(here.bytes).toBeLessThan(full / 2);
   });
 
-  it('drops expired messages', async () => {
+  it('no longer contains messages whose TTL has expired', async () => {
     const here = world({ messageTtlMs: seconds(10), maxLedgerEntries: 10 });
     await here.subscribe();
     await here.publish(...Array.from({ length: 100 }, (_, n) => String(n)));

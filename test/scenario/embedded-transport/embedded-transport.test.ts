@@ -105,7 +105,7 @@ describe('prefetch and permits', () => {
     expect((await drain(subscription)).map(text)).toEqual(['2']);
   });
 
-  it('a prefetch of 0 keeps receiving after a producer batch', async () => {
+  it('a consumer with a prefetch of 0 receives a whole producer batch and the message after it', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ prefetch: 0 });
     const batch = ['a', 'b', 'c'].map((letter) => ({ payload: new TextEncoder().encode(letter), properties: {} }));
@@ -290,7 +290,7 @@ describe('embedded()', () => {
     expect([topic, transport.broker.topics()]).toEqual(['persistent://public/default/t', [topic]]);
   });
 
-  it('declares its capabilities', () => {
+  it('lists the supported features, such as transactions and delayed delivery, in `capabilities`', () => {
     expect([...embedded().capabilities].toSorted()).toEqual([
       'ack-receipts',
       'cumulative-ack',

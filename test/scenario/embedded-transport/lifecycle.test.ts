@@ -46,7 +46,7 @@ describe('state and seek', () => {
     ]);
   });
 
-  it('S-28: a seek by another consumer makes this consumer reconnect', async () => {
+  it("S-28: a seek by one consumer makes the subscription's other consumer reconnect", async () => {
     const test = new TestTransport();
     const here = await test.subscribe({ consumerName: 'here' });
     const there = await test.subscribe({ consumerName: 'there' });

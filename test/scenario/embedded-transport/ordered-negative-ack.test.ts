@@ -28,7 +28,7 @@ function idsOf(messages: readonly ReceivedMessage[], ...texts: string[]): Messag
 }
 
 describe('K-27: ordered nacks on the embedded transport', () => {
-  it('returned messages, queued or received, are redelivered in order and free their permits immediately', async () => {
+  it('messages returned with a nack free their permits at once, and are redelivered in order after the nacked one is acknowledged', async () => {
     const test = new TestTransport();
     const subscription = await subscribed(test, { prefetch: 4 });
     await published(test, 'A1', 'A2', 'A3', 'A4', 'B1', 'B2', 'B3', 'B4');
@@ -87,7 +87,7 @@ describe('K-40: ordered nack negotiation', () => {
     },
   );
 
-  it('the state reports ordered nacks again after a reconnect', async () => {
+  it('the subscription state still has orderedNegativeAck set after a reconnect', async () => {
     const test = new TestTransport();
     const states = statesOf(await subscribed(test));
     test.broker.unload(TOPIC);

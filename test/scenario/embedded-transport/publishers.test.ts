@@ -22,7 +22,7 @@ describe('a publisher of the embedded transport', () => {
     expect((await open(test, { producerName: 'n' })).producerName).toBe('n');
   });
 
-  it('S-44: resumes after its last sequence id when the broker deduplicates', async () => {
+  it('S-44: continues after the last stored sequence id when it is reopened under the same name on a deduplicating broker', async () => {
     const test = new TestTransport({ deduplication: true });
     test.broker.createPartitionedTopic('orders', 2);
     const first = await open(test, { producerName: 'n' });
@@ -92,7 +92,7 @@ describe('a publisher of the embedded transport', () => {
 });
 
 describe('G-14: producer access modes', () => {
-  it('producers are rejected and fenced with the same errors as on the wire client', async () => {
+  it('producers with conflicting access modes fail with PRODUCER_BUSY or PRODUCER_FENCED', async () => {
     const test = new TestTransport();
     const shared = await open(test);
     await expect(open(test, { accessMode: 'exclusive' })).rejects.toMatchObject(fenced);
@@ -124,7 +124,7 @@ describe('G-14: producer access modes', () => {
     expect(test.broker.stats(TOPIC).producers).toHaveLength(2);
   });
 
-  it('a waiting producer fails when the transport closes', async () => {
+  it('a pending wait-for-exclusive producer fails when the transport closes', async () => {
     const test = new TestTransport();
     await open(test);
     const waiting = open(test, { accessMode: 'wait-for-exclusive' });
@@ -144,7 +144,7 @@ describe('G-14: producer access modes', () => {
     await publish(await waiting);
   });
 
-  it('an exclusive producer waits for a new partition that another producer holds', async () => {
+  it('an exclusive producer attaches to a new partition only after the other producer on that partition closes', async () => {
     const test = new TestTransport();
     test.broker.createPartitionedTopic('orders', 1);
     const publisher = await open(test, { accessMode: 'exclusive' });

@@ -53,7 +53,7 @@ describe('S-43: added partitions', () => {
     expect([test.stats().backlog, subscription.topics().length]).toEqual([0, 3]);
   });
 
-  it('start a 60 s discovery timer only once they exist, and closing the subscription cancels it', async () => {
+  it("start the subscription's 60 s discovery timer, which is not running before and is cancelled on close", async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders', 1);
     const subscription = await test.open();
@@ -108,7 +108,7 @@ describe('a force-deleted topic', () => {
 });
 
 describe('G-13: topic termination', () => {
-  it('a subscription reaches the end when all its topics are terminated and fully acknowledged', async () => {
+  it('hasReachedEnd() is true once all topics of the subscription are terminated and fully acknowledged', async () => {
     const test = new Topics();
     const subscription = await test.open({ topics: [TOPIC, name('lines')] });
     await test.publish(['1']);

@@ -65,7 +65,7 @@ async function passes(here: DurableWorld, ms = 1_000): Promise<void> {
 }
 
 describe('after the process was killed', () => {
-  it('a committed transaction takes full effect', async () => {
+  it("a committed transaction's messages are delivered and its acknowledgements still hold", async () => {
     const here = world();
     const transaction = await halfDone(here, 'other');
     await transaction.commit();

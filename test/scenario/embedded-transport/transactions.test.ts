@@ -112,7 +112,7 @@ describe.each<SubscriptionType>(['exclusive', 'failover'])('transactional acks o
 });
 
 describe('a transaction', () => {
-  it('cannot begin on a broker without transactions, whose transport lacks the capability', async () => {
+  it('fails to begin with TRANSACTIONS_UNAVAILABLE on a broker without transactions', async () => {
     const { transport } = world({ transactions: undefined });
     expect(transport.capabilities.has('transactions')).toBe(false);
     await expect(transport.newTransaction()).rejects.toMatchObject({
@@ -127,7 +127,7 @@ describe('a transaction', () => {
     await expect(begin({ timeout: 5 } as TransactionOptions)).rejects.toThrow(/timeoutMs/);
   });
 
-  it('is rejected unless a transport created it', async () => {
+  it('is rejected by publish and acknowledge unless a transport created it', async () => {
     const { test, transport } = world();
     const subscription = await test.subscribe();
     await test.publish(['a']);
@@ -156,7 +156,7 @@ describe('a transaction', () => {
     expect(await texts(subscription)).toBe('a');
   });
 
-  it("times out at the broker's next sweep even if its client is gone (T-37)", async () => {
+  it("is aborted at the broker's next timeout check even if its client is gone, which unblocks later messages (T-37)", async () => {
     const { test } = world();
     const subscription = await test.subscribe();
     const id = await test.broker.transactions!.begin({ timeoutMs: 5_000 });
@@ -169,7 +169,7 @@ describe('a transaction', () => {
     expect(await texts(subscription)).toBe('behind');
   });
 
-  it('leaves no records for a deleted subscription, and does not affect a new one with the same name', async () => {
+  it('leaves no pending acks in the store for a deleted subscription, and its abort does not affect a new one of the same name', async () => {
     const store = memoryMetadataStore();
     const { test, begin } = world({ transactions: { store } });
     const before = await test.subscribe();

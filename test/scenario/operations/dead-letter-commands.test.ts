@@ -90,7 +90,7 @@ it.each([
   ['import missing.ndjson', {}, 2, 'cannot read the export'],
   ['import -', { stdin: '\n{"n":1}' }, 1, 'line 2: this is not a dead letter'],
   ['show 99:99:-1', {}, 1, 'found no dead letter'],
-])('dead-letters "%s" with %j changes nothing', async (line, setup, code, text) => {
+])('dead-letters "%s" with %j runs no handler and deletes no dead letter', async (line, setup, code, text) => {
   await world.store(2);
 
   const result = await run(line, setup);
@@ -122,7 +122,7 @@ it('dead-letters redrive replaces a payload with the contents of a UTF-16 file',
   expect([numbersOf(world.runs), await remaining()]).toEqual([[9], [1]]);
 });
 
-it('dead-letters redrive shows why a message fails again, and keeps it after an interruption', async () => {
+it('dead-letters redrive prints why a message fails again, and does not delete the dead letter when interrupted', async () => {
   await world.store(1);
   world.outcome = () => retry('bank is down');
 
@@ -148,7 +148,7 @@ it.each([
   ['purge --yes', true],
   ['purge --all --yes', false],
   ['purge --handler charge --yes', false],
-])('dead-letters "%s" purges every letter (warns: %s)', async (line, warns) => {
+])('dead-letters "%s" purges every dead letter (suggests --all: %s)', async (line, warns) => {
   await world.store(2);
 
   const { stderr } = await run(line);

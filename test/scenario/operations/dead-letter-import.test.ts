@@ -45,7 +45,7 @@ function withoutMoveMarks(letters: readonly DeadLetter[]): unknown[] {
   }));
 }
 
-it('an import restores purged letters with their ids and schema, and they can be redriven', async () => {
+it('an import restores purged dead letters with their ids and schema, and they can be redriven', async () => {
   const source = topic(world.source, { codec: jsonSchemaCodec(z.object({ n: z.int() }), { name: 'Order' }) });
   const handlers = [world.handler({ source })];
   const letters = world.letters(handlers);
@@ -61,7 +61,7 @@ it('an import restores purged letters with their ids and schema, and they can be
   expect(Object.keys(world.runs[0]!.properties)).toEqual(['tenant', 'pulsework-redrives']);
 });
 
-it('an import keeps a binary key, an ordering key, the event time and a null payload', async () => {
+it('a dead letter import restores a binary key, an ordering key, the event time and a null payload', async () => {
   const fields = { key: Buffer.from([0, 255]), orderingKey: Buffer.from([7]), eventTimeMs: 42, payload: null };
   const publisher = await world.transport().publisher(world.queue, { initialSubscription: 'billing' });
   await publisher.publish({ ...fields, properties: {} }, publisher.nextSequenceId());
@@ -81,7 +81,7 @@ it('an import keeps a binary key, an ordering key, the event time and a null pay
   ]);
 });
 
-it('an import skips the letters that are still there, so repeating it adds nothing', async () => {
+it('an import skips dead letters that are still on the topic, so a repeated import adds no duplicates', async () => {
   await world.store(4);
   const text = await exportAll(world.letters());
   await world.letters().purge({ fingerprint: 'odd' });
@@ -130,11 +130,14 @@ it.each([
     { properties: { 'pulsework-reason': 'withheld because the message is encrypted; see the worker log' } },
     'encryptWith',
   ],
-])('an import stops at a line with %o and keeps the letters before it', async (change, problem) => {
-  const lines = [UNVERSIONED, { ...UNVERSIONED, id: '3:1:-1', ...change }].map((line) => JSON.stringify(line));
+])(
+  'an import fails at an invalid line with %o, and the dead letter from the line before stays imported',
+  async (change, problem) => {
+    const lines = [UNVERSIONED, { ...UNVERSIONED, id: '3:1:-1', ...change }].map((line) => JSON.stringify(line));
 
-  const { imported, failure } = await importText(lines.join('\n'));
+    const { imported, failure } = await importText(lines.join('\n'));
 
-  expect([imported, failure?.line, failure?.error.message]).toEqual([1, 2, expect.stringContaining(problem)]);
-  expect(await listAll(world.letters())).toHaveLength(1);
-});
+    expect([imported, failure?.line, failure?.error.message]).toEqual([1, 2, expect.stringContaining(problem)]);
+    expect(await listAll(world.letters())).toHaveLength(1);
+  },
+);

@@ -44,7 +44,7 @@ it('unrelated errors from one function form separate groups, and a purge of one 
   expect(await remaining()).toEqual([1, 2]);
 });
 
-it('filtering by the pulsework-fingerprint property selects every dead letter that has it, across groups', async () => {
+it('filtering by a pulsework-fingerprint value selects all dead letters with that value, even if their reasons differ', async () => {
   await failWith([gatewayError('test card used'), gatewayError('timeout'), 'no error']);
   const [first] = await listAll(world.letters());
 

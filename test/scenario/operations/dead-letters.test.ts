@@ -49,7 +49,7 @@ it.each([
   [{ since: new Date(Number.NaN) }, 'valid Date'],
   [{ payload: {} }, 'exactly one id'],
   [{ ratePerSecond: 0 }, 'positive number'],
-])('a redrive rejects the options %j and creates no topic', async (options, problem) => {
+])('a redrive rejects the invalid options %j and creates no topic', async (options, problem) => {
   await expect(world.letters().redrive(options as object)).rejects.toThrow(problem);
   expect(broker.topics()).toEqual([]);
 });
@@ -80,7 +80,7 @@ it('a dry run changes nothing, and its snapshot excludes later dead letters', as
   expect(await listAll(letters)).toHaveLength(2);
 });
 
-it('a redrive gives a dead letter all its attempts again and keeps its trace', async () => {
+it('a redrive restarts a dead letter at attempt 1 and preserves its trace id', async () => {
   const traceId = 'ab'.repeat(16);
   const trace = { 'pulsework-origin-traceparent': `00-${traceId}-${'cd'.repeat(8)}-01` };
   await world.store(1, { properties: { 'pulsework-attempt': '3', RECONSUMETIMES: '3', ...trace } });
@@ -107,17 +107,20 @@ it('a redrive reruns an idempotent handler that dead-lettered the message, once 
   expect(world.runs).toHaveLength(2);
 });
 
-it.each([false, true])('a redrive publishes outgoing messages with transactional: %s', async (transactional) => {
-  await world.store(3);
-  const invoices = topic('invoices');
-  world.outcome = ({ payload }) => success(invoices.message(payload));
-  const letters = world.letters([world.handler({ transactional })]);
+it.each([false, true])(
+  'a redrive publishes the messages that the handler returns (transactional: %s)',
+  async (transactional) => {
+    await world.store(3);
+    const invoices = topic('invoices');
+    world.outcome = ({ payload }) => success(invoices.message(payload));
+    const letters = world.letters([world.handler({ transactional })]);
 
-  expect(await letters.redrive()).toMatchObject({ completed: 3 });
+    expect(await letters.redrive()).toMatchObject({ completed: 3 });
 
-  expect(broker.stats('invoices').messagesIn).toBe(3);
-  expect(await listAll(letters)).toEqual([]);
-});
+    expect(broker.stats('invoices').messagesIn).toBe(3);
+    expect(await listAll(letters)).toEqual([]);
+  },
+);
 
 it("a redrive runs a renamed class handler through its resolver, and calls a plugin's onSettled but not onStart", async () => {
   const events: unknown[] = [];
@@ -227,7 +230,7 @@ it('a redrive keeps the dead letters if the handler stops the runtime', async ()
   expect(await listAll(world.letters())).toHaveLength(40);
 });
 
-it('an aborted redrive keeps a dead letter that waits for a retry', async () => {
+it('an aborted redrive does not delete a dead letter that is waiting for a retry', async () => {
   await world.store(3);
   const stop = new AbortController();
   world.outcome = ({ key }) => (key === 'k1' ? retry('down') : success());

@@ -79,14 +79,17 @@ it.each([
   ['the id has 4097 bytes', { id: 'x'.repeat(4_097) }],
   ['the id has 2000000 bytes', { id: 'é'.repeat(1_000_000) }],
   ['the attributes have', { id: '1', attributes: { note: 'x'.repeat(70_000) } }],
-])('start() rejects a workflow with a short error when %s', async (problem, options) => {
-  const { workflows } = await openShop({ onTestFinished }, { definitions: [tagged] });
+])(
+  'workflows.start() rejects oversized options with an error of under 300 characters that says "%s"',
+  async (problem, options) => {
+    const { workflows } = await openShop({ onTestFinished }, { definitions: [tagged] });
 
-  const error = await workflows.start(tagged, { ...options, input: 0 }).catch((thrown: unknown) => thrown);
+    const error = await workflows.start(tagged, { ...options, input: 0 }).catch((thrown: unknown) => thrown);
 
-  expect(error).toMatchObject({ code: 'WORKFLOW_VALUE_INVALID', message: expect.stringContaining(problem) });
-  expect((error as Error).message.length).toBeLessThan(300);
-});
+    expect(error).toMatchObject({ code: 'WORKFLOW_VALUE_INVALID', message: expect.stringContaining(problem) });
+    expect((error as Error).message.length).toBeLessThan(300);
+  },
+);
 
 it('a workflow runs with the longest id, and is blocked once the attributes that it sets exceed the limit', async () => {
   const { workflows, reaches } = await openShop({ onTestFinished }, { definitions: [tagged] });

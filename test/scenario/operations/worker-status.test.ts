@@ -116,7 +116,7 @@ it('latency percentiles stay accurate when only a sample of the runs is timed', 
   expect(summary().handlers[0]?.figures).toMatchObject({ totals: { succeeded: 2_500 }, latency: { p50Ms: 10 } });
 });
 
-it('a worker that stops reporting is missing, also for a new observer, and a drained worker is not listed', async () => {
+it('the status shows a worker that stops reporting as missing, even to a new reader, and omits one that shut down gracefully', async () => {
   const { world, start, summary, newWatch, transportWith } = cluster();
   let isCut = false;
   const transport = transportWith((real) => ({
@@ -145,7 +145,7 @@ it('a worker that stops reporting is missing, also for a new observer, and a dra
   expect(summary().workers).toEqual([]);
 });
 
-it('a handler that fails on one of many workers is reported with that worker', async () => {
+it('the status of a handler that fails on only one worker names that worker and the error', async () => {
   const { world, start, summary } = cluster();
   await start(defineHandler({ ...base, source: 'other', handle: () => poison('disk full') }));
   await start(defineHandler(base));
@@ -156,7 +156,7 @@ it('a handler that fails on one of many workers is reported with that worker', a
   expect(summary().handlers[0]?.status.cause).toMatch(/^On 1 of 2 workers \(\S+\): 1 of 1 run failed.*disk full/);
 });
 
-it('a pause stops all workers, lasts through a deploy, and ends with a resume', async () => {
+it('a pause command pauses the handler on all workers, including workers started later, until a resume command', async () => {
   const { world, start, send, summary } = cluster();
   const handled: unknown[] = [];
   const old = [await start(recording(handled)), await start(recording(handled))];
@@ -202,7 +202,7 @@ it('a pause applies to class and workflow handlers, but not to a same-named hand
   ]);
 });
 
-it('old commands leave the backlog of the control topic, but a current pause stays', async () => {
+it("publishing a command removes old resume commands from the control topic's backlog, but not a pause that is still in force", async () => {
   const { world, send } = cluster();
   for (let n = 0; n < 100; n++) await send({ action: 'resume' });
   await world.clock.advanceBy(hours(25));
@@ -241,7 +241,7 @@ it('release and skip reach the worker that holds the key, and a new worker does 
   expect(fresh.subscription('billing', 'orders').blockedKeys()).toMatchObject([{ key: 'bob' }]);
 });
 
-it('a worker that cannot read the pause state starts after 5 s, warns, and pauses once it can', async () => {
+it('a worker that cannot read the control topic starts after 5 s with a warning, and applies a pause command once it can read it', async () => {
   const { world, start, send, summary, warnings, transportWith } = cluster();
   const handled: unknown[] = [];
   let answer!: () => void;
@@ -264,7 +264,7 @@ it('a worker that cannot read the pause state starts after 5 s, warns, and pause
   expect(runtime.health()[0]?.pausedBy).toEqual(['operator']);
 });
 
-it('missing status topics cause one warning each with the remedy, and fail neither messages nor health', async () => {
+it('missing status and control topics each log one warning, while messages are still handled and no stall is reported', async () => {
   const { world, start, warnings, transportWith } = cluster();
   const handled: unknown[] = [];
   const error = new TransportError('TOPIC_NOT_FOUND', 'no such topic', { retriable: false });

@@ -45,7 +45,7 @@ it.each([
   expect(await listAll(letters)).toEqual([]);
 });
 
-it("a redrive skips and keeps a workflow's dead letter when the workflow store is in memory", async () => {
+it("a redrive skips a workflow's dead letter and leaves it on the topic when the workflow store is in memory", async () => {
   const { letters } = await withDeadLetter('orders', 'memory');
 
   expect(await letters.redrive()).toMatchObject({ completed: 0, skipped: 1 });

@@ -179,7 +179,7 @@ describe("an effect store's database", () => {
     expect(runtime.health()[0]).toMatchObject({ dependenciesDown: [], pausedBy: [] });
   });
 
-  it('that goes down after a commit causes no dead letter', async () => {
+  it('that goes down right after a commit causes neither a second handler run nor a dead letter', async () => {
     const down = { is: false };
     const commitsAndGoesDown = firstCommitBy(async (transaction) => {
       await transaction.commit();

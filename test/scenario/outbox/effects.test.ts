@@ -134,7 +134,7 @@ describe('a handler with effects', () => {
     [{ batch: { maxMessages: 2 } }, /remove "batch"/],
     [{ transactional: true }, /remove "effects"/],
     [{ effects: {} }, /must be created with effects\(\)/],
-  ])('is rejected at start with %j', async (more, sentence) => {
+  ])('is rejected at start with the invalid options %j', async (more, sentence) => {
     const { world, outbox, billing } = worldWithEffects();
     const wrong = defineHandler({
       ...{ name: 'h', source: orders, subscription: 's', effects: billing },

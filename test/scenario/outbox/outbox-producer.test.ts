@@ -28,7 +28,7 @@ it("the relay opens a producer with the row's stored options, but with its own p
   expect(await world.read('mails')).toHaveLength(1);
 });
 
-it('the relay rejects a row with an incompatible schema, and blocks only its key', async () => {
+it('an outbox row with an incompatible schema is marked as rejected, and blocks only later rows with its key', async () => {
   const world = new World();
   onTestFinished(() => world.end());
   const transport = embedded({ broker: world.broker });

@@ -70,7 +70,7 @@ describe('an outbox', () => {
     }
   });
 
-  it('relays a lower row id that commits late, even to a deduplicating broker', async () => {
+  it('publishes a row that commits after a row with a higher id, even with broker deduplication on', async () => {
     const { world, outbox, add, numbers } = worldWithOutbox();
     const broker = new EmbeddedBroker({ clock: world.clock, deduplication: true });
     await world.start({ ...NONE, outbox, transport: embedded({ broker }) });
@@ -143,7 +143,7 @@ describe('an outbox', () => {
     await other.close();
   });
 
-  it('reports no backlog after another process becomes the leader', async () => {
+  it('reports no waiting rows in its health after another process takes over as the relay leader', async () => {
     const { world, outbox, add } = worldWithOutbox();
     const other = embedded({ broker: world.broker });
     await other.publisher('persistent://public/default/busy', { accessMode: 'exclusive' });

@@ -7,7 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
-it('an outbox message continues the trace of its request or handler, unless it has its own', async () => {
+it('an outbox message continues the trace of the request or handler that added it, unless the message has a traceparent', async () => {
   new OtelSdk().register();
   onTestFinished(() => OtelSdk.unregister());
   const world = new World();

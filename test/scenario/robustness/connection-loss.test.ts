@@ -76,7 +76,7 @@ describe('a lost connection', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('that loses an ack receipt leaves no message in memory', async () => {
+  it("that loses an ack receipt does not leave the acknowledged message in the worker's memory", async () => {
     // The broker has it, so no copy ever comes: the record must not stay, nor count as held.
     const { runtime, link } = await start(() => success());
     link.loseNextAnswer = true;
@@ -114,7 +114,7 @@ describe('a lost connection', () => {
     expect(ended).toBe(true);
   });
 
-  it('with an unpublished dead letter does not block a graceful shutdown', async () => {
+  it('after a failed dead letter publish does not block a graceful shutdown', async () => {
     // A dead letter that could not be published and whose connection is lost is back at the broker: nothing to wait for.
     const { runtime, link } = await start(() => poison('x'));
     cut.publishFails = true;
@@ -129,7 +129,7 @@ describe('a lost connection', () => {
     expect(ended).toBe(true);
   });
 
-  it('during a receive does not let that message overtake earlier messages of its key', async () => {
+  it('while a message is being received does not let that message overtake earlier messages with the same key', async () => {
     let end: () => void = () => undefined;
     const ended = new Promise<void>((resolve) => (end = resolve));
     const { runs, link } = await start(
@@ -210,7 +210,7 @@ describe('a lost connection', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('while an outage probe is running does not pause the subscription permanently', async () => {
+  it('while a message is testing a failed dependency does not pause the subscription permanently', async () => {
     // It ends over a connection that is gone: it cannot be the probe any longer, its copy must be let in.
     let down = true;
     const { link } = await start(async () => {
@@ -228,7 +228,7 @@ describe('a lost connection', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('while an outage probe waits for a slot does not pause the subscription permanently', async () => {
+  it('while the message that will test a failed dependency waits for a concurrency slot does not pause the subscription permanently', async () => {
     // Paused by the operator, the probe that is due waits; it is dropped with its connection and the outage must end.
     let down = true;
     const { runtime, link } = await start(() => (down ? dependencyDown('db') : success()));

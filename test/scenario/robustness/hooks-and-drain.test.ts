@@ -250,7 +250,7 @@ describe('an aroundPublish hook', () => {
     ).toEqual({ unhandled: [], backlog: 1 });
   });
 
-  it('that swallows the failure of next() does not lose the outgoing message', async () => {
+  it('that swallows a publish failure from next() leaves the input message unacknowledged', async () => {
     expect(
       await follow(async (request, next) => {
         await next(request).catch(() => undefined);
@@ -274,7 +274,7 @@ describe('an aroundPublish hook', () => {
 });
 
 describe('an aroundHandler hook', () => {
-  it('that calls next() after its run ended does not run the handler', async () => {
+  it('that calls next() after the hook has already returned an outcome does not run the handler', async () => {
     // Settled already: a run now would be one without a settlement.
     let runs = 0;
     let late: () => void = () => undefined;
@@ -298,7 +298,7 @@ describe('an aroundHandler hook', () => {
 });
 
 describe('a timeout', () => {
-  it('of a handler ends a run whose payload validation never resolves', async () => {
+  it('set by timeoutMs frees the concurrency slot of a message whose payload validation hangs', async () => {
     const validate = (): Promise<never> => never();
     const runtime = await world.start({
       handlers: [
@@ -320,7 +320,7 @@ describe('a timeout', () => {
     expect(runtime.health()[0]?.running).toBe(0);
   });
 
-  it('of a broker call ends a run when the validation of its outgoing message never resolves', async () => {
+  it("frees the concurrency slot when the validation of a handler's outgoing message hangs", async () => {
     // Otherwise the slot is gone for ever.
     const hanging = topic('receipts', {
       payload: { '~standard': { version: 1, vendor: 'x', validate: () => never() } },

@@ -165,7 +165,7 @@ describe('a handler', () => {
     });
     await world.publish('orders', 'bad');
     await world.clock.advanceBy(seconds(1));
-    expect(seen).not.toContain(undefined);
+    expect(seen).toEqual(['bad']);
   });
 });
 

@@ -39,7 +39,7 @@ const wait = (ms: number): Promise<void> => new Promise((resolve) => world.clock
 
 describe('an attempt', () => {
   it.each(['answer-lost', 'hangs-done', 'rejects-late', 'throws', 'hangs'] as const)(
-    'is counted once when the redelivery request has the fault %s',
+    'number is neither skipped nor repeated when a redelivery request has the fault %s',
     async (fault) => {
       // "One delivery more, never one fewer": a request asked twice must not eat a delivery.
       const transport = new FaultyTransport(embedded({ broker: world.broker }), { at: 1, fault, clock: world.clock });
@@ -104,7 +104,7 @@ describe('runtime limits', () => {
     expect(world.broker.stats('orders').subscriptions.get('s')!.unacked).toBeLessThan(150);
   });
 
-  it('keep dependency outage probes from running in a tight loop when retryAfterMs is 0', async () => {
+  it('prevent a tight retry loop when a handler returns dependencyDown with retryAfterMs: 0', async () => {
     // "doubling each time up to a minute": zero must not stay zero, nor become NaN after a thousand probes.
     let runs = 0;
     const runtime = await start(() => {

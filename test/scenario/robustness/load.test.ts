@@ -88,7 +88,7 @@ describe('a load', () => {
     },
   );
 
-  it('of 500 handlers in one runtime starts, handles one message each, and shuts down', async () => {
+  it('of 500 handlers in one runtime handles one message per handler and leaves no timer after shutdown', async () => {
     const world = new World();
     let runs = 0;
     const handlers = Array.from({ length: 500 }, (_, i) =>
@@ -102,7 +102,7 @@ describe('a load', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('of 2,000 blocked keys is fully processed once their first messages succeed', async () => {
+  it('of 2,000 ordered keys that all wait for a retry is fully processed once the retries succeed', async () => {
     const world = new World();
     const quiet = { isEnabled: () => false, debug() {}, info() {}, warn() {}, error() {} };
     let failing = true;

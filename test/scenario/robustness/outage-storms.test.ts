@@ -100,7 +100,7 @@ class Storm {
 
 describe('a dependency that three subscriptions share', () => {
   it.each(Array.from({ length: 20 }, (_, i) => i + 1))(
-    'recovers cleanly from random outages with a bounded probe rate, seed %i',
+    'is retried at a bounded rate during random outages, and every backlog empties once it recovers (seed %i)',
     async (seed) => {
       const storm = new Storm(seed);
       const { world } = storm;

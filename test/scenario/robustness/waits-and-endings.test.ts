@@ -83,7 +83,7 @@ describe('onError rules do not apply to a run interrupted', () => {
     },
   );
 
-  it.each(RULES)('by a timeout, which is retried instead of being recorded as %s', async (_, rule) => {
+  it.each(RULES)('by a timeout, so the message is retried even though a rule maps the error to %s', async (_, rule) => {
     const runs: number[] = [];
     const handle = (d: Delivery): Outcome | Promise<Outcome> => {
       runs.push(d.attempt);
@@ -96,7 +96,7 @@ describe('onError rules do not apply to a run interrupted', () => {
     expect(await world.deadLetters('orders', 's')).toEqual([]);
   });
 
-  it.each(RULES)('by a pause before its batch starts, so it runs after resume (%s)', async (_, rule) => {
+  it.each(RULES)('by a pause before its batch starts, so the message is handled after resume (%s)', async (_, rule) => {
     const runs: unknown[] = [];
     const handler = defineHandler({
       name: 'h',
@@ -167,7 +167,7 @@ describe('an ack timeout', () => {
     expect(await world.deadLetters('orders', 's')).toEqual([]);
   });
 
-  it('does not rerun a message that succeeded when no other process received it', async () => {
+  it('does not make the only worker rerun a message whose slow handler then succeeded', async () => {
     // The copies lie in the queue of this consumer, behind others that take their time.
     const runs: unknown[] = [];
     const handle = async ({ payload }: Delivery): Promise<Outcome> => {
@@ -211,7 +211,7 @@ describe('an outage', () => {
     expect(runs).toBe(1);
   });
 
-  it('ends for other subscriptions even if an operator pauses the subscription that probes the dependency', async () => {
+  it('does not leave other subscriptions paused after recovery if an operator paused the subscription that tests the dependency', async () => {
     let down = true;
     const ask = (): Outcome => {
       if (down) throw new BankDown('x');
@@ -229,11 +229,12 @@ describe('an outage', () => {
 });
 
 describe('a deferral to a past time', () => {
-  it('does not cause a tight loop', async () => {
+  it('does not rerun the handler in a tight loop', async () => {
     let runs = 0;
     await start(() => (runs++ < 2_000 ? defer(new Date(world.clock.now() - 1_000)) : success()));
     await world.publish('orders', 1);
     await world.clock.advanceBy(10);
+    expect(runs).toBeGreaterThan(1);
     expect(runs).toBeLessThan(20);
   });
 });
@@ -355,13 +356,13 @@ describe('explain', () => {
       );
   });
 
-  it('says that the worker holds only the id for a client-side delay on Shared', () => {
+  it('says that a worker on Shared with delayedDelivery: "client" stores only a delayed message\'s id and nacks it when due', () => {
     expect(linesOf({ delayedDelivery: 'client' })).toMatch(
       /deliverAt +the worker keeps the id of a delayed message and nacks it when it is due/,
     );
   });
 
-  it('says that the subscription pauses at its limit with client-side delays, even with a retry topic', () => {
+  it('says that the subscription pauses when too many client-side delayed messages wait, even with a retry topic', () => {
     expect(linesOf({ delayedDelivery: 'client', retryTopic: true })).toMatch(/limit .*the subscription pauses/);
   });
 });

@@ -28,7 +28,7 @@ function lasting(world: World, durationsMs: readonly number[], end: (run: number
 }
 
 describe('an ack timeout', () => {
-  it("redelivers a slow run's message to another consumer", async () => {
+  it('redelivers a message to another consumer while its slow handler is still running', async () => {
     const world = new World();
     const slow = lasting(world, [seconds(60)]);
     await world.start({ handlers: [handler(slow.handle, { concurrency: 1, prefetch: 1 })] });
@@ -45,7 +45,7 @@ describe('an ack timeout', () => {
     await world.end();
   });
 
-  it('does not start a second run in the same worker, and each expiry counts as an attempt', async () => {
+  it('does not rerun a message that is still running in the same worker, but each expiry counts as an attempt', async () => {
     const world = new World();
     const { attempts, handle } = lasting(world, [seconds(12), 0], (run) => (run === 0 ? retryAfter(10) : success()));
     await world.start({ handlers: [handler(handle)] });

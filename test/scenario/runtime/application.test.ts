@@ -174,7 +174,7 @@ describe('the test kit', () => {
 });
 
 describe('startApplication', () => {
-  it('points a listed RuntimeRef at the newest runtime, and back at the older one when the newest closes', async () => {
+  it('points a RuntimeRef in `references` at the newest runtime, and back at the older one when the newest closes', async () => {
     const reference = new RuntimeRef();
     const early = reference.get();
     const first = await startApplication({ references: [reference] }, embedded());
@@ -187,7 +187,7 @@ describe('startApplication', () => {
     expect(await reference.get()).toBe(first.runtime);
   });
 
-  it('runs onStart before the plugins, and awaits onStop after them', async () => {
+  it("runs the config's onStart before the plugins start, and awaits its onStop after they close", async () => {
     const calls: string[] = [];
     const note = (call: string) => async () => void calls.push(await Promise.resolve(call));
     const plugins = [{ name: 'watch', onStart: note('plugin start'), onClose: note('plugin close') }];
@@ -206,7 +206,7 @@ describe('startApplication', () => {
     expect(onStop).not.toHaveBeenCalled();
   });
 
-  it('is not ready and runs no handler while the workflow store opens, and stops if it fails', async () => {
+  it('answers /readyz with 503 and runs no handler while the workflow store opens, and rejects if the store fails to open', async () => {
     const broker = new EmbeddedBroker({ clock: systemClock });
     broker.createSubscription('orders', 'shipping');
     await broker.publish('orders', { payload: Buffer.from('"A-1"'), properties: {} });
@@ -271,7 +271,7 @@ describe('a redrive', () => {
     expect(worker.shop.log).toEqual(['start', 'shipped A-1', 'stop']);
   });
 
-  it('answers a query from the store without running the workflow', async () => {
+  it('lets its handler query a workflow whose state is in the workflow store', async () => {
     const broker = new EmbeddedBroker({ clock: systemClock });
     const reference = new WorkflowsRef();
     const cart = defineWorkflow({

@@ -90,7 +90,7 @@ describe('a batch handler', () => {
     expect(await world.deadLetterPayloads()).toEqual([17]);
   });
 
-  it('has a reported duration that excludes collecting the batch', async () => {
+  it('reports a durationMs that excludes the time spent waiting for the batch to fill', async () => {
     await world.startBatches(() => world.wait(5).then(() => success()));
     await world.publishAll('a');
     await world.clock.advanceBy(seconds(1));
@@ -140,7 +140,7 @@ describe('each delivery of a batch', () => {
     expect(await world.deadLetterPayloads()).toEqual(['a', 'b', 'c']);
   });
 
-  it('goes through `onError` by itself when the handler throws', async () => {
+  it('gets its own outcome from the `onError` rules when the batch handler throws', async () => {
     await world.startBatches(() => fail(new RangeError('boom')), { onError: [on(RangeError, poison)] });
     await world.publishAll('a b c');
     await world.clock.advanceBy(0);
@@ -186,7 +186,7 @@ describe('each delivery of a batch', () => {
     expect((await world.deadLetterPayloads()).sort()).toEqual(['a', 'b', 'c']);
   });
 
-  it('from a producer batch is retried alone, without its acknowledged neighbours', async () => {
+  it('is retried without the acknowledged messages that arrived in the same producer batch', async () => {
     await world.startBatches((all) =>
       all.map(({ payload, attempt }) => (payload === 'b' && attempt === 1 ? retry() : success())),
     );

@@ -10,7 +10,7 @@ afterEach(() => world.end());
 const exceeded = (): number => world.log.filter(({ message }) => message.includes('ack timeout exceeded')).length;
 
 describe('batch handler timeouts', () => {
-  it('count from the start of the batch, not from the wait for it', async () => {
+  it('start when the handler is called, not while the batch is filling', async () => {
     await world.startBatches(() => world.wait(80).then(() => success()), {
       batch: { maxWaitMs: 500 },
       timeoutMs: 100,
@@ -24,7 +24,7 @@ describe('batch handler timeouts', () => {
     expect(world.settled).toEqual(['success#1', 'success#1']);
   });
 
-  it('do not count the wait for the batch, even if a plugin started the timer earlier', async () => {
+  it('exclude the wait for the batch to fill, even if a slow aroundHandler hook ran before that wait', async () => {
     const around = async (_: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> => {
       await world.wait(10);
       return next();
@@ -68,7 +68,7 @@ describe('batch handler timeouts', () => {
     expect((await world.deadLetterPayloads()).toSorted()).toEqual(['a', 'b', 'c']);
   });
 
-  it('abandon a hanging batch as one run and free its slot', async () => {
+  it('abandon a hanging batch with one log line and free its concurrency slot for the next batch', async () => {
     const endings: (() => void)[] = [];
     const runtime = await world.startBatches(
       ([first]) =>
@@ -90,7 +90,7 @@ describe('batch handler timeouts', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('exclude the wait for the batch from the ack timeout', async () => {
+  it('set by ackTimeoutMs do not expire while the batch is filling', async () => {
     await world.startBatches(() => success(), {
       batch: { maxWaitMs: seconds(5) },
       ackTimeoutMs: seconds(1),

@@ -53,7 +53,7 @@ describe('a delivery that waits for its batch', () => {
     expect(world.settled.slice(-3)).toEqual(['success#1', 'success#1', 'success#1']);
   });
 
-  it("fails a plugin's next() with DELIVERY_PUT_OFF on a pause, and stays unsettled even if the plugin catches it", async () => {
+  it("makes a plugin's next() throw DELIVERY_PUT_OFF on a pause, and is not acknowledged even if the plugin then returns success", async () => {
     const seen: string[] = [];
     const aroundHandler = async (_: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> => {
       try {
@@ -104,7 +104,7 @@ describe('a disconnect while a batch is being collected', () => {
     },
   );
 
-  it('runs each collected message once if it is redelivered before the batch starts', async () => {
+  it('does not make a collected message run twice when its redelivery arrives before the batch starts', async () => {
     await world.startBatches(() => success(), { batch: { maxWaitMs: 500 }, runtime: { transport: cut.transport } });
     await world.publishAll('a b');
     await world.clock.advanceBy(100);

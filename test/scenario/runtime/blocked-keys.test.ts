@@ -63,7 +63,7 @@ async function blocked(options: HandlerOptions = {}, more: object = {}) {
   return { runtime, subscription: runtime.subscription('s', 'accounts') };
 }
 
-it('with block-key, a failing message without a key is dead-lettered and blocks nothing', async () => {
+it('with onDeadLetter: "block-key", a failing message without a key is dead-lettered and blocks no key', async () => {
   const runtime = await start();
   await world.publish('accounts', 'a1');
   await world.clock.advanceBy(seconds(10));
@@ -96,7 +96,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(await world.deadLetters('accounts', 's')).toEqual([]);
     });
 
-    it('retries with fresh attempts when released, followed by its later messages', async () => {
+    it('reruns its failed message as attempt 1 after release(), and then runs its later messages', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       runs.length = 0;
       broken = false;
@@ -116,7 +116,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(subscription.blockedKeys()).toMatchObject([{ key: 'a' }]);
     });
 
-    it('continues when skipped, and the failed message is dead-lettered', async () => {
+    it('has its failed message dead-lettered by skip(), and then runs its later messages', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       runs.length = 0;
       expect(subscription.skip('a')).toBe(true);
@@ -140,7 +140,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(world.backlog('accounts', 's')).toBe(0);
     });
 
-    it('can be caused by a poison outcome, and is listed under the topic name with partition ordering', async () => {
+    it('after a poison outcome is listed by blockedKeys() under the topic name when ordering is by partition', async () => {
       const runtime = await world.start({
         handlers: [
           defineHandler({
@@ -181,7 +181,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(subscription.skip('a')).toBe(false);
     });
 
-    it('keeps its order after a skip, including messages received before it was blocked', async () => {
+    it('runs its later messages in order after skip(), including those received before the key was blocked', async () => {
       const after = (ms: number): Promise<void> => new Promise((done) => void world.clock.setTimer(ms, done));
       const handle = async ({ payload }: Delivery): Promise<Outcome> => {
         runs.push(String(payload));
@@ -227,7 +227,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(runs).toEqual(['a2#1', 'a3#1']);
     });
 
-    it('resets its attempt store record when released', async () => {
+    it('restarts at attempt 1 after release(), even with an attempt store', async () => {
       const store = memoryAttemptStore();
       const { subscription } = await blocked({ orderedNegativeAck }, { attemptStore: store });
       runs.length = 0;

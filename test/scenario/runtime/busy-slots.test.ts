@@ -31,7 +31,7 @@ function taking(ms: number, options: object = {}) {
     });
 }
 
-it('a handler with all slots busy warns once after a minute, stays ready, and logs when runs finish again', async () => {
+it('a handler whose concurrency slots are all busy for a minute logs one warning, stays healthy, and logs when calls finish again', async () => {
   const { world, runtime, logAfter } = await start(taking(hours(1)), 2);
 
   expect(await logAfter(seconds(59))).toEqual([]);
@@ -83,7 +83,7 @@ it("the busy slots warning does not suggest a timeout for a workflow's internal 
 it.each([
   ['after the warning', never, minutes(1)],
   ['once the runs have finished', () => Promise.resolve(success()), seconds(10)],
-])('the busy slots check leaves no timer %s', async (_what, handle, ms) => {
+])('the check for busy concurrency slots leaves no timer %s', async (_what, handle, ms) => {
   const kit = await testRuntime([defineHandler({ ...base, concurrency: 1, handle })]);
   onTestFinished(() => kit.close());
   await kit.publish('orders', 1);

@@ -164,7 +164,7 @@ describe('a handler without dead letters', () => {
     await world.end();
   });
 
-  it('keeps a failed message until a restart and reports it in health with deadLetter: block', async () => {
+  it('with deadLetter: block leaves a failed message unacknowledged, reports degraded health, and retries only after a restart', async () => {
     const world = new World();
     const attempts: unknown[] = [];
     const policy = { redelivery: { maxDeliveries: 2 }, deadLetter: 'block' } as const;

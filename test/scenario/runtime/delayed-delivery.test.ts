@@ -118,7 +118,7 @@ describe('client-side delayed delivery', () => {
     await world.end();
   });
 
-  it('publishes the due time as a property if the transport cannot set it', async () => {
+  it('puts the due time in the pulsework-deliver-at property if the transport does not support delayed delivery', async () => {
     const { world, handler } = setUp({});
     const runtime = await world.start({ handlers: [handler], transport: withoutDelays(world) });
     await runtime.publisher(topic('other')).publish('x', { deliverAfterMs: 1_000 });

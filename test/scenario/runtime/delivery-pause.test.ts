@@ -75,7 +75,7 @@ describe('K-53: the deliveryPause circuit breaker', () => {
     expect([runtime.health()[0]?.state, pausedBy()]).toEqual(['paused', ['broad-failure']]);
   });
 
-  it('tries one window after each delay, doubling the delay up to 60 s while all fail', async () => {
+  it('runs one window of trial messages after each delay, and doubles the delay up to 60 s while they all fail', async () => {
     await start(() => retry());
     await publish(10 * WINDOW);
     await world.clock.advanceBy(minutes(5));
@@ -163,7 +163,7 @@ describe('K-53: the deliveryPause circuit breaker', () => {
     expect([seen.length, seen.at(-1), pause()?.state]).toEqual([WINDOW + 1, '1#2', 'open']);
   });
 
-  it('counts retries like new messages, including in the half-open window', async () => {
+  it('counts each failed retry of one message as a failure, both when closed and when half-open', async () => {
     await start(() => retryAfter(100), { redelivery: { maxDeliveries: 30 } });
     await publish(1);
     await world.clock.advanceBy(899);
@@ -211,7 +211,7 @@ describe('K-53: the deliveryPause circuit breaker', () => {
     expect(pause()).toEqual({ state: 'closed', opened: 0, delayMs: 0 });
   });
 
-  it("is independent of an operator's pause", async () => {
+  it("does not override an operator's pause(), and is not closed by resume()", async () => {
     await start(() => retry());
     await publish(40);
     await world.clock.advanceBy(0);
@@ -262,7 +262,7 @@ describe('K-53: a half-open circuit breaker', () => {
     expect(pause()?.state).toBe('half-open');
   }
 
-  it('keeps receiving for as long as its window is incomplete', async () => {
+  it('stays half-open and keeps receiving until a full window of trial messages has run', async () => {
     await halfOpen(() => success());
     await publish(WINDOW - 1);
     await world.clock.advanceBy(minutes(50));
@@ -293,7 +293,7 @@ describe('K-53: a half-open circuit breaker', () => {
     expect([runs.length, pause()?.state]).toEqual([1 + WINDOW, 'closed']);
   });
 
-  it('decides from the other results if a run hangs past maxDelayMs', async () => {
+  it('closes after maxDelayMs if one trial message hangs and the others succeeded', async () => {
     world.endsEarly = true;
     let hanging = 1;
     await halfOpen(() => (hanging-- > 0 ? new Promise<Outcome>(() => undefined) : success()), { concurrency: 4 });

@@ -85,7 +85,7 @@ describe('a graceful shutdown', () => {
     expect(attempts).toEqual([1, 0]);
   });
 
-  it('still acknowledges a handler that succeeds after its signal aborts', async () => {
+  it('still acknowledges a message whose handler returns success after its signal aborts', async () => {
     const runtime = await startHandler(
       (order) => new Promise((resolve) => order.signal.addEventListener('abort', () => resolve(success()))),
     );
@@ -129,7 +129,7 @@ describe('a graceful shutdown', () => {
     ['deferred in memory', () => defer(seconds(600)), {}],
     ['retried in memory on Exclusive', () => retry(), { type: 'exclusive' as const }],
   ])(
-    'immediately returns a message that is %s, without raising its redelivery count (N-16)',
+    'immediately hands a message that is %s back to the broker, without raising its redelivery count (N-16)',
     async (_, handle, options) => {
       const runtime = await startHandler(handle, { redelivery: { backoff: () => seconds(600) }, ...options });
       await world.publish('orders', 1);
@@ -149,7 +149,7 @@ describe('a graceful shutdown', () => {
     expect(world.broker.stats('orders').subscriptions.has('s')).toBe(true);
   });
 
-  it('runs once for repeated calls, and leaves no timer', async () => {
+  it('returns the same promise for repeated drain() and close() calls, and leaves no timer', async () => {
     const runtime = await startHandler(() => retry(), { timeoutMs: 1_000 });
     await world.publish('orders', 1);
     await world.clock.advanceBy(0);

@@ -44,7 +44,7 @@ describe('many messages that wait for redelivery', { timeout: 180_000 }, () => {
     ['deferred', {}, defer(hours(1)), 0],
     ['early', { type: 'exclusive' }, success(), hours(1)],
     ['queued behind a failed key', ORDERED, retryAfter(hours(1)), 0],
-  ] as const)('do not delay a healthy message when they are %s', async (_, options, outcome, delayMs) => {
+  ] as const)('do not delay a message with another key when they are %s', async (_, options, outcome, delayMs) => {
     const world = newWorld();
     await world.start({ handlers: [handler(({ key }) => (key === 'good' ? success() : outcome), options)] });
     const deliverAtMs = delayMs > 0 ? world.clock.now() + delayMs : undefined;
@@ -56,7 +56,7 @@ describe('many messages that wait for redelivery', { timeout: 180_000 }, () => {
     expect(logged(world, 'managedLedgerMaxUnackedRangesToPersist')).toBe(options === ORDERED ? 0 : 1);
   });
 
-  it('do not count towards maxHeld, or run, when the broker releases them early', async () => {
+  it('do not run before they are due or count towards maxHeld when the broker delivers them early from the retry topic', async () => {
     const world = newWorld();
     const broker = new EmbeddedBroker({ ...STOCK_BROKER, clock: world.clock });
     const handlers = [
@@ -69,7 +69,7 @@ describe('many messages that wait for redelivery', { timeout: 180_000 }, () => {
     expect(runtime.health()[0]).toMatchObject({ state: 'running', kept: 5 });
   });
 
-  it('cause one warning before the subscription pauses', async () => {
+  it('log one warning when their number nears maxHeld, before the subscription pauses', async () => {
     const world = newWorld();
     const runtime = await world.start({ handlers: [handler(() => retry(), { maxHeld: 10 })] });
     for (let i = 0; i < 9; i++) await world.publish('t', i);
@@ -78,7 +78,7 @@ describe('many messages that wait for redelivery', { timeout: 180_000 }, () => {
     expect([logged(world, 'close to "maxHeld"'), runtime.health()[0]?.state]).toEqual([1, 'running']);
   });
 
-  it('keep their attempt counts when the broker loses its own', async () => {
+  it("continue at attempt 2 after a topic unload resets the broker's redelivery counts", async () => {
     const world = newWorld();
     const runs = [0, 0];
     const fail: Handle = ({ attempt }) => (runs[attempt - 1]!++, attempt === 1 ? retryAfter(minutes(1)) : success());
@@ -134,19 +134,22 @@ describe('a hanging handler with an ack timeout', () => {
       [{}, { concurrency: 1 }, { retryTopic: true }].map((options) => ({ workers, maxDeliveries, options })),
     ),
   );
-  it.each(cases)('is dead-lettered once and frees every slot: %j', async ({ workers, maxDeliveries, options }) => {
-    const world = newWorld();
-    const attempts: number[] = [];
-    const all = { ...options, ackTimeoutMs: 1_000, redelivery: { maxDeliveries } };
-    const handlers = [handler(({ attempt }) => (attempts.push(attempt), hang()), all)];
-    const runtimes = await Promise.all(Array.from({ length: workers }, () => world.start({ handlers })));
-    await world.publish('t', 'a');
-    await world.clock.advanceBy(minutes(1));
+  it.each(cases)(
+    'has its message dead-lettered once, and frees every concurrency slot: %j',
+    async ({ workers, maxDeliveries, options }) => {
+      const world = newWorld();
+      const attempts: number[] = [];
+      const all = { ...options, ackTimeoutMs: 1_000, redelivery: { maxDeliveries } };
+      const handlers = [handler(({ attempt }) => (attempts.push(attempt), hang()), all)];
+      const runtimes = await Promise.all(Array.from({ length: workers }, () => world.start({ handlers })));
+      await world.publish('t', 'a');
+      await world.clock.advanceBy(minutes(1));
 
-    expect(await deadLetters(world)).toEqual(['a']);
-    expect(attempts.length).toBeLessThanOrEqual(maxDeliveries);
-    expect(runtimes.filter((runtime) => runtime.health()[0]?.running !== 0)).toEqual([]);
-  });
+      expect(await deadLetters(world)).toEqual(['a']);
+      expect(attempts.length).toBeLessThanOrEqual(maxDeliveries);
+      expect(runtimes.filter((runtime) => runtime.health()[0]?.running !== 0)).toEqual([]);
+    },
+  );
 
   it('does not dead-letter a message that another worker completed', async () => {
     const world = newWorld();

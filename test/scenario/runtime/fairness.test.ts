@@ -86,7 +86,7 @@ describe('one tenant with 10,000 messages ahead of 9 tenants with 10 each', () =
     return others.map((name) => [name, endedAt.get(name)]);
   }
 
-  it('does not delay the others with fairness, and keeps running within its quota', async () => {
+  it('does not delay the other tenants when fairness is on, and still runs one message at a time', async () => {
     const fairness = { by: tenantOf, maxConcurrent: 1 };
     const alone = await othersEnd(0, { fairness });
     expect(alone.map(([, ms]) => ms)).toContain(100);
@@ -138,7 +138,7 @@ describe('messages over a fairness quota', () => {
     expect([world.backlog('letters', 's'), runtime.health()[0]?.throttled]).toEqual([0, 0]);
   });
 
-  it('still run after a disconnect drops a waiting delivery that held the quota', async () => {
+  it("still run after a topic unload discards a queued message that was using the tenant's quota", async () => {
     const blocking = async ({ payload, attempt }: Delivery): Promise<Outcome> => {
       if (payload === 'a/k1#1' && attempt === 1) return retryAfter(100);
       await after(payload === 'x/k#1' ? 1_000 : 10);
@@ -180,7 +180,7 @@ describe('fairness quotas', () => {
     expect(startedAt.get('b/k#1')).toBe(0);
   });
 
-  it('are not used by a message that waits for a retry', async () => {
+  it("let a tenant's other messages run while one of its messages waits for a retry", async () => {
     const failing = ({ payload, attempt }: Delivery): Outcome | Promise<Outcome> =>
       payload === 'a/k1#1' && attempt === 1 ? retryAfter(minutes(1)) : slowly();
     await start(failing, { ordering: 'key', fairness: { by: tenantOf, maxConcurrent: 1 } });
@@ -228,7 +228,7 @@ describe('fairness quotas', () => {
     expect(world.backlog('letters', 's')).toBe(0);
   });
 
-  it("limit each key's deliveries in a batch handler's batches", async () => {
+  it("limit how many messages of one tenant are in a batch handler's batch", async () => {
     const batches: string[][] = [];
     const handler = defineHandler({
       name: 'mail',

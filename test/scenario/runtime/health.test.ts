@@ -10,7 +10,7 @@ function handler(handle: (delivery: Delivery) => Outcome | Promise<Outcome>, opt
   return defineHandler({ name: 'billing', source: topic('orders'), subscription: 's', ...options, handle });
 }
 
-it('health reports the ages of the oldest run and failure, and the waiting keys', async () => {
+it('health reports the age of the oldest running handler call, the age of the oldest failure, and the number of waiting keys', async () => {
   const options = {
     type: 'key-shared',
     ordering: 'key',

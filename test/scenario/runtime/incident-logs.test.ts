@@ -68,7 +68,7 @@ it('an outage logs each cause once, then summaries, and logs "stall ended" for e
   expect(world.clock.pendingTimers).toEqual([]);
 });
 
-it('a second outage is logged again', async () => {
+it('a publish failure that returns after a recovery logs a new warning', async () => {
   const { world, cut, fail, lines } = await startOutage();
   await world.clock.advanceBy(1_000);
   cut.publishFails = false;

@@ -76,7 +76,7 @@ describe('concurrency', () => {
 });
 
 describe('timeoutMs', () => {
-  it('aborts the signal at the limit and retries only when the run has ended', async () => {
+  it("aborts the handler's signal when it expires, and retries the message only after the handler has returned", async () => {
     const abortedAt: number[] = [];
     const startMs = world.clock.now();
     const { runs } = await startHandler(

@@ -40,14 +40,14 @@ describe('a run whose settlement is unfinished', () => {
     return { cut, runtime };
   }
 
-  it('is reported to telemetry as dropped when a shutdown ends first', async () => {
+  it('is reported to telemetry as dropped when the shutdown deadline passes before its outgoing message is published', async () => {
     const { runtime } = await unsettled();
     await world.drain(runtime, 0);
     expect(told()).toEqual(['#1 dropped']);
     expect(world.backlog('orders', 's')).toBe(1);
   });
 
-  it('is reported as dropped once on a disconnect, and not again when it settles', async () => {
+  it('is reported to telemetry as dropped on a disconnect, and not reported again when its message is later acknowledged', async () => {
     const { cut, runtime } = await unsettled();
     await cut.links[0]?.cut();
     expect(told()).toEqual(['#1 dropped']);
@@ -63,7 +63,7 @@ describe('a run whose settlement is unfinished', () => {
 });
 
 describe('a delivery that gets its outcome before its batch runs', () => {
-  it('is reported to telemetry like any other run', async () => {
+  it('is reported to telemetry as settled, whether a plugin rejected it or its payload was invalid', async () => {
     const gate = {
       name: 'gate',
       aroundHandler: (delivery: Delivery, next: () => Outcome | Promise<Outcome>) =>
@@ -115,7 +115,7 @@ describe('oldestFailureMs', () => {
     return { failing, runs, of: { first, second } };
   };
 
-  it('clears once another process has settled the message', async () => {
+  it("in a worker's health becomes undefined once another worker has acknowledged the failed message", async () => {
     const { failing, runs, of } = await twoProcesses();
     failing.add('first').add('second');
     await world.publish('orders', 'a');
@@ -148,7 +148,7 @@ describe('oldestFailureMs', () => {
 });
 
 describe('oldestRunMs', () => {
-  it('includes the wait for the attempt store', async () => {
+  it('in health includes the time that a message waits for the attempt store', async () => {
     const inner = memoryAttemptStore();
     const slow: AttemptStore = {
       name: 'slow',
@@ -175,7 +175,7 @@ describe('oldestRunMs', () => {
     await world.drain(runtime);
   });
 
-  it('restarts when a settlement resumes after a reconnect', async () => {
+  it('in health counts from the reconnect when a failed publish is retried on a new connection', async () => {
     const cut = new CutTransport(embedded({ broker: world.broker }));
     const handler = defineHandler({ ...common, handle: () => success(receipts.message(1)) });
     const runtime = await world.start({ transport: cut.transport, handlers: [handler] });

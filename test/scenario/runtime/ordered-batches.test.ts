@@ -23,7 +23,7 @@ const BY_PARTITION = { type: 'failover', ordering: 'partition' } as const;
 const BY_KEY = { type: 'key-shared', ordering: 'key' } as const;
 
 describe('with one message per key', () => {
-  it('a batch starts at once if every partition has a message in it', async () => {
+  it('a batch starts without waiting for maxWaitMs once it contains a message from every ordered partition', async () => {
     await world.startBatches(() => success(), { ...BY_PARTITION, batch: { maxWaitMs: seconds(5) } });
     await world.clock.advanceBy(seconds(2));
     await world.publishAll('a1 a2 a3');
@@ -60,7 +60,7 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])('with maxMessagesPerKey an
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('the messages after a failed one run again after it, without using an attempt', async () => {
+  it("a key's messages that follow a failed message are rerun after its retry, without counting an attempt", async () => {
     const handle = (all: Orders) =>
       all.map(({ payload, attempt }) => (payload === 'a2' && attempt === 1 ? retry() : success()));
     const [first, ...later] = await run(handle);
@@ -78,7 +78,7 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])('with maxMessagesPerKey an
     expect(written).toEqual(['a1', 'a2', 'a3', 'a4']);
   });
 
-  it('the messages after a dead letter are acknowledged without running again', async () => {
+  it('successful messages that follow a dead-lettered message in the batch are acknowledged without running again', async () => {
     expect(await run((all) => all.map(({ payload }) => (payload === 'a2' ? poison('bad') : success())))).toHaveLength(
       1,
     );
@@ -135,7 +135,7 @@ describe('splitting', () => {
   const options = { batch: { maxMessages: 100 }, redelivery: { maxDeliveries: 10 } };
   const rows = (count: number): string => Array.from({ length: count }, (_, row) => row).join(' ');
 
-  it('of failed batches backs off when every batch fails, and counts an attempt only for single-message batches', async () => {
+  it('a failed batch backs off when all parts fail too, and counts an attempt only for single-message batches', async () => {
     let isUp = false;
     await world.startBatches(() => {
       if (!isUp) throw new Error('too many connections');
@@ -154,22 +154,25 @@ describe('splitting', () => {
     expect(await world.deadLetterPayloads()).toEqual([]);
   });
 
-  it.each([20, 100])('dead-letters exactly the bad rows if the first %i of 100 are bad', async (bad) => {
-    await world.startBatches(
-      (all) => {
-        if (all.some(({ payload }) => Number(payload) < bad)) throw new Error('constraint violated');
-        return success();
-      },
-      { batch: options.batch },
-    );
-    await world.publishAll(rows(100));
-    await world.clock.advanceBy(hours(1));
-    expect(
-      (await world.deadLetterPayloads())
-        .map(Number)
-        .toSorted((a, b) => a - b)
-        .join(' '),
-    ).toBe(rows(bad));
-    expect(world.backlog('orders', 's')).toBe(0);
-  });
+  it.each([20, 100])(
+    'failed batches dead-letters only the bad messages if the first %i of 100 are bad',
+    async (bad) => {
+      await world.startBatches(
+        (all) => {
+          if (all.some(({ payload }) => Number(payload) < bad)) throw new Error('constraint violated');
+          return success();
+        },
+        { batch: options.batch },
+      );
+      await world.publishAll(rows(100));
+      await world.clock.advanceBy(hours(1));
+      expect(
+        (await world.deadLetterPayloads())
+          .map(Number)
+          .toSorted((a, b) => a - b)
+          .join(' '),
+      ).toBe(rows(bad));
+      expect(world.backlog('orders', 's')).toBe(0);
+    },
+  );
 });

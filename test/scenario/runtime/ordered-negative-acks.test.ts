@@ -192,7 +192,7 @@ describe('with ordered nacks, a failed message', () => {
     expect(runtime.health()[0]).toMatchObject({ held: 1, kept: 0, waitingKeys: 0, state: 'running' });
   });
 
-  it('is nacked, whereas a deferred message waits in memory and blocks its key', async () => {
+  it('waits in memory and blocks its key, without a nack, if the handler deferred it', async () => {
     let first = true;
     const { runs, runtime } = await start(({ payload }) => {
       if (payload !== 'A1' || !first) return success();
@@ -219,7 +219,7 @@ describe('with ordered nacks, a failed message', () => {
   });
 });
 
-it('a failed ordered message stays in the backlog when its subscription has already closed', async () => {
+it('a message with key ordering stays in the backlog if its handler fails after the transport has closed', async () => {
   const transport = watched();
   const { runtime } = await start(
     slowly(() => retryAfter(DELAY_MS)),
@@ -273,7 +273,7 @@ describe('ordered nacks', () => {
     );
   });
 
-  it('set to required work on a broker with support', async () => {
+  it('set to "required" retry a failed message before its key\'s next message on a broker that supports them', async () => {
     const { runs } = await start(failsOnce('A1'), { orderedNegativeAck: 'required' });
     await publish('A1', 'A2');
     await world.clock.advanceBy(DELAY_MS);

@@ -15,7 +15,7 @@ async function violationsOf(program: Program): Promise<readonly string[]> {
 
 describe.each(MODES)('random key ordering programs in mode %s', (mode) => {
   it.each(SEEDS)(
-    'keep each key in order and neither lose nor strand messages, for ten seeds from %i',
+    'keep each key in order and leave no message lost or stuck (ten seeds starting at %i)',
     async (first) => {
       for (let seed = first; seed < first + 10; seed++)
         expect(await violationsOf(programOf(seed, mode)), `seed ${seed}`).toEqual([]);

@@ -183,7 +183,7 @@ describe('a producer batch that mixes keys', () => {
   const batch = (...payloads: readonly string[]) =>
     payloads.map((payload) => ({ payload: Buffer.from(`"${payload}"`), properties: {}, key: payload[0] }));
 
-  it('is reported once for each producer, by name', async () => {
+  it("logs one error per producer, with the producer's name", async () => {
     await startOrdered(() => success());
     await world.broker.publishBatch('accounts', batch('a1', 'b1'), { producerName: 'java-1', sequenceId: 0 });
     await world.broker.publishBatch('accounts', batch('a2', 'b2'), { producerName: 'java-1', sequenceId: 2 });
@@ -193,7 +193,7 @@ describe('a producer batch that mixes keys', () => {
     ]);
   });
 
-  it('is not reported when each batch has one key', async () => {
+  it('is not logged as an error when each batch has only one key', async () => {
     await startOrdered(() => success());
     await world.broker.publishBatch('accounts', batch('a1', 'a2'));
     await world.broker.publishBatch('accounts', batch('b1', 'b2'));
@@ -201,7 +201,7 @@ describe('a producer batch that mixes keys', () => {
     expect(mixed()).toEqual([]);
   });
 
-  it('is not reported to a handler without ordering', async () => {
+  it('logs no error for a handler without ordering', async () => {
     const { runs } = await startOrdered(() => success(), { ordering: 'none' });
     await world.broker.publishBatch('accounts', batch('a1', 'b1'));
     await world.clock.advanceBy(seconds(1));

@@ -86,7 +86,7 @@ describe('a dependency outage', () => {
     await bank.world.end();
   });
 
-  it('also pauses a handler that lists the dependency without error classes, but its own errors start no outage', async () => {
+  it("also pauses a handler that lists the dependency without error classes, but that handler's errors cause no pause", async () => {
     const bank = new Bank();
     const along: number[] = [];
     const startMs = bank.world.clock.now();
@@ -111,7 +111,7 @@ describe('a dependency outage', () => {
     await bank.world.end();
   });
 
-  it('ends with concurrency ramping up from one to the limit', async () => {
+  it('is followed by concurrency ramping up from one to the limit once the dependency recovers', async () => {
     const world = new World();
     let down = true;
     let running = 0;
@@ -136,7 +136,7 @@ describe('a dependency outage', () => {
     await world.end();
   });
 
-  it('of two dependencies ends only when both have recovered', async () => {
+  it("of two dependencies lists each in health's dependenciesDown until that dependency recovers", async () => {
     const world = new World();
     const down = new Set(['bank', 'mail']);
     const handle = ({ payload }: Delivery): Outcome => {
@@ -218,7 +218,7 @@ describe('a dependency outage', () => {
     [[{ dependency: 'x', errors: [BankDown], after: 1 }], /unknown option "outage\[0\].after"/],
     [[{ errors: [BankDown] }], /"outage\[0\].dependency" is missing; it must be the name of the dependency/],
     ['bank', /"outage" must be an array/],
-  ])('rule %j is rejected at start', async (outage, reason) => {
+  ])('rule with the invalid value %j is rejected at start', async (outage, reason) => {
     const world = new World();
     const options = { outage } as unknown as Partial<HandlerOptions>;
     await expect(world.start({ handlers: [handler('pay', () => success(), options)] })).rejects.toThrow(reason);

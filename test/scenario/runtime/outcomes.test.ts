@@ -121,7 +121,7 @@ describe('retry', () => {
     },
   );
 
-  it('does not hold up other messages meanwhile', async () => {
+  it('lets other messages run while the failed message waits for its backoff', async () => {
     const { runs } = await startHandler(
       (order) => (order.payload.id === 'a' && order.attempt === 1 ? retry() : success()),
       { concurrency: 1 },
@@ -334,7 +334,7 @@ describe('a backoff that fails', () => {
     () => {
       throw new Error('no');
     },
-  ])('is replaced by the default and logged (case %#)', async (backoff) => {
+  ])('is replaced by the default backoff, and an error is logged (case %#)', async (backoff) => {
     const { runs } = await startHandler((order) => (order.attempt === 1 ? retry() : success()), {
       redelivery: { backoff },
     });

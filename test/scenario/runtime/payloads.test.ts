@@ -56,7 +56,7 @@ describe('undecodable payloads', () => {
     expect(world.backlog('orders', 'billing')).toBe(0);
   });
 
-  it('are distinguished from a schema that throws, whose message is retried', async () => {
+  it('do not include a payload whose schema throws an exception: that message is retried, not dead-lettered', async () => {
     let broken = true;
     const schema = z.object({ id: z.string() }).refine(() => {
       if (broken) throw new TypeError('validator broken');

@@ -107,7 +107,7 @@ describe('a plugin that hangs', () => {
 });
 
 describe('rateLimit', () => {
-  it("starts a backlog's runs at the configured rate, and waiting runs occupy concurrency slots", async () => {
+  it('starts handler calls at the configured rate, and messages that wait for it occupy concurrency slots', async () => {
     const at: number[] = [];
     const begunMs = world.clock.now();
     const limit = rateLimit({ perSecond: 2, burst: 1 });
@@ -119,7 +119,7 @@ describe('rateLimit', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('returns waiting messages at the shutdown deadline without counting an attempt', async () => {
+  it('hands waiting messages back to the broker at the shutdown deadline without counting an attempt', async () => {
     const runtime = await start(() => success(), [rateLimit({ perSecond: 0.01 })], {
       redelivery: { maxDeliveries: 1 },
     });
@@ -130,7 +130,7 @@ describe('rateLimit', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('counts its wait towards timeoutMs', async () => {
+  it('fails a message with HANDLER_TIMED_OUT if it waits for the limit longer than timeoutMs', async () => {
     await start(() => success(), [rateLimit({ perSecond: 0.1 })], { timeoutMs: seconds(2) });
     await publish(2);
     await world.clock.advanceBy(seconds(3));

@@ -170,7 +170,7 @@ describe('a run with plugins', () => {
     ]);
   });
 
-  it("passes a handler's error through every plugin, and reports the settlement to observers", async () => {
+  it("passes a handler's error through every aroundHandler hook, and then calls each plugin's onSettled", async () => {
     expect(await traceOf(failing('busy'), [traced('a'), traced('b')], seconds(1))).toEqual([
       'a run begins',
       'b run begins',
@@ -344,7 +344,7 @@ describe('a shutdown with plugins', () => {
     expect(unended()).toEqual([]);
   });
 
-  it('fails a publish with ALREADY_CLOSED if an aroundPublish hook has not passed it on', async () => {
+  it('fails a publish with ALREADY_CLOSED if an aroundPublish hook hangs without calling next()', async () => {
     const holding: Plugin = { name: 'a', aroundPublish: () => new Promise(() => undefined) };
     const runtime = await start(() => success(), [holding]);
     const publishing = runtime.publisher(receipts).publish(1);
@@ -352,7 +352,7 @@ describe('a shutdown with plugins', () => {
     expect(await world.read('receipts')).toEqual([]);
   });
 
-  it('aborts the signal of an onClose hook when it stops waiting', async () => {
+  it('aborts the signal passed to an onClose hook that does not finish in time', async () => {
     const untilTold = traced('a', {
       onClose: (signal) =>
         new Promise((resolve) => {
@@ -368,7 +368,7 @@ describe('a shutdown with plugins', () => {
     expect(trace).toEqual(['a drain', 'a told']);
   });
 
-  it('ends immediately if a plugin calls close()', async () => {
+  it('stops waiting for a hanging handler if a plugin calls close()', async () => {
     world.endsEarly = true;
     let hurry: () => void = () => undefined;
     const impatient = traced('a', { onStart: (runtime) => void (hurry = () => void runtime.close()) });

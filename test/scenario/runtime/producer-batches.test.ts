@@ -61,7 +61,7 @@ const failsOnce =
     payload === 4 && runs.filter((n) => n === 4).length === 1 ? failure : success();
 
 it.each([false, true])(
-  'a failing message runs maxDeliveries times and its neighbours once (retryTopic: %s)',
+  'a failing message runs maxDeliveries times, and the others in its producer batch run once (retryTopic: %s)',
   async (retryTopic) => {
     const options = { retryTopic, redelivery: { maxDeliveries: 3 } };
     await Promise.all(range(4).map(() => start(options, ({ payload }) => (payload === 4 ? retry('bad') : success()))));
@@ -103,7 +103,7 @@ describe('a graceful shutdown', () => {
     expect([sorted(runs), backlog(), warnings()]).toEqual([sorted([...range(50), 4]), 0, []]);
   });
 
-  it('abandons a producer batch with a long retry immediately, and warns', async () => {
+  it('closes at once with a warning if a message in a producer batch is waiting for a long retry', async () => {
     const worker = await start({}, failsOnce(retryAfter(minutes(1))));
     await publish(range(10));
     await world.clock.advanceBy(150);
@@ -137,7 +137,7 @@ describe('a graceful shutdown', () => {
     expect([runs, warnings().length]).toEqual([range(9), 1]);
   });
 
-  it('runs nothing more after a fatal outcome', async () => {
+  it('caused by a fatal outcome does not run the remaining messages of the producer batch', async () => {
     const worker = await start({ concurrency: 1 }, failsOnce(fatal('broken')));
     const closed = expect(worker.closed).rejects.toThrow('broken');
     await publish(range(10));
@@ -157,7 +157,7 @@ it('a producer batch interrupted by an unload is redelivered and run in order, i
 });
 
 it(
-  'the runtime warns when waiting messages keep 40,000 batched messages unacknowledged',
+  'the runtime warns about maxUnackedMessagesPerConsumer when pending retries leave 40,000 batched messages unacknowledged',
   { timeout: 180_000 },
   async () => {
     const handle = ({ payload }: Delivery): Outcome => (payload === 0 ? retryAfter(minutes(10)) : success());

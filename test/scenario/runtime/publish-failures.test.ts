@@ -134,7 +134,7 @@ describe('a publish retried after a later one on a deduplicating broker', () => 
     ['receipts', forward],
     ['orders-s-DLQ', () => poison('invalid')],
     ['orders-s-RETRY', () => retryAfter(hours(1), 'later')],
-  ])('is stored in %s', async (name, handle) => {
+  ])('is not dropped as a duplicate on the topic %s', async (name, handle) => {
     const service = new Service();
     await service.start(handle, { retryTopic: true });
     service.failOnce(name);
@@ -154,7 +154,7 @@ describe('a publish retried after a later one on a deduplicating broker', () => 
     expect(await service.stored()).toEqual([0, 1, 2]);
   });
 
-  it('is stored by an outbox that uses two names for one topic', async () => {
+  it('is not dropped as a duplicate when outbox rows use both the short and the full name of one topic', async () => {
     const service = new Service();
     await service.start(forward, {}, { outbox: service.outbox });
     service.failOnce('receipts');
@@ -226,7 +226,7 @@ describe.each<[ErrorCode, boolean]>([
     expect(await service.stored()).toEqual([0, 1]);
   });
 
-  it('delays the messages and steps of a workflow', async () => {
+  it("delays a workflow's publishes until the topic recovers, without failing the workflow's step", async () => {
     const service = new Service();
     await service.start(forward);
     const publish = async (): Promise<void> => void (await service.runtime.publisher(receipts).publish(2));
@@ -281,7 +281,7 @@ describe('a failure caused by the message', () => {
     expect(await service.stored('orders-s-DLQ')).toEqual([1]);
   });
 
-  it('does not stop messages for other topics', async () => {
+  it('does not block messages whose output goes to other topics', async () => {
     const service = new Service();
     await service.start((value) => success(topic(`tenant-${value}`).message(value)));
     service.reject('tenant-1', 'TOPIC_NOT_FOUND');
@@ -362,7 +362,7 @@ describe('messages that choose a missing output topic', () => {
   it.each([
     [2, 10],
     [1, 0],
-  ])('with concurrency %i, are tried %i times in 10 s if none succeeds', async (concurrency, trials) => {
+  ])('with concurrency %i, are tried %i more times in 10 s while every publish fails', async (concurrency, trials) => {
     const service = new Service();
     await service.start(forward, { concurrency });
     service.reject('receipts', 'TOPIC_NOT_FOUND');

@@ -91,7 +91,7 @@ describe('with an AttemptStore', () => {
     await deaths.world.end();
   });
 
-  it('a failed attempt before a crash counts after it', async () => {
+  it('an attempt that failed before a crash still counts towards maxDeliveries after the restart', async () => {
     const deaths = new Deaths();
     deaths.does = () => retry();
     await deaths.world.publish('jobs', 'a');
@@ -197,7 +197,7 @@ describe('with an AttemptStore', () => {
 });
 
 describe('an AttemptStore that outlives its embedded broker', () => {
-  it("does not blame a new broker's message for crashes caused by the old broker's message", async () => {
+  it('does not apply a crash count from the old broker to a different message on a new broker', async () => {
     const memory = new AttemptMemory();
     const handled: string[] = [];
     const clock = new FakeClock();

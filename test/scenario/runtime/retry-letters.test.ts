@@ -120,7 +120,7 @@ describe('a one-hour retry through the retry topic', () => {
 });
 
 describe('with a retry topic', () => {
-  it('a short retry is republished, and so is a long deferral, which uses no attempt', async () => {
+  it('a 1 s retry and a 2 h deferral are both republished to the retry topic, and only the retry counts as an attempt', async () => {
     const world = new World();
     const attempts: number[] = [];
     await world.start({

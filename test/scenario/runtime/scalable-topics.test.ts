@@ -32,7 +32,7 @@ const transports: Record<string, () => Promise<Transport>> = {
 
 describe.each(Object.entries(transports))('a scalable topic on %s', (_, connect) => {
   test.each(['source', 'handler'] as const)(
-    'serves a transactional handler and redrives its dead letters via %s',
+    'can be consumed by a transactional handler, whose dead letters can be redriven via %s',
     async (via) => {
       const transport = await connect();
       const log = problemLog();

@@ -143,7 +143,7 @@ describe('the settlement window (maxPendingSettlements)', () => {
     expect(worker.health).toMatchObject({ running: 3, pendingSettlements: 12 });
   });
 
-  it('delays a drain until every receipt has arrived', async () => {
+  it('makes a graceful shutdown wait until every acknowledgement receipt has arrived', async () => {
     const worker = await new Worker().send(100);
     await worker.start(done);
     void worker.runtime.drain();
@@ -169,7 +169,7 @@ describe('the settlement window (maxPendingSettlements)', () => {
     expect(worker.world.log.filter(({ level }) => level === 'warn')).toEqual([]);
   });
 
-  it('keeps other keys fast while many messages wait behind a failed key', async () => {
+  it('lets other keys run at once while 99 messages are queued behind a failed message of one key', async () => {
     const worker = await new Worker().send(100, 1);
     await worker.send(200);
     await worker.start((n) => (n === 0 ? retry('no') : success()), { type: 'exclusive', ordering: 'key' });
@@ -209,7 +209,7 @@ describe('the settlement window (maxPendingSettlements)', () => {
 });
 
 describe('grouped acknowledgements', () => {
-  it('are sent when a drain starts, before another runtime closes a shared transport', async () => {
+  it('are sent when a graceful shutdown starts, so they are not lost when another runtime closes the shared transport', async () => {
     const world = new World();
     const transport = embedded({ broker: world.broker });
     const runtimes: Runtime[] = [];
@@ -226,7 +226,7 @@ describe('grouped acknowledgements', () => {
     expect([runtimes.map(({ state }) => state), world.backlog('orders', 's')]).toEqual([['closed', 'closed'], 0]);
   });
 
-  it('fail per topic, and are retried without rerunning the handlers', async () => {
+  it('that fail for one topic do not affect another topic, and are retried without rerunning the handlers', async () => {
     const worker = await new Worker().send(10);
     await worker.send(10, 10, 'refunds');
     worker.failsAck = (ids) => ids.some((id) => id.topic.endsWith('orders'));
@@ -253,7 +253,7 @@ describe('grouped acknowledgements', () => {
 });
 
 describe('outgoing messages in the settlement window', () => {
-  it('are bounded, and are stored before their input is acknowledged', async () => {
+  it('are limited to about 500 pending publishes, and each is stored before its input is acknowledged', async () => {
     const worker = await new Worker().send(1_600);
     await worker.start(forward);
     for (let round = 0; round < 13; round++) {
@@ -278,7 +278,7 @@ describe('outgoing messages in the settlement window', () => {
     },
   );
 
-  it('count towards the byte limit', async () => {
+  it('are limited in total size by maxPendingSettlementBytes', async () => {
     const worker = await new Worker().send(100);
     const large = (): Outcome => success(receipts.message('x'.repeat(1_000)));
     await worker.start(large, { concurrency: 2, maxPendingSettlementBytes: 5_000 });
@@ -308,7 +308,7 @@ describe('outgoing messages in the settlement window', () => {
     expect([worker.runs, worker.backlog()]).toEqual([range(300), 0]);
   });
 
-  it('are logged as the cause when their destination pauses the subscription', async () => {
+  it('that cannot be published log "subscription paused" with the output topic as the failed dependency', async () => {
     const worker = await new Worker().send(100);
     worker.failsPublish = () => true;
     await worker.start(forward);

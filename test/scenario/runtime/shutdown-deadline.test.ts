@@ -38,7 +38,7 @@ async function busyWorker(silent: readonly (typeof PARTS)[number][]) {
 }
 
 it.each([...PARTS.map((part) => [[part]]), [[...PARTS]]])(
-  'drain returns in time when %j does not respond',
+  'a graceful shutdown with a 2 s deadline closes the runtime within 4 s when %j does not respond',
   async (silent) => {
     const { clock, runtime, onClose } = await busyWorker(silent);
     void runtime.drain({ deadlineMs: 2_000 });

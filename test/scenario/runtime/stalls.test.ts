@@ -98,7 +98,7 @@ describe('a worker on a custom transport', () => {
     await worker.expectRecovery();
   });
 
-  it('reports no stall for short disconnects or as a standby', async () => {
+  it('does not log "progress stalled" for short disconnects or while it is a standby consumer', async () => {
     const { world, worker, setState } = await withStates();
     for (const state of ['lost', 'connected', 'lost', 'standby', 'standby'] as const) {
       setState(state);
@@ -122,7 +122,7 @@ describe('a worker on a custom transport', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('reports a stall when receiving fails, and recovers without a message', async () => {
+  it('reports a stall when receive() fails, and clears it once receive() works, even if no message arrives', async () => {
     const world = new World();
     let fails = true;
     const transport = customTransport(world, (inner) => ({
@@ -136,7 +136,7 @@ describe('a worker on a custom transport', () => {
 });
 
 describe('a failing store', () => {
-  it('stalls a handler that records attempts', async () => {
+  it('for attempt counts makes the worker report a storage stall until the store recovers', async () => {
     const world = new World();
     const attemptStore = memoryAttemptStore();
     const worker = await start(world, { attemptStore });
@@ -148,18 +148,21 @@ describe('a failing store', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it.each(['claim', 'record'] as const)('stalls an idempotent handler when %s fails', async (method) => {
-    const world = new World();
-    const store = memoryIdempotencyStore();
-    const once = idempotent({ store, key: ({ originId }) => originId, ttlMs: 3_600_000 });
-    const worker = await start(world, { handlers: [defineHandler({ ...BILLING, idempotent: once })] });
-    const free = fillDisk(store, method);
-    await world.publish('orders', 1);
-    await worker.expectStall('storage', 'no space left', ...(method === 'claim' ? ['paused'] : []));
-    free();
-    await worker.expectRecovery();
-    expect(world.backlog('orders', 's')).toBe(0);
-  });
+  it.each(['claim', 'record'] as const)(
+    "makes an idempotent handler report a storage stall while the store's %s() fails",
+    async (method) => {
+      const world = new World();
+      const store = memoryIdempotencyStore();
+      const once = idempotent({ store, key: ({ originId }) => originId, ttlMs: 3_600_000 });
+      const worker = await start(world, { handlers: [defineHandler({ ...BILLING, idempotent: once })] });
+      const free = fillDisk(store, method);
+      await world.publish('orders', 1);
+      await worker.expectStall('storage', 'no space left', ...(method === 'claim' ? ['paused'] : []));
+      free();
+      await worker.expectRecovery();
+      expect(world.backlog('orders', 's')).toBe(0);
+    },
+  );
 
   it('makes a handler with a transactional inbox (effects) report a stall until the store recovers', async () => {
     const world = new World();
@@ -175,7 +178,7 @@ describe('a failing store', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('stalls an outbox relay without handlers', async () => {
+  it('for the outbox makes a worker without handlers report a storage stall until the store recovers', async () => {
     const world = new World();
     const outbox = memoryOutbox({ clock: world.clock });
     const free = fillDisk(outbox.store, 'lead');
@@ -185,22 +188,25 @@ describe('a failing store', () => {
     await worker.expectRecovery();
   });
 
-  it.each(['due', 'acquire', 'write'] as const)('stalls workflows when %s fails', async (method) => {
-    const world = new World();
-    const worker = await start(world, { handlers: [] });
-    const store = memoryWorkflowStore();
-    const free = fillDisk(store, method);
-    const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), run: async () => 1 });
-    const workflows = await Workflows.start({ runtime: worker.runtime, store, definitions: [job] });
-    await workflows.start(job, { id: 'a', input: null });
-    await worker.expectStall('storage', 'no space left');
-    free();
-    await worker.expectRecovery();
-  });
+  it.each(['due', 'acquire', 'write'] as const)(
+    "for workflows makes the worker report a storage stall while the store's %s() fails",
+    async (method) => {
+      const world = new World();
+      const worker = await start(world, { handlers: [] });
+      const store = memoryWorkflowStore();
+      const free = fillDisk(store, method);
+      const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), run: async () => 1 });
+      const workflows = await Workflows.start({ runtime: worker.runtime, store, definitions: [job] });
+      await workflows.start(job, { id: 'a', input: null });
+      await worker.expectStall('storage', 'no space left');
+      free();
+      await worker.expectRecovery();
+    },
+  );
 });
 
 describe('a pause', () => {
-  it('is a stall while a dependency is down', async () => {
+  it('caused by a dependency outage is reported as a stall until the dependency recovers', async () => {
     class BankDown extends Error {}
     const world = new World();
     let down = true;
@@ -213,7 +219,7 @@ describe('a pause', () => {
     await worker.expectRecovery();
   });
 
-  it('is a stall while too many messages wait for a retry', async () => {
+  it('caused by reaching maxHeld is reported as a stall until the waiting retry has run', async () => {
     const world = new World();
     const handler = defineHandler({
       ...BILLING,
@@ -226,7 +232,7 @@ describe('a pause', () => {
     await worker.expectRecovery();
   });
 
-  it('is not a stall when the operator requested it', async () => {
+  it('requested by an operator is not listed in runtime.stalls()', async () => {
     const world = new World();
     const { runtime } = await start(world, {});
     runtime.subscription('s', 'orders').pause();

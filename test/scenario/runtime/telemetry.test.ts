@@ -91,7 +91,7 @@ describe('telemetry for a run', () => {
     expect(world.telemetry.reports.map(({ cause }) => cause)).toEqual(['undecodable', 'undecodable']);
   });
 
-  it('includes its outgoing and retry messages, but not publishes outside it', async () => {
+  it("includes the handler's outgoing and retry topic messages, but not messages sent with runtime.publisher()", async () => {
     const handle = ({ attempt }: Delivery): Outcome =>
       attempt === 1 ? retryAfter(minutes(20)) : success(receipts.message(1));
     const runtime = await world.start({ handlers: [handler(handle, { retryTopic: true })] });
@@ -105,7 +105,7 @@ describe('telemetry for a run', () => {
     ]);
   });
 
-  it('ends as dropped when a shutdown interrupts it', async () => {
+  it('calls dropped() when the shutdown deadline interrupts the handler', async () => {
     const runtime = await world.start({
       handlers: [
         handler(({ signal }) => new Promise((_, reject) => (signal.onabort = () => reject(new Error('cut'))))),
@@ -118,7 +118,7 @@ describe('telemetry for a run', () => {
     expect(told()).toEqual(['#1 dropped']);
   });
 
-  it('records failed publishes, and settles once they succeed', async () => {
+  it('reports each failed publish, and reports the run as settled only once the publish succeeds', async () => {
     const cut = new CutTransport(embedded({ broker: world.broker }));
     await world.start({ transport: cut.transport, handlers: [handler(() => success(receipts.message(1)))] });
     cut.publishFails = true;
@@ -151,7 +151,7 @@ describe('telemetry for a batch', () => {
     ]);
   });
 
-  it('omits deliveries that never start', async () => {
+  it('reports no run for a message whose batch never starts because the subscription is paused', async () => {
     const batch = { name: 'batch', source: topic('orders', { payload: z.string() }), subscription: 's' };
     const runtime = await world.start({
       handlers: [defineHandler({ ...batch, batch: { maxWaitMs: 500 }, handle: () => success() })],
@@ -228,7 +228,7 @@ describe('telemetry', () => {
     }
   });
 
-  it('whose wrapper throws, changes the result, or calls the run twice or never does not affect messages', async () => {
+  it('whose within() throws, changes the result, or calls the handler twice or never leaves the message handled exactly once', async () => {
     const wrappers: readonly RunObserver['within'][] = [
       (run) => {
         run();
@@ -294,7 +294,7 @@ describe('telemetry', () => {
     }
   });
 
-  it('wraps a run without hiding its error', async () => {
+  it("that wraps a handler in within() leaves the handler's error message in the dead letter", async () => {
     const within: Telemetry = {
       startRun: () => ({
         within: (run) => run(),

@@ -123,7 +123,7 @@ async function start(handle = echo, options: HandlerOptions = {}): Promise<Runti
 }
 
 describe('a grouped transaction', () => {
-  it('commits the outcomes that are ready together', async () => {
+  it('commits ten messages that finish at the same time with one begin and one commit', async () => {
     await publish(10);
     await start();
     expect([groupSizes, await outputs(), world.backlog('jobs', 's')]).toEqual([[10], range(10), 0]);
@@ -137,7 +137,7 @@ describe('a grouped transaction', () => {
     expect(groupSizes).toEqual([1]);
   });
 
-  it('grows beyond the concurrency under load, up to 250 outgoing messages', async () => {
+  it('contains more input messages than `concurrency` under load, but at most 250 outgoing messages', async () => {
     faults.commit = () => delay(10);
     await publish(1_500);
     await start(({ payload }) => success(out.message(payload), out.message(payload)));
@@ -195,14 +195,14 @@ describe('a grouped transaction', () => {
     expect([await outputs('jobs-s-DLQ'), world.backlog('jobs-s-RETRY', 's')]).toEqual([[BAD], 0]);
   });
 
-  it('is finished by a graceful shutdown', async () => {
+  it('with a pending commit is committed before a graceful shutdown ends', async () => {
     faults.commit = () => delay(500);
     await publish(10);
     await world.drain(await start());
     expect([await outputs(), world.backlog('jobs', 's')]).toEqual([range(10), 0]);
   });
 
-  it('works on a decorated class in the test kit, and explain describes it', async () => {
+  it('publishes the outputs of a decorated handler class in the test kit, and explain() mentions the grouping', async () => {
     @Handler({ subscription: 's' })
     class Echo {
       @Subscribe(jobs, { transactional: { group: true } })
@@ -234,7 +234,7 @@ describe('the other messages of a group', () => {
     expect([await outputs('jobs-s-DLQ'), world.backlog('jobs', 's')]).toEqual([[BAD], 0]);
   });
 
-  it('commit although every new group contains a rejected message', async () => {
+  it('are committed even if the broker rejects every fifth outgoing message', async () => {
     faults.publish = (value) => ((value as number) % 5 === 0 ? fail('MESSAGE_TOO_LARGE', false) : delay(1));
     await publish(300);
     await start();
@@ -261,7 +261,7 @@ describe('the other messages of a group', () => {
     expect(groupSizes).toEqual([9]);
   });
 
-  it('commit at once, without a second run, when another transaction holds one input', async () => {
+  it('commit at once, without a second run, when another open transaction has already acknowledged one input message', async () => {
     const other = embedded({ broker: world.broker });
     const holder = await other.newTransaction({ timeoutMs: seconds(600) });
     faults.acknowledge = async (ids) => {

@@ -82,7 +82,7 @@ describe('a transactional handler opens no transaction', () => {
 
 describe('a transactional call that fails before the ack is sent', () => {
   it.each(['begin', 'publish'] as const)(
-    'at %s retries the same outcome in a new transaction, without rerunning the handler',
+    'at the %s step is retried in a new transaction, without rerunning the handler',
     async (step) => {
       scripted.script[step] = [fails()];
       expect(await run([answers])).toEqual({ ...DONE, attempts: [1] });
@@ -100,7 +100,7 @@ describe('a transactional call that fails before the ack is sent', () => {
     expect(await world.deadLetters('jobs', 's')).toEqual([]);
   });
 
-  it('because a message is rejected permanently aborts and counts as a failed run', async () => {
+  it('because the broker permanently rejects a publish aborts the transaction and counts as a failed attempt', async () => {
     scripted.script.publish = [fails('MESSAGE_TOO_LARGE', false), undefined, fails('MESSAGE_TOO_LARGE', false)];
     expect(await run([answers])).toEqual({ attempts: [1, 2], published: 0, backlog: 0, open: [] });
     expect(scripted.asked.filter((asked) => asked.endsWith('abort'))).toEqual(['t1 abort', 't2 abort']);
@@ -109,7 +109,7 @@ describe('a transactional call that fails before the ack is sent', () => {
     expect(letter?.properties['pulsework-cause']).toBe('publish-refused');
   });
 
-  it('because begin timed out aborts the transaction that opens late', async () => {
+  it('because begin timed out is retried, and the first transaction is aborted when it finally opens', async () => {
     scripted.script.begin = [(begin) => new Promise((resolve) => world.clock.setTimer(40_000, () => resolve(begin())))];
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1] });
     expect(scripted.asked.filter((asked) => asked.startsWith('t1'))).toEqual(['t1 begin', 't1 abort']);
@@ -134,7 +134,7 @@ describe('a transactional ack that failed or may have failed', () => {
   });
 
   it.each([...SINGLE, ...MANY])(
-    'on %s is retried in a new transaction without a rerun if it was never sent',
+    'on %s is retried in a new transaction without rerunning the handler if the ack was never sent',
     async (type) => {
       scripted.script.acknowledge = [notSent(), notSent('TRANSACTION_ENDED', false)];
       expect(await run([answers], { type }, seconds(5))).toEqual({ ...DONE, attempts: [1] });
@@ -156,7 +156,7 @@ describe('a transactional ack that failed or may have failed', () => {
     expect(scripted.asked).toEqual([...WHOLE('t1').slice(0, 4), 't1 abort', ...WHOLE('t2')]);
   });
 
-  it.each(MANY)('on %s causes an immediate redelivery if it never reached the broker', async (type) => {
+  it.each(MANY)('on %s causes an immediate redelivery if the ack never reached the broker', async (type) => {
     scripted.script.acknowledge = [fails()];
     expect(await run([answers], { type }, seconds(1))).toEqual({ ...DONE, attempts: [1, 1] });
     expect(scripted.asked.slice(3)).toEqual(['t1 acknowledge 1:0:-1', 't1 abort', 'redeliver 1:0:-1', ...WHOLE('t2')]);
@@ -180,7 +180,7 @@ describe("a transactional handler's commit", () => {
   it.each([
     ['fails', fails()],
     ['gets no response', hangs],
-  ])('that %s is retried without repeating anything else', async (_, play) => {
+  ])('that %s is retried in the same transaction, without repeating the publishes or the ack', async (_, play) => {
     scripted.script.commit = [play, play];
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1] });
     expect(scripted.asked).toEqual([...WHOLE('t1'), 't1 commit', 't1 commit']);
@@ -195,7 +195,7 @@ describe("a transactional handler's commit", () => {
   });
 
   it.each([...SINGLE, ...MANY])(
-    'with TRANSACTION_OUTCOME_UNKNOWN on %s does not rerun the message if it committed',
+    'with TRANSACTION_OUTCOME_UNKNOWN on %s does not rerun the handler if the transaction did commit',
     async (type) => {
       scripted.script.commit = [answerLost('TRANSACTION_OUTCOME_UNKNOWN', false)];
       expect(await run([answers], { type })).toEqual({ ...DONE, attempts: [1] });
@@ -205,7 +205,7 @@ describe("a transactional handler's commit", () => {
   );
 
   it.each([...SINGLE, ...MANY])(
-    'with TRANSACTION_OUTCOME_UNKNOWN on %s reruns the message if it aborted',
+    'with TRANSACTION_OUTCOME_UNKNOWN on %s reruns the handler if the transaction was aborted',
     async (type) => {
       scripted.script.commit = [
         async () => {

@@ -191,7 +191,7 @@ describe('transactional handlers and batches', () => {
 });
 
 describe('retry topic messages of a transactional handler', () => {
-  it("are published outside a transaction, and acknowledged in the retry's transaction", async () => {
+  it('are published outside a transaction, and acknowledged in the transaction of the successful retry', async () => {
     let first = true;
     const { runtime } = await start(
       (delivery) => {
@@ -257,7 +257,7 @@ describe('a graceful shutdown with a transactional handler', () => {
 });
 
 describe('an idempotent transactional handler', () => {
-  it('commits its recorded outcome after an abort, without running again', async () => {
+  it('publishes its stored result in a new transaction after an abort, without running again', async () => {
     scripted.script.commit = [undefined, abortedByBroker];
     const store = memoryIdempotencyStore();
     const guard = idempotent(jobs, { key: ({ payload }) => String(payload), store, ttlMs: seconds(1_000) });
@@ -317,7 +317,7 @@ it('two handlers in one runtime use separate transactions', async () => {
 });
 
 describe('telemetry', () => {
-  it('records each coordinator call, and ends the run once', async () => {
+  it('reports each begin and commit call of a transaction, and only one run when the commit is retried', async () => {
     scripted.script.commit = [fails()];
     const { runtime } = await start(echo);
     await world.publish('jobs', 1);

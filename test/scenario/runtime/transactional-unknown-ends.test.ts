@@ -84,7 +84,7 @@ describe('after a commit with an unknown outcome, a duplicate that is already qu
     });
   });
 
-  it('from a producer batch does not run while the batch cannot be nacked yet', async () => {
+  it('is not handled again while another message of its producer batch is still running', async () => {
     const cut = new CutTransport(embedded({ broker: world.broker }));
     const scripted = new ScriptedTransactions(cut.transport);
     let finish = (): void => undefined;

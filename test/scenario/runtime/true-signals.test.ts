@@ -53,7 +53,7 @@ it("health reports degraded after a minute if a key's queue is full behind a han
   expect(runtime.health()[0]).toMatchObject({ state: 'degraded', pausedBy: ['lane-full'] });
 });
 
-it('a worker warns of messages left in a retry topic that it no longer uses, and a handler on that topic runs them', async () => {
+it('a worker warns about messages left in a retry topic after retryTopic is turned off, and a handler on that topic runs them', async () => {
   const old = await world.start({ handlers: [handlerOf(() => retryAfter(seconds(200)), { retryTopic: true })] });
   for (const job of [1, 2]) await world.publish('jobs', job);
   await world.clock.advanceBy(100);
@@ -101,7 +101,7 @@ it.each([
   [BOTH, refused],
   [`fetch failed: ${BOTH}`, new TypeError('fetch failed', { cause: refused })],
   ['cannot save: disk full', new Error('cannot save: disk full', { cause: new Error('disk full') })],
-])('a dead letter has the reason "%s"', async (reason, error) => {
+])('a dead letter\'s pulsework-reason property describes the thrown error as "%s"', async (reason, error) => {
   await world.start({ handlers: [handlerOf(() => Promise.reject(error), { redelivery: { maxDeliveries: 1 } })] });
   await world.publish('jobs', 1);
   await world.clock.advanceBy(100);

@@ -71,7 +71,7 @@ it('step attempts are counted by outcome, with compensations under their own nam
   expect((await pointsOf('pulsework.step.duration')).length).toBe(5);
 });
 
-it("the lateness of a workflow's sleep is measured", async () => {
+it('the pulsework.workflow.timer.lateness metric records how late a sleep ends after the worker was down', async () => {
   const test = await played();
   await test.advanceBy(minutes(1));
   test.kill();
@@ -86,7 +86,7 @@ it("the lateness of a workflow's sleep is measured", async () => {
   expect(sum).toBeGreaterThan(2 * 50 * 60);
 });
 
-it('open workflows are reported by status, and the gauge drops to 0 after close', async () => {
+it('the pulsework.workflows.open gauge counts workflows by name and status, and drops to 0 when the runtime closes', async () => {
   const test = await played();
   await test.restart();
   const open = await pointsOf('pulsework.workflows.open');
@@ -169,7 +169,7 @@ it('a workflow stays in one trace without an OpenTelemetry context manager', asy
   expect(traces.size).toBe(1);
 });
 
-it("a workflow's outgoing message belongs to its activation's span, not to the relay's active span", async () => {
+it('the send span of a workflow\'s message is a child of the "activate" span that published it, not of the caller\'s span', async () => {
   const job = define('job', async (flow) => {
     await flow.sleep('nap', days(1));
     await flow.publish('receipts', 1);

@@ -50,27 +50,30 @@ it('a workflow started without a codec continues after a codec is added and afte
 it.each([
   { workflowCodec: undefined, cause: 'workflow data is encoded; set the' },
   { workflowCodec: testCodec('k2'), cause: 'add that key to' },
-])('a worker that cannot decode a workflow loses none of its events ($cause)', async ({ workflowCodec, cause }) => {
-  await using test = await testWorkflow(collect, { workflowCodec: testCodec('k1') });
-  await test.start(collect, { id: 'a', input: 'first' });
-  const restore = test.isolateStore();
-  await test.signal(collect, 'a', 'add', 'on the topic');
-  test.kill();
-  restore();
+])(
+  'a worker that cannot decode a workflow defers its events until a worker with the right codec applies them ($cause)',
+  async ({ workflowCodec, cause }) => {
+    await using test = await testWorkflow(collect, { workflowCodec: testCodec('k1') });
+    await test.start(collect, { id: 'a', input: 'first' });
+    const restore = test.isolateStore();
+    await test.signal(collect, 'a', 'add', 'on the topic');
+    test.kill();
+    restore();
 
-  const { lines, logger } = logging();
-  await test.restart(collect, { workflowCodec, logger });
-  expect(lines.filter((line) => line.includes('workflow event deferred')).join()).toContain(cause);
-  await test.start(collect, { id: 'b', input: 'readable' });
-  await expect(test.workflows.handle(collect, 'a').result()).rejects.toThrow(cause);
-  await expect(test.history(collect, 'a')).rejects.toMatchObject({ code: 'STORE_FORMAT_UNKNOWN' });
-  expect((await test.workflows.list()).map(({ id }) => id)).toEqual(['a', 'b']);
+    const { lines, logger } = logging();
+    await test.restart(collect, { workflowCodec, logger });
+    expect(lines.filter((line) => line.includes('workflow event deferred')).join()).toContain(cause);
+    await test.start(collect, { id: 'b', input: 'readable' });
+    await expect(test.workflows.handle(collect, 'a').result()).rejects.toThrow(cause);
+    await expect(test.history(collect, 'a')).rejects.toMatchObject({ code: 'STORE_FORMAT_UNKNOWN' });
+    expect((await test.workflows.list()).map(({ id }) => id)).toEqual(['a', 'b']);
 
-  await test.restart(collect, { workflowCodec: testCodec('k1', 'k2') });
-  for (const part of [2, 3]) await test.signal(collect, 'a', 'add', part);
-  expect(await test.result(collect, 'a')).toEqual(['first', 'on the topic', 2, 3]);
-  expect(await test.deadLetters(collect)).toEqual([]);
-});
+    await test.restart(collect, { workflowCodec: testCodec('k1', 'k2') });
+    for (const part of [2, 3]) await test.signal(collect, 'a', 'add', part);
+    expect(await test.result(collect, 'a')).toEqual(['first', 'on the topic', 2, 3]);
+    expect(await test.deadLetters(collect)).toEqual([]);
+  },
+);
 
 it('a worker without the codec runs no step of an encoded workflow', async () => {
   await using test = await testWorkflow(collect, { workflowCodec: testCodec() });
@@ -84,7 +87,7 @@ it('a worker without the codec runs no step of an encoded workflow', async () =>
   expect(await test.result(collect, 'a')).toEqual(['first', 1, 2, 3]);
 });
 
-it('an outgoing message waits for a worker that can decode it', async () => {
+it("a workflow's encoded outgoing message is not published until a worker with the codec runs", async () => {
   const announce = defineWorkflow({
     name: 'announce',
     version: 1,
@@ -168,7 +171,7 @@ it("a step's reply is encoded in an outbox that another process relays", async (
   await Promise.all([(await starting).close(), test.advanceBy(minutes(1))]);
 });
 
-it("a signal whose payload fakes the codec's marker is dead-lettered and does not block its workflow", async () => {
+it('a signal whose payload imitates codec-encoded data is dead-lettered and does not block its workflow', async () => {
   await using test = await testWorkflow(collect);
   await test.start(collect, { id: 'a', input: 'first' });
   const event = { v: 1, id: 'a', kind: 'signal', name: 'add', eventId: 'e', payload: { $pulsework: 'encoded' } };

@@ -4,7 +4,7 @@ import { runCoordination } from '../../campaign/workflow-crashes/coordination.js
 import { hasRelease, releasedPackage } from '../../support/workflow/released-package.js';
 
 it.each([1, 2, 3, 4, 5, 6, 7, 8])(
-  'schedules, triggers, limits and heartbeats survive the faults of seed %i',
+  'workflows with schedules, triggers, limits and heartbeats violate no invariant under random faults (seed %i)',
 
   async (seed) => {
     expect(await runCoordination(seed)).toEqual([]);

@@ -14,17 +14,21 @@ beforeAll(async () => {
   bases = await countedBases();
 }, 120_000);
 
-it('random workflows end correctly when a crash or fault is injected at a call', { timeout: 120_000 }, async () => {
-  const violations: string[] = [];
-  for (let n = 1; n <= RUNS && violations.length === 0; n++) {
-    const seed = n * SEED_STRIDE;
-    const program = programOf(seed, bases);
-    const run = await runCrash(program);
-    for (const each of await explained(program, run.violations)) violations.push(`seed ${seed}: ${each}`);
-  }
+it(
+  'random workflows violate no invariant when a crash or fault is injected at a store or broker call',
+  { timeout: 120_000 },
+  async () => {
+    const violations: string[] = [];
+    for (let n = 1; n <= RUNS && violations.length === 0; n++) {
+      const seed = n * SEED_STRIDE;
+      const program = programOf(seed, bases);
+      const run = await runCrash(program);
+      for (const each of await explained(program, run.violations)) violations.push(`seed ${seed}: ${each}`);
+    }
 
-  expect(violations).toEqual([]);
-});
+    expect(violations).toEqual([]);
+  },
+);
 
 it('each seed of the workflow crash tests selects a distinct combination of program, call and fault', () => {
   const programs = new Set<string>();

@@ -28,7 +28,7 @@ class Mail {
   }
 }
 
-test('workflowCrashes creates handler classes with the resolver of the scenario', async () => {
+test("workflowCrashes creates handler instances with the scenario's `resolve` option", async () => {
   const sent: string[] = [];
   const scenario = {
     definitions: [order],
@@ -45,20 +45,23 @@ test('workflowCrashes creates handler classes with the resolver of the scenario'
 test.each<[string, () => object]>([
   ['returns another object', () => ({})],
   ['throws', () => Promise.reject(new Error('no binding'))],
-])('a handler class without parameters still runs if the resolver %s', async (_, resolve) => {
-  const sent: string[] = [];
-  @Handler({ subscription: 'mail' })
-  class PlainMail {
-    @Subscribe(receipts)
-    send({ payload }: Delivery<string>): Outcome {
-      sent.push(payload);
-      return success();
+])(
+  'workflowCrashes still runs a handler class without constructor parameters if the dependency resolver %s',
+  async (_, resolve) => {
+    const sent: string[] = [];
+    @Handler({ subscription: 'mail' })
+    class PlainMail {
+      @Subscribe(receipts)
+      send({ payload }: Delivery<string>): Outcome {
+        sent.push(payload);
+        return success();
+      }
     }
-  }
-  const events = [{ afterMs: 0, workflow: order, id: 'o-1', start: 'A-1' }];
-  const scenario = { definitions: [order], handlers: [PlainMail], resolve: () => resolve, events };
+    const events = [{ afterMs: 0, workflow: order, id: 'o-1', start: 'A-1' }];
+    const scenario = { definitions: [order], handlers: [PlainMail], resolve: () => resolve, events };
 
-  for await (const { run } of workflowCrashes(() => scenario, { faults: [] })) expect(run.violations).toEqual([]);
+    for await (const { run } of workflowCrashes(() => scenario, { faults: [] })) expect(run.violations).toEqual([]);
 
-  expect(sent).toEqual(['A-1']);
-});
+    expect(sent).toEqual(['A-1']);
+  },
+);

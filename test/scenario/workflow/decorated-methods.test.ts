@@ -78,7 +78,7 @@ it("a decorated update method without schemas parses its input with the workflow
   expect(await test.update(contract, 'a', 'add', '4')).toBe(5);
 });
 
-it('startup fails if a method disagrees with the contract', async () => {
+it("startup fails if a decorated method does not match the workflow's contract", async () => {
   @Workflow(contract.name, contract)
   class Wrong {
     @Update({ input: z.number() })
@@ -94,12 +94,12 @@ it('startup fails if a method disagrees with the contract', async () => {
   await expect(starting).rejects.toThrow('@Signal method "clsoe" is not in the contract');
 });
 
-it('startup fails if all workflows would share one instance', async () => {
+it('startup fails if the dependency resolver returns the same instance of a workflow class twice', async () => {
   const cart = new Cart();
   await expect(testWorkflow(Cart, { resolve: () => cart })).rejects.toThrow('returned the same instance twice');
 });
 
-it('a decorator on a static method throws', () => {
+it('a workflow decorator on a static method throws', () => {
   const define = (): unknown => {
     class Wrong {
       // @ts-expect-error -- the method is static

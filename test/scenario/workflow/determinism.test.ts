@@ -97,7 +97,7 @@ it.each(CHANGES)('code with %s also fails replayHistory on an exported history',
   await expect(replayHistory(old, history)).resolves.toBeUndefined();
 });
 
-it('replayHistory compares the outcome of an ended workflow', async () => {
+it('replayHistory fails if the replayed code returns a different result than the recorded workflow', async () => {
   await using test = await testWorkflow(old);
   await test.start(old, START);
   await test.result(old, '1');
@@ -177,7 +177,7 @@ it('a workflow continues under its own version, and waits if that version is not
   expect(await test.result(first, '1')).toBe('first');
 });
 
-it("a step's result is kept when the code after it throws a TypeError", async () => {
+it("a workflow blocked by a TypeError after a step reuses that step's result once the code is fixed", async () => {
   const wrong = job(async (flow) => {
     const value = await flow.step('charge', () => 7);
     (value as unknown as () => void)();

@@ -21,7 +21,7 @@ describe('workflow code that never waits', () => {
     ['sleeps for 0 ms forever', (flow) => flow.sleep('none', 0)],
   ];
 
-  it.each(ENDLESS)('and %s is recorded in the journal and can be stopped', async (_what, again) => {
+  it.each(ENDLESS)('and %s has its progress saved in the journal, and terminate() stops it', async (_what, again) => {
     let turns = 0;
     const job = workflow(async (flow) => {
       await flow.step('first', () => 'done');
@@ -90,7 +90,7 @@ describe('a completed step does not run again', () => {
     expect(test.steps).toEqual(['charge']);
   });
 
-  it('when reading the inbox fails as it ends, and concurrent steps continue', async () => {
+  it("when reading the workflow's pending events fails as the step finishes, and concurrent steps continue", async () => {
     let fails = 0;
     const memory = memoryWorkflowStore();
     const store = storeWith(memory, {

@@ -123,7 +123,7 @@ it('a finished race can be awaited again in flow.all', async () => {
   expect(await test.result(Job, '1')).toEqual([won, won, 'c']);
 });
 
-it('racing a wait that already lost a race blocks the workflow with an error', async () => {
+it('passing a signal wait that lost one flow.race to a second flow.race blocks the workflow with an error', async () => {
   const Job = workflow(async (flow) => {
     const a = flow.signal('a');
     await flow.race({ a, nap: flow.sleep('nap', minutes(1)) });
@@ -162,7 +162,7 @@ it('flow times, random numbers and ids are stable on replay, and differ between 
   expect(first[3]).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
 });
 
-it('default child ids do not collide for different workflows with the same id', async () => {
+it('two parent workflows with different names and the same id get different default child ids', async () => {
   const Child = workflow(async (_flow, n) => n, 'child');
   const parents = ['order', 'invoice'].map((name, n) => workflow((flow) => flow.child(Child, n), name));
   await using test = await testWorkflow([Child, ...parents]);
@@ -307,7 +307,7 @@ describe("payloads above the broker's size limit", () => {
     expect((await test.describe(Child, 'c-2'))?.status).toBe('completed');
   });
 
-  it("are avoided by truncating a child's error for its parent", async () => {
+  it("are truncated if they are a child's error, so the parent still receives the failure", async () => {
     const Child = defineWorkflow({
       name: 'child',
       version: 1,

@@ -11,7 +11,7 @@ it(
   },
 );
 
-it('random sagas violate no invariant about how a workflow ends', { timeout: 300_000 }, async () => {
+it('random sagas violate no invariant when they complete, fail or are cancelled', { timeout: 300_000 }, async () => {
   for (let seed = 1; seed <= 200; seed++)
     expect(await workflowProgramsCampaign.run(seed, 0, { check: 'invariants' }), `seed ${seed}`).toEqual([]);
 });

@@ -92,7 +92,7 @@ describe('concurrent Workflows.start calls', () => {
     expect(await run(await first, 'orders')).toBe('done');
   });
 
-  it('report their workflow counts together', async () => {
+  it('report the workflows of all successful starts in one onWorkflowCounts call', async () => {
     let names: string[] = [];
     const { clock, start } = await setUp({
       telemetry: { onWorkflowCounts: (counts) => void (names = counts.map(({ name }) => name)) },
@@ -118,14 +118,17 @@ describe('a failed Workflows.start', () => {
   it.each([
     ['open', /broken/],
     ['close', /must be unique/],
-  ])('keeps its error and closes its own resolver when the store cannot %s', async (method, error) => {
-    const resolve = newResolver();
-    const { start } = await setUp();
-    await start(['orders']);
+  ])(
+    'rejects with the original error and closes its own dependency resolver when the store cannot %s',
+    async (method, error) => {
+      const resolve = newResolver();
+      const { start } = await setUp();
+      await start(['orders']);
 
-    await expect(start(['orders'], { resolve, store: brokenStore({ [method]: broken }) })).rejects.toThrow(error);
-    expect(resolve.close).toHaveBeenCalledOnce();
-  });
+      await expect(start(['orders'], { resolve, store: brokenStore({ [method]: broken }) })).rejects.toThrow(error);
+      expect(resolve.close).toHaveBeenCalledOnce();
+    },
+  );
 });
 
 describe('a shutdown during Workflows.start', () => {
@@ -153,7 +156,7 @@ describe('a shutdown during Workflows.start', () => {
     expect(clock.pendingTimers).toEqual([]);
   });
 
-  it('keeps its deadline when the store of the cancelled start does not close', async () => {
+  it("finishes by its deadline even if the workflow store's close() hangs", async () => {
     const { clock, runtime, start } = await setUp();
     const starting = start(['hung'], { store: brokenStore({ close: () => new Promise(() => undefined) }) });
     await clock.advanceBy(1);
@@ -164,7 +167,7 @@ describe('a shutdown during Workflows.start', () => {
     await expect(starting).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
   });
 
-  it('leaves nothing open, whichever step of the start it interrupts', async () => {
+  it('closes the workflow store and leaves no timers, at whichever point it interrupts the start', async () => {
     const results = new Set<unknown>();
     for (let ticks = 0; !results.has('started'); ticks++) {
       const { world, clock, runtime, closed, start } = await setUp();

@@ -54,7 +54,7 @@ it('a concurrency limit keeps the order of a long queue across a crash', async (
   expect(begun(test)).toBe(ids);
 });
 
-it("a workflow keeps its concurrency permit across continueAsNew, and the timeline shows a queued workflow's wait", async () => {
+it('a workflow holds its concurrency slot across continueAsNew, and the timeline shows how long the next workflow waited', async () => {
   await using test = await testWorkflow(job({ perKey: { key, concurrency: 1 } }, { runs: 2 }));
   await startAll(test, 'a1 a2');
   expect(workflowTimeline(await test.history('job', 'a2'))).toContain('waits for the limit of key "a"');
@@ -66,23 +66,26 @@ it("a workflow keeps its concurrency permit across continueAsNew, and the timeli
 it.each([
   ['cancel', 'cancelled'],
   ['terminate', 'terminated'],
-] as const)("%s frees a workflow's queue position or permit, and a retry queues it again", async (end, status) => {
-  await using test = await testWorkflow(job({ concurrency: 1, perKey: { key, concurrency: 2 } }));
-  await startAll(test, 'a1 a2 a3');
-  for (const id of ['a2', 'a1']) {
-    await test.workflows[end]('job', id);
-    await test.settled();
-    expect(await test.describe('job', id)).toMatchObject({ status });
-  }
-  await test.workflows.retry('job', 'a2');
-  await test.advanceBy(seconds(9));
-  expect(begun(test)).toBe('a1 a3');
-  await test.advanceBy(seconds(1));
-  expect(begun(test)).toBe('a1 a3 a2');
-});
+] as const)(
+  "%s frees a workflow's queue position or concurrency slot, and retrying the workflow queues it again",
+  async (end, status) => {
+    await using test = await testWorkflow(job({ concurrency: 1, perKey: { key, concurrency: 2 } }));
+    await startAll(test, 'a1 a2 a3');
+    for (const id of ['a2', 'a1']) {
+      await test.workflows[end]('job', id);
+      await test.settled();
+      expect(await test.describe('job', id)).toMatchObject({ status });
+    }
+    await test.workflows.retry('job', 'a2');
+    await test.advanceBy(seconds(9));
+    expect(begun(test)).toBe('a1 a3');
+    await test.advanceBy(seconds(1));
+    expect(begun(test)).toBe('a1 a3 a2');
+  },
+);
 
 it.each([[{ concurrency: 3 }], [undefined]])(
-  'queued workflows are released after a deploy with the limits %j',
+  'workflows queued by a concurrency limit start after a deploy changes the limits to %j',
   async (limits) => {
     await using test = await testWorkflow(job({ concurrency: 1 }, { waits: true }));
     await startAll(test, 'a b c');

@@ -132,7 +132,7 @@ describe('a parent is notified that its child could not start', () => {
 });
 
 describe('queries', () => {
-  it('must return plain data and cannot request steps', async () => {
+  it('fail if they return non-serialisable data or request a step', async () => {
     const asked = job(async (flow) => {
       flow.query('pattern', () => /a/);
       flow.query('later', async () => 5);
@@ -180,7 +180,7 @@ it.each(EVENTS)('an event with %s is dead-lettered, and the workflow continues',
   expect(await test.result(waiting, '1')).toBe('well');
 });
 
-it('the workflow API rejects invalid options and filters by name', async () => {
+it('the workflow API rejects invalid options and invalid list filters, and names the invalid field', async () => {
   const runtime = await Runtime.start({ transport: embedded(), handlers: [], logger: silent() });
   const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [strict] });
   const handle = await workflows.start(strict, { id: '1', input: 1 });

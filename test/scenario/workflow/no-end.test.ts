@@ -103,7 +103,7 @@ it("the test kit names the handler that dead-lettered a remote step's request", 
   expect(told).toContain('no paper');
 });
 
-it('the test kit explains why a workflow is blocked or stuck', async () => {
+it('the test kit reports why a workflow cannot finish when it awaits a non-workflow promise or its compensation fails', async () => {
   expect(await toldOf(() => new Promise(() => undefined))).toMatch(
     /^the workflow is blocked and cannot finish: the workflow method is awaiting/,
   );

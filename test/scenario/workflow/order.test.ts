@@ -6,7 +6,7 @@ import { orderWorkflow, shop } from './order-workflow.js';
 
 const ORDER = { id: 'A-1', input: { id: 'A-1', amount: 5 } };
 
-it('an order that is packed in time ends with its receipt, two weeks later', async () => {
+it('the sample order workflow completes with a receipt two weeks later if its "packed" signal arrives in time', async () => {
   const outside = shop();
   const FulfilOrder = orderWorkflow(outside);
   await using test = await testWorkflow(FulfilOrder);
@@ -30,7 +30,7 @@ it('an order that is packed in time ends with its receipt, two weeks later', asy
   expect(test.steps).toEqual(['charge', 'reserve']);
 });
 
-it('an order that is never packed times out, and its steps are compensated in reverse', async () => {
+it('the sample order workflow times out without its "packed" signal, and its steps are compensated in reverse', async () => {
   const outside = shop();
   const FulfilOrder = orderWorkflow(outside);
   await using test = await testWorkflow(FulfilOrder);
@@ -68,7 +68,7 @@ it('a waiting workflow survives a process kill without repeating steps', async (
   expect(outside.log).toEqual(['charge A-1', 'reserve A-1']);
 });
 
-it('a signal sent before the start is kept for one day', async () => {
+it('a signal sent before its workflow starts is delivered only if the workflow starts within one day', async () => {
   const FulfilOrder = orderWorkflow(shop());
   await using test = await testWorkflow(FulfilOrder);
   await test.signal(FulfilOrder, 'A-1', 'packed', { by: 'early' });

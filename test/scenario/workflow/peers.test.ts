@@ -58,7 +58,7 @@ it.each([
   { says: 'completes after bank outages', to: 'bob', amount: 30, outages: 3, ann: 70, bob: 30 },
   { says: 'to a missing account is refunded', to: 'eve', amount: 30, outages: 0, ann: 100, bob: 0 },
   { says: 'above the balance moves nothing', to: 'bob', amount: 300, outages: 0, ann: 100, bob: 0 },
-])('a money transfer $says', async ({ to, amount, outages, ann, bob }) => {
+])('in a money transfer workflow, a transfer $says', async ({ to, amount, outages, ann, bob }) => {
   const bank = new Bank();
   bank.outages = outages;
   const Transfer = transferOn(bank);
@@ -99,7 +99,7 @@ it('an approval workflow sends a reminder every eight hours, escalates after thr
   expect(mails).toHaveLength(5);
 });
 
-it('a subscription bills 36 months in separate runs after a trial, with a price change', async () => {
+it('a billing workflow charges once a month for 36 months through continueAsNew, across a price change and a crash', async () => {
   const bills: string[] = [];
   const Subscription = defineWorkflow({
     name: 'subscription',
@@ -142,59 +142,66 @@ function nextMonth(ms: number): number {
   return Date.UTC(date.getUTCFullYear(), date.getUTCMonth() + 1, 1);
 }
 
-it('a parent collects 1,000 children without replaying for each one', { timeout: 180_000 }, async () => {
-  const Child = defineWorkflow({
-    name: 'child',
-    version: 1,
-    input: z.number(),
-    async run(flow, n) {
-      await flow.sleep('work', seconds(n));
-      return n;
-    },
-  });
-  let replays = 0;
-  const Parent = defineWorkflow({
-    name: 'parent',
-    version: 1,
-    input: z.number(),
-    async run(flow, count) {
-      replays += 1;
-      const results = await flow.all(Array.from({ length: count }, (_, n) => flow.child(Child, n)));
-      return results.reduce<number>((sum, n) => sum + n, 0);
-    },
-  });
-  await using test = await testWorkflow([Parent, Child]);
-  await test.start(Parent, { id: 'p', input: 1_000 });
-  await test.advanceBy(minutes(5));
-  test.kill();
-  await test.restart();
+it(
+  'a parent workflow collects the results of 1,000 children without replaying its history for each child',
+  { timeout: 180_000 },
+  async () => {
+    const Child = defineWorkflow({
+      name: 'child',
+      version: 1,
+      input: z.number(),
+      async run(flow, n) {
+        await flow.sleep('work', seconds(n));
+        return n;
+      },
+    });
+    let replays = 0;
+    const Parent = defineWorkflow({
+      name: 'parent',
+      version: 1,
+      input: z.number(),
+      async run(flow, count) {
+        replays += 1;
+        const results = await flow.all(Array.from({ length: count }, (_, n) => flow.child(Child, n)));
+        return results.reduce<number>((sum, n) => sum + n, 0);
+      },
+    });
+    await using test = await testWorkflow([Parent, Child]);
+    await test.start(Parent, { id: 'p', input: 1_000 });
+    await test.advanceBy(minutes(5));
+    test.kill();
+    await test.restart();
 
-  expect(await test.result(Parent, 'p')).toBe(499_500);
-  expect((await test.workflows.list({ name: 'child', status: 'completed', limit: 2_000 })).length).toBe(1_000);
-  expect(replays).toBeLessThan(5);
-});
+    expect(await test.result(Parent, 'p')).toBe(499_500);
+    expect((await test.workflows.list({ name: 'child', status: 'completed', limit: 2_000 })).length).toBe(1_000);
+    expect(replays).toBeLessThan(5);
+  },
+);
 
 it.each([
   { says: 'before the deadline', signalAfterMs: hours(1) - 1, end: 'yes' },
   { says: 'after the deadline', signalAfterMs: hours(1) + 1, end: undefined },
-])('a signal $says gives the same result with and without a crash', async ({ signalAfterMs, end }) => {
-  const Question = defineWorkflow({
-    name: 'question',
-    version: 1,
-    input: z.null(),
-    run: (flow) => flow.signal('answer', { payload: z.string(), timeoutMs: hours(1) }),
-  });
-  await using test = await testWorkflow(Question);
-  for (const id of ['here', 'crashed']) await test.start(Question, { id, input: null });
-  await test.advanceBy(signalAfterMs);
-  for (const id of ['here', 'crashed']) await test.signal(Question, id, 'answer', 'yes');
-  test.kill();
-  await test.restart();
+])(
+  'a signal sent $says of its wait is delivered only if it was in time, even after a crash',
+  async ({ signalAfterMs, end }) => {
+    const Question = defineWorkflow({
+      name: 'question',
+      version: 1,
+      input: z.null(),
+      run: (flow) => flow.signal('answer', { payload: z.string(), timeoutMs: hours(1) }),
+    });
+    await using test = await testWorkflow(Question);
+    for (const id of ['here', 'crashed']) await test.start(Question, { id, input: null });
+    await test.advanceBy(signalAfterMs);
+    for (const id of ['here', 'crashed']) await test.signal(Question, id, 'answer', 'yes');
+    test.kill();
+    await test.restart();
 
-  for (const id of ['here', 'crashed']) expect(await test.result(Question, id)).toBe(end);
-});
+    for (const id of ['here', 'crashed']) expect(await test.result(Question, id)).toBe(end);
+  },
+);
 
-it('a signal sent before its deadline wins, however late the worker restarts', async () => {
+it('a signal sent before its wait times out is delivered, even if the worker restarts after the timeout', async () => {
   const Question = defineWorkflow({
     name: 'question',
     version: 1,

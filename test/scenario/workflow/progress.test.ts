@@ -33,7 +33,7 @@ async function all<T>(events: AsyncIterable<T>): Promise<T[]> {
   return told;
 }
 
-it('an event listener receives all workflow events in order, and ends with the runtime', async () => {
+it('workflows.events() yields all workflow events in order, and finishes when the runtime closes', async () => {
   const test = await testWorkflow(trial);
   const events = test.workflows.events();
   await test.start(trial, { id: 'a', input: { attempts: 2 } });
@@ -88,7 +88,7 @@ it('a slow event listener drops the oldest events and gets their count, without 
   expect(await all(quick)).toHaveLength(10);
 });
 
-it('an event stream ends on its signal, on leaving the loop, and immediately on a closed runtime', async () => {
+it('a workflow event stream finishes when its AbortSignal aborts, its loop exits, or the runtime is already closed', async () => {
   const test = await testWorkflow(trial);
   const controller = new AbortController();
   const aborted = test.workflows.events({ signal: controller.signal });
@@ -145,7 +145,7 @@ async function follow(events: AsyncIterable<WorkflowProgress>, told: WorkflowPro
   return 'ended';
 }
 
-it('following a workflow yields its events from start to end, across processes', async () => {
+it("handle.events() yields a workflow's events from start to end, including those from before a restart", async () => {
   await using test = await testWorkflow(orderWorkflow(shop()));
   await test.start('fulfil-order', { id: 'o', input: { id: 'o', amount: 1 } });
   test.kill();
@@ -181,7 +181,7 @@ it('following a workflow yields its events from start to end, across processes',
   ]);
 });
 
-it('an event stream that follows one workflow waits for it to start, and ends on its signal or with the runtime', async () => {
+it('handle.events() waits for its workflow to start, and finishes when its AbortSignal aborts or the runtime closes', async () => {
   const test = await testWorkflow(trial);
   const controller = new AbortController();
   const [first, second]: [WorkflowProgress[], WorkflowProgress[]] = [[], []];
@@ -199,7 +199,7 @@ it('an event stream that follows one workflow waits for it to start, and ends on
   expect(second.map(text)).toContain('asked sleep nap');
 });
 
-it('following a workflow continues across continueAsNew', async () => {
+it('handle.events() yields the events of the next run after continueAsNew', async () => {
   const loop = defineWorkflow({
     name: 'loop',
     version: 1,

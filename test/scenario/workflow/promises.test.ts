@@ -70,13 +70,16 @@ it.each<[string, Method]>([
       return nextSignal(flow);
     },
   ],
-])('a signal reaches the wait that needs it when %s', async (_title, run) => {
-  await using test = await started(run);
-  await test.advanceBy(100);
-  await test.signal('job', '1', 'ok', 'approved');
+])(
+  'a signal that arrives after a promise race has ended reaches the wait that is still active when %s',
+  async (_title, run) => {
+    await using test = await started(run);
+    await test.advanceBy(100);
+    await test.signal('job', '1', 'ok', 'approved');
 
-  expect(await test.result('job', '1')).toBe('approved');
-});
+    expect(await test.result('job', '1')).toBe('approved');
+  },
+);
 
 it('a bug in an async function that is never awaited blocks the workflow', async () => {
   await using test = await started(async (flow) => {

@@ -52,7 +52,7 @@ it('attributes that a publish plugin adds to a workflow start are visible in des
   expect(await handle.describe()).toMatchObject({ attributes: { tenant: 'acme' } });
 });
 
-it('a plugin sees signals and the events between parents and children', async () => {
+it('a publish plugin is called for workflow starts, signals and child completion events', async () => {
   const kinds = new Set<string>();
   const workflows = await startWith((request, next) => {
     kinds.add(eventOf(request).kind);
@@ -76,14 +76,14 @@ it('a publish plugin runs only once when a workflow start falls back to the brok
   expect(await handle.describe()).toMatchObject({ attributes: { tenant: 'acme' } });
 });
 
-it('a plugin can reject a start', async () => {
+it('a publish plugin that throws makes workflows.start reject, and no workflow is created', async () => {
   const workflows = await startWith(() => Promise.reject(new Error('no tenant')));
 
   await expect(workflows.start(child, first)).rejects.toThrow('no tenant');
   expect(await workflows.describe(child, '1')).toBeUndefined();
 });
 
-it('a signal wait times out although a plugin rejects internal messages', async () => {
+it("a workflow's signal wait still times out when a publish plugin rejects every event except the start", async () => {
   const workflows = await startWith((request, next) =>
     eventOf(request).kind === 'start' ? next(request) : Promise.reject(new Error('no tenant')),
   );

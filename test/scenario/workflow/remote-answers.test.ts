@@ -103,7 +103,7 @@ it('a reply to a topic that `publishes` does not list is rejected', async () => 
   expect(test.deadLetters(charges)).toMatchObject([{ reason }]);
 });
 
-it("an idempotent handler does not record a stepFailure, so the remote step's next attempt runs it again", async () => {
+it("an idempotent handler that returned stepFailure runs again for the remote step's next attempt", async () => {
   const answers = [stepFailure, stepFailure, stepResult];
   const store = memoryIdempotencyStore();
   const asked: (number | undefined)[] = [];

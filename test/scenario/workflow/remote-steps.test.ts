@@ -238,7 +238,7 @@ it("a cancellation waits for a remote step's reply and then compensates it", asy
   expect(log).toEqual(['refund ch-1']);
 });
 
-it('an unfinished step can switch between local and remote across deploys', async () => {
+it('an unfinished step still completes when a deploy changes it from local to remote or back', async () => {
   const here = workflow((flow) => flow.step('charge', () => new Promise<string>(() => undefined)));
   const there = workflow((flow) => flow.step('charge', { topic: charges, input: INPUT }));
   const backHere = workflow((flow) => flow.step('charge', ({ attempt }) => `here ${attempt}`));
@@ -254,7 +254,7 @@ it('an unfinished step can switch between local and remote across deploys', asyn
   expect(await test.result(backHere, 'A-1')).toBe('here 3');
 });
 
-it('the remote step helpers return ordinary outcomes for messages that no workflow sent', async () => {
+it('stepResult and stepFailure return ordinary success, retry or poison outcomes for a message that no workflow sent', async () => {
   const outcomes: string[] = [];
   const handlers = [
     charger((delivery) => {

@@ -18,7 +18,7 @@ function failingOn(...calls: number[]) {
   return () => (calls.includes(++call) ? poison('down') : call);
 }
 
-it('a workflow retry reuses values, sleeps, publishes and handled failures, but reruns its finally block', async () => {
+it('a retried workflow reuses its recorded values, sleeps, publishes and caught failures, but reruns its finally block', async () => {
   const ship = failingOn(1);
   const main = define(async (flow) => {
     const values = [flow.uuid(), flow.now()].join();
@@ -45,7 +45,7 @@ it('a workflow retry reuses values, sleeps, publishes and handled failures, but 
   await expect(test.fork(main, '1', { id: '2', from: 'shop' })).rejects.toThrow('recorded steps: save, primary');
 });
 
-it('a workflow retry waits again for a signal that timed out, and blocks if the code skips a reused step', async () => {
+it('a forked workflow waits again for a signal that timed out, and a retried one blocks if its code skips a completed step', async () => {
   const version = (step: string) =>
     define(async (flow) => {
       await flow.step(step, () => 1);
@@ -146,7 +146,7 @@ it('a workflow retry is rejected while a child is running, and later reuses its 
   expect(effects).toEqual(['book']);
 });
 
-it('an update is answered across continueAsNew, and appears in traces and timelines', async () => {
+it('a workflow update returns its result across continueAsNew, and appears in traces and timelines', async () => {
   const sdk = new OtelSdk();
   sdk.register();
   onTestFinished(() => OtelSdk.unregister());
@@ -190,7 +190,11 @@ it('a parent repeats the start of a child that the broker dropped', async () => 
   expect(await test.describe(main, '1')).toMatchObject({ result: 8 });
 });
 
-it('generated workflows survive retries, forks and crashes', { timeout: 300_000 }, async () => {
-  for (let seed = 1; seed <= 25; seed++)
-    expect(await workflowRetriesCampaign.run(seed, 0, {}), `seed ${seed}`).toEqual([]);
-});
+it(
+  'random workflows violate no invariant when they are retried, forked or interrupted by crashes',
+  { timeout: 300_000 },
+  async () => {
+    for (let seed = 1; seed <= 25; seed++)
+      expect(await workflowRetriesCampaign.run(seed, 0, {}), `seed ${seed}`).toEqual([]);
+  },
+);

@@ -48,31 +48,37 @@ it.each([
   ['skip', '01:00 completed, 03:00 running'],
   ['queue', '01:00 completed, 02:00 running'],
   ['replace', '01:00 cancelled, 02:00 cancelled, 03:00 running'],
-] as const)('a schedule applies the overlap policy "%s"', async (overlap, expected) => {
-  await using test = await startAt();
-  await test.workflows.schedules.set(report, 's', { ...HOURLY, input: minutes(90), overlap });
-  await test.advanceBy(minutes(190));
-  const records = await test.workflows.list();
-  expect(records.map((record) => `${clockTime(scheduledTime(record))} ${record.status}`).join(', ')).toBe(expected);
-});
+] as const)(
+  'a schedule follows the overlap policy "%s" when a workflow is due while the previous one still runs',
+  async (overlap, expected) => {
+    await using test = await startAt();
+    await test.workflows.schedules.set(report, 's', { ...HOURLY, input: minutes(90), overlap });
+    await test.advanceBy(minutes(190));
+    const records = await test.workflows.list();
+    expect(records.map((record) => `${clockTime(scheduledTime(record))} ${record.status}`).join(', ')).toBe(expected);
+  },
+);
 
 it.each([
   ['all', '01:00 02:00 03:00 04:00'],
   [undefined, '03:00 04:00'],
   ['none', '04:00'],
-] as const)('a schedule applies the catch-up policy %s, even if it is set again', async (catchUp, expected) => {
-  await using test = await startAt();
-  await test.workflows.schedules.set(report, 's', { ...HOURLY, catchUp });
-  await test.settled();
-  test.isolateStore();
-  await test.advanceBy(minutes(200));
-  test.isolateStore()();
-  await test.workflows.schedules.set(report, 's', { ...HOURLY, catchUp });
-  await test.advanceBy(hours(1));
-  expect(await ticks(test)).toBe(expected);
-});
+] as const)(
+  'a schedule follows the catch-up policy %s for times missed in a store outage, even if schedules.set is called again',
+  async (catchUp, expected) => {
+    await using test = await startAt();
+    await test.workflows.schedules.set(report, 's', { ...HOURLY, catchUp });
+    await test.settled();
+    test.isolateStore();
+    await test.advanceBy(minutes(200));
+    test.isolateStore()();
+    await test.workflows.schedules.set(report, 's', { ...HOURLY, catchUp });
+    await test.advanceBy(hours(1));
+    expect(await ticks(test)).toBe(expected);
+  },
+);
 
-it('a schedule catches up on more ticks than its queue holds', async () => {
+it('a schedule with catchUp "all" starts a workflow for each of 130 missed times, more than its queue holds', async () => {
   await using test = await startAt();
   await test.workflows.schedules.set(report, 's', { ...HOURLY, catchUp: 'all' });
   test.kill();
@@ -105,7 +111,7 @@ it('a schedule can be paused, triggered, resumed, changed, deleted and recreated
   expect(await ticks(test)).toBe('02:10 03:00 03:20 07:00');
 });
 
-it('a schedule reports an input that a new workflow version rejects', async () => {
+it("schedules.describe shows an error when a new workflow version rejects the schedule's input", async () => {
   await using test = await startAt();
   await test.workflows.schedules.set(report, 's', HOURLY);
   await test.restart(defineWorkflow({ name: 'report', version: 2, input: z.string(), run: async () => undefined }));

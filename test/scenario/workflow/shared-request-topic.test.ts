@@ -41,7 +41,7 @@ async function started(handle: (delivery: Delivery) => Outcome, options: Handler
   return { workflows, after };
 }
 
-it("a remote step's slow reply completes it despite another subscription's dead letter, also when the id is reused", async () => {
+it('a remote step completes with a slow reply although another subscription dead-letters the request, also for a reused workflow id', async () => {
   const { workflows, after } = await started((delivery) =>
     delivery.attempt === 1 ? retryAfter(minutes(20)) : stepResult(delivery, 'paid'),
   );
@@ -59,7 +59,7 @@ it('a remote step fails 30 minutes after its request is dead-lettered if no hand
   expect(await after(minutes(2))).toMatchObject({ status: 'failed' });
 });
 
-it('a dead letter from a handler that declares the reply topic fails the remote step immediately', async () => {
+it('a remote step fails immediately if a handler that declares the reply topic dead-letters the request', async () => {
   const { after } = await started(() => poison('declined'), { publishes: [workflowEvents(charge)] });
 
   expect(await after(seconds(1))).toMatchObject({ error: { message: expect.stringContaining('declined') } });
@@ -98,14 +98,14 @@ it('a remote step completes with its slow reply although an audit handler in ano
   expect(await run('a', minutes(21))).toMatchObject({ result: 'paid' });
 });
 
-it('a dead letter from an audit handler does not fail a remote step that has a timeout', async () => {
+it('a remote step with a timeout still gets its reply after an unrelated audit handler dead-letters the request', async () => {
   const remote = [failingAudit, replyAfter(minutes(40))];
   const run = await deployed({ local: [failingAudit], remote, timeoutMs: minutes(50) });
 
   expect(await run('a', minutes(41))).toMatchObject({ result: 'paid' });
 });
 
-it('a dead letter from a handler that has replied before fails the remote step immediately', async () => {
+it('a remote step fails immediately if a handler that replied to earlier requests dead-letters its request', async () => {
   const bank: Handle = (delivery) => (delivery.key === 'a' ? stepResult(delivery, 'paid') : poison('declined'));
   const run = await deployed({ remote: [bank], timeoutMs: minutes(50) });
 

@@ -61,7 +61,7 @@ it('step plugins nest in order, and an error from one fails the attempt', async 
   ]);
 });
 
-it('a plugin cannot run an attempt twice', async () => {
+it('a step fails if an aroundStep plugin calls next() twice', async () => {
   const twice: Plugin = { name: 'twice', aroundStep: (_, next) => next().then(next) };
   await using test = await testWorkflow(double, { plugins: [twice] });
   await test.start(double, { id: 'a', input: 2n });

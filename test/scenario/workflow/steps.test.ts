@@ -72,7 +72,7 @@ it('a step that exhausts its attempts rejects with the last error as the cause',
   });
 });
 
-it('poison fails a step without retries', async () => {
+it('a step that returns poison() fails without retries', async () => {
   const Job = oneStep(() => poison('card is stolen'));
   await using test = await testWorkflow(Job);
   await test.start(Job, START);
@@ -81,7 +81,7 @@ it('poison fails a step without retries', async () => {
   expect(test.steps).toEqual(['work']);
 });
 
-it('retryAfter delays a step by exactly that long and counts as an attempt', async () => {
+it('a step that returns retryAfter() is retried after exactly that delay, which counts as an attempt', async () => {
   let runs = 0;
   const Job = oneStep(() => (++runs === 1 ? retryAfter(hours(3), 'closed') : retryAfter(1)), {
     redelivery: { maxDeliveries: 2 },
@@ -96,7 +96,7 @@ it('retryAfter delays a step by exactly that long and counts as an attempt', asy
   await expect(test.result(Job, '1')).rejects.toMatchObject({ code: 'WORKFLOW_FAILED' });
 });
 
-it('dependencyDown and defer use no step attempts, and outage delays double up to a minute', async () => {
+it('dependencyDown() and defer() do not count as step attempts, and the dependencyDown() delay doubles up to a minute', async () => {
   const times: number[] = [];
   let began = 0;
   const Job = oneStep(
@@ -129,7 +129,7 @@ it.each([
   expect(test.steps).toEqual(['work']);
 });
 
-it("a step's signal aborts at its timeout, and the step is retried once it has ended", async () => {
+it("a step's AbortSignal aborts at the step's timeout, and the retry starts after the timed-out attempt returns", async () => {
   const ends: string[] = [];
   const Job = oneStep(
     async ({ signal, attempt }) => {
@@ -169,7 +169,7 @@ it('a step that ignores its abort signal is abandoned and retried only after twi
   expect(await test.result(Job, '1')).toBe('done');
 });
 
-it('a step interrupted by a crash runs again before signals that arrived meanwhile are handled', async () => {
+it('a step interrupted by a crash runs again after the restart, and a signal sent during the step is still delivered', async () => {
   const log: string[] = [];
   let hangs = true;
   const Job = workflow(async (flow) => {
@@ -240,7 +240,7 @@ describe('a step that repeatedly crashes its process', () => {
     expect(test.violations).toEqual([]);
   });
 
-  it('still lets replay block the workflow if the code no longer matches the history', async () => {
+  it('blocks the workflow even during its backoff if the deployed code no longer matches the history', async () => {
     const parcel = (then: string) =>
       workflow(async (flow) => {
         const work = flow.step('work', () => (beganMs.push(test.clock.now()), new Promise(() => undefined)));

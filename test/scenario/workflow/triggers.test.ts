@@ -52,7 +52,7 @@ it('topic triggers dead-letter invalid messages, but none because of a store out
 });
 
 it.each(['worker', 'store'])(
-  "a signal from a trigger message sent before the wait's timeout still arrives after an outage of the %s",
+  "a signal from a topic trigger, sent before the wait's timeout, is still delivered after an outage of the %s",
   async (what) => {
     const wait = defineWorkflow({
       name: 'wait',

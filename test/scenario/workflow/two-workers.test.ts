@@ -133,7 +133,7 @@ it('a long workflow moves between two workers without either using a stale cache
   await office.close(...workers);
 });
 
-it('a signal reaches a step that runs in the other process within a scan interval', async () => {
+it('a signal sent through one worker reaches a workflow that is running a step on another worker within seconds', async () => {
   const office = new Office();
   const clock: Clock = office.clock;
   const told: string[] = [];
@@ -167,7 +167,7 @@ it('a signal reaches a step that runs in the other process within a scan interva
   await office.close(...workers);
 });
 
-it('a worker cut off from the store loses its workflow to the other, and writes nothing when it reconnects', async () => {
+it('a second worker takes over the workflow of a worker cut off from the store, which writes nothing after reconnecting', async () => {
   const office = new Office();
   const clock: Clock = office.clock;
   const log: string[] = [];

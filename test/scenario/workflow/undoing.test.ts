@@ -47,7 +47,7 @@ it('a permanently failed step is not compensated, but earlier steps are', async 
   expect(undone).toEqual(['a']);
 });
 
-it('a compensation that fails permanently leaves the workflow stuck, and resume continues from it', async () => {
+it('a permanently failed compensation sets the status to "stuck", and resume() retries it and runs the remaining ones', async () => {
   let isRepaired = false;
   const undone: string[] = [];
   const Job = workflow(async (flow) => {
@@ -118,7 +118,7 @@ it('a workflow can catch its cancellation, run cleanup steps and complete', asyn
   expect(await test.result(Job, '1')).toBe('tidied');
 });
 
-it('with onCancel: rerun, an aborted step runs again and is compensated', async () => {
+it("with onCancel: 'rerun', a step aborted by a cancellation runs again and is then compensated", async () => {
   const log: string[] = [];
   const Job = workflow(async (flow) => {
     const done = await flow.step(
@@ -193,7 +193,7 @@ it('a cancelled parent cancels the child it waits for', async () => {
   expect(log).toEqual(['child undone']);
 });
 
-it('cancelling a parent cancels the children that it left running, and the parent keeps its result', async () => {
+it('cancelling a parent that has already returned cancels its running children, and the parent still completes with its result', async () => {
   const Child = workflow((flow) => flow.sleep('long', hours(9)), 'child');
   const Parent = workflow((flow) => (void flow.child(Child, null, { id: 'c' }), Promise.resolve('returned')), 'parent');
   await using test = await testWorkflow([Parent, Child]);
@@ -231,20 +231,23 @@ it.each<[string, (flow: Flow, child: () => Promise<unknown>) => Promise<unknown>
     },
     'x'.repeat(6_000_000),
   ],
-])('a parent that fails %s does not cancel a workflow that it has not started', async (_when, begin, input) => {
-  const Other = workflow((flow) => flow.signal('end'), 'other');
-  const Parent = workflow(async (flow) => {
-    await begin(flow, () => flow.child('other', input, { id: 'shared' }));
-    throw flow.failure('no');
-  }, 'parent');
-  await using test = await testWorkflow([Parent, Other]);
-  await test.start(Other, { id: 'shared', input: null });
-  await test.start(Parent, START);
+])(
+  "a parent that fails %s does not cancel an unrelated workflow that has its child's id",
+  async (_when, begin, input) => {
+    const Other = workflow((flow) => flow.signal('end'), 'other');
+    const Parent = workflow(async (flow) => {
+      await begin(flow, () => flow.child('other', input, { id: 'shared' }));
+      throw flow.failure('no');
+    }, 'parent');
+    await using test = await testWorkflow([Parent, Other]);
+    await test.start(Other, { id: 'shared', input: null });
+    await test.start(Parent, START);
 
-  await expect(test.result(Parent, '1')).rejects.toThrow('no');
-  await test.settled();
-  expect((await test.describe(Other, 'shared'))?.status).toBe('running');
-});
+    await expect(test.result(Parent, '1')).rejects.toThrow('no');
+    await test.settled();
+    expect((await test.describe(Other, 'shared'))?.status).toBe('running');
+  },
+);
 
 it('a terminated workflow ends immediately, aborts its step and runs no compensations', async () => {
   const log: string[] = [];

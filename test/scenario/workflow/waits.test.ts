@@ -85,7 +85,7 @@ it('in a workflow with journal format 1, a signal wait that lost a race still co
   expect(await handle.result()).toBe('sent');
 });
 
-it('a timeout of result() says that the workflow is missing or blocked', async () => {
+it('the timeout error of result() says whether the workflow has not started or is blocked', async () => {
   const workflows = await startWorker(job(() => Promise.reject(new TypeError('a bug'))));
   const timeout = () => workflows.handle('job', '1').result({ timeoutMs: 1 }).catch(String);
   expect(await timeout()).toContain('it has not started');

@@ -14,7 +14,7 @@ function samplesOf(samples: Record<string, readonly Measurement[]>): Map<string,
   return new Map(Object.entries(samples));
 }
 
-it('a report row has the spread of the samples and the ratio to the baseline', () => {
+it('a benchmark report row has the median, the 10th and 90th percentiles, and the ratio to the baseline', () => {
   const benchmark = benchmarkOf({}, { name: 'whole', baseline: 'bare' });
   const samples = samplesOf({ bare: [{ bytes: 10 }, { bytes: 20 }], whole: [{ bytes: 30 }, { bytes: 60 }] });
 
@@ -45,7 +45,7 @@ it('a report row has no ratio for a unit that the baseline lacks', () => {
   expect(rows.find(({ unit }) => unit === 'timers')).toMatchObject({ median: 1, baseline: null, ratio: null });
 });
 
-it('time per message is also reported as a rate, with inverted percentiles and ratio', () => {
+it("a benchmark's ns/message is also reported as messages/s, with the percentiles and baseline ratio inverted", () => {
   const benchmark = benchmarkOf({}, { name: 'whole', baseline: 'bare' });
   const bare = [{ 'ns/message': 1_000 }, { 'ns/message': 1_000 }];
   const whole = [{ 'ns/message': 2_000 }, { 'ns/message': 4_000 }];

@@ -11,7 +11,7 @@ describe('quantile', () => {
     expect(quantile([1, 2, 4, 100], 0.5)).toBe(3);
   });
 
-  it('interpolates towards the ends', () => {
+  it('interpolates linearly between two neighbouring samples', () => {
     expect(quantile([0, 10, 20, 30, 40], 0.1)).toBeCloseTo(4);
   });
 
@@ -45,7 +45,7 @@ describe('summarize', () => {
 });
 
 describe('pairedRatios', () => {
-  it('compares each round with the same round of the baseline', () => {
+  it('divides each sample by the baseline sample of the same round', () => {
     expect(pairedRatios([20, 200, 22], [10, 100, 11])).toEqual({ median: 2, p10: 2, p90: 2 });
   });
 

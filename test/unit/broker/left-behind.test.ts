@@ -93,7 +93,7 @@ describe('injected faults', () => {
 });
 
 describe('S-44: deduplication', () => {
-  it("remembers a connected producer's sequence id after a waiting producer with the same name leaves", async () => {
+  it("still drops a connected producer's duplicates after a wait-for-exclusive producer with the same name closes", async () => {
     const { broker, clock } = new TestBroker({ deduplication: true });
     const producer = broker.producer({ topic: 't', producerName: 'p' });
     await producer.publish(message('1'), 5);

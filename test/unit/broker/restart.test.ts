@@ -48,7 +48,7 @@ describe('a restart of the broker', () => {
     expect(next.take()).toBe('late');
   });
 
-  it('moves producers to new ledgers, and keeps a terminated topic terminated', async () => {
+  it('starts a new ledger for later messages, and a terminated topic still rejects publishes', async () => {
     const test = new TestBroker();
     const producer = test.broker.producer({ topic: TOPIC });
     const first = await producer.publish(message('1'), 0);

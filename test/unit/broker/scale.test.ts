@@ -39,11 +39,11 @@ describe('the scale check', () => {
   const grown = (...steps: number[]): string[] =>
     fasterThanLog({ name: 'x', per: 'call', sizes: [1_000, 10_000, 100_000], steps });
 
-  it('accepts logarithmic growth', () => {
+  it('reports nothing if the steps per broker operation grow logarithmically with the backlog', () => {
     expect(grown(30, 40, 50)).toEqual([]);
   });
 
-  it('reports faster growth, and operations with no counted steps', () => {
+  it('reports a broker operation whose step count grows faster than logarithmically or is zero', () => {
     expect(grown(30, 60, 50)).toEqual(['x: 60.0 steps per call at 10000 messages, 30.0 at 1000']);
     expect(grown(0, 0, 0)).toEqual(['x: no steps were counted at 1000 messages']);
   });

@@ -100,7 +100,7 @@ describe('campaign-specific options', () => {
     expect(() => parseArguments(args, KNOWN, [], CHOICES)).toThrow(problem);
   });
 
-  it('appear in the help, and in the replay command unless they have their default', () => {
+  it('appear in the help, and appear in the command that reproduces a run only if they differ from their default', () => {
     const campaign = { name: 'kills', says: 'kills', defaultRuns: 2, choices: CHOICES.kills };
     expect(helpText([campaign])).toContain('kills (2 runs, --store sqlite|postgres, --broker embedded|pulsar)');
     expect(replayCommand(campaign, 7, undefined, { store: 'postgres', broker: 'embedded' })).toBe(

@@ -26,19 +26,22 @@ describe("the cluster campaign's message check", () => {
   );
   const judge = (changes: Record<string, number[]>) => judgeMessages({ sent: 10, stored: { ...stored, ...changes } });
 
-  it('accepts a correct run', () => {
+  it('reports no violation when every topic holds the expected messages', () => {
     expect(judge({})).toEqual([]);
   });
 
-  it.for(Object.entries(correct).slice(1))('detects a loss in %s', ([topic, [first, ...rest]]) => {
-    expect(judge({ [`${OFF}/${topic}`]: rest })).toEqual([`${OFF}/${topic}: 1 lost (${first!})`]);
-  });
+  it.for(Object.entries(correct).slice(1))(
+    'reports a message that is missing from the topic %s',
+    ([topic, [first, ...rest]]) => {
+      expect(judge({ [`${OFF}/${topic}`]: rest })).toEqual([`${OFF}/${topic}: 1 lost (${first!})`]);
+    },
+  );
 
-  it('rejects a run that stored nothing', () => {
+  it('reports a violation when Pulsar stored none of the sent messages', () => {
     expect(judgeMessages({ sent: 1, stored: {} })).toContain(`${ON}/inputs: 1 not stored by Pulsar (0)`);
   });
 
-  it('detects a good message in any dead letter topic', () => {
+  it('reports a message that should have succeeded but is in a dead letter topic', () => {
     expect(judge({ [`${ON}/inputs-forward-DLQ`]: [4, 5, 9], [`${ON}/inputs-commit-DLQ`]: [2] })).toEqual([
       `${ON}/inputs-forward-DLQ: 1 unexpected (5)`,
       `${ON}/inputs-commit-DLQ: 1 unexpected (2)`,
@@ -49,11 +52,11 @@ describe("the cluster campaign's message check", () => {
     expect(judge({ [topic]: [...all, 1] })).toEqual([`${topic}: 1 duplicated (1)`]);
   });
 
-  it('allows repeats where delivery is at least once', () => {
+  it('allows duplicate messages on topics with at-least-once delivery', () => {
     expect(judge({ [`${ON}/ordered`]: [...all, 1], [`${OFF}/relayed`]: [...all, 1] })).toEqual([]);
   });
 
-  it('expects one transactional result for each stored copy of an input', () => {
+  it('reports a loss unless each stored copy of an input message has its own transactional output message', () => {
     expect(judge({ [`${OFF}/inputs`]: [...all, 1], [`${OFF}/committed`]: [...all, 1] })).toEqual([]);
     expect(judge({ [`${OFF}/inputs`]: [...all, 1] })).toEqual([`${OFF}/committed: 1 lost (1)`]);
   });
@@ -94,7 +97,7 @@ describe("the cluster campaign's health check", () => {
   const correct = reporting(0, 16_000, 59_000);
   const judge = (samples: HealthSample[], fault = kill) => judgeHealth({ faults: [fault], samples, sightings });
 
-  it("accepts a processing stall that a worker's health status reports until it ends", () => {
+  it('accepts a gap in message processing if a worker reports itself as stalled for the whole gap', () => {
     expect(judge(correct)).toEqual([]);
   });
 
@@ -109,7 +112,7 @@ describe("the cluster campaign's health check", () => {
     ]);
   });
 
-  it('detects a processing stall that continues after the worker stops reporting it', () => {
+  it('reports a message that is still waiting after the worker stops reporting itself as stalled', () => {
     expect(judge(reporting(0, 16_000, 30_000))).toEqual([
       `${ON}/ordered: input 7 waited 30 s from 00:00:30 with no stall reported`,
     ]);
@@ -129,7 +132,7 @@ describe("the cluster campaign's health check", () => {
     expect(afterResultOf(16)).toEqual(stalled);
   });
 
-  it('detects a stall that only a worker in another namespace reported', () => {
+  it('reports a long-waiting message if the only worker that reported itself as stalled is in another namespace', () => {
     const samples = reporting(0, 16_000, 59_000, { namespace: 'public/dedup-off' });
     expect(judge(samples, { ...kill, kind: 'unload' })).toEqual([
       `${ON}/ordered: input 7 waited 49 s from 00:00:11 with no stall reported`,

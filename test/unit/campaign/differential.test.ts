@@ -44,12 +44,12 @@ function found(type: SubscriptionPlan['type'], ours: SubscriptionView, theirs: S
   return differences(publish, observation(ours), observation(theirs));
 }
 
-it('differential programs are determined by their seed and differ between seeds', () => {
+it('the random programs that compare the embedded broker with Pulsar are the same for one seed and differ between seeds', () => {
   expect(programFrom(7)).toEqual(programFrom(7));
   expect(new Set(Array.from({ length: 50 }, (_, seed) => JSON.stringify(programFrom(seed)))).size).toBe(50);
 });
 
-it('differential programs cover every step kind, subscription type and flow mode', () => {
+it('the random programs that compare the embedded broker with Pulsar cover every operation, subscription type and flow mode', () => {
   const programs = Array.from({ length: 50 }, (_, seed) => programFrom(seed));
   const kinds = new Set(programs.flatMap(({ steps }) => steps.map((step) => step.do)));
   const plans = programs.flatMap(({ subscriptions }) => subscriptions);
@@ -72,7 +72,7 @@ it('differential programs cover every step kind, subscription type and flow mode
   expect(new Set(plans.map(({ type, flow }) => `${type} ${flow}`)).size).toBe(8);
 });
 
-it('a differential program is repeatable on the embedded broker and leaves no backlog', async () => {
+it('a random client program gives the same deliveries twice on the embedded broker and leaves no backlog', async () => {
   for (let seed = 1; seed <= 6; seed++) {
     const program = programFrom(seed);
     const once = await onEmbedded(program, TOPIC);
@@ -84,7 +84,7 @@ it('a differential program is repeatable on the embedded broker and leaves no ba
   }
 });
 
-it('the differential comparison detects missing, duplicate and reordered messages, and different counts and backlogs', () => {
+it('comparing the embedded broker with Pulsar detects missing, duplicate and reordered messages, and different counts and backlogs', () => {
   const [first, second] = view().arrivals;
   const others: readonly Partial<SubscriptionView>[] = [
     { arrivals: [first!] },
@@ -100,7 +100,7 @@ it('the differential comparison detects missing, duplicate and reordered message
   for (const other of others) expect(found('shared', view(), view(other)), JSON.stringify(other)).not.toEqual([]);
 });
 
-it('the differential comparison lets brokers pick different consumers on Shared, but not on Key_Shared', () => {
+it('comparing the embedded broker with Pulsar allows a message to reach different consumers on Shared, but not on Key_Shared', () => {
   const both = { consumersBefore: 2, figures: undefined };
   const elsewhere = view().arrivals.map(({ text }) => ({ slot: 1, text }));
   const theirs = view({ ...both, arrivals: elsewhere, held: elsewhere });
@@ -110,13 +110,13 @@ it('the differential comparison lets brokers pick different consumers on Shared,
   expect(found('shared', view(both), view({ ...both, arrivals: [], held: [] }))).not.toEqual([]);
 });
 
-it('the differential comparison requires an exact sequence for a single consumer', () => {
+it('comparing the embedded broker with Pulsar requires the same delivery order when a subscription has one consumer', () => {
   const types = ['exclusive', 'failover', 'shared', 'key-shared'] as const;
 
   expect(types.map((type) => freedomOf(wide(type), 1, 0, UNLOAD))).toEqual(types.map(() => 'sequence'));
 });
 
-it('shrinking reduces a differential program to the steps that cause the difference', async () => {
+it('shrinking reduces a program on which the embedded broker and Pulsar differ to the steps that cause the difference', async () => {
   const { subscriptions, steps } = programFrom(3);
   const isNack = (step: Step): boolean => step.do === 'ack-all' || step.do === 'finish';
   const wanted = steps.filter(isNack);

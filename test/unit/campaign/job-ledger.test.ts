@@ -20,7 +20,7 @@ describe('JobLedger', () => {
     ['follow', 'receipt'],
     ['poisoned', 'letter'],
     ['thrown', 'letter'],
-  ] as const)('accepts a %s job that ends as %s', (kind, end) => {
+  ] as const)('reports no violation when a %s job ends with its expected result, %s', (kind, end) => {
     const ledger = ledgerOf(job(1, kind));
     ledger.ends(job(1, kind), end);
 
@@ -38,14 +38,14 @@ describe('JobLedger', () => {
     expect(ledger.violations()).toEqual(['1 messages are lost: follow 1']);
   });
 
-  it('lists the first five lost jobs, once', () => {
+  it('names the first five lost jobs in one violation, and does not report them again', () => {
     const ledger = ledgerOf(...Array.from({ length: 7 }, (_, id) => job(id, 'plain')));
 
     expect(ledger.violations()).toEqual(['7 messages are lost: plain 0, plain 1, plain 2, plain 3, plain 4']);
     expect(ledger.violations()).toEqual([]);
   });
 
-  it('counts repeated completions without reporting them', () => {
+  it("counts a job's second completion as a repeat, not as a violation", () => {
     const ledger = ledgerOf(job(1, 'plain'));
     ledger.ends(job(1, 'plain'), 'handled');
     ledger.ends(job(1, 'plain'), 'handled');
@@ -64,7 +64,7 @@ describe('JobLedger', () => {
     expect(ledger.violations()).toEqual(['a plain job ended by a letter', '1 messages are lost: plain 1']);
   });
 
-  it("allows a key's jobs in order, including repeats", () => {
+  it("reports no violation when a key's jobs run in order, even if some run again", () => {
     const ledger = new JobLedger();
     const [first, second] = [job(1, 'plain', { key: 'k', place: 1 }), job(2, 'plain', { key: 'k', place: 2 })];
     for (const each of [first, first, second, first]) {

@@ -36,21 +36,21 @@ const violations = (lines: readonly string[], facts: Partial<OrderedFacts> = {})
     ...facts,
   }).map((text) => text.split('\n')[0] ?? '');
 
-it('the ordering-kills check accepts sequential runs per key, with a retry and concurrent keys', () => {
+it('the check of key order under process kills accepts one handler call at a time per key, with a retry and concurrent keys', () => {
   const retried = ['0 run 2', '0 end 2 open', '0 settled 2 open', ...whole(0, 2)];
   expect(
     violations(['0 run 0', '0 run 1', '0 end 0 final', '0 settled 0 final', ...retried, ...whole(0, 3), ...B.slice(1)]),
   ).toEqual([]);
 });
 
-it('the ordering-kills check accepts a run or an ack left unfinished by a killed process', () => {
+it('the check of key order under process kills accepts a handler call or an ack that a killed process left unfinished', () => {
   const first = ['0 run 0', '0 end 0 final'];
   expect(violations([...first, ...whole(1, 2), ...whole(1, 3), ...B], { killedMs: new Map([[0, 2]]) })).toEqual([]);
   const cut = ['0 run 0', ...whole(1, 0), ...whole(1, 2), ...whole(1, 3), ...B];
   expect(violations(cut, { killedMs: new Map([[0, 1]]) })).toEqual([]);
 });
 
-it('the ordering-kills check accepts finished messages that are redelivered in order after a kill', () => {
+it('the check of key order under process kills accepts handled messages that are redelivered in order after a kill', () => {
   const before = [...whole(0, 0), '0 run 2', '0 end 2 final'];
   const again = [...whole(1, 0), ...whole(1, 2), ...whole(1, 3), ...B];
   expect(violations([...before, ...again], { killedMs: new Map([[0, 5]]) })).toEqual([]);
@@ -84,11 +84,11 @@ it.each<[string, readonly string[], string]>([
     [...whole(0, 0), '0 run 2 a'],
     'key a: the position of 2 does not sort as that of 0',
   ],
-])('the ordering-kills check detects %s', (_, lines, expected) => {
+])('the check of key order under process kills detects %s', (_, lines, expected) => {
   expect(violations(lines)).toContain(expected);
 });
 
-it('the ordering-kills check detects lost messages, wrong dead letters and a remaining backlog', () => {
+it('the check of key order under process kills detects lost messages, wrongly dead-lettered messages and a remaining backlog', () => {
   const done = [...whole(0, 0), ...whole(0, 2), ...whole(0, 3), ...B];
   expect(violations(done)).toEqual([]);
   expect(violations(done.filter((line) => !line.includes(' 1')))).toEqual(['key b: 1 (plain) was never done']);
@@ -97,7 +97,7 @@ it('the ordering-kills check detects lost messages, wrong dead letters and a rem
   expect(violations(done, { backlog: 2 })).toEqual(['a backlog of 2 is left']);
 });
 
-it("the ordering-kills check prints the key's log up to the violation", () => {
+it('the ordering-kills check prints the events of the affected key up to the ordering violation', () => {
   const [text] = orderedViolations({
     ...{ jobs: JOBS, killedMs: new Map(), letters: new Set([3]), backlog: 0 },
     events: events('0 run 0', '1 run 1', ...whole(1, 2)),

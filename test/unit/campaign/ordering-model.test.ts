@@ -64,7 +64,7 @@ describe('the observer of the ordering model', () => {
     expect(rules()).toEqual(['order']);
   });
 
-  it('detects two concurrent runs of a key, unless the first lost its connection', () => {
+  it('detects two concurrent handler calls for one key, unless the first consumer lost its connection', () => {
     publish('A');
     start(0);
     start(0, { process: 2, epoch: 1 });

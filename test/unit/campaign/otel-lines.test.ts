@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { runProgram } from '../../support/process/run-node.js';
 
-it('the otel-lines program traces and measures a retry and a dead letter with the installed OpenTelemetry version', async () => {
+it('a sample program yields the expected spans and metrics for a retry and a dead letter with the installed OpenTelemetry', async () => {
   const run = await runProgram('test/campaign/otel-lines/otel-lines-program.mjs');
 
   expect(run).toEqual({ stdout: `${process.version}: 13 spans, 21 metrics\n`, stderr: '', exit: 0 });

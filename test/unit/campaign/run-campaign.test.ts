@@ -12,7 +12,7 @@ async function run(campaign: Partial<Campaign>, runs = 3, seed = 5) {
   return { exitCode, lines, text: lines.join('\n') };
 }
 
-it('a campaign gives each run the next seed, and exits with 0 without violations', async () => {
+it('a campaign uses consecutive seeds for its runs, and exits with 0 if no run finds a violation', async () => {
   const seeds: number[] = [];
 
   const { exitCode, text } = await run({ run: async (seed) => (seeds.push(seed), []) });

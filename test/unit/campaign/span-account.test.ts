@@ -36,7 +36,7 @@ describe('SpanAccount', () => {
     expect(account.violations()).toEqual([]);
   });
 
-  it("reports a span that was ended only by its runtime's close", () => {
+  it('reports a span that stayed open until the runtime closed', () => {
     const account = new SpanAccount();
     account.onStart(span('1'));
     account.onEnd(span('1', { 'pulsework.unfinished': true }));
@@ -44,7 +44,7 @@ describe('SpanAccount', () => {
     expect(account.violations()).toEqual(['span "process orders" was left to the close of its runtime to be ended']);
   });
 
-  it('reports a span that ends without being open as ended twice', () => {
+  it('reports "ended twice" when onEnd is called for a span that is not open', () => {
     const account = new SpanAccount();
     account.onEnd(span('1'));
 

@@ -13,7 +13,7 @@ const violations = (first: readonly string[], last: readonly string[]) => judged
 const without = (lines: readonly string[], ...gone: readonly string[]) => lines.filter((line) => !gone.includes(line));
 
 describe('the transaction-kills check', () => {
-  it('accepts a run with each job in one transaction, and counts interrupted transactions', () => {
+  it('reports no violation if each job commits in one transaction, and counts the transactions that a kill interrupted', () => {
     expect(judged([FIRST, LAST])).toEqual({ committed: 1, aborted: 0, cut: 1, violations: [] });
   });
 

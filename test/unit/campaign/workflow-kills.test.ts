@@ -73,7 +73,7 @@ it('the workflow-kills check detects a missing or unfinished workflow, and a wro
   ]);
 });
 
-it('the workflow-kills check detects a step that ran again after its end was recorded', () => {
+it('the workflow-kills check detects a step that ran again after its result was written to the workflow history', () => {
   expect(judged([...JOURNAL, attempt(1, 2)])).toEqual([`attempt 2 of ${KEY}/1@s began after its end was recorded`]);
   expect(judged([...JOURNAL, done(1)])).toContainEqual('command 1 of fulfil-order w0 has two ends');
   expect(judged(JOURNAL, [...EFFECTS, effect(1, 'reserve w0', 2)])).toEqual([

@@ -72,10 +72,11 @@ it.each([
       .addCommand(program, 'ask', { description: '', examples: [], destructive: true })
       .action(() => cli.confirm('Delete?'));
 
-  expect((await runCli(['ask', ...args], { commands: [ask], tty, stdin })).code).toBe(code);
-});
+    expect((await runCli(['ask', ...args], { commands: [ask], tty, stdin })).code).toBe(code);
+  },
+);
 
-it('run serves health, starts workflows and lets a running handler finish after SIGTERM', async () => {
+it('`pulsework run` serves /readyz, starts workflows and lets a running handler finish after SIGTERM', async () => {
   const { serviceUrl, broker } = closedAfterTest(await startDevBroker());
   const env = { PULSAR_URL: serviceUrl, PULSEWORK_LOG_LEVEL: 'info' };
   let finish: (() => void) | undefined;
@@ -103,7 +104,7 @@ it('run serves health, starts workflows and lets a running handler finish after 
   expect(broker.stats('orders').subscriptions.get('billing')?.backlog).toBe(0);
 });
 
-it('run exits with 1 after a fatal outcome', async () => {
+it('`pulsework run` exits with 1 when a handler returns fatal()', async () => {
   const env = { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl };
   const config = { handlers: [defineHandler({ ...base, handle: () => fatal('disk is gone') })] };
   await runCli(['publish', 'orders', '-d', '1'], { env });
@@ -132,7 +133,7 @@ it('dev watches sources in new folders, but not data files or packages', async (
   await vi.waitFor(() => expect([...changed]).toEqual([join('lib', 'a.ts')]), 60_000);
 });
 
-it('explain finds the handlers that a module exports', async () => {
+it('`pulsework explain` describes the handlers that the given module exports', async () => {
   const result = await runCli(['explain', '--json', 'examples/07-ordered-keys/services.ts'], { cwd: ROOT });
 
   expect(result.json()).toMatchObject([{ handlers: [{ ordering: 'key' }] }]);
@@ -170,7 +171,7 @@ it('the AsyncAPI parser accepts the output of `explain --asyncapi`', async () =>
   });
 });
 
-it('init keeps the settings of an existing project and never overwrites sources', async () => {
+it("`init` preserves an existing project's package.json fields and tsconfig.json, and never overwrites source files", async () => {
   const cwd = emptyFolder();
   const own = { name: 'shop', scripts: { test: 'jest' }, dependencies: { zod: '^4.1.0' } };
   writeFileSync(join(cwd, 'package.json'), JSON.stringify(own));

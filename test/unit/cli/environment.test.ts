@@ -30,22 +30,28 @@ it('.env supplies only the variables that are not set', LONG, async () => {
   expect(stdout).toBe('Published 1 message to persistent://public/shell/orders\n');
 });
 
-it('run uses a free health port if 8081 is taken, unless that port was requested', LONG, async ({ skip }) => {
-  const holder = createServer().listen(8081, '127.0.0.1');
-  onTestFinished(() => void holder.close());
-  await once(holder, 'listening').catch(() => skip('another program has port 8081 and could release it at any time'));
-  const setup = {
-    env: { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl, PULSEWORK_LOG_LEVEL: 'warn' },
-    config: { handlers: [defineHandler({ name: 'h', source: 'orders', subscription: 's', handle: () => success() })] },
-  };
-  const worker = startCli(['run'], setup);
-  const warning = () => /health port is unavailable.*"port":(\d+)/.exec(worker.output.stdout + worker.output.stderr);
-  const [, port] = await vi.waitUntil(warning, 60_000);
+it(
+  '`pulsework run` uses a free health port if 8081 is taken, but fails if --health-port 8081 was given',
+  LONG,
+  async ({ skip }) => {
+    const holder = createServer().listen(8081, '127.0.0.1');
+    onTestFinished(() => void holder.close());
+    await once(holder, 'listening').catch(() => skip('another program has port 8081 and could release it at any time'));
+    const setup = {
+      env: { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl, PULSEWORK_LOG_LEVEL: 'warn' },
+      config: {
+        handlers: [defineHandler({ name: 'h', source: 'orders', subscription: 's', handle: () => success() })],
+      },
+    };
+    const worker = startCli(['run'], setup);
+    const warning = () => /health port is unavailable.*"port":(\d+)/.exec(worker.output.stdout + worker.output.stderr);
+    const [, port] = await vi.waitUntil(warning, 60_000);
 
-  await expect.poll(async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).status, LONG).toBe(200);
-  worker.signal('SIGTERM');
-  expect((await worker.done).code).toBe(0);
-  const explicit = await runCli(['run', '--health-port', '8081'], setup);
-  expect(explicit.code).not.toBe(0);
-  expect(explicit.stderr).toContain('8081');
-});
+    await expect.poll(async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).status, LONG).toBe(200);
+    worker.signal('SIGTERM');
+    expect((await worker.done).code).toBe(0);
+    const explicit = await runCli(['run', '--health-port', '8081'], setup);
+    expect(explicit.code).not.toBe(0);
+    expect(explicit.stderr).toContain('8081');
+  },
+);

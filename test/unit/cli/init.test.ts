@@ -20,7 +20,7 @@ it('the getting-started guide contains the handler source that `init` generates'
   expect(textOf('docs/getting-started.md')).toContain(DEFAULT_TEMPLATE.sourceFiles['src/billing.ts']);
 });
 
-it('the templates use the tested package versions', () => {
+it("the `init` templates depend on the same package versions as this repository's devDependencies", () => {
   for (const { dependencies, devDependencies } of [DEFAULT_TEMPLATE, MINIMAL_TEMPLATE])
     expect(JSON.parse(textOf('package.json'))).toMatchObject({
       devDependencies: { ...dependencies, ...devDependencies },

@@ -78,7 +78,7 @@ it.each([
   expect(Buffer.from(codec.encode(value)).toString()).toBe('{"id":2,"note":null}');
 });
 
-it('publish adds no null fields when it uses the registered schema', async () => {
+it("`publish` does not add omitted optional fields as null when it encodes with the topic's registered schema", async () => {
   await store('registered', '{"id":1}', users.pulsar.schema);
   await runCli(['publish', 'registered'], { env, stdin: '{"id":2}\n{"id":3,"note":null}' });
 
@@ -93,11 +93,14 @@ it.each([
   ['mismatched', users, '{"id":"x","extra":9007199254740993}', '{"id":"x","extra":9007199254740993}'],
   ['paired', pairs, '{"id":1}', '{"key":null,"value":{"id":1}}'],
   ['decimal', prices, '{"amount":12345678901234567890.12}', '{"amount":"12345678901234567890.12"}'],
-])('tail shows the stored fields: %s', async (name, codec, text, shown) => {
-  await store(name, text, codec.pulsar.schema);
+])(
+  '`tail` prints a JSON-schema payload as stored, without adding or removing fields (case: %s)',
+  async (name, codec, text, shown) => {
+    await store(name, text, codec.pulsar.schema);
 
-  expect((await runCli(['tail', name, '--no-follow'], { env })).stdout).toContain(`  ${shown}\n`);
-});
+    expect((await runCli(['tail', name, '--no-follow'], { env })).stdout).toContain(`  ${shown}\n`);
+  },
+);
 
 it.each([
   ['declared', users, users.pulsar.schema, '{"id":2,"note":null}'],

@@ -28,7 +28,7 @@ it('`outbox list` shows each rejected message with its reason, and says when the
   expect((await run('list', '--json')).json()).toMatchObject([{ key: 'ann' }, { key: 'bob' }]);
 });
 
-it('`outbox retry` queues and `outbox drop` deletes only the named messages', async () => {
+it('`outbox retry` requeues only the selected rejected messages, and `outbox drop` deletes only the selected rejected ones', async () => {
   const { ids, run, summary } = await rejectedMessages('ann', 'bob', 'cat');
 
   expect(await run('retry', ids[0]!)).toMatchObject({ code: 0, stdout: `${ids[0]}: queued again\n` });

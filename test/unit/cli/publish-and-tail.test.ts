@@ -24,7 +24,7 @@ const configFor = (source: Topic<never>) => ({
   handlers: [defineHandler({ name: 'h', source, subscription: 's', handle: () => success() })],
 });
 
-it('publish reports what it sent before a bad line, and continues with --skip', async () => {
+it('`publish` reports the records it sent before an invalid line, and a second call with --skip resumes after them', async () => {
   const failed = await runCli(['publish', 'resumed'], { env, stdin: '1\n\n2\noops\n4\n' });
   const resumed = await runCli(['publish', 'resumed', '--skip', '2', '--json'], { env, stdin: '1\n\n2\n3\n4\n' });
 
@@ -62,14 +62,17 @@ it.each([
   ['{"a":\n{"b":\n3', 2, undefined],
   ['{"a":\n2\n{"c":\n4', 1, 3],
   ['{"a":\n2\n"\u00e9"\n4', 1, 3],
-])('publish --skip skips no more than requested in %j', async (text, skip, line) => {
-  const stdin = Buffer.from(text, 'latin1');
-  const result = await runCli(['publish', 'counted', '--skip', String(skip), '--dry-run', '--json'], { env, stdin });
+])(
+  '`publish --skip` skips exactly the requested number of records in the multi-line or malformed input %j',
+  async (text, skip, line) => {
+    const stdin = Buffer.from(text, 'latin1');
+    const result = await runCli(['publish', 'counted', '--skip', String(skip), '--dry-run', '--json'], { env, stdin });
 
-  expect(result.json()).toMatchObject([{ count: 1, ...(line && { failure: { line } }) }]);
-});
+    expect(result.json()).toMatchObject([{ count: 1, ...(line && { failure: { line } }) }]);
+  },
+);
 
-it('publish keeps large integers in payloads and keys', async () => {
+it('`publish` does not round integers above 2^53 in payloads or in keys taken from --key-field', async () => {
   await runCli(['publish', 'big', '-d', '{"a":{"id":9007199254740993}}', '--key-field', 'a.id', '-p', 'x=y=z'], {
     env,
   });
@@ -152,7 +155,7 @@ it('publish streams from an open pipe, and tail escapes control characters and s
   expect(tail.output.stdout.split('  ').slice(2)).toEqual(['key=\\u001b[2J\\n', '"\\u009b\\u202e"\n']);
 });
 
-it('publish does not count a message that the broker rejects', async () => {
+it('`publish` exits with 1 when the broker rejects a message, and does not report that message as published', async () => {
   await runCli(['publish', 'ended', '-d', '0'], { env });
   const stdin = new PassThrough();
   const publish = startCli(['publish', 'ended', '--json'], { env, stdin });

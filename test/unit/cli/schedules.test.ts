@@ -14,7 +14,7 @@ function newCli() {
   return (line: string) => runCli(['schedules', ...line.split(' ')], { config, commands: [addSchedulesCommand] });
 }
 
-it('the schedules command manages a schedule from creation to deletion', async () => {
+it('the `schedules` command can set, list, pause, trigger, resume and delete a schedule', async () => {
   const run = newCli();
   const set = await run('set report nightly --cron @daily --time-zone Asia/Tokyo --input null --overlap skip --json');
   expect(set.json()).toMatchObject([{ id: 'nightly', input: null, overlap: 'skip', catchUp: 'latest' }]);

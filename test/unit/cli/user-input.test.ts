@@ -64,13 +64,13 @@ describe('a .env file', () => {
   });
 });
 
-it('a config file in UTF-16 is rejected with the remedy', async () => {
+it('a config file in UTF-16 is rejected with the advice to save it as UTF-8', async () => {
   const result = await runCli(['explain', '--config', saved('config.mjs', utf16('\uFEFFexport default {};'))]);
 
   expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining('save it as UTF-8') });
 });
 
-it('publish warns only about a topic that is missing and unused, and suggests the closest name', async () => {
+it('`publish` warns if the topic does not exist and no handler uses it, and suggests the closest topic name', async () => {
   const { serviceUrl, broker } = closedAfterTest(await startDevBroker());
   broker.createSubscription('invoices', 'other-service');
   const audit = defineHandler({ ...charge, name: 'audit', source: { pattern: /events-.*/ } });
@@ -83,7 +83,7 @@ it('publish warns only about a topic that is missing and unused, and suggests th
   for (const name of ['orders', 'invoices', 'events-eu']) expect(await warning(name)).toBe('');
 });
 
-it('commands accept the client options that the worker accepts', async () => {
+it('`explain`, `publish` and `tail` accept a config with compression, batching, encryption and priority options', async () => {
   const clicks = topic('clicks', { producer: { compression: 'lz4', batching: true } });
   const payments = topic('payments', { producer: { encryptWith: ['billing'] } });
   const handlers = [defineHandler({ ...charge, consumer: { priorityLevel: 1 }, publishes: [clicks, payments] })];
@@ -99,7 +99,7 @@ it.each([
   [false, ['--read-only'], true],
   [false, [], false],
 ])(
-  'the dashboard command with readOnly %s in the config and flags %j has readOnly %s',
+  'with readOnly %s in the config and the flags %j, `dashboard` serves a session with readOnly %s',
   async (given, flags, readOnly) => {
     const env = { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl };
     const onStop = vi.fn<() => void>();

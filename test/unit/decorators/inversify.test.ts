@@ -92,7 +92,7 @@ it("inversifyResolver uses the user's binding for a class", async () => {
   expect(await resolverFor(container).resolve(Billing)).toBe(own);
 });
 
-it('inversifyResolver sees the bindings of parent containers', async () => {
+it('inversifyResolver injects dependencies that are bound in a parent container', async () => {
   const resolver = resolverFor(new Container({ parent: containerWithGateway() }));
 
   expect((await resolver.resolve(Billing)).gateway.name).toBe('bank');
@@ -144,7 +144,7 @@ it("inversifyResolver runs the user's deactivation hook for a handler class", as
   expect(deactivated).toEqual([billing]);
 });
 
-it("inversifyResolver leaves the user's bindings and instances alone on close", async () => {
+it("closing inversifyResolver neither unbinds the user's bindings nor deactivates their instances", async () => {
   const container = containerWithGateway();
   container.bind(Billing).toSelf().inSingletonScope();
   const resolver = resolverFor(container);

@@ -102,7 +102,7 @@ it('a message-scoped class gets an instance per message without a container', as
   expect(events).toEqual(['count 1', 'count 1']);
 });
 
-it('a class that declares the singleton scope keeps one instance', async () => {
+it('a handler class with scope "singleton" uses one instance for all messages', async () => {
   @Handler({ subscription: 'billing', scope: 'singleton' })
   class Single extends Counter {}
 
@@ -118,7 +118,7 @@ it('an unknown handler scope is rejected', async () => {
   await expect(run({ handlers: [Misspelt] })).rejects.toThrow(/class Misspelt: "scope"/);
 });
 
-it('a message-scoped batch handler has all its deliveries injected', async () => {
+it('a message-scoped batch handler gets all messages of the batch through @inject(DELIVERY)', async () => {
   @Handler({ subscription: 'billing' })
   class Batch {
     constructor(@inject(DELIVERY) readonly all: readonly Delivery<string>[]) {}

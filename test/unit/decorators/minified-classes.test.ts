@@ -56,13 +56,13 @@ describe.each(['idempotent', 'effects'])('a handler class with %s', (kind) => {
     };
   }
 
-  it('does not handle a duplicate again after the minified class name changes', async () => {
+  it('does not run for a duplicate message after a new build changes the minified class name', async () => {
     const { withClass } = releases();
     expect([await withClass('e'), await withClass('Xte')]).toEqual([1, 0]);
   });
 
   it.each(['e', 'Billing'])(
-    'does not handle a duplicate again if it was recorded under the class name %s',
+    'does not run for a duplicate of a message that an earlier release handled under the name %s.charge',
     async (name) => {
       const { withClass, withFunction } = releases();
       expect([await withFunction(`${name}.charge`), await withClass(name)]).toEqual([1, 0]);
@@ -74,7 +74,7 @@ describe.each(['idempotent', 'effects'])('a handler class with %s', (kind) => {
     expect([await withClass('e'), await withClass('e', { source: 'refunds' })]).toEqual([1, 1]);
   });
 
-  it('still skips duplicates recorded before minification if the name option gives the old class name', async () => {
+  it('does not run for a duplicate of a message handled before minification, if the name option gives the old class name', async () => {
     const { withClass } = releases();
     expect([await withClass('Billing'), await withClass('e', { name: 'Billing' })]).toEqual([1, 0]);
   });

@@ -74,21 +74,24 @@ describe('an audit writer', () => {
         throw new Error('disk full');
       },
     ],
-  ])('that %s loses only that record, which is counted and logged', async (_, fail) => {
-    const write = (record: AuditRecord): void | Promise<void> => (record.attempt === 1 ? fail() : keep(record));
-    const plugin = await control.start(auditLog({ write }));
-    plugin.onSettled?.(report({ attempt: 1 }));
-    plugin.onSettled?.(report({ attempt: 2 }));
-    await control.clock.advanceBy(0);
-    expect(records.map(({ attempt }) => attempt)).toEqual([2]);
-    expect(plugin.counts).toEqual({ written: 1, failed: 1, lost: 0, queued: 0 });
-    expect(control.linesAt('error')).toMatchObject([
-      {
-        message: 'audit records could not be written',
-        fields: { records: 1, inAll: 1, error: new Error('disk full') },
-      },
-    ]);
-  });
+  ])(
+    'that %s for one audit record still gets the next record, and the failure is counted and logged',
+    async (_, fail) => {
+      const write = (record: AuditRecord): void | Promise<void> => (record.attempt === 1 ? fail() : keep(record));
+      const plugin = await control.start(auditLog({ write }));
+      plugin.onSettled?.(report({ attempt: 1 }));
+      plugin.onSettled?.(report({ attempt: 2 }));
+      await control.clock.advanceBy(0);
+      expect(records.map(({ attempt }) => attempt)).toEqual([2]);
+      expect(plugin.counts).toEqual({ written: 1, failed: 1, lost: 0, queued: 0 });
+      expect(control.linesAt('error')).toMatchObject([
+        {
+          message: 'audit records could not be written',
+          fields: { records: 1, inAll: 1, error: new Error('disk full') },
+        },
+      ]);
+    },
+  );
 
   it('that always fails is logged periodically, with the number of failures', async () => {
     const plugin = await control.start(auditLog({ write: () => Promise.reject(new Error('disk full')) }));
@@ -103,7 +106,7 @@ describe('an audit writer', () => {
 });
 
 describe('a slow audit writer', () => {
-  it('drops records beyond maxQueued with an error log, and continues', async () => {
+  it('causes audit records beyond maxQueued to be discarded with an error log, and later records are still written', async () => {
     const plugin = await control.start(auditLog({ write: slowly(10), maxQueued: 2 }));
     for (let attempt = 1; attempt <= 5; attempt += 1) plugin.onSettled?.(report({ attempt }));
     expect(plugin.counts).toEqual({ written: 0, failed: 0, lost: 2, queued: 3 });
@@ -164,7 +167,7 @@ describe('closing the audit log', () => {
 });
 
 describe('auditLog options', () => {
-  it('are validated together', () => {
+  it('that are invalid are all reported in one error', () => {
     const options = { write: 'file', maxQueued: 0, flushMs: -1, redact: 'secret', writer: 1 };
     expect(problemsOf(() => auditLog(options as never))).toEqual([
       'auditLog: unknown option "writer", did you mean "write"?',

@@ -43,7 +43,7 @@ describe('drainOnSignals', () => {
     expect(control.asked).toEqual([]);
   });
 
-  it('closes immediately on a second signal', async () => {
+  it('closes the runtime immediately when a second signal arrives during graceful shutdown', async () => {
     await control.start(drainOnSignals({ processSignals }));
     processSignals.send('SIGTERM');
     await control.clock.advanceBy(1_000);
@@ -51,7 +51,7 @@ describe('drainOnSignals', () => {
     expect(control.asked).toEqual(['drain', 'close']);
   });
 
-  it('closes immediately on a different second signal, however soon it arrives', async () => {
+  it('closes the runtime immediately on a different second signal, however soon it arrives', async () => {
     await control.start(drainOnSignals({ processSignals }));
     processSignals.send('SIGTERM');
     processSignals.send('SIGINT');
@@ -121,7 +121,7 @@ it('drainOnSignals receives real process signals and removes its listener on clo
 });
 
 describe('drainOnSignals options', () => {
-  it('are validated together', () => {
+  it('that are invalid are all reported in one error', () => {
     const options = { signals: ['SIGKILL', 'SIGTREM'], signal: 1 };
     const rule =
       'drainOnSignals: "signals" must contain only signals that this process can handle, such as SIGTERM and SIGINT';

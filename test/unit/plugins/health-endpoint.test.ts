@@ -155,13 +155,13 @@ describe('/metrics', () => {
     ],
     ['rejects', () => Promise.reject<string>(new Error('broken'))],
     ['returns no string', () => 5 as never],
-  ])('returns 500 and logs an error if the function %s', async (_, metrics) => {
+  ])('returns 500 and logs an error if the metrics callback %s', async (_, metrics) => {
     await start({ metrics });
     expect(await get('/metrics')).toMatchObject({ status: 500 });
     expect(control.linesAt('error')).toHaveLength(1);
   });
 
-  it('returns 500 if the function takes more than ten seconds', async () => {
+  it('returns 500 if the metrics callback takes more than ten seconds', async () => {
     let asked: () => void = () => undefined;
     const wasAsked = new Promise<void>((resolve) => (asked = resolve));
     await start({ metrics: () => (asked(), new Promise(() => undefined)) });
@@ -274,7 +274,7 @@ describe('the health server', () => {
 });
 
 describe('healthEndpoint options', () => {
-  it('are validated together', () => {
+  it('that are invalid are all reported in one error', () => {
     expect(problemsOf(() => healthEndpoint({ port: 70_000, host: '', metrics: 'x', hots: 1 } as never))).toEqual([
       'healthEndpoint: unknown option "hots", did you mean "host"?',
       'healthEndpoint: "port" must be an integer from 0 to 65535, got 70000',

@@ -28,13 +28,13 @@ describe('rate-limited runs', () => {
     expect(at).toEqual([0, 0, 100, 200, 300]);
   });
 
-  it('wait for whole tokens at rates below one per second', async () => {
+  it('start 2 s apart at a rate of 0.5 per second', async () => {
     const at = starts(await control.start(rateLimit({ perSecond: 0.5 })), 3);
     await control.clock.advanceBy(10_000);
     expect(at).toEqual([0, 2_000, 4_000]);
   });
 
-  it('get one full burst after an idle period, and no more', async () => {
+  it('start at most `burst` handler calls at once, even after a long idle period', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 2 }));
     starts(plugin, 2);
     await control.clock.advanceBy(60_000);
@@ -107,7 +107,7 @@ describe('a rate limit', () => {
     expect(at).toEqual([0, 100]);
   });
 
-  it('by handler is separate for each handler', async () => {
+  it('with by: "handler" is applied to each handler separately', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 1, by: 'handler' }));
     const at = starts(plugin, 1);
     starts(plugin, 1, at, { handler: 'other' });
@@ -175,7 +175,7 @@ describe('a run that waits for the rate limit', () => {
 });
 
 describe('rateLimit options', () => {
-  it('are validated together', () => {
+  it('that are invalid are all reported in one error', () => {
     const options = { perSecond: 0, burst: 0.5, by: 'topic', handlers: [], name: '', perMinute: 3 };
     expect(problemsOf(() => rateLimit(options as never))).toEqual([
       'rateLimit: unknown option "perMinute", known options are perSecond, burst, by, handlers, name',

@@ -13,7 +13,7 @@ const after = (ms: number): Promise<Outcome> =>
 const never = (): Promise<Outcome> => new Promise(() => undefined);
 const elapsed = (): unknown[] => control.linesAt('warn').map(({ fields }) => fields['elapsedMs']);
 
-it('slowHandlerWarning warns once about a run that is still going, with its details', async () => {
+it('slowHandlerWarning logs one warning with the handler, topic and message id when a handler call exceeds afterMs', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   void run(plugin, never, { attempt: 3 });
   await control.clock.advanceBy(999);
@@ -34,7 +34,7 @@ it('slowHandlerWarning warns once about a run that is still going, with its deta
   ]);
 });
 
-it('slowHandlerWarning logs nothing for runs that end in time', async () => {
+it('slowHandlerWarning logs nothing for handler calls that finish within afterMs', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   for (let i = 0; i < 50; i += 1) {
     void run(plugin, () => after(900));
@@ -44,7 +44,7 @@ it('slowHandlerWarning logs nothing for runs that end in time', async () => {
   expect(control.log).toEqual([]);
 });
 
-it('slowHandlerWarning times each run separately', async () => {
+it('slowHandlerWarning measures afterMs from the start of each handler call', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   const begunMs = control.clock.now();
   const warnedAt: number[] = [];
@@ -57,7 +57,7 @@ it('slowHandlerWarning times each run separately', async () => {
   expect(warnedAt).toEqual([1_000, 1_300, 1_300, 1_800]);
 });
 
-it('slowHandlerWarning with repeat warns until the run ends', async () => {
+it('slowHandlerWarning with repeat warns again and again until the handler call finishes', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000, repeat: true }));
   void run(plugin, () => after(3_500));
   await control.clock.advanceBy(10_000);
@@ -105,7 +105,7 @@ it('slowHandlerWarning summarises more than twenty simultaneous slow runs in one
 });
 
 describe('slowHandlerWarning options', () => {
-  it('are validated together', () => {
+  it('that are invalid are all reported in one error', () => {
     expect(problemsOf(() => slowHandlerWarning({ afterMs: 0, repeat: 1, after: 5 } as never))).toEqual([
       'slowHandlerWarning: unknown option "after", did you mean "afterMs"?',
       'slowHandlerWarning: "afterMs" must be a duration of at least 1 ms (in milliseconds), got 0',

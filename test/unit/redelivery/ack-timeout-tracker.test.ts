@@ -124,7 +124,7 @@ describe('the ack timeout backoff', () => {
     ['throws', () => raise(new Error('bug'))],
     ['returns NaN', () => NaN],
     ['returns an excessive delay', () => Number.MAX_SAFE_INTEGER],
-  ])('adds no delay and is reported when it %s', async (_, backoff) => {
+  ])('adds no delay, and onBackoffFailed is called, when the backoff function %s', async (_, backoff) => {
     const onBackoffFailed = vi.fn();
     const { clock, requests, tracker } = bench({ backoff, random, onBackoffFailed });
     tracker.add({ id: idOf(1), redeliveryCount: 0 });

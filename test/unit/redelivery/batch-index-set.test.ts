@@ -22,7 +22,7 @@ it('a batch scope holds its indexes sorted and without duplicates', () => {
   expect(scope(5, 1, 3, 5, 1)).toEqual([1, 3, 5]);
 });
 
-it('a batch scope becomes the whole entry when an id without a batch index is added', () => {
+it('a batch scope (a set of batch indexes) covers the whole entry once an id without a batch index is added', () => {
   expect(scope(5, 1, -1)).toBe(WHOLE_ENTRY);
 });
 

@@ -58,7 +58,7 @@ describe('K-43: the key blocked by a nack', () => {
     expect(guards.turnsBack(message(2, { key: '' }))).toBe(true);
   });
 
-  it('is not set by a keyless or chunked message, but does block a later chunked message', () => {
+  it('is never taken from a nacked keyless or chunked message, but a later chunked message with a blocked key is sent back', () => {
     const { key: _, ...keyless } = message(1);
     const chunked = { ...message(2), id: { ...message(2).id, firstChunk: { ledgerId: 1, entryId: 1, partition: -1 } } };
     expect(guards.add(keyless, DELAY_MS)).toBe(false);
@@ -88,7 +88,7 @@ describe('K-44: a key blocked by a nack', () => {
     expect([0, 1, 2].map((batchIndex) => guards.turnsBack(message(5, { batchIndex })))).toEqual([false, false, false]);
   });
 
-  it('is blocked from its earliest nacked message', () => {
+  it('has only the messages after its earliest unacknowledged nacked message sent back to the broker', () => {
     guards.add(message(7), DELAY_MS);
     guards.add(message(5), DELAY_MS);
     expect(guards.turnsBack(message(6))).toBe(true);
@@ -173,7 +173,7 @@ describe('K-46: a key blocked by a nack', () => {
     expect(guards.turnsBack(message(3))).toBe(false);
   });
 
-  it('stays blocked until the latest expiry of its nacks, and a new nack extends that time', async () => {
+  it('stays blocked until 60 s after its last nack delay ends, and a new nack extends that time', async () => {
     guards.add(message(1), 100_000);
     guards.add(message(2), DELAY_MS);
     await clock.advanceBy(159_999);
@@ -189,14 +189,14 @@ describe('K-46: a key blocked by a nack', () => {
     expect(guards.turnsBack(message(2))).toBe(true);
   });
 
-  it('stays blocked when the retry arrives, until it is acknowledged', () => {
+  it('stays blocked for later messages when the nacked message is redelivered but not yet acknowledged', () => {
     guards.add(message(1), 0);
     expect(guards.turnsBack(message(1, { redeliveryCount: 1 }))).toBe(false);
     expect(guards.turnsBack(message(2))).toBe(true);
   });
 });
 
-it('a key stays blocked until its returned messages are redelivered, even after the nacked one is acknowledged (K-46)', () => {
+it('a key stays blocked until its messages sent back to the broker are redelivered, even after the nacked one is acked (K-46)', () => {
   guards.add(message(1), Infinity);
   guards.wentBack(message(2));
   guards.wentBack(message(2, { key: 'other' }));
@@ -210,7 +210,7 @@ it('a key stays blocked until its returned messages are redelivered, even after 
 });
 
 describe('K-47: a redelivered batch', () => {
-  it('counts nacked indexes that the broker omits as acknowledged', () => {
+  it('makes a nacked batch index that is missing from the redelivery stop blocking its key', () => {
     guards.add(message(1, { batchIndex: 0 }), DELAY_MS);
     guards.add(message(1, { batchIndex: 2 }), DELAY_MS);
     guards.cameAgain(message(1).id, [1, 2]);
@@ -218,14 +218,14 @@ describe('K-47: a redelivered batch', () => {
     expect(guards.size).toBe(0);
   });
 
-  it('releases its key if no nacked index remains', () => {
+  it('unblocks the key if none of the nacked batch indexes is in the redelivery', () => {
     guards.add(message(1, { batchIndex: 0 }), DELAY_MS);
     guards.cameAgain(message(1).id, [1, 2]);
     expect(guards.size).toBe(0);
   });
 });
 
-it('key guards retain nothing after all messages are acknowledged', () => {
+it('no key remains blocked once all nacked messages are acknowledged', () => {
   for (let entry = 0; entry < 1_000; entry++) guards.add(message(entry, { key: `k${entry}` }), DELAY_MS);
   for (let entry = 0; entry < 1_000; entry++) guards.acknowledged(message(entry).id);
   expect(guards.size).toBe(0);

@@ -77,7 +77,7 @@ describe('the nack delay', () => {
     expect(bench.requests).toEqual([{ afterMs: 0, ids: ['1:1:-1'] }]);
   });
 
-  it('of 0 replaces a longer delay for the same id, with one request', async () => {
+  it('of 0 overrides a longer pending delay for the same id, so one redelivery request is sent immediately', async () => {
     const bench = new TrackerBench({ delayMs: 0 });
     bench.holdUntil(9_000, idOf(1));
     bench.tracker.negativeAcknowledgeId(idOf(1));

@@ -3,7 +3,7 @@ import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { TrackerBench, idOf, pending, withResolvers } from './held-ids.js';
 
 describe('the nack tracker', () => {
-  it('keeps the earliest due time for an entry that is added again, and sends one request (N-23)', async () => {
+  it('sends one redelivery request, at the earliest due time, for an entry that is added several times (N-23)', async () => {
     const bench = new TrackerBench();
     for (const afterMs of [500, 200, 900]) bench.holdUntil(afterMs, idOf(1));
     await bench.clock.advanceBy(1_000);
@@ -26,7 +26,7 @@ describe('the nack tracker', () => {
     expect(ids.map((id) => bench.tracker.has(id))).toEqual([true, true, false, true]);
   });
 
-  it('forgets everything on clear, including requests in flight (N-29)', async () => {
+  it('sends no more redelivery requests after clear(), even if a request in flight then fails (N-29)', async () => {
     const bench = new TrackerBench();
     const made = withResolvers();
     bench.answers.push(() => made.promise);
@@ -40,7 +40,7 @@ describe('the nack tracker', () => {
     expect([bench.tracker.size, bench.clock.pendingTimers]).toEqual([0, []]);
   });
 
-  it('clears one topic, including its requests in flight, and keeps the others (N-29)', async () => {
+  it('stops requesting redelivery for a cleared topic, even if a request in flight fails, and continues for other topics (N-29)', async () => {
     const bench = new TrackerBench();
     const made = withResolvers();
     const other = 'persistent://a/b/other';
@@ -142,7 +142,7 @@ describe('a pending redelivery', () => {
     expect(bench.tracker.size).toBe(0);
   });
 
-  it('of a whole entry stays when one of its messages is acknowledged (N-27)', () => {
+  it("of a whole entry is not cancelled when one of the entry's messages is acknowledged (N-27)", () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, batch(1, 1));
     bench.holdUntil(100, idOf(1));

@@ -78,7 +78,7 @@ describe("the nack tracker's timer", () => {
     expect(bench.requests).toEqual([{ afterMs: 0, ids: ['1:1:-1'] }]);
   });
 
-  it('rejects a due time of NaN', () => {
+  it('cannot be set for a due time of NaN: add() throws', () => {
     const bench = new TrackerBench();
     expect(() => bench.tracker.add(idOf(1), NaN)).toThrow(/dueMs must be epoch milliseconds, got NaN/);
   });
@@ -134,7 +134,7 @@ describe('the nack tracker', () => {
     expect(bench.requests.map(({ ids }) => ids[0])).toEqual(['1:1:-1', '1:2:-1', '1:3:-1']);
   });
 
-  it("keeps an id's topic and batch size, and drops extra fields", async () => {
+  it('passes a message id to the redeliver callback with its topic and batch size, but without unrelated fields', async () => {
     const redeliver = vi.fn(() => Promise.resolve());
     const bench = new TrackerBench({ redeliver, delayMs: 0 });
     const given = { ...idOf(1, { batchIndex: 2, batchSize: 4, partition: 3 }), payload: new Uint8Array(9) };
@@ -145,7 +145,7 @@ describe('the nack tracker', () => {
 });
 
 describe('the nack tracker', () => {
-  it('forgets an entry once its request succeeds', async () => {
+  it('stops tracking an entry once its redelivery request succeeds', async () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1));
     await bench.clock.advanceBy(100);
@@ -203,7 +203,7 @@ describe('the nack tracker', () => {
     expect(bench.tracker.size).toBe(0);
   });
 
-  it('retries only once when a request fails after a second nack', async () => {
+  it('retries a failed redelivery request only once, even if the entry was nacked again while the request was in flight', async () => {
     const bench = new TrackerBench({ delayMs: 100 });
     const made = withResolvers();
     bench.answers.push(() => made.promise);
@@ -244,7 +244,7 @@ describe('the nack tracker', () => {
     expect([bench.tracker.size, bench.tracker.nextDueMs]).toEqual([1, bench.startMs + 250]);
   });
 
-  it("keeps a due time that was added while the entry's request was in flight, even if that request fails", async () => {
+  it("uses an entry's new due time, not the 500 ms retry, if it is rescheduled during a redelivery request that then fails", async () => {
     const bench = new TrackerBench();
     const made = withResolvers();
     bench.answers.push(() => made.promise);

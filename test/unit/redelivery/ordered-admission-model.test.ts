@@ -170,7 +170,7 @@ const program = fc.array(
   },
 );
 
-it("ordered admission admits each key's messages in order, and all of them eventually, under random programs (K-51)", () => {
+it("under random operations, each key's messages reach the application in order and all are eventually acknowledged (K-51)", () => {
   let admitted = 0;
   fc.assert(
     fc.property(shape, program, (entries, steps) => {

@@ -45,7 +45,7 @@ describe('K-51: ordered admission', () => {
     expect(gaveBack).toEqual([2]);
   });
 
-  it('admits a message while another key, or the same key on another topic, has an unacknowledged one', () => {
+  it('does not block a message behind an unacknowledged one of another key, or of the same key on another topic', () => {
     arrive(1);
     const other = message(2, { key: 'b' });
     const elsewhere = message(3, { topic: 'persistent://public/default/other' });
@@ -70,7 +70,7 @@ describe('K-51: ordered admission', () => {
     expect(admission.acquire(nextLedger)).toEqual(returned('earlier-message-unresolved'));
   });
 
-  it('admits a message that precedes a failed one', () => {
+  it('admits a message even if a later message of the same key was nacked', () => {
     const [, failed] = arrive(1, 2);
     const [earlier] = arrive(0);
     admission.failed(failed!.id, true);
@@ -105,7 +105,7 @@ describe('K-51: an unacknowledged message keeps blocking its key', () => {
     expect(gaveBack).toEqual([2, 3, 4]);
   });
 
-  it('after it is returned to the broker, so later messages are returned too', () => {
+  it('after it is sent back to the broker for redelivery, so later messages of the key are sent back too', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.acquire(second!);
     admission.acquire(first!);
@@ -130,7 +130,7 @@ describe('K-51: an unacknowledged message keeps blocking its key', () => {
 });
 
 describe('K-51: acquiring a message again', () => {
-  it('gives the same result as before, and requests its redelivery only once', () => {
+  it('gives the same admitted or returned result as the first call, and requests redelivery of a returned message only once', () => {
     const [first, second] = arrive(1, 2);
     expect([admission.acquire(first!), admission.acquire(first!)]).toEqual([admitted, admitted]);
     expect(admission.acquire(second!)).toEqual(returned('earlier-message-unresolved'));
@@ -187,7 +187,7 @@ describe('K-51: acquiring a message again', () => {
 });
 
 describe('returning a batch entry', () => {
-  it('returns all its messages that are not yet admitted, whatever their key', () => {
+  it("to the broker also withholds the entry's other messages that are not yet admitted, whatever their key", () => {
     arrive(1);
     const [handled, second, other] = arriveBatch(2, [0, 1, 2], ['b', 'a', 'c']);
     expect(admission.acquire(handled!)).toEqual(admitted);
@@ -199,7 +199,7 @@ describe('returning a batch entry', () => {
     expect(gaveBack).toEqual([2]);
   });
 
-  it('sends nothing if another of its messages was nacked, because the retry redelivers the entry', () => {
+  it('requests no redelivery if a message of the entry was nacked, because that nack already redelivers the entry', () => {
     const [a, b] = arriveBatch(1, [0, 1]);
     admission.acquire(a!);
     admission.failed(a!.id, true);
@@ -249,7 +249,7 @@ describe('ordered admission across connections', () => {
     expect(admission.isEmpty).toBe(true);
   });
 
-  it('keeps a key blocked when the same connection is reported twice', () => {
+  it('still blocks later messages of a key when connected() is called again for the same connection', () => {
     const [, second] = arrive(1, 2);
     admission.connected(TOPIC, 1, true);
     expect(admission.acquire(second!)).toEqual(returned('earlier-message-unresolved'));
@@ -264,7 +264,7 @@ it('ordered admission accepts a keyless message, without an ordering guarantee (
 });
 
 describe("K-51: a key's admission state", () => {
-  it('is kept while the application still holds a later message', () => {
+  it("outlives a redelivery request until the key's later, already received message has been sent back too", () => {
     const [first, second] = arrive(1, 2);
     admission.askedBack(first!.id);
     expect(admission.size).toBe(2);
@@ -282,7 +282,7 @@ describe("K-51: a key's admission state", () => {
     expect(admission.isEmpty).toBe(true);
   });
 
-  it('is dropped when all messages are acknowledged', () => {
+  it("is freed when all of the key's messages are acknowledged", () => {
     for (let entry = 0; entry < 100; entry++) arriveBatch(entry, [0, 1, 2], ['a', 'b', `k${entry}`]);
     for (let entry = 0; entry < 100; entry++) admission.acknowledged(message(entry).id);
     expect(admission.isEmpty).toBe(true);
@@ -299,7 +299,7 @@ describe('K-46: a redelivered message behind a nacked one', () => {
     expect(admission.acquire(third!)).toEqual(returned('earlier-message-unresolved'));
   });
 
-  it('is not admitted if it was sent before the broker got the nack', () => {
+  it('is not admitted if its redelivery was requested before the earlier message was nacked', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.acquire(first!);
     admission.acquire(second!);
@@ -309,7 +309,7 @@ describe('K-46: a redelivered message behind a nacked one', () => {
     expect(admission.acquire(third!)).toEqual(returned('key-awaiting-retry'));
   });
 
-  it('is not admitted if the nack was unordered', () => {
+  it('is not admitted if the broker has not been told about the nack', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.failed(first!.id, false);
     admission.acquire(second!);
@@ -318,7 +318,7 @@ describe('K-46: a redelivered message behind a nacked one', () => {
     expect(admission.acquire(third!)).toEqual(returned('key-awaiting-retry'));
   });
 
-  it("is admitted if the nacked one's redelivery was requested first", () => {
+  it('is admitted if redelivery of the nacked message was requested before its own', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.failed(first!.id, false);
     admission.askedBack(first!.id);
@@ -328,7 +328,7 @@ describe('K-46: a redelivered message behind a nacked one', () => {
     expect(admission.acquire(third!)).toEqual(returned('earlier-message-unresolved'));
   });
 
-  it('is not admitted while an earlier returned message has not been redelivered', () => {
+  it('is not admitted while an earlier message of its key that was sent back to the broker has not been redelivered', () => {
     const [first, second, third, fourth] = arrive(1, 2, 3, 4);
     admission.acquire(first!);
     admission.acquire(third!);

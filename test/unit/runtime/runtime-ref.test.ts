@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 
 const orders = topic<string>('orders');
 
-it('a RuntimeRef publishes waiting messages once the runtime is set, and leaves no timer', async () => {
+it('messages published through a RuntimeRef before set() are sent once the runtime is set, and no timer remains', async () => {
   const clock = new FakeClock();
   const ref = new RuntimeRef({ clock });
   const early = ref.publisher(orders).publish('early');

@@ -39,7 +39,7 @@ async function world(aheadMs: number) {
 }
 
 it.each([5 * MINUTE, -5 * MINUTE])(
-  "a worker that is %i ms ahead uses the store's time and warns once",
+  "a worker whose clock is %i ms ahead of the store's uses the store's time and logs one clock skew warning",
   async (aheadMs) => {
     const { time, state, clock, run } = await world(aheadMs);
     expect(clock.now()).toBe(time.now());
@@ -50,7 +50,7 @@ it.each([5 * MINUTE, -5 * MINUTE])(
   },
 );
 
-it('a jump of the local clock has no effect, and its start and end are logged', async () => {
+it('a jump of the local clock does not change the store-synchronised time, and the start and end of the skew are logged', async () => {
   const { time, state, clock, run } = await world(0);
   state.aheadMs = 5 * MINUTE;
   expect(clock.now()).toBe(time.now());
@@ -61,7 +61,7 @@ it('a jump of the local clock has no effect, and its start and end are logged', 
   expect(state.lines).toEqual([expect.stringContaining('synchronise'), expect.stringContaining('has ended')]);
 });
 
-it('slow responses and store outages do not skew the store clock', async () => {
+it("the worker's estimate of the store's time stays correct while the store responds slowly or is unreachable", async () => {
   const { time, state, clock, run } = await world(MINUTE);
   state.delayMs = 12_000;
   await run(60);
@@ -71,7 +71,7 @@ it('slow responses and store outages do not skew the store clock', async () => {
   expect(clock.now()).toBe(time.now());
 });
 
-it("the time never decreases if the store's clock is set back, and then agrees with it again", async () => {
+it("when the store's clock is set back, the worker's time never decreases and later matches the store's time again", async () => {
   const { time, state, clock, run } = await world(0);
   state.storeAheadMs = -20_000;
   const readings = await run(60);

@@ -97,7 +97,7 @@ describe('an edit of JSON', () => {
     [STATE, '"paid"', '"open"', '"open"'],
     [{ type: 'array', items: MILLIS }, '[1.000000001,2.000000002]', '["1970-01-01T00:00:02.000Z"]', '[2.000000002]'],
   ])(
-    "of a field of type %j from %s to %s writes the value in a format that the topic's consumers can read",
+    "that changes a field of type %j from %s to %s writes the value in a format that the topic's consumers can read",
     (type, stored, json, written) => {
       expect(edit(type, stored, json)).toBe(`{"a":${written}}`);
     },
@@ -107,7 +107,7 @@ describe('an edit of JSON', () => {
     ['int', '1', '"x"', 'a must be a 32-bit integer'],
     [['null', record('B', { id: 'int' })], 'null', '{"idd":1}', 'has no field "a.idd"'],
     [record('B', { id: 'int' }), '{"id":1}', '{}', 'a.id must be a 32-bit integer'],
-  ])('rejects a change that breaks the definition %j', (type, stored, json, message) => {
+  ])('is rejected if the new value does not match the field type %j', (type, stored, json, message) => {
     expect(() => edit(type, stored, json)).toThrow(message);
   });
 
@@ -127,7 +127,7 @@ describe('an edit of Avro', () => {
   /** Created 1, Deleted 2, Deleted 3, and null. */
   const stored = Buffer.from([6, 0, 2, 2, 4, 2, 6, 0, 0]);
 
-  it('keeps the union branch of moved and changed array items, and accepts bytes as { base64 }', () => {
+  it('preserves the union branch of moved and changed array items, and accepts bytes as { base64 }', () => {
     const payload = edited(codec, stored, () => ({
       events: [{ id: 3 }, { id: 1 }, { id: 4 }],
       raw: { base64: '/w==' },
@@ -150,7 +150,7 @@ it('editing a KeyValue message can change its key and leave its payload bytes un
   expect([Buffer.from(key!).toString(), payload]).toEqual(['new', original.payload]);
 });
 
-it('a Protobuf Any of an unknown type is read with its bytes and survives an edit next to it', () => {
+it('a Protobuf Any of an unknown type is decoded as base64 bytes, and is unchanged when a sibling field is edited', () => {
   const codec = protobufFormat(protobufNativeCodec(TypeSchema).pulsar.schema)!;
   const value = { typeUrl: 'example.com/Unknown', value: Uint8Array.from([8, 1]) };
   const typeWith = (name: string) =>

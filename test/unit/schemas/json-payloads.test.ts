@@ -98,7 +98,7 @@ it.each([
   expect(kit.deadLetters(orders)).toMatchObject([letter, letter]);
 });
 
-it('an idempotent handler warns once about lost digits, and still deduplicates on another field', async () => {
+it('an idempotent handler warns once that JSON parsing rounded a large integer, and still deduplicates on another field', async () => {
   const { seen, receive, problems } = await consuming(
     orders,
     onceBy(({ ref }) => ref),
@@ -111,7 +111,7 @@ it('an idempotent handler warns once about lost digits, and still deduplicates o
   expect(problems().match(/lost digits.*payload\.id/g)).toHaveLength(1);
 });
 
-it('the lossless codec keeps 64-bit ids apart', async () => {
+it('with losslessJsonCodec, messages whose 64-bit ids differ by 1 are not treated as duplicates', async () => {
   const source = topic('orders', { payload: Order, codec: losslessJsonCodec });
   const { seen, receive, publisher } = await consuming(
     source,
@@ -134,7 +134,7 @@ it('encode: "output" publishes the validator\'s output, and rejects output that 
   await expect(publisher.publish({ age: '3' })).rejects.toThrow('not valid as its input');
 });
 
-it('a tombstone topic publishes and receives null payloads, and other topics keep JSON null', async () => {
+it('a topic with tombstones: true publishes null as a message without a payload, while other topics publish the JSON text null', async () => {
   const names = topic('names', { payload: z.string(), tombstones: true });
   const { kit, seen, publisher } = await consuming(names);
   await publisher.publish(null, { key: 'k' });

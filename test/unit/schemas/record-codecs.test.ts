@@ -95,7 +95,7 @@ describe.each([
     ['a present nullable value as required', ['null', 'string'], 'string', 'x', 'x'],
     ['an unknown symbol as the default', colors(['RED', 'TEAL']), colors(['OTHER', 'RED'], 'OTHER'), 'TEAL', 'OTHER'],
     ['a reordered symbol by name', colors(['RED', 'TEAL']), colors(['BLUE', 'RED']), 'RED', 'RED'],
-  ])('reads %s', (_title, written, read, value, expected) => {
+  ])("reads %s when the writer's and reader's schemas differ", (_title, written, read, value, expected) => {
     expect(transfer({ a: value }, codecOf(single(written)), codecOf(single(read)))).toEqual({ a: expected });
   });
 
@@ -125,7 +125,7 @@ describe.each([
   });
 });
 
-it("the Avro codec reads a decimal with the writer's scale, and never microseconds as milliseconds", () => {
+it("the Avro codec reads a decimal with the writer's scale, and throws rather than read timestamp-micros as milliseconds", () => {
   const micros = avroCodec(single({ type: 'long', logicalType: 'timestamp-micros' }));
 
   expect(transfer({ a: '1.25' }, avroCodec(single(decimal(2))), avroCodec(single(decimal(4))))).toEqual({ a: '1.25' });

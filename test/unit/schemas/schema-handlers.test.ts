@@ -48,7 +48,7 @@ it("a handler reads with its own schema, and its dead letters keep the writer's 
   );
 });
 
-it('outgoing messages and outbox rows of several versions carry their schemas', async () => {
+it("a handler's outgoing messages and outbox messages are each published with their own schema version", async () => {
   const outbox = memoryOutbox();
   const forward = defineHandler({
     name: 'f',
@@ -89,7 +89,7 @@ it("a message published by a workflow carries its topic's Avro schema, so a hand
   expect(seen).toEqual([{ id: 2n ** 53n + 1n }]);
 });
 
-it('a separated KeyValue pair with a null value keeps its key', async () => {
+it('a KeyValue message with separated encoding and a null value reaches the handler with its key', async () => {
   const stock = topic('stock', { codec: keyValueCodec(stringCodec, int32Codec, { encoding: 'separated' }) });
   const { seen, handlers } = recording(stock);
   await using kit = await testRuntime(handlers);
@@ -144,7 +144,7 @@ async function withRegistry(lookup: NonNullable<Transport['schemaOf']>) {
   return { clock, runtime, seen, broker: inner.broker };
 }
 
-it('a failed schema lookup stalls the handler without using attempts, and a successful one is cached', async () => {
+it('a failed schema lookup delays messages and degrades health without counting as an attempt; a successful lookup is cached', async () => {
   const lookup = vi.fn().mockRejectedValue(new Error('registry is down'));
   const { clock, runtime, seen } = await withRegistry(lookup);
   expect(runtime.health()).toMatchObject([{ state: 'degraded', reason: expect.stringContaining('registry is down') }]);

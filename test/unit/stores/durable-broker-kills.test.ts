@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { runDurableKills } from '../../campaign/durable-kills/durable-kills.js';
 
-it('confirmed messages and acknowledgements survive kill -9', async () => {
+it('the durable embedded broker loses no confirmed message or acknowledgement after kill -9', async () => {
   const totals = { kills: 0, published: 0, acknowledged: 0 };
 
   expect(await runDurableKills(1, 5, totals)).toEqual([]);

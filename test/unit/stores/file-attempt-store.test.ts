@@ -66,7 +66,7 @@ describe('the attempt file', () => {
     );
   });
 
-  it("is compacted on open, with a crashed process's runs marked as suspects", async () => {
+  it('is compacted on open, and messages that were being handled when the process crashed are marked as crash suspects', async () => {
     await writeFile(path, 'pulsework-attempts 1\nopen 2 0 - "a"\nalone 0 0 - "b"\nclosed 1 0 - "c"\ndeleted "c"\n');
     await openStore();
 
@@ -128,7 +128,7 @@ describe('the file attempt store', () => {
     expect(write).toHaveBeenCalledTimes(2);
   });
 
-  it('resolves begin only after its write', async () => {
+  it('resolves begin() only after the attempt has been written to the file', async () => {
     const store = await openStore();
     let letThrough: () => void = () => undefined;
     const gate = new Promise<void>((resolve) => (letThrough = resolve));
@@ -238,20 +238,20 @@ describe('a disk failure in the file attempt store', () => {
     expect(await (await openStore()).find('a')).toMatchObject({ attempts: 1 });
   });
 
-  it('is reported for a missing folder, which is not created', async () => {
+  it('is reported as STORE_NOT_WRITABLE when the folder is missing, and the folder is not created', async () => {
     path = join(folder, 'missing', 'attempts.log');
 
     await expect(newStore().open()).rejects.toMatchObject({ code: 'STORE_NOT_WRITABLE' });
     expect(await readdir(folder)).toEqual([]);
   });
 
-  it('is reported if the path is a folder', async () => {
+  it('is reported as STORE_NOT_WRITABLE when the path is a folder', async () => {
     path = folder;
 
     await expect(newStore().open()).rejects.toMatchObject({ code: 'STORE_NOT_WRITABLE' });
   });
 
-  it('is reported for a read-only folder', async ({ skip }) => {
+  it('is reported as STORE_NOT_WRITABLE when the folder is read-only', async ({ skip }) => {
     skip(process.platform !== 'linux', 'needs a folder that not even root may write to, such as /sys');
     path = '/sys/kernel/attempts.log';
 
@@ -305,7 +305,7 @@ describe("the attempt file's lock", () => {
     expect(await locks()).toEqual([]);
   });
 
-  it('applies to every spelling of the path', async () => {
+  it('rejects a second store with STORE_LOCKED when it opens the same file through a path with ".." and "."', async () => {
     await openStore();
 
     await expect(
@@ -315,7 +315,7 @@ describe("the attempt file's lock", () => {
 });
 
 describe('fileAttemptStore options', () => {
-  it('are validated together', () => {
+  it('that are invalid are all reported in one error', () => {
     expect(() =>
       fileAttemptStore({ path: ' ', maxRecords: 0, takeOverFromOtherHosts: 'yes', pth: 1 } as never),
     ).toThrow(

@@ -21,7 +21,7 @@ async function knows(store: MemoryIdempotencyStore, key: string, nowMs: number):
   return kind === 'recorded';
 }
 
-it('the memory idempotency store evicts the oldest outcome beyond maxEntries, and counts it', async () => {
+it('the memory idempotency store evicts the oldest outcome beyond maxEntries, and increments its eviction counter', async () => {
   const store = memoryIdempotencyStore({ maxEntries: 3 });
   for (const key of ['a', 'b', 'c', 'd']) await recordAt(store, key, 0);
 
@@ -62,7 +62,7 @@ it('the memory idempotency store evicts the oldest outcomes beyond maxBytes', as
   expect(await knows(store, 'b', 1)).toBe(false);
 });
 
-it('the memory idempotency store rejects an outcome above maxBytes and keeps the claim', async () => {
+it('the memory idempotency store rejects an outcome above maxBytes with STORE_FULL, and the key stays claimed', async () => {
   const store = memoryIdempotencyStore({ maxBytes: 5_000 });
   await store.claim('a', 'one', { nowMs: 0, ...LEASE });
 

@@ -72,7 +72,7 @@ function change(act: (database: SqliteDatabase) => void): void {
 }
 
 describe("the broker's data folder", () => {
-  it('is created with owner-only permissions, but its parents are not', async () => {
+  it('is created with owner-only permissions, and open fails with STORE_NOT_WRITABLE if its parent folder is missing', async () => {
     await newStore().open();
     expect(statSync(dir).mode & 0o777).toBe(0o700);
     expect(statSync(path).mode & 0o777).toBe(0o600);
@@ -228,7 +228,7 @@ describe('a broker on a SQLite store', () => {
     await again.close();
   });
 
-  it('keeps metadata in the same file, and closes the metadata store with it', async () => {
+  it('closes its metadata store on close, and the metadata can be read after a reopen', async () => {
     const store = newStore();
     const broker = new EmbeddedBroker({ clock: systemClock, store });
     await broker.open();

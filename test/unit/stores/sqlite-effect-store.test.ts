@@ -59,7 +59,7 @@ describe.each(Object.entries(sqliteDrivers))('the SQLite effect store (%s)', (dr
     ['a write-ahead log', 'WAL', OFF],
     ['a rollback journal', 'DELETE', FULL],
   ])(
-    'syncs its commits despite a weaker user setting, and restores that setting: %s, %s, %i',
+    "commits with synchronous = EXTRA, then restores the user's setting (%s, journal_mode %s, synchronous %i)",
     async (_kind, mode, less) => {
       const { database, connection } = newPlace([`journal_mode = ${mode}`, `synchronous = ${less}`]);
       const { store, transaction } = await begunIn(database);
@@ -72,7 +72,7 @@ describe.each(Object.entries(sqliteDrivers))('the SQLite effect store (%s)', (dr
     },
   );
 
-  it("restores the user's settings after a handler's own rollback or a busy database", async () => {
+  it("restores the user's PRAGMA synchronous after a handler's own ROLLBACK or when the database is busy", async () => {
     const { database, connection, connect } = newPlace(['synchronous = 1']);
     const { store, transaction } = await begunIn(database);
     database.exec('ROLLBACK');
@@ -128,7 +128,7 @@ describe.each(Object.entries(sqliteDrivers))('the SQLite effect store (%s)', (dr
     expect(await store.begin('k', TIMES)).toMatchObject({ kind: 'recorded' });
   });
 
-  it("does not let an abandoned commit commit the next transaction's writes", async () => {
+  it("rejects a pending commit once its transaction is rolled back, and does not commit the next transaction's writes", async () => {
     const { database, connect } = newPlace(['journal_mode = DELETE', 'busy_timeout = 0']);
     const { store, transaction } = await begunIn(database);
     const reader = connect();
@@ -143,7 +143,7 @@ describe.each(Object.entries(sqliteDrivers))('the SQLite effect store (%s)', (dr
     expect(await store.begin('next', TIMES)).toMatchObject({ kind: 'begun' });
   });
 
-  it("syncs the outbox relay's claims to disk, after waiting for the user's transaction", async () => {
+  it("lets the outbox relay claim messages only after the user's transaction ends, and commits the claim with synchronous = EXTRA", async () => {
     const { database, connection } = newPlace(['journal_mode = WAL', 'synchronous = 1']);
     const commits: unknown[] = [];
     const watched = failing(database, (sql) => {

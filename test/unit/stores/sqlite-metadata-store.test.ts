@@ -75,7 +75,7 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
     expect((await second.append('/s', NOTHING)).path > appended).toBe(true);
   });
 
-  it('sees the writes of another store on the same file, and is notified of its appends', async () => {
+  it("reads entries written by another store on the same file, and notifies watchers of that store's appends", async () => {
     const [one, other] = [await opened({ path, driver, pollIntervalMs: 1 }), await opened({ path, driver })];
     let calls = 0;
     let hear: () => void = () => undefined;
@@ -127,7 +127,7 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
     expect((await store.scan({})).map((entry) => entry.path)).toEqual(['/b']);
   });
 
-  it('rejects a missing folder, a non-database file and a foreign database, which it leaves unchanged', async () => {
+  it("fails to open a missing folder, a non-database file or another application's database, and does not modify that database", async () => {
     const missing = newStore({ path: join(folder, 'none', 'store.db'), driver });
     await expect(missing.open()).rejects.toMatchObject({ code: 'STORE_NOT_WRITABLE' });
     const garbage = join(folder, 'garbage');
@@ -186,7 +186,7 @@ describe('a SQLite metadata file', () => {
     }
   });
 
-  it('from a newer version is rejected with both versions and left unchanged', async () => {
+  it('from a newer Pulsework release is rejected and left unchanged, and the error names the found and supported versions', async () => {
     const newer = file(NEXT);
     await newer.open();
     await newer.close();
@@ -295,7 +295,7 @@ it('the SQLite metadata store creates its file with owner-only permissions', asy
   expect(statSync(path).mode & 0o777).toBe(0o600);
 });
 
-it('the SQLite metadata store polls for appends only while it is watched, and never in exclusive mode', async () => {
+it('the SQLite metadata store polls for new log entries only while a watch is open, and never in exclusive mode', async () => {
   const clock = new FakeClock();
   const shared = await opened({ path, clock });
   const watch = await shared.watch('/s', () => undefined);

@@ -118,7 +118,7 @@ describe("Pulsework's SQLite tables", () => {
     for (const each of files) await each.close();
   });
 
-  it('from a newer version are rejected with both versions, by the idempotency and attempt stores', async () => {
+  it('from a newer release make the idempotency and attempt stores fail with the found and supported format versions', async () => {
     const newer = file(LATER);
     await newer.open();
     await newer.close();
@@ -135,7 +135,7 @@ describe("Pulsework's SQLite tables", () => {
     await keys.close();
   });
 
-  it('cannot be opened as a metadata store', async () => {
+  it('make sqliteMetadataStore() reject their file with STORE_FORMAT_UNKNOWN', async () => {
     const keys = sqliteIdempotencyStore({ path });
     await keys.claim('k', 'one', LEASE);
     await keys.close();
@@ -189,7 +189,7 @@ describe('idempotency keys in SQLite', () => {
     database.close();
   });
 
-  it('use a store that rejects invalid options, as does the SQLite attempt store', () => {
+  it('cannot be configured with invalid options: sqliteIdempotencyStore() throws, as does sqliteAttemptStore()', () => {
     expect(() => sqliteIdempotencyStore({ paths: 'x' } as never)).toThrow(
       expect.objectContaining({
         problems: [
@@ -210,7 +210,7 @@ describe('the SQLite attempt store', () => {
     );
   }
 
-  it('respects the lock of a process on another host, unless told to take over', async () => {
+  it('fails to open with STORE_LOCKED while a process on another host holds the lock, unless takeover is enabled', async () => {
     const theirs = storeOf('there', 1);
     await theirs.open();
     await theirs.begin('k', { attempt: 2, alone: false });
@@ -225,7 +225,7 @@ describe('the SQLite attempt store', () => {
     await theirs.close();
   });
 
-  it('takes over from a dead process, even one with the same pid', async () => {
+  it("takes over the lock of a crashed process with the same pid, and counts that process's unfinished attempt as a crash", async () => {
     const dead = storeOf('here', 1);
     await dead.open();
     await dead.begin('k', { attempt: 1, alone: true });

@@ -55,7 +55,7 @@ describe('consoleLogger', () => {
     ]);
   });
 
-  it('replaces only the unreadable field, and shows a repeated object in full', () => {
+  it('writes a placeholder only for a field whose getter throws, and writes an object that appears twice in full', () => {
     const { logger, written } = lines('info');
     const shared = { a: 1 };
     const deep = {

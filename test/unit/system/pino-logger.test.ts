@@ -10,7 +10,7 @@ function logged(level = 'info'): { logger: ReturnType<typeof pinoLogger>; lines:
 }
 
 describe('pinoLogger', () => {
-  it("writes the message, fields and error in pino's format, with the causes once", () => {
+  it("writes the message, fields and error in pino's format, and lists the error's causes only once", () => {
     const { logger, lines } = logged();
     class CardDeclined extends Error {}
     const error = new CardDeclined('no', { cause: new Error('limit', { cause: new TypeError('deep') }) });

@@ -33,7 +33,7 @@ beforeAll(async () => {
 });
 
 describe('docs/grafana-dashboard.json', () => {
-  it('is checked against a runtime that exports every instrument', () => {
+  it('is tested with a runtime that exports every metric that Pulsework defines', () => {
     const all = [COUNTERS, GAUGES, HISTOGRAMS, WORKFLOW_METRICS].flatMap((table) => Object.values(table));
 
     expect(instruments.toSorted()).toEqual(all.map(({ name }) => name).toSorted());
@@ -79,7 +79,7 @@ async function inTime(clock: FakeClock, work: Promise<void>): Promise<void> {
   await noted;
 }
 
-it('the Prometheus metrics and labels in the documentation are exported', () => {
+it('every Prometheus metric and label named in the documentation is exported by the runtime', () => {
   const pages = textOf('docs/guides/observability.md') + textOf('docs/reference/telemetry.md');
   const written = [...pages.matchAll(/\b(?:pulsework|messaging)_\w+/g)].map(([word]) => word);
   const known = new Set([...exported].flatMap(([metric, labels]) => [metric, ...labels]));

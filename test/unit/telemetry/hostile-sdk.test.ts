@@ -65,7 +65,7 @@ it.each(['onStart', 'onEnd'] as const)('a span processor that throws in %s does 
   expect(await counts()).toEqual(ALL);
 });
 
-it('a span processor that throws for one span still receives the others on close', async () => {
+it('closing the telemetry ends every open span even if the span processor throws in onEnd, and then reports the failures', async () => {
   let [begun, ended] = [0, 0];
   const onEnd = (): void => {
     ended += 1;

@@ -66,7 +66,7 @@ describe('run metrics', () => {
     expect((points?.[0]?.value as Histogram | undefined)?.buckets.boundaries.slice(0, 3)).toEqual([0.005, 0.01, 0.025]);
   });
 
-  it('record one duration for a run whose ack fails, ending at the first failed ack', async () => {
+  it("record a handler call's duration once, up to the first failed ack, even if a later ack succeeds", async () => {
     const { sdk, runtime, telemetry } = started();
     const run = startRun(telemetry);
     await runtime.clock.advanceBy(10);
@@ -92,7 +92,7 @@ describe('run metrics', () => {
     });
   });
 
-  it('count each delivery of a batch, and dropped runs', async () => {
+  it('count each message of a batch as an attempt, and an attempt that ends without an outcome in pulsework.dropped_runs', async () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
     run.dropped();
@@ -108,7 +108,7 @@ describe('run metrics', () => {
 });
 
 describe('settlement metrics', () => {
-  it('count outcomes, settlements and dead letters by kind, even without a run', async () => {
+  it('count handler outcomes, acks, redeliveries and dead letters by kind, even if no handler call was observed', async () => {
     const { sdk, telemetry } = started();
     const retry = { outcome: 'retry', settlement: 'redeliver' } as const;
     telemetry.onSettled?.(settled());
@@ -237,7 +237,7 @@ describe('health gauges', () => {
     });
   });
 
-  it('count stalls by kind, and report 0 once they have ended', async () => {
+  it('report the current number of stalls per kind (connection, storage) in pulsework.stalls, and 0 after recovery', async () => {
     const { sdk, runtime } = started();
     const stalls = ['connection', 'connection', 'storage'].map((kind) => ({ kind, reason: 'down', durationMs: 5_000 }));
     Object.assign(runtime, { stalls: () => stalls });
@@ -255,7 +255,7 @@ describe('health gauges', () => {
     expect((await sdk.points()).has('pulsework.subscription.backlog')).toBe(false);
   });
 
-  it('add up across runtimes with the same handler, and drop a closed runtime', async () => {
+  it('combine the values of runtimes that have the same handler, and exclude a runtime once it is closed', async () => {
     const first = started();
     const second = started({}, first.sdk);
     first.runtime.healths = [health({ held: 1, oldestFailureMs: 1_000 })];
@@ -325,7 +325,7 @@ describe('outbox gauges', () => {
 });
 
 describe('the metrics of a closed runtime', () => {
-  it('can still be collected, and the next runtime adds to them', async () => {
+  it('keep their counts, and the next runtime continues from those counts', async () => {
     const first = started();
     first.telemetry.onSettled?.(settled());
     first.telemetry.onClose?.();

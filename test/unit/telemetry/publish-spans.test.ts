@@ -41,7 +41,7 @@ afterEach(() => {
 });
 
 describe('a publish span', () => {
-  it("in a run is a child of the run's span, and its context travels on the message", () => {
+  it("inside a handler is a child of the handler's span, and is written to the message's traceparent property", () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
     const publish = startPublish(telemetry, { run, properties: { tenant: 'acme' } });
@@ -69,7 +69,7 @@ describe('a publish span', () => {
     });
   });
 
-  it('outside a run is a child of the active span', () => {
+  it('outside a handler is a child of the active span', () => {
     const { sdk, telemetry } = started();
     trace.getTracer('app').startActiveSpan('request', (request) => {
       startPublish(telemetry).done(ID);
@@ -92,7 +92,7 @@ describe('a publish span', () => {
     expect(sdk.span(`send ${TO}`).parentSpanContext).toBeUndefined();
   });
 
-  it("of a relayed message continues the message's trace, not the active span", () => {
+  it("of a message sent by the outbox relay is a child of the message's traceparent, not of the active span", () => {
     const { sdk, telemetry } = started();
     trace.getTracer('app').startActiveSpan('somebody else', (other) => {
       startPublish(telemetry, { isRelayed: true, properties: { traceparent: TRACEPARENT } }).done(ID);
@@ -180,7 +180,7 @@ describe('a trace context already on an outgoing message', () => {
     expect(sdk.span(`send ${TO}`).links.map(({ context: { spanId } }) => spanId)).toEqual(['4444444444444444']);
   });
 
-  it('is the parent of a dead letter published outside a run', () => {
+  it('is the parent of the publish span when a dead letter is published outside a handler', () => {
     const { sdk, telemetry } = started();
     trace.getTracer('app').startActiveSpan('boot', (boot) => {
       startPublish(telemetry, { kind: 'dead-letter', properties: { traceparent: TRACEPARENT } }).done(ID);
@@ -212,7 +212,7 @@ describe('the trace context of a dead letter', () => {
 });
 
 describe('traced message properties', () => {
-  it('keep names such as __proto__', () => {
+  it('still include properties named __proto__, constructor and toString', () => {
     const { telemetry } = started();
     const properties = copyProperties(JSON.parse('{"__proto__":"a","constructor":"b","toString":"c"}') as never);
     const publish = startPublish(telemetry, { properties });

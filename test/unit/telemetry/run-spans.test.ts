@@ -56,7 +56,7 @@ describe('the span of a run', () => {
     });
   });
 
-  it('is never a child of the span that is active in the runtime', () => {
+  it('is never a child of an unrelated span that is active when the handler starts', () => {
     const { sdk, telemetry } = started();
     trace.getTracer('app').startActiveSpan('boot', (boot) => {
       startRun(telemetry).settled(settled());
@@ -81,7 +81,7 @@ describe('the span of a run', () => {
     expect(run.logFields).toEqual({ trace_id: TRACE, span_id: seen });
   });
 
-  it("has the semantic convention attributes and Pulsework's own", () => {
+  it('has the OpenTelemetry messaging attributes and the pulsework.* attributes', () => {
     const { sdk, telemetry } = started({ serverAddress: 'pulsar.acme.dev', serverPort: 6650, payloadSize: true });
     const id = { ledgerId: 7, entryId: 8, partition: 3, batchIndex: 2, batchSize: 5, topic: `${TOPIC}-partition-3` };
     const properties = copyProperties({ 'pulsework-correlation-id': 'c-1' });
@@ -111,7 +111,7 @@ describe('the span of a run', () => {
     });
   });
 
-  it("of a retry topic message omits the retry topic's partition", () => {
+  it('has no partition id attribute if the message came from a retry topic', () => {
     const { sdk, telemetry } = started();
     const id = { ...runStart().id, partition: 2, topic: `${TOPIC}-billing-RETRY-partition-2` };
     startRun(telemetry, { id }).settled(settled());
@@ -254,7 +254,7 @@ describe("a run's span status", () => {
 });
 
 describe("a run's span ends", () => {
-  it('at the first failed call to settle the message, and later events do not change it', () => {
+  it('at the first failed ack, with one pulsework.settlement_failed event even if the ack fails again', () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
     run.settlementFailed('acknowledging', new Error('connection lost'), settled());
@@ -271,7 +271,7 @@ describe("a run's span ends", () => {
     expect(sdk.span(NAME).attributes).toMatchObject({ 'pulsework.outcome': 'success' });
   });
 
-  it('without an outcome when the run is dropped', () => {
+  it('with pulsework.dropped and no pulsework.outcome if the attempt is abandoned, for example at shutdown', () => {
     const { sdk, telemetry } = started();
     startRun(telemetry).dropped();
 
@@ -279,7 +279,7 @@ describe("a run's span ends", () => {
     expect([attributes['pulsework.dropped'], attributes['pulsework.outcome']]).toEqual([true, undefined]);
   });
 
-  it('as unfinished when the runtime closes', () => {
+  it('with pulsework.unfinished if the runtime closes while the handler is still running', () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
     telemetry.onClose?.();
@@ -311,7 +311,7 @@ describe('malformed trace properties', () => {
     expect([span.parentSpanContext, span.links]).toEqual([undefined, []]);
   });
 
-  it('such as a handler named __proto__ still appear in the span', () => {
+  it("do not break the span: a handler and topic named __proto__ appear in the span's attributes and name", () => {
     const { sdk, telemetry } = started();
     startRun(telemetry, { handler: '__proto__', topic: '__proto__' }).settled(settled());
 
@@ -367,7 +367,7 @@ describe("a batch's span", () => {
     expect(sdk.span('process').attributes).not.toHaveProperty('messaging.destination.name');
   });
 
-  it("keeps the last 128 links, while each delivery's span keeps its own", () => {
+  it("has at most 128 links for 200 messages, while each message's span still links to its own publish span", () => {
     const { sdk, telemetry } = started();
     const many = Array.from({ length: 200 }, (_, i) =>
       runStart({ properties: { traceparent: `00-${TRACE}-${String(i + 1).padStart(16, '0')}-01` } }),

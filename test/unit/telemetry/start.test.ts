@@ -49,7 +49,7 @@ describe('openTelemetry without an SDK', () => {
     expect(observed(telemetry)).toEqual([false, false, false]);
   });
 
-  it('also records nothing after it is closed', () => {
+  it('records nothing, and neither does telemetry with an SDK once the runtime has closed', () => {
     new OtelSdk().register();
     const telemetry = openTelemetry();
     telemetry.onStart?.(new RuntimeStub());
@@ -142,7 +142,7 @@ describe('one telemetry object shared by two runtimes', () => {
 });
 
 describe('openTelemetry options', () => {
-  it('are validated together', () => {
+  it('that are invalid are all reported in one error', () => {
     const wrong = {
       traceMode: 'child',
       semconv: '1.43',

@@ -37,7 +37,7 @@ describe('the span of a run', () => {
   });
 });
 
-it("the commit span of a grouped transaction links to the group's other runs", () => {
+it("the commit span of a transaction shared by several messages is a child of the first message's span and links to the others", () => {
   const sdk = new OtelSdk();
   sdk.register();
   const telemetry = openTelemetry();

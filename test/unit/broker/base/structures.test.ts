@@ -155,7 +155,7 @@ describe('A-11: the ack set of a batch', () => {
     expect([set.count, has]).toEqual([size, size]);
   });
 
-  it('counts a repeated acknowledgement of an index once', () => {
+  it('does not lower its unacknowledged count when an index is acknowledged a second time', () => {
     const set = new AckSet(40);
     expect([set.clear(33), set.clear(33), set.count]).toEqual([true, false, 39]);
   });
@@ -185,7 +185,7 @@ describe('S-25: the cursor', () => {
     expect([effects, cursor.markDelete]).toEqual([['partial', 'partial', 'duplicate', 'whole'], 0]);
   });
 
-  it('forgets the messages of a batch once the whole entry is acknowledged', () => {
+  it("discards a batch's ack set once the whole entry is acknowledged", () => {
     const cursor = new Cursor(-1);
     cursor.acknowledgeIndex(5, 0, 3);
     cursor.acknowledge(5);
@@ -241,7 +241,7 @@ describe('S-25: the cursor', () => {
 });
 
 describe('delayed positions', () => {
-  it('are released together when due, never before', async () => {
+  it('are released for delivery when due, never before, and together if they have the same due time', async () => {
     const clock = new FakeClock(0);
     const released: number[][] = [];
     const parked = new DelayedPositions(clock, (positions) => released.push(positions.toSorted()));

@@ -9,7 +9,7 @@ import { TOPIC, TestBroker, message } from '../broker-kit.js';
 const NOTHING = { drop: 0, delay: 0, duplicate: 0, disconnect: 0, failPublish: 0, slowAcknowledge: 0 };
 
 describe('the drop fault', () => {
-  it('loses all deliveries until the connection closes, then redelivers them without raising the count', async () => {
+  it('loses all deliveries until the connection closes, and the broker then redelivers them with an unchanged redelivery count', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     const faults = test.broker.inject({ drop: { times: 1, silentMs: seconds(5) }, topics: ['t'] });
@@ -73,7 +73,7 @@ describe('the delay fault', () => {
     expect([client.take(), next.take()]).toEqual(['', '1']);
   });
 
-  it('delivers a batch with the ack set that it had when dispatched', async () => {
+  it('delivers a batch message that was acknowledged during the delay, because the ack set is fixed at dispatch', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.batch('a', 'b', 'c');

@@ -63,7 +63,7 @@ describe('chunk dispatch on Shared', () => {
     expect([a.take(), b.take(), test.stats().replay]).toEqual(['m2', 'next', 0]);
   });
 
-  it('S-20: a redelivery goes before a later waiting chunk', async () => {
+  it('S-20: a nacked chunk is redelivered before later chunks that wait for permits', async () => {
     const { test, a, b, chunks } = await two({}, 1);
     await chunks.send('m0', 'm1', 'm2');
     await test.publish('next');
@@ -83,7 +83,7 @@ describe('chunk dispatch on Shared', () => {
     expect(b.take()).toBe('m0 m1 m2 next');
   });
 
-  it('a waiting chunk that is acknowledged is skipped, and dispatch continues', async () => {
+  it('a chunk that is acknowledged while it waits for permits is not delivered, and later messages are', async () => {
     const { test, a, b, chunks } = await two({}, 1);
     await chunks.send('m0', 'm1', 'm2');
     await test.publish('next');
@@ -94,7 +94,7 @@ describe('chunk dispatch on Shared', () => {
     expect([a.take(), b.take(), test.stats().replay]).toEqual(['m0', 'next', 0]);
   });
 
-  it('a waiting chunk that expires is skipped (S-29)', async () => {
+  it('a chunk that expires while it waits for permits is not delivered (S-29)', async () => {
     const { test, a, b, chunks } = await two({}, 1);
     await chunks.send('m0', 'm1', 'm2');
     await test.clock.advanceBy(2_000);
@@ -114,7 +114,7 @@ describe('chunk dispatch on Shared', () => {
     expect([next.take(), test.stats().replay]).toEqual(['m0 m1 m2', 0]);
   });
 
-  it('a chunk whose first chunk is acknowledged goes to any consumer and blocks nothing', async () => {
+  it("a nacked chunk goes to any consumer and blocks no other message once its message's first chunk is acknowledged", async () => {
     const { test, a, b, chunks } = await two();
     await chunks.send('m0', 'm1', 'm2');
     await a.ack('m0');
@@ -152,7 +152,7 @@ describe('chunk dispatch on other subscription types', () => {
 });
 
 describe('broker deduplication of chunks', () => {
-  it('checks only the last chunk (S-44)', async () => {
+  it('drops only the last chunk of a resent message, and stores the earlier chunks again (S-44)', async () => {
     const test = new TestBroker({ deduplication: true });
     const client = await test.connect('exclusive');
     const first = new Chunks(test, 'p');

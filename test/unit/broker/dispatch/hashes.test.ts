@@ -152,7 +152,7 @@ describe('routing to partitions', () => {
     expect([0, 1, 2, 3].map((turn) => partitionFor(message(), 3, turn))).toEqual([0, 1, 2, 0]);
   });
 
-  it('counts an empty key as a key', () => {
+  it('routes all messages with an empty key to one partition instead of round robin', () => {
     expect([0, 1, 2].map((turn) => partitionFor(message(''), 3, turn))).toEqual([0, 0, 0]);
   });
 });

@@ -78,7 +78,7 @@ describe('G-09: sticky ranges', () => {
     expect(client.take()).toBe('1@A 3@key1');
   });
 
-  it('keep their messages in order for the next consumer after their owner leaves', async () => {
+  it("deliver a closed consumer's messages, in order, to the next consumer that declares the same range", async () => {
     const test = new TestBroker();
     const lower = await test.connect('key-shared', 'x', { stickyRanges: LOWER });
     await test.connect('key-shared', 'y', { stickyRanges: [{ start: 40_001, end: 65_535 }] });

@@ -26,7 +26,7 @@ describe('K-20: an ordered nack', () => {
     ['with consistent hashing', {}, {}],
     ['with auto-split ranges', { keySharedConsistentHashing: false }, {}],
     ['with sticky ranges', {}, { stickyRanges: [{ start: 0, end: 65_535 }] }],
-  ])('blocks later messages of the key until the ack, %s', async (_mode, options, more) => {
+  ])('blocks later messages of the key until the nacked message is acknowledged, %s', async (_mode, options, more) => {
     const test = new TestBroker(options);
     const client = await test.connect('key-shared', 'c1', more);
     await test.publish('1@A', '2@A');
@@ -67,7 +67,7 @@ describe('K-20: an ordered nack', () => {
 });
 
 describe('K-21: an ordered nack on a closed connection', () => {
-  it('is ignored if the broker closed it, and rejected if the client did', async () => {
+  it('is ignored if the broker closed the connection, and fails with ALREADY_CLOSED if the client did', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.publish('1@A');
@@ -80,7 +80,7 @@ describe('K-21: an ordered nack on a closed connection', () => {
 });
 
 describe('K-22: ordered nack validation', () => {
-  it('one batch entry cannot be both nacked and returned, and the request changes nothing', async () => {
+  it('a request that nacks one message of a batch and returns another of the same batch is rejected without effect', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.batch('1@A', '2@A');
@@ -337,7 +337,7 @@ describe('K-32: an ordered nack with two keys that share a hash', () => {
 });
 
 describe('K-31: the keySharedMaxRetryingPositions limit', () => {
-  it('once reached, allows only redeliveries of nacked messages, and still accepts nacks', async () => {
+  it('once reached, stops all deliveries except redeliveries of nacked messages, and further nacks are still accepted', async () => {
     const test = new TestBroker({ keySharedMaxRetryingPositions: 2 });
     const client = await test.connect('key-shared');
     await test.publish('1@A', '2@B', '3@C', '4@k1', '5@key1');
@@ -353,7 +353,7 @@ describe('K-31: the keySharedMaxRetryingPositions limit', () => {
     expect([client.take(), test.stats().retryingPositions]).toEqual(['4@k1 5@key1 6@key2', 1]);
   });
 
-  it("once reached, still allows entries before a key's earliest nacked entry", async () => {
+  it("once reached, still lets the broker deliver entries that precede a key's earliest nacked entry", async () => {
     const test = new TestBroker({ keySharedMaxRetryingPositions: 1 });
     const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
     await test.publish('1@A', '2@A', '3@A', '4@B');

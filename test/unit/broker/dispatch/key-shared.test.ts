@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { TOPIC, TestBroker, message } from '../broker-kit.js';
 
 describe('Key_Shared', () => {
-  it('K-05: sends each key to its owner', async () => {
+  it("K-05: sends each message to the consumer that owns its key's hash", async () => {
     const test = new TestBroker();
     const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
     await test.publish('1@A', '2@C', '3@key1', '4@B');
@@ -89,7 +89,7 @@ describe('Key_Shared', () => {
     expect(c2.take()).toBe('1@A 2@A 3@A');
   });
 
-  it('K-13: a nacked message does not hold back later ones of its key', async () => {
+  it('K-13: after a plain nack, later messages of the key are delivered before the nacked message is acknowledged', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2', { permits: 1 });
     await test.publish('1@A');

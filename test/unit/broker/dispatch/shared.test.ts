@@ -50,7 +50,7 @@ describe('Shared dispatch', () => {
     expect(client.take()).toBe('d');
   });
 
-  it('S-11: charges only the messages of a batch that are still unacknowledged', async () => {
+  it('S-11: uses permits only for the unacknowledged messages of a redelivered batch', async () => {
     const test = new TestBroker();
     await test.batch('a', 'b', 'c');
     const client = await test.connect('shared', 'c', { permits: 3 });
@@ -65,7 +65,7 @@ describe('Shared dispatch', () => {
     expect(() => client.handle.flow(permits)).toThrow('permits must be a positive integer');
   });
 
-  it('S-12: blocks a consumer at the unacked limit and unblocks it at half, keeping permits sent meanwhile', async () => {
+  it('S-12: blocks a consumer at the unacked limit and resumes at half the limit, using permits sent while it was blocked', async () => {
     const test = new TestBroker({ maxUnackedPerConsumer: 4 });
     await test.publish('1', '2', '3', '4', '5', '6', '7');
     const client = await test.connect('shared', 'c', { permits: 4 });
@@ -110,7 +110,7 @@ describe('Shared redelivery', () => {
     expect(client.take()).toBe('1 2 2*');
   });
 
-  it("S-22: a request for another consumer's message is ignored and not counted", async () => {
+  it("S-22: a redelivery request for another consumer's message is ignored and raises no redelivery count", async () => {
     const test = new TestBroker({ roundRobinChunk: 1 });
     await test.publish('1', '2');
     const a = await test.connect('shared', 'a', { permits: 1 });
@@ -120,7 +120,7 @@ describe('Shared redelivery', () => {
     expect([b.take(), test.stats().redeliveries]).toEqual(['2', 0]);
   });
 
-  it('A-17: each request raises the redelivery count by one', async () => {
+  it("A-17: each redelivery request raises the message's redelivery count by one", async () => {
     const test = new TestBroker();
     await test.publish('1');
     const client = await test.connect('shared');
@@ -276,7 +276,7 @@ describe('delayed delivery', () => {
     expect(client.take()).toBe('x x*');
   });
 
-  it('Y-08: the timer stops with the last consumer and restarts with the next', async () => {
+  it('Y-08: the delivery timer stops when the last consumer closes, and a new consumer still gets the delayed message', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await later(test, 'late', 1_000);

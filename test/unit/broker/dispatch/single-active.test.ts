@@ -44,7 +44,7 @@ describe('Exclusive', () => {
     expect([client.take(), test.stats().backlog, test.stats().unacked]).toEqual(['1 2 3 3', 1, 1]);
   });
 
-  it('acknowledges the first messages of a batch cumulatively', async () => {
+  it('redelivers only the rest of a batch after a cumulative ack in the middle of the batch', async () => {
     const test = new TestBroker();
     await test.publish('1');
     await test.batch('a', 'b', 'c');
@@ -98,7 +98,7 @@ describe('Failover', () => {
     expect(b.active).toEqual([false]);
   });
 
-  it("S-13: keeps a standby consumer's permits until it becomes active", async () => {
+  it('S-13: uses the permits that a consumer sent on standby once that consumer becomes active', async () => {
     const test = new TestBroker();
     const topic = 'persistent://public/default/q-partition-0';
     const a = await test.connect('failover', 'a', { topic });

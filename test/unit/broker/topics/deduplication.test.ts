@@ -79,7 +79,7 @@ describe('S-44: deduplication', () => {
     expect([await publish(producer, 0), open(test, 'other').lastSequenceId]).toEqual([NOWHERE, -1]);
   });
 
-  it('forgets a producer 6 hours after it disconnects, never while it is connected', async () => {
+  it("discards a producer's last sequence id 6 hours after the producer disconnects, never while it is connected", async () => {
     const test = deduplicating();
     const first = open(test);
     await publish(first, 4);
@@ -94,7 +94,7 @@ describe('S-44: deduplication', () => {
     expect(open(test).lastSequenceId).toBe(-1);
   });
 
-  it('forgets a producer 6 hours after it is fenced', async () => {
+  it("discards a producer's last sequence id 6 hours after the producer is fenced", async () => {
     const test = deduplicating();
     await publish(open(test), 4);
     const newer = test.broker.producer({ topic: TOPIC, producerName: 'newer', accessMode: 'exclusive-with-fencing' });
@@ -105,7 +105,7 @@ describe('S-44: deduplication', () => {
     expect(open(test).lastSequenceId).toBe(-1);
   });
 
-  it('forgets a producer name used with broker.publish 6 hours after its last publish', async () => {
+  it('discards the last sequence id of a producer name used with broker.publish 6 hours after its last publish', async () => {
     const test = deduplicating();
     const once = async (): Promise<string> =>
       place(await test.broker.publish('t', message('x'), { producerName: 'n', sequenceId: 4 }));

@@ -21,7 +21,7 @@ describe('S-29: message TTL', () => {
     expect((await test.connect('shared')).take()).toBe('young');
   });
 
-  it('keeps a message whose age equals the TTL', async () => {
+  it('does not expire a message whose age equals the TTL', async () => {
     const test = new TestBroker({ messageTtlMs: minutes(5) });
     test.broker.createSubscription('t', 's');
     await test.publish('1');
@@ -46,7 +46,7 @@ describe('S-29: message TTL', () => {
     expect([client.take(), test.stats().backlog, test.stats().delayed]).toEqual(['', 0, 0]);
   });
 
-  it('applies per subscription, and leaves topics without subscriptions alone', async () => {
+  it('expires messages in every subscription, but none on a topic without subscriptions', async () => {
     const test = new TestBroker({ ...TTL, maxLedgerEntries: 1 });
     await test.broker.publish('other', message('kept'));
     test.broker.createSubscription('t', 's');

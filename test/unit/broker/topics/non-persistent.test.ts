@@ -15,7 +15,7 @@ describe.each(SUBSCRIPTION_TYPES)('a non-persistent topic with a %s subscription
   const connect = (test: TestBroker, permits?: number): Promise<TestClient> =>
     test.connect(type, 'c', { topic, ...(permits !== undefined && { permits }) });
 
-  it('delivers messages immediately, and drops those without permits', async () => {
+  it('delivers messages immediately, and drops them when the consumer has no permits', async () => {
     const test = new TestBroker();
     const client = await connect(test, 2);
     await publish(test, '1', '2', '3');
@@ -87,7 +87,7 @@ describe('a non-persistent topic', () => {
     expect(clients.map((client) => client.received.length)).toEqual([20, 20]);
   });
 
-  it('sends a key to one consumer, and drops messages when that consumer has no permits', async () => {
+  it('sends all messages of a key to one Key_Shared consumer, and drops them when that consumer has no permits', async () => {
     const test = new TestBroker();
     const clients = [
       await test.connect('key-shared', 'a', { topic, permits: 1 }),

@@ -26,7 +26,7 @@ describe('S-45: a producer name', () => {
     expect(new Set([open(test).producerName, open(test).producerName]).size).toBe(2);
   });
 
-  it("appears in the topic's statistics, and may reuse a sequence id without deduplication", async () => {
+  it("appears in the topic's statistics, and with deduplication off its repeated sequence id is stored twice", async () => {
     const test = new TestBroker();
     const producer = open(test, 'shared', 'n');
     const ids = [await publish(producer), await publish(producer)];
@@ -47,7 +47,7 @@ describe('G-14: exclusive producer access', () => {
     expect(() => open(test, 'exclusive')).toThrow(fenced);
   });
 
-  it('ends when its producer closes', () => {
+  it('is released when the exclusive producer closes, so another producer can connect', () => {
     const test = new TestBroker();
     open(test, 'exclusive').close();
     expect(open(test).isAttached).toBe(true);
@@ -86,7 +86,7 @@ describe('G-14: exclusive producer access', () => {
     expect(waiting.isAttached).toBe(true);
   });
 
-  it('rejects new producers while another producer waits for it', () => {
+  it('makes the broker reject new producers while a wait-for-exclusive producer is queued', () => {
     const test = new TestBroker();
     open(test);
     open(test, 'wait-for-exclusive');
@@ -104,7 +104,7 @@ describe('G-14: exclusive producer access', () => {
     await next.admitted();
   });
 
-  it('keeps its owner and its waiting order across an unload and a restart', async () => {
+  it('stays with the same producer after an unload and a restart, and waiting producers stay in order', async () => {
     const test = new TestBroker();
     const owner = open(test, 'exclusive');
     const [first, second] = [open(test, 'wait-for-exclusive'), open(test, 'wait-for-exclusive')];
@@ -119,7 +119,7 @@ describe('G-14: exclusive producer access', () => {
 });
 
 describe('G-14: a fencing producer', () => {
-  it('permanently fences the exclusive producer and those waiting', async () => {
+  it('permanently fences the current exclusive producer and all wait-for-exclusive producers', async () => {
     const test = new TestBroker();
     const owner = open(test, 'exclusive');
     const waiting = open(test, 'wait-for-exclusive');

@@ -27,7 +27,7 @@ describe('redelivery statistics', () => {
     expect([test.stats().redeliveryRate, test.stats().consumers[0]?.redelivered]).toEqual([0, 3]);
   });
 
-  it("drop an entry's count when it is acknowledged", async () => {
+  it("no longer include an entry's redeliveries once the entry is acknowledged", async () => {
     const test = new TestBroker();
     const client = await test.connect('shared', 'a');
     await test.publish('1', '2');
@@ -38,7 +38,7 @@ describe('redelivery statistics', () => {
     expect(test.stats().redeliveries).toBe(1);
   });
 
-  it('count per consumer on Exclusive, where messages carry no redelivery count (A-16)', async () => {
+  it("report an Exclusive consumer's redeliveries, although its messages carry no redelivery count (A-16)", async () => {
     const test = new TestBroker();
     const client = await test.connect('exclusive');
     await test.publish('1', '2');

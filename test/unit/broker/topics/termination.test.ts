@@ -46,7 +46,7 @@ describe('G-13: a terminated topic', () => {
     expect(test.broker.terminate('t')).toEqual(new Map([[TOPIC, undefined]]));
   });
 
-  it('must exist, or terminate fails with TOPIC_NOT_FOUND', () => {
+  it('is not created by terminate(), which fails with TOPIC_NOT_FOUND for a missing topic', () => {
     const { broker } = new TestBroker();
     expect(() => broker.terminate('t')).toThrow(expect.objectContaining({ code: 'TOPIC_NOT_FOUND' }));
   });

@@ -93,7 +93,7 @@ describe('S-28: seek', () => {
 });
 
 describe('ledgers', () => {
-  it('are unique in the broker and hold the configured number of entries', async () => {
+  it('have ids that are unique across topics, and roll over at maxLedgerEntries', async () => {
     const test = new TestBroker({ maxLedgerEntries: 2 });
     const ids = await test.publish('1', '2', '3');
     const other = await test.broker.publish('other', message('x'));
@@ -111,7 +111,7 @@ describe('ledgers', () => {
     expect((await test.publish('1')).map(({ ledgerId }) => ledgerId)).toEqual([2]);
   });
 
-  it('are trimmed when full and passed by every cursor', async () => {
+  it('are trimmed once they are full and every subscription has acknowledged all their entries', async () => {
     const test = new TestBroker({ maxLedgerEntries: 2 });
     const client = await test.connect('shared');
     await test.publish('1', '2', '3', '4', '5');
@@ -127,7 +127,7 @@ describe('ledgers', () => {
     expect((await test.connect('shared')).take()).toBe('5');
   });
 
-  it('that were trimmed silently ignore acknowledgements', async () => {
+  it('that were trimmed ignore a repeated ack of their messages without an error', async () => {
     const test = new TestBroker({ maxLedgerEntries: 1 });
     const client = await test.connect('shared');
     await test.publish('1', '2');
@@ -139,7 +139,7 @@ describe('ledgers', () => {
 });
 
 describe('partitions', () => {
-  it('S-40: always receive the same key on the same partition', async () => {
+  it('S-40: are chosen by key hash, so messages with the same key go to the same partition', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 3);
     const ids = await Promise.all(['a', 'a', 'a'].map((key) => test.broker.publish('p', message('x', { key }))));
@@ -293,7 +293,7 @@ describe('a slow broker store', () => {
 });
 
 describe('broker options', () => {
-  it('are validated together', () => {
+  it('that are invalid or misspelled are all reported in one error', () => {
     const options = { maxLedgerEntries: 0, maxMesageBytes: 1, roundRobinChunk: 'x' };
     const make = () => new EmbeddedBroker({ clock: new FakeClock(), ...options } as never);
     expect(make).toThrow(/maxMesageBytes.*did you mean "maxMessageBytes"[^]*maxLedgerEntries[^]*roundRobinChunk/);

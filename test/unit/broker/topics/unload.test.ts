@@ -110,7 +110,7 @@ describe('a topic unload', () => {
     expect(next.take()).toBe('late');
   });
 
-  it('affects all partitions, or only the named one', async () => {
+  it('disconnects the consumers of all partitions, or of only one partition if that partition is named', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     const names = test.broker.partitionsOf('p');
@@ -136,7 +136,7 @@ describe('a topic unload', () => {
     expect((await test.connect('shared', 'c3')).take()).toBe('3');
   });
 
-  it('S-25: keeps a ledger acknowledged afterwards until a message of the next ledger is acknowledged', async () => {
+  it('S-25: delays trimming the old ledger, if acknowledged after the unload, until a message of the next ledger is acknowledged', async () => {
     const test = new TestBroker();
     await test.connect('shared');
     await test.publish('1', '2');

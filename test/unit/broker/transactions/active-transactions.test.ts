@@ -8,7 +8,7 @@ import { faultyStore, worldOf } from './transaction-kit.js';
 
 const OPEN: TxnHeader = { state: 'OPEN', timeoutMs: 60_000, createdAtMs: 1_000, finalizedAtMs: null, owner: null };
 
-it('T-06: the active transaction limit stops counting ended transactions, but counts one begun during the recount', async () => {
+it('T-06: a recount for the active transaction limit excludes ended transactions and includes one begun during the recount', async () => {
   const memory = memoryMetadataStore();
   await memory.open();
   let goOn: () => void = () => undefined;
@@ -42,7 +42,7 @@ it('T-06: the active transaction limit stops counting ended transactions, but co
   expect(active.isEmpty).toBe(true);
 });
 
-it('a coordinator no longer counts a transaction as active after a sweep aborts it', async () => {
+it('a coordinator no longer tracks a transaction as active after aborting it for a timeout', async () => {
   const memory = memoryMetadataStore();
   await memory.open();
   const world = worldOf(memory);

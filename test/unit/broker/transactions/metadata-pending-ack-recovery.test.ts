@@ -86,7 +86,7 @@ describe('pending ack recovery', () => {
     expect(steps).toEqual([...recovery, 'header, ready', 'append', 'header, ready']);
   });
 
-  it('applies a commit that happens while it reads the headers (T-41)', async () => {
+  it('acknowledges a message whose transaction commits while recovery reads the transaction headers (T-41)', async () => {
     const world = await SegmentWorld.with(A);
     const before = await world.subscribed();
     await before.acks.acknowledge(A, places(1));
@@ -111,7 +111,7 @@ describe('pending ack recovery', () => {
   });
 
   it.each(['watch', 'scanIndex', 'get'] as const)(
-    "fails and stops watching if the store's %s call fails (T-41)",
+    "fails with BROKER_ERROR and closes its metadata watch if the store's %s call fails (T-41)",
     async (call) => {
       const world = await SegmentWorld.with(A);
       const before = await world.subscribed();
@@ -141,7 +141,7 @@ describe('pending ack recovery', () => {
     },
   );
 
-  it('applies nothing after it is closed during recovery', async () => {
+  it('applies no transaction outcome if the pending ack store is closed during recovery', async () => {
     const world = await SegmentWorld.with(A);
     const before = await world.subscribed();
     await before.acks.acknowledge(A, places(1));

@@ -9,7 +9,7 @@ import { changed, SegmentWorld, untold } from './segment-world.js';
 const FAILED = new PulseworkError('STORE_FAILED', 'no answer');
 
 describe("a transaction's outcome for pending acks", () => {
-  it('is read from its header and applied when an event arrives (T-38)', async () => {
+  it('is read from the transaction header and applied when the metadata store notifies the subscription (T-38)', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks, subscription } = await world.subscribed();
     await acks.acknowledge(A, places(1));
@@ -21,7 +21,7 @@ describe("a transaction's outcome for pending acks", () => {
     expect(subscription.take()).toEqual(['acknowledged 1', 'redelivered 2']);
   });
 
-  it('is checked for all open transactions on any event (T-38)', async () => {
+  it('is applied even if the subscription is notified only about another transaction (T-38)', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks, subscription } = await world.subscribed();
     await acks.acknowledge(A, places(1));
@@ -38,7 +38,7 @@ describe("a transaction's outcome for pending acks", () => {
     expect(subscription.take()).toEqual(['left 1', 'left 2', 'acknowledged 1', 'acknowledged 2']);
   });
 
-  it('is an abort if the header is missing (T-38)', async () => {
+  it('is an abort, which redelivers the message, if the transaction header is missing (T-38)', async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription, store } = await world.subscribed();
     await acks.acknowledge(A, places(1));
@@ -47,7 +47,7 @@ describe("a transaction's outcome for pending acks", () => {
     expect(subscription.take()).toEqual(['left 1', 'redelivered 1']);
   });
 
-  it("comes from the header, not from the event's contents (T-38)", async () => {
+  it('is not applied if a notification says COMMITTED while the transaction header is still open (T-38)', async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription } = await world.subscribed();
     await acks.acknowledge(A, places(1));
@@ -58,7 +58,7 @@ describe("a transaction's outcome for pending acks", () => {
   });
 });
 
-it('pending acks apply the outcome of a transaction that ends just after an ack was validated (T-38, T-42)', async () => {
+it('a message is not left pending if its transaction aborts just after the transactional ack was validated (T-38, T-42)', async () => {
   const world = await SegmentWorld.with(A);
   let reads = 0;
   const { metadata } = world;
@@ -109,7 +109,7 @@ describe('pending acks without store notifications', () => {
 });
 
 describe('the metadata pending ack store', () => {
-  it('writes one operation per position, with batch indexes and a cumulative flag (T-39, T-42)', async () => {
+  it('writes one ack record per position, with batch indexes and a cumulative flag (T-39, T-42)', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks } = await world.subscribed({ batches: { 2: 3, 5: 3 } });
     await acks.acknowledge(A, places(1, '2/0', '2/2', 4));
@@ -167,7 +167,7 @@ describe('the metadata pending ack store', () => {
     expect(subscribed.subscription.take()).toEqual([]);
   });
 
-  it('keeps a partly written ack pending until its transaction ends (T-13)', async () => {
+  it('withholds all messages of an ack whose write failed partway until the transaction ends (T-13)', async () => {
     const world = await SegmentWorld.with(A);
     let calls = 0;
     const append = world.metadata.append.bind(world.metadata);
@@ -185,7 +185,7 @@ describe('the metadata pending ack store', () => {
 });
 
 describe("a transaction's outcome on a subscription", () => {
-  it("is applied before that subscription's operations are deleted (T-40)", async () => {
+  it("is stored in the cursor before that subscription's ack records are deleted (T-40)", async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription } = await world.subscribed();
     const op = {
@@ -210,7 +210,7 @@ describe("a transaction's outcome on a subscription", () => {
     expect((await world.records.opsOf(A)).map(({ op: { kind } }) => kind)).toEqual(['ACK']);
   });
 
-  it('is retried at the next event after a failure, keeping its operations until then (T-40)', async () => {
+  it('is applied at the next notification if the cursor write fails, and the ack records remain until then (T-40)', async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription, reported } = await world.subscribed();
     await acks.acknowledge(A, places(1));
@@ -226,7 +226,7 @@ describe("a transaction's outcome on a subscription", () => {
     expect(subscription.restarted().cursor.isAcked(1)).toBe(true);
   });
 
-  it('is applied once, and a failed deletion of its ack records is retried at the next event (T-40)', async () => {
+  it('is applied once, and a failed deletion of its ack records is retried at the next notification (T-40)', async () => {
     const world = await SegmentWorld.with(A);
     let fails = true;
     const remove = world.metadata.delete.bind(world.metadata);
@@ -245,7 +245,7 @@ describe("a transaction's outcome on a subscription", () => {
     expect(subscription.take()).toEqual(['left 1', 'acknowledged 1']);
   });
 
-  it('is applied once for concurrent events (T-40)', async () => {
+  it('is applied once when several checks for ended transactions run concurrently (T-40)', async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription, store } = await world.subscribed();
     await acks.acknowledge(A, places(1));

@@ -102,7 +102,7 @@ describe('a pending ack log', () => {
     expect(await kept()).toEqual([]);
   });
 
-  it("drops a transaction's records once its outcome is applied", async () => {
+  it("deletes a transaction's entries once its commit or abort is applied", async () => {
     const { world, kept } = logs();
     await world.acks.acknowledge(A, places(1));
     await world.acks.acknowledge(B, places(2));

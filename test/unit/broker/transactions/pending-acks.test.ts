@@ -74,7 +74,7 @@ describe('an individual ack in a transaction', () => {
     await acks.acknowledge(C, places(1, 2, 4));
   });
 
-  it('counts a repeated id in one list once (T-11)', async () => {
+  it('succeeds without a conflict if its list names the same message twice (T-11)', async () => {
     const { acks, subscription } = loggedWorld();
     await acks.acknowledge(A, places(3, 3));
     await acks.commit(A);
@@ -124,7 +124,7 @@ describe('a cumulative acknowledgement in a transaction', () => {
 });
 
 describe('recording a transactional ack', () => {
-  it('is skipped for an ack that conflicts (T-13)', async () => {
+  it("writes nothing to the pending ack store if the ack conflicts with another transaction's (T-13)", async () => {
     const appended: string[] = [];
     const appendIndividual = async (transaction: string): Promise<void> => void appended.push(transaction);
     const { acks } = loggedWorld({}, { appendIndividual });
@@ -176,7 +176,7 @@ describe('an acknowledgement without a transaction', () => {
     expect(acks.transactions).toEqual([]);
   });
 
-  it('of one message while a transactional ack is being stored still lets an abort redeliver the others (T-14)', async () => {
+  it('that arrives while a transactional ack is being stored does not stop an abort from redelivering the other messages (T-14)', async () => {
     const world = loggedWorld();
     await world.acks.open();
     const recording = world.acks.acknowledge(A, places(3, 4));
@@ -257,7 +257,7 @@ describe('ending a transaction with pending acks', () => {
   });
 
   it.each(['commit', 'abort'] as const)(
-    'by %s applies its individual acks while another transaction has a cumulative ack (T-18)',
+    'by %s acknowledges or redelivers only its own messages while another transaction has a cumulative ack (T-18)',
     async (end) => {
       const { acks, subscription } = loggedWorld();
       await acks.acknowledge(A, places(5));
@@ -280,7 +280,7 @@ describe('ending a transaction with pending acks', () => {
     expect(subscription.take()).toEqual(['left 3', 'acknowledged 3']);
   });
 
-  it('by a commit that fails to store applies all acks when retried', async () => {
+  it('acknowledges all its messages when a commit is retried after a store failure', async () => {
     const { acks, subscription } = loggedWorld();
     await acks.acknowledge(A, places(3, 4));
     subscription.storeFails = true;
@@ -294,7 +294,7 @@ describe('ending a transaction with pending acks', () => {
 });
 
 describe('pending acks before recovery completes', () => {
-  it('queue calls in order, and the first call starts recovery (T-20)', async () => {
+  it('start recovery at the first call, and run the queued acks, commits and aborts in order afterwards (T-20)', async () => {
     const { acks, subscription } = loggedWorld();
     expect(acks.state).toBe('none');
     const calls = [acks.acknowledge(A, places(3)), acks.commit(A), acks.acknowledge(B, places(4)), acks.abort(B)];

@@ -37,7 +37,7 @@ async function topicWith(...transactions: readonly string[]) {
   return { world, records, op, opened };
 }
 
-it('transaction buffer recovery hides an aborted entry whose write record remains, even before the watermark', async () => {
+it('transaction buffer recovery hides an entry of an aborted transaction that is still listed in metadata, even before the watermark', async () => {
   const { world, records, op, opened } = await topicWith(A, B);
   await op(A);
   await records.writeWatermark(SEGMENT, { ledgerId: 1, entryId: 1 });
@@ -47,7 +47,7 @@ it('transaction buffer recovery hides an aborted entry whose write record remain
   expect(await records.writesTo(SEGMENT)).toEqual([]);
 });
 
-it('transaction buffer recovery treats an entry without records as committed before the watermark and aborted after it', async () => {
+it('transaction buffer recovery treats an entry with no transaction metadata as committed before the watermark and aborted after it', async () => {
   const { records, opened } = await topicWith('9_1', '9_2');
   await records.writeWatermark(SEGMENT, { ledgerId: 1, entryId: 0 });
   expect(await opened()).toEqual({ dropped: [1], readEnd: 2 });
@@ -75,7 +75,7 @@ it('transaction buffer recovery stops reads at the first entry of an open transa
   expect(await opened()).toEqual({ dropped: [], readEnd: 1 });
 });
 
-it('transaction buffer recovery drops an entry with an abort record, even before the watermark', async () => {
+it('transaction buffer recovery hides an entry that the metadata store lists as aborted, even before the watermark', async () => {
   const { records, opened } = await topicWith('9_1');
   await records.writeAborted(SEGMENT, { transaction: '9_1', ledgerId: 1, entryId: 0 });
   await records.writeWatermark(SEGMENT, { ledgerId: 1, entryId: 0 });

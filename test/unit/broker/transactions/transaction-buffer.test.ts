@@ -95,7 +95,7 @@ describe("a topic's transaction buffer", () => {
     expect(await world.records.writesTo(TOPIC)).toEqual([]);
   });
 
-  it('records one operation per transaction before storing its first entry (T-44)', async () => {
+  it("writes one metadata record per transaction before storing the transaction's first entry (T-44)", async () => {
     let append = (): void => undefined;
     const appending = new Promise<void>((resolve) => (append = resolve));
     const world = new World((metadata) =>
@@ -148,7 +148,7 @@ describe("a topic's transaction buffer", () => {
     expect(client.take()).toBe('b');
   });
 
-  it('leaves only its watermark after all transactions end, and nothing after the topic is deleted', async () => {
+  it('leaves only its watermark in the metadata store after all transactions end, and nothing after the topic is deleted', async () => {
     const world = new World();
     const client = await reader(world);
     for (const action of ['commit', 'abort'] as const) {
@@ -173,7 +173,7 @@ describe("a topic's transaction buffer", () => {
 });
 
 describe('a reloaded topic with transactions', () => {
-  it('distinguishes open, aborted and committed entries after their headers are deleted (T-45, T-46)', async () => {
+  it('delivers only committed entries, even after the headers of ended transactions are deleted (T-45, T-46)', async () => {
     const world = new World();
     const first = await reader(world);
     const [committed, aborted, open] = [await world.begin(), await world.begin(), await world.begin(minutes(120))];
@@ -313,7 +313,7 @@ it('a broker without transactions rejects a transactional publish', async () => 
   await expect(publishing).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
 });
 
-it('a batch is hidden as a whole until the commit', async () => {
+it('a batch published in a transaction is not delivered until the commit', async () => {
   const world = new World();
   const client = await reader(world);
   const id = await world.begin();

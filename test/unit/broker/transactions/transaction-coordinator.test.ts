@@ -89,14 +89,14 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     expect(new Set(given).size).toBe(450);
   });
 
-  it('T-35: skips an id whose header exists after the counter was lost', async () => {
+  it("T-35: does not reuse an existing transaction's id after the stored id counter is lost", async () => {
     await coordinator.newTransaction(TIMEOUT);
     await store.delete('/txn/tc-seq/0');
 
     expect(transactionKey(await world.coordinator().newTransaction(TIMEOUT))).toBe('0_1');
   });
 
-  it('T-35: notifies a subscription that acknowledged in the transaction, although it never registered', async () => {
+  it('T-35: notifies a subscription of the commit if it acknowledged in the transaction, without prior registration', async () => {
     const id = await coordinator.newTransaction(TIMEOUT);
     await world.records.appendOp(transactionKey(id), ackOn('billing'));
     await coordinator.end(id, 'commit');
@@ -211,7 +211,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     expect(await events()).toHaveLength(2);
   });
 
-  it('T-36: lets one of a concurrent commit and abort win, and reports the outcome to the other', async () => {
+  it('T-36: accepts only one of a concurrent commit and abort, and rejects the other with TRANSACTION_ENDED', async () => {
     const others = [world.coordinator(), world.coordinator()];
     for (let round = 0; round < 20; round++) {
       const id = await coordinator.newTransaction(TIMEOUT);

@@ -143,7 +143,7 @@ describe.each(['refuse', 'lose-answer', 'die-before', 'die-after'] as const)(
   'a coordinator with a %s fault at each store call in turn',
   (kind) => {
     it.each([true, false])(
-      'ends every transaction consistently and leaves no records (clients retry: %s)',
+      'ends every transaction consistently and leaves nothing in the metadata store (clients retry: %s)',
       async (repeats) => {
         let at = 1;
         for (; at < MORE_CALLS_THAN_ANY; at++) {

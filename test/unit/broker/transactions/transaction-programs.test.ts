@@ -182,7 +182,7 @@ async function afterTurns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) await Promise.resolve();
 }
 
-it('T-30, T-35, T-36, T-37: two coordinators match a plain model under random programs and leave no records', async () => {
+it('T-30, T-35, T-36, T-37: two transaction coordinators match a reference model under random operations and leave no metadata', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(step, { minLength: 5, maxLength: 40 }),

@@ -145,7 +145,7 @@ describe('transaction garbage collection', () => {
     expect(await stateOf(id)).toBeUndefined();
   });
 
-  it('T-38: delivers the outcome to a participant that missed every event', async () => {
+  it("T-38: delivers a transaction's outcome to a participant that missed every notification", async () => {
     const id = await coordinator.newTransaction(HOUR);
     const participant = new Participant(world.records, 'billing');
     await participant.acknowledge(transactionKey(id));
@@ -158,7 +158,7 @@ describe('transaction garbage collection', () => {
     expect([...participant.applied]).toEqual([[transactionKey(id), 'COMMITTED']]);
   });
 
-  it('T-38: reports ABORTED for an operation whose header is missing', async () => {
+  it('T-38: reports ABORTED to a subscription with a pending ack whose transaction header is missing', async () => {
     const participant = await new Participant(world.records, 'billing').start();
     await participant.acknowledge('0_99');
     await coordinator.collectGarbage();
@@ -168,7 +168,7 @@ describe('transaction garbage collection', () => {
     expect(await world.records.hasOps('0_99')).toBe(false);
   });
 
-  it('leaves open transactions and their operations alone', async () => {
+  it('deletes neither an open transaction nor its ack records', async () => {
     const id = await coordinator.newTransaction({ timeoutMs: minutes(600) });
     await world.records.appendOp(transactionKey(id), ackOn('billing'));
     await world.clock.advanceBy(minutes(300));
@@ -246,7 +246,7 @@ describe("the coordinator's sweep timer", () => {
     await failing.close();
   });
 
-  it('starts for a transaction whose header was being written during the last idle check', async () => {
+  it('is started for a new transaction whose header was still being written when the idle timer stopped', async () => {
     let goOn: () => void = () => undefined;
     const until = new Promise<void>((resolve) => (goOn = resolve));
     let isWaiting = false;
@@ -265,7 +265,7 @@ describe("the coordinator's sweep timer", () => {
     await slow.close();
   });
 
-  it('keeps running if a sweep is requested while it checks whether it can stop', async () => {
+  it('stays scheduled if a sweep is requested during the check for remaining work', async () => {
     const answers: ((isNeeded: boolean) => void)[] = [];
     const timer = new SweepTimer({
       clock: world.clock,

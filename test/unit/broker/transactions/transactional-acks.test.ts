@@ -26,7 +26,7 @@ describe.each(SHARED_TYPES)('transactional acks on %s', (type) => {
     expect(broker.stats().backlog).toBe(0);
   });
 
-  it('cause only their own messages to be redelivered on abort, with a higher count (T-17)', async () => {
+  it("cause only the aborted transaction's messages to be redelivered, with a higher redelivery count (T-17)", async () => {
     const { broker, end } = await worldWith();
     const client = await broker.connect(type);
     await broker.publish('a@k', 'b@k', 'c@k');
@@ -60,7 +60,7 @@ describe.each(SHARED_TYPES)('transactional acks on %s', (type) => {
     expect(second.take()).toBe('a@k*');
   });
 
-  it('cause a single delivery if the abort comes before the new consumer has permits (T-15)', async () => {
+  it('do not cause a duplicate delivery if the transaction aborts before a new consumer has permits (T-15)', async () => {
     const { broker, end } = await worldWith();
     const first = await broker.connect(type, 'c1');
     await broker.publish('a@k', 'b@k');

@@ -113,7 +113,7 @@ describe.each(Object.entries(metadataPlaces))('transaction records in a metadata
     });
   });
 
-  it('T-30: only one of two outcomes based on the same header version is written', async () => {
+  it('T-30: an abort fails with STORE_VERSION_CONFLICT if a commit changed the header after it was read', async () => {
     await records.createHeader('0_7', OPEN);
     const open = await records.readHeader('0_7');
     await records.finalizeHeader(open!, 'COMMITTED', 2_000);
@@ -172,7 +172,7 @@ describe.each(Object.entries(metadataPlaces))('transaction records in a metadata
     expect((await records.acksOf(SEGMENT, ACK.subscription))[0]?.op).toEqual(op);
   });
 
-  it('nextWithOps visits transactions with operations in key order', async () => {
+  it('nextWithOps returns, in key order, each transaction that has write or ack records', async () => {
     for (const transaction of ['0_7', '0_10', '0_7', '0_9']) await records.appendOp(transaction, ACK);
     const found: string[] = [];
     for (let at = await records.nextWithOps(); at !== undefined; at = await records.nextWithOps(at)) found.push(at);
@@ -190,7 +190,7 @@ describe.each(Object.entries(metadataPlaces))('transaction records in a metadata
     expect(await records.opsOf('0_7')).toEqual([]);
   });
 
-  it('open transactions are listed by deadline, earliest first, with an inclusive limit', async () => {
+  it('openPastDeadline lists open transactions whose deadline is now or earlier, earliest first, up to the limit', async () => {
     await records.createHeader('0_1', { ...OPEN, timeoutMs: 300 });
     await records.createHeader('0_2', { ...OPEN, timeoutMs: 100 });
     await records.createHeader('0_3', { ...OPEN, timeoutMs: 200 });

@@ -9,7 +9,7 @@ import {
 } from '../../../../src/core/base/errors.js';
 
 describe('error classes', () => {
-  it('keep their code and cause', () => {
+  it('expose the code and cause that were passed to the constructor', () => {
     const cause = new Error('deeper');
     const error = new PulseworkError('CALL_TIMED_OUT', 'no answer', { cause });
     expect([error.code, error.cause, error.name]).toEqual(['CALL_TIMED_OUT', cause, 'PulseworkError']);
@@ -87,7 +87,7 @@ describe('describeValue', () => {
     expect(describeValue('x'.repeat(1_000))).toHaveLength(80);
   });
 
-  it('handles a value that throws on every access', () => {
+  it('returns a placeholder for a value that throws on every property access', () => {
     const hostile = new Proxy({}, { get: () => { throw new Error('hands off'); } }); // prettier-ignore
     expect(describeValue(hostile)).toBe('a value that cannot be shown');
   });

@@ -32,7 +32,7 @@ describe('unknown options', () => {
     expect(problemsOf((check) => check.unknownOptions(options, KNOWN))[0]).toContain(`unknown option "${key}"`);
   });
 
-  it('are compared with the additional allowed names too when a correction is suggested', () => {
+  it("get suggestions from the caller's full list of option names, not only from the checked ones", () => {
     const named = ['handle', ...KNOWN];
     expect(problemsOf((check) => check.unknownOptions({ handler: 1, colour: 1 }, KNOWN, '', named))).toEqual([
       'unknown option "handler", did you mean "handle"?',
@@ -95,7 +95,7 @@ describe('option value checks', () => {
     ],
     ['function', '"x" must be a function, got an array of 1', (check: OptionChecker) => check.function('x', [1])],
     ['boolean', '"x" must be true or false, got "yes"', (check: OptionChecker) => check.boolean('x', 'yes')],
-  ])('%s reports %s', (_, problem, run) => {
+  ])('the %s check rejects an invalid value with the message: %s', (_, problem, run) => {
     expect(problemsOf(run)).toEqual([problem]);
   });
 

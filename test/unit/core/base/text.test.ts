@@ -12,19 +12,19 @@ it.each([
   expect(utf8Length(text)).toBe(bytes);
 });
 
-it('cutToBytes leaves a string that fits unchanged', () => {
+it('truncateToBytes leaves a string that fits unchanged', () => {
   expect(truncateToBytes('größe', 7)).toBe('größe');
 });
 
-it('cutToBytes marks a truncated string', () => {
+it('truncateToBytes ends a truncated string with " [cut]"', () => {
   expect(truncateToBytes('abcdefghijkl', 10)).toBe('abcd [cut]');
 });
 
-it('cutToBytes never splits a character', () => {
+it('truncateToBytes never splits a character', () => {
   expect(truncateToBytes('😀😀😀😀', 12)).toBe('😀 [cut]');
 });
 
-it('cutToBytes returns a prefix within the byte limit', () => {
+it('truncateToBytes returns a prefix within the byte limit', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'grapheme', maxLength: 60 }), fc.integer({ min: 6, max: 80 }), (text, maxBytes) => {
       const cut = truncateToBytes(text, maxBytes);

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { StateListener } from '../../../../src/core/client/state-listener.js';
 
 describe("a subscription's state listener", () => {
-  it('receives the current states and later changes, and replaces the previous listener', () => {
+  it('receives the current states and later changes, and a replaced listener receives nothing more', () => {
     const listener = new StateListener<string>();
     const told: string[] = [];
     listener.notify('nobody hears it');

@@ -81,7 +81,7 @@ describe('K-53: the circuit breaker', () => {
     expect([failure.state, failure.resultsUntilWindowFull]).toEqual(['half-open', 4]);
   });
 
-  it('reopens after a failed trial window, with a delay that grows to the maximum', () => {
+  it('reopens when the trial messages fail while half-open, with a delay that grows to the maximum', () => {
     const failure = machine({ initialDelayMs: 10, maxDelayMs: 60, multiplier: 3 });
     const delays: number[] = [];
     add(failure, '----');
@@ -109,7 +109,7 @@ describe('K-53: the circuit breaker', () => {
     expect([failure.state, failure.openDurationMs, failure.timesOpened]).toEqual(['open', 10, 3]);
   });
 
-  it('evaluates an incomplete trial window only while half-open and with at least one result', () => {
+  it('can decide on an incomplete set of trial messages only while half-open and with at least one result', () => {
     const failure = machine();
     failure.evaluateHalfOpenResults();
     failure.halfOpen();
@@ -217,11 +217,11 @@ describe("K-53: the circuit breaker's view of a settlement", () => {
     ['defer', defer(1), 1, undefined],
     ['dependencyDown', dependencyDown('bank'), 1, undefined],
     ['fatal', fatal('stop'), 1, undefined],
-  ])('tells whether %s counts as a failure (case %#)', (_, outcome, attempt, failed) => {
+  ])('classifies %s as a failure or a non-failure (case %#)', (_, outcome, attempt, failed) => {
     expect(countsAsFailure(settlementFor(outcome, settlementFacts({ attempt })))).toBe(failed);
   });
 
-  it('counts a skipped, blocked or dead-lettered message as a failure', () => {
+  it('counts a poison message as a failure, whether it is skipped, blocks later messages or is dead-lettered', () => {
     for (const deadLetter of ['skip', 'block', 'publish'] as const)
       expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ deadLetterChoice: deadLetter })))).toBe(
         true,

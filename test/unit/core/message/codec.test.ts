@@ -54,7 +54,7 @@ describe('the text codec', () => {
     );
   });
 
-  it('keeps a byte order mark', () => {
+  it('preserves a leading byte order mark through encode and decode', () => {
     expect(textCodec.decode(textCodec.encode('\uFEFFa'))).toBe('\uFEFFa');
   });
 

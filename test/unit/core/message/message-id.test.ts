@@ -55,7 +55,7 @@ describe("a message id's string form", () => {
 
 describe('checkMessageId', () => {
   it.each(['ledgerId', 'entryId', 'partition', 'batchIndex', 'batchSize'] as const)(
-    'names %s when it is not a safe integer',
+    'throws an error that names the field %s when its value is not a safe integer',
     (field) => {
       for (const value of [NaN, 0.5, 2 ** 53, '1']) {
         expect(() => checkMessageId({ ...plain, [field]: value })).toThrow(new RegExp(`field ${field} must be`));
@@ -69,21 +69,27 @@ describe('checkMessageId', () => {
 });
 
 describe('id equality', () => {
-  it.each(['ledgerId', 'entryId', 'partition', 'batchIndex'] as const)('of messages depends on %s (S-46)', (field) => {
-    expect(sameMessageId(plain, { ...plain, [field]: 99 })).toBe(false);
-  });
+  it.each(['ledgerId', 'entryId', 'partition', 'batchIndex'] as const)(
+    'is false for two message ids that differ only in %s (S-46)',
+    (field) => {
+      expect(sameMessageId(plain, { ...plain, [field]: 99 })).toBe(false);
+    },
+  );
 
-  it('of messages ignores the batch size and topic', () => {
+  it('is true for two message ids that differ only in batch size and topic', () => {
     expect(sameMessageId(plain, { ...plain, batchSize: 9, topic: 'other' })).toBe(true);
   });
 
-  it('of entries does not depend on the batch index', () => {
+  it('is true at entry level (sameEntry) for two ids that differ only in batch index', () => {
     expect(sameEntry(plain, { ...plain, batchIndex: 4 } as MessageId)).toBe(true);
   });
 
-  it.each(['ledgerId', 'entryId', 'partition'] as const)('of entries depends on %s', (field) => {
-    expect(sameEntry(plain, { ...plain, [field]: 99 })).toBe(false);
-  });
+  it.each(['ledgerId', 'entryId', 'partition'] as const)(
+    'is false at entry level (sameEntry) for two ids that differ only in %s',
+    (field) => {
+      expect(sameEntry(plain, { ...plain, [field]: 99 })).toBe(false);
+    },
+  );
 });
 
 describe('message id order', () => {

@@ -27,7 +27,7 @@ describe('fullTopicName', () => {
     expect(fullTopicName('orders', 'acme/prod')).toBe('persistent://acme/prod/orders');
   });
 
-  it("keeps a name's own namespace", () => {
+  it('ignores the default namespace if the topic name already includes a namespace', () => {
     expect(fullTopicName('a/b/c', 'acme/prod')).toBe('persistent://a/b/c');
   });
 

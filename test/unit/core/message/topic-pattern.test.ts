@@ -59,7 +59,7 @@ describe('a topic pattern excludes', () => {
     expect(patternOf('.*', 'non-persistent').matches(full('orders'))).toBe(false);
   });
 
-  it("other subscriptions' dead letter topics, unless the pattern asks for their suffix or opts in", () => {
+  it("other subscriptions' dead letter topics, unless it names their suffix or includingDlqAndRetryTopics() is used", () => {
     const patterns = [
       patternOf('.*'),
       patternOf('.*-DLQ'),

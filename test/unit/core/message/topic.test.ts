@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { ConfigurationError, jsonCodec, textCodec, topic } from '../../../../src/index.js';
 
 describe('topic()', () => {
-  it('keeps its name, schema and codec, and defaults to JSON', () => {
+  it('returns a topic with the given name, schema and codec, and uses the JSON codec by default', () => {
     const schema = z.string();
     expect(topic('a', { payload: schema })).toMatchObject({ name: 'a', schema, codec: jsonCodec });
     expect(topic('b', { codec: textCodec }).codec).toBe(textCodec);

@@ -209,7 +209,7 @@ describe('the stepped backoff', () => {
     expect([0, 1, 2].map((redeliveries) => backoff(redeliveries, half))).toEqual([500, 0, 0]);
   });
 
-  it('copies its list of delays', () => {
+  it('is unaffected by later changes to the array of delays that was passed in', () => {
     const delaysMs = [1_000];
     const backoff = steppedBackoff(delaysMs);
     delaysMs[0] = 5;

@@ -64,17 +64,17 @@ function propertiesOf(
 }
 
 describe('a dead letter', () => {
-  it('keeps payload, key, ordering key and event time', () => {
+  it("has the original message's payload, key, ordering key and event time", () => {
     const original = received();
     const { payload, key, orderingKey, eventTimeMs } = original;
     expect(buildDeadLetterMessage(original, facts())).toMatchObject({ payload, key, orderingKey, eventTimeMs });
   });
 
-  it("drops the original's delivery time", () => {
+  it("does not inherit the original message's deliverAtMs", () => {
     expect(buildDeadLetterMessage(received(), facts()).deliverAtMs).toBeUndefined();
   });
 
-  it.each([null, new Uint8Array()])('keeps the payload %j unchanged', (payload) => {
+  it.each([null, new Uint8Array()])('has the original payload %j unchanged', (payload) => {
     expect(buildDeadLetterMessage(received({ payload }), facts()).payload).toBe(payload);
   });
 });
@@ -114,7 +114,7 @@ describe('dead letter properties', () => {
     expect('pulsework-cause-chain' in properties).toBe(false);
   });
 
-  it('keep the first origin of a message that was dead-lettered or retried before (D-11)', () => {
+  it('preserve REAL_TOPIC and ORIGIN_MESSAGE_ID of a message that was dead-lettered or retried before (D-11)', () => {
     const earlier = { REAL_TOPIC: 'persistent://a/b/first', ORIGIN_MESSAGE_ID: '1:1:-1' };
     expect(propertiesOf({ properties: earlier })).toMatchObject(earlier);
   });
@@ -125,7 +125,7 @@ describe('dead letter properties', () => {
     expect(Object.keys(properties).filter((name) => /error|stack|chain/.test(name))).toEqual([]);
   });
 
-  it.each(['__proto__', 'constructor', 'length'])('keep an original property named %s', (name) => {
+  it.each(['__proto__', 'constructor', 'length'])("include the original message's property named %s", (name) => {
     const properties = propertiesOf({ properties: JSON.parse(`{"${name}":"kept"}`) as MessageProperties });
     expect(Object.entries(properties)).toContainEqual([name, 'kept']);
   });
@@ -161,7 +161,7 @@ describe('dead letter size limits', () => {
     ['pulsework-error-name', 2 * 1024],
     ['pulsework-error-message', 2 * 1024],
     ['pulsework-fingerprint', 2 * 1024],
-  ])('truncate %s to %i bytes with a marker', (name, maxBytes) => {
+  ])('truncate the property %s to %i bytes, ending in " [cut]"', (name, maxBytes) => {
     const value = properties[name] ?? '';
     expect(utf8Length(value)).toBeLessThanOrEqual(maxBytes);
     expect(value.endsWith(' [cut]')).toBe(true);
@@ -182,13 +182,13 @@ describe('dead letter size limits', () => {
     expect(namesWithin(sizeOf(propertiesOf()))).toEqual(Object.keys(propertiesOf()));
   });
 
-  it('drop the stack first', () => {
+  it('remove the stack trace property first when the properties do not fit', () => {
     const all = propertiesOf();
     const left = namesWithin(sizeOf(all) - 1);
     expect(left).toEqual(Object.keys(all).filter((name) => name !== 'pulsework-stack'));
   });
 
-  it('drop properties from the least to the most important', () => {
+  it('remove properties from the least to the most important until the rest fit', () => {
     const message = { properties: { first: '1', second: '2' } };
     const all = propertiesOf(message);
     const order: string[] = [];
@@ -220,7 +220,7 @@ describe('dead letter size limits', () => {
     ]);
   });
 
-  it('drop the origin and cause properties last, even for a message that was dead-lettered before', () => {
+  it('remove the origin and cause properties last, even for a message that was dead-lettered before', () => {
     const message = { properties: propertiesOf() };
     const essential = ['ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause', 'pulsework-dead-letter-version'];
     const room = essential.reduce(
@@ -243,7 +243,7 @@ describe('dead letter redaction', () => {
   it.each([
     ['a pattern', [/4111/]],
     ['a function', (text: string) => text.replaceAll('4111', '[redacted]')],
-  ])('by %s applies to reason, message and stack', (_, redact) => {
+  ])('with %s as the rule masks the secret in the reason, error message and stack', (_, redact) => {
     const properties = propertiesOf({}, { redact });
     for (const name of textNames) expect(properties[name]).toContain('card [redacted] declined');
   });
@@ -262,7 +262,7 @@ describe('dead letter redaction', () => {
     expect(shown).not.toContain('4');
   });
 
-  it('that throws hides the text and still produces the dead letter', () => {
+  it('hides the whole text if the redact function throws, and the dead letter is still built', () => {
     const redact = (): string => {
       throw new Error('bug');
     };
@@ -270,7 +270,7 @@ describe('dead letter redaction', () => {
     for (const name of textNames) expect(properties[name]).toBe('[redaction failed]');
   });
 
-  it('leaves the original properties alone', () => {
+  it("does not change the original message's own properties", () => {
     expect(propertiesOf({ properties: { card: '4111' } }, { redact: [/4111/] })['card']).toBe('4111');
   });
 });

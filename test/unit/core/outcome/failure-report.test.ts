@@ -23,7 +23,7 @@ describe('a failure fingerprint', () => {
     ['a file URL with a query', 'Billing.charge (file:///srv/app/src/billing.ts?t=17:10:5)'],
     ['a Windows path', 'Billing.charge (C:\\app\\src\\billing.ts:10:5)'],
     ['an async frame', 'async Billing.charge (/srv/app/src/billing.ts:10:5)'],
-  ])('is the same for the same fault with %s', (_, frame) => {
+  ])('is the same for one function and file name when the stack frame has %s', (_, frame) => {
     expect(fingerprint(frame)).toBe(usual);
   });
 
@@ -43,7 +43,7 @@ describe('a failure fingerprint', () => {
     expect(fingerprint(foreign, 'Billing.charge (/srv/billing.ts:1:1)')).toBe(usual);
   });
 
-  it('accepts a frame without a function name', () => {
+  it('uses only the error name and file name when the stack frame has no function name', () => {
     expect(fingerprint('/srv/app/main.ts:3:9')).toBe('CardDeclined at main.ts');
   });
 
@@ -60,11 +60,11 @@ describe('a failure fingerprint', () => {
     'order 0 not found in 3 shards',
     'order 7f3c9a2b1d not found in 1 shards',
     'order 6ba7b810-9dad-11d1-80b4-00c04fd430c8 not found in 9 shards',
-  ])('of the reason %j has no numbers and ids', (reason) => {
+  ])('replaces the numbers and ids in the reason %j with #', (reason) => {
     expect(failureFingerprint({ reason })).toBe('order # not found in # shards');
   });
 
-  it('keeps words that consist of hexadecimal letters', () => {
+  it('does not mask ordinary words made of hexadecimal letters, such as "facade", as ids', () => {
     expect(failureFingerprint({ reason: 'defaced facade effaced' })).toBe('defaced facade effaced');
   });
 
@@ -74,7 +74,7 @@ describe('a failure fingerprint', () => {
     expect(first).toBe(second);
   });
 
-  it('exists for an error whose properties throw', () => {
+  it('is computed without throwing for an error whose property getters throw', () => {
     expect(failureFingerprint({ reason: 'x', error: hostileError() })).toBe('Error: ');
   });
 });

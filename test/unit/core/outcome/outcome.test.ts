@@ -59,12 +59,12 @@ describe('isOutcome', () => {
 describe('outcome contents', () => {
   const receipts = topic('receipts');
 
-  it('success keeps its messages in order', () => {
+  it('success() holds its outgoing messages in argument order', () => {
     const messages = [receipts.message({ n: 1 }), receipts.message({ n: 2 })];
     expect(success(...messages).messages).toEqual(messages);
   });
 
-  it('retry has the dead letter cause redeliveries-exhausted', () => {
+  it('retry() holds redeliveries-exhausted as the cause to report if the message is dead-lettered', () => {
     expect(retry('busy')).toMatchObject({ failure: { reason: 'busy' }, cause: 'redeliveries-exhausted' });
   });
 
@@ -77,16 +77,16 @@ describe('outcome contents', () => {
     expect(outcome.failure).toEqual({ reason });
   });
 
-  it('retryAfter keeps its delay and reason', () => {
+  it('retryAfter() holds the given delay and reason', () => {
     expect(retryAfter(1_500, 'busy')).toMatchObject({ delayMs: 1_500, failure: { reason: 'busy' } });
   });
 
-  it('defer keeps a delay or a Date', () => {
+  it('defer() holds the given delay or Date in `until`', () => {
     const until = new Date(5);
     expect([defer(7).until, defer(until).until]).toEqual([7, until]);
   });
 
-  it('dependencyDown keeps the dependency and the retry delay', () => {
+  it('dependencyDown() holds the given dependency name, retryAfterMs and reason', () => {
     const outcome = dependencyDown('db', { retryAfterMs: 50, reason: 'refused' });
     expect(outcome).toMatchObject({ dependency: 'db', retryAfterMs: 50, failure: { reason: 'refused' } });
   });
@@ -105,7 +105,7 @@ describe('failureOf', () => {
     expect(failureOf('no stock')).toEqual({ reason: 'no stock' });
   });
 
-  it('keeps an error and its message', () => {
+  it('returns the given Error, with its message as the reason', () => {
     const error = new RangeError('too far');
     expect(failureOf(error)).toEqual({ reason: 'too far', error });
   });
@@ -114,12 +114,12 @@ describe('failureOf', () => {
     expect(failureOf(new RangeError()).reason).toBe('RangeError');
   });
 
-  it('accepts an error whose properties throw', () => {
+  it('uses "Error" as the reason for an error whose property getters throw', () => {
     const error = hostileError();
     expect(failureOf(error)).toEqual({ reason: 'Error', error });
   });
 
-  it('accepts an error whose message is not a string', () => {
+  it('uses "Error" as the reason for an error whose message is not a string', () => {
     const error = Object.assign(new Error(), { message: { code: 5 } });
     expect(failureOf(error as never).reason).toBe('Error');
   });
@@ -130,12 +130,15 @@ describe('failureOf', () => {
       expect(outcome.failure).toEqual({ reason: 'no reason given' });
   });
 
-  it.each([5, { message: 'like an error' }])('accepts %j, which is neither a string nor an Error', (reason) => {
-    expect(failureOf(reason as never).reason).toMatch(/^a value that is not an Error was thrown: /);
-  });
+  it.each([5, { message: 'like an error' }])(
+    'gives the reason "a value that is not an Error was thrown" for %j',
+    (reason) => {
+      expect(failureOf(reason as never).reason).toMatch(/^a value that is not an Error was thrown: /);
+    },
+  );
 });
 
-it("on() keeps a rule's error class and outcome", () => {
+it('on() returns an error rule with the given error class and outcome', () => {
   const rule = on(RangeError, poison);
   expect([rule.errorClass, rule.outcome]).toEqual([RangeError, poison]);
 });

@@ -24,7 +24,7 @@ describe('redactText', () => {
     expect(redactText(TEXT, redact)).toBe('card [redacted], then card [redacted]');
   });
 
-  it('keeps the other flags of a pattern', () => {
+  it("honours a pattern's flags, such as case-insensitive matching", () => {
     expect(redactText('Secret SECRET', [/secret/i])).toBe('[redacted] [redacted]');
   });
 

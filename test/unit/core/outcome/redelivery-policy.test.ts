@@ -66,7 +66,7 @@ describe('the redelivery delay', () => {
     },
   );
 
-  it("keeps the backoff's error as the cause", () => {
+  it('throws POLICY_FAILED with the original error as its cause when the backoff function throws', () => {
     const bug = new TypeError('bug');
     const run = () =>
       delayOf(() => {

@@ -42,7 +42,7 @@ function comesBack(sent: ReturnType<typeof buildRetryLetterMessage>): ReceivedMe
 }
 
 describe('a retry topic message', () => {
-  it("keeps the original's payload, key, ordering key and event time, and has a delivery time", () => {
+  it("has the original message's payload, key, ordering key and event time, plus a deliverAtMs", () => {
     expect(buildRetryLetterMessage(received({}), undefined, facts)).toMatchObject({
       payload: Uint8Array.of(1, 2),
       key: 'k',
@@ -84,7 +84,7 @@ describe('a retry topic message', () => {
     });
   });
 
-  it('keeps the origin and increments RECONSUMETIMES when it is retried again', () => {
+  it('preserves ORIGIN_MESSAGE_ID and increments RECONSUMETIMES when it is retried again', () => {
     const first = readRetryLetter(comesBack(buildRetryLetterMessage(received({ a: 'b' }), undefined, facts)));
     const copy = received({ ...first.properties }, { properties: first.properties });
     const second = buildRetryLetterMessage(copy, first.letter, { ...facts, failedAttemptCount: 3 });
@@ -120,7 +120,7 @@ describe('a retry topic message', () => {
     expect(readRetryLetter(received(both)).letter.attempts).toBe(3);
   });
 
-  it('keeps its attempt count when it is republished without a new attempt', () => {
+  it('has an unchanged attempt count after it is republished without a new attempt', () => {
     const once = readRetryLetter(comesBack(buildRetryLetterMessage(received({}), undefined, facts))).letter;
     const twice = readRetryLetter(comesBack(buildRetryLetterMessage(received({}), once, facts))).letter;
 

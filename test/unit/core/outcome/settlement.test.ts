@@ -91,7 +91,7 @@ describe('settlementFor', () => {
     SUBSCRIPTION_TYPES.flatMap((type) => ORDERINGS.map((ordering) => ({ name, outcome, type, ordering, settlements }))),
   );
   it.each(cases)(
-    'settles $name on $type with ordering $ordering as $settlements',
+    'for the outcome $name on a $type subscription with ordering $ordering, returns $settlements on attempts 1 to 3',
     ({ outcome, type, ordering, settlements }) => {
       const strategy = (type === 'shared' || type === 'key-shared') && ordering === 'none' ? 'hold' : 'local';
       const expected = settlements.map((settlement) => settlement.replace('*', strategy));
@@ -111,7 +111,7 @@ describe('failed runs', () => {
     expect(settlementFor(retry(), facts({ policy })).kind).toBe('dead-letter');
   });
 
-  it('keep their failure in the settlement, whether retried or dead-lettered', () => {
+  it('pass their reason and error to the settlement, whether the message is retried or dead-lettered', () => {
     for (const attempt of [1, MAX_DELIVERIES]) {
       expect(settlementFor(retry(bad), facts({ attempt }))).toMatchObject({ failure: { reason: 'bad', error: bad } });
     }
@@ -152,9 +152,12 @@ describe('the redelivery strategy', () => {
     // A redelivery request sends the whole subscription again there (N-31).
     ['exclusive', 'none', 'local'],
     ['failover', 'none', 'local'],
-  ] as const)('on %s with ordering %s is %s', (type, ordering, strategy) => {
-    expect(redeliveryStrategy(facts({ type, ordering }))).toBe(strategy);
-  });
+  ] as const)(
+    'for subscription type %s with ordering %s is "%s" (hold: delayed nack, local: in-memory retry)',
+    (type, ordering, strategy) => {
+      expect(redeliveryStrategy(facts({ type, ordering }))).toBe(strategy);
+    },
+  );
 
   it('is an in-memory retry if the broker cannot redeliver', () => {
     expect(redeliveryStrategy(facts({ canRedeliver: false }))).toBe('local');
@@ -167,7 +170,7 @@ describe('the redelivery strategy', () => {
     ['key-shared', 60_001, false, 'republish'],
     ['shared', 1, true, 'republish'],
   ] as const)(
-    'on %s with a retry topic for a deferral of %i ms (wait limit reached: %s) is %s',
+    'for subscription type %s with a retry topic and defer(%i ms) (limit on waiting messages reached: %s) is "%s"',
     (type, delayMs, isWaitLimitReached, strategy) => {
       const given = facts({ type, republishes: true, hasTooManyWaitingDeliveries: isWaitLimitReached });
       expect(settlementFor(defer(delayMs), given)).toMatchObject({ strategy });
@@ -175,7 +178,7 @@ describe('the redelivery strategy', () => {
     },
   );
 
-  it('for a long deferral is the retry topic if there is one, and otherwise in memory', () => {
+  it('is the retry topic for a long defer() if one is configured, and otherwise an in-memory wait', () => {
     expect(shown(settlementFor(defer(700_000), facts({ republishes: true })))).toBe(
       'redeliver republish 700000 ms free',
     );

@@ -64,11 +64,11 @@ describe('a recorded outcome', () => {
     expect(prepared(outcome).every(({ topic }) => isTopic(topic))).toBe(true);
   });
 
-  it('keeps the reason of a skip', () => {
+  it('restores the reason of a skip outcome after a JSON round trip', () => {
     expect(throughJson(skip('not for us'))).toEqual(skip('not for us'));
   });
 
-  it('keeps the cause, reason and error of a poison outcome', () => {
+  it('restores the cause, reason and error of a poison outcome after a JSON round trip', () => {
     class CardDeclined extends Error {}
     const error = new CardDeclined('declined', { cause: new TypeError('no limit', { cause: 'a text' }) });
     const outcome = throughJson(poison(error));

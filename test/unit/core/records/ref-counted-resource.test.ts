@@ -32,7 +32,7 @@ it('a shared store opens for its first user and closes after its last, even with
   expect(opening.notOpenError()).toBeUndefined();
 });
 
-it('a shared store can be opened after a failed open, and counts as closed as soon as closing begins', async () => {
+it('a shared store can be opened after a failed open, and reports ALREADY_CLOSED as soon as closing begins', async () => {
   const { opening, open } = shared();
   const failed = opening.open(
     () => Promise.reject(new Error('no disk')),

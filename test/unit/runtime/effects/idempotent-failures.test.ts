@@ -28,7 +28,7 @@ describe('an idempotent run that loses its lease', () => {
     return first;
   }
 
-  it('returns the outcome that the new owner recorded', async () => {
+  it('returns the outcome stored by the worker that took over the idempotency key', async () => {
     const recorded = { version: 1, kind: 'skip', reason: 'by the other' } as const;
     const outcome = await outlived(async (key) => {
       await world.store.record(key, 'other', recorded, { nowMs: world.clock.now(), ttlMs: TTL_MS });
@@ -38,13 +38,13 @@ describe('an idempotent run that loses its lease', () => {
     expect(await world.run(() => expect.unreachable('it must not run again'))).toEqual(skip('by the other'));
   });
 
-  it('is deferred while the new owner is still working', async () => {
+  it('returns defer while the worker that took over the idempotency key is still handling the message', async () => {
     expect((await outlived(async () => undefined)).kind).toBe('defer');
 
     expect((await world.run(() => success())).kind).toBe('defer');
   });
 
-  it('records its own outcome if the new owner released the key', async () => {
+  it('stores its own outcome if the worker that took over the idempotency key has released it', async () => {
     const outcome = await outlived((key) => world.store.release(key, 'other'));
 
     expect(outcome.kind).toBe('success');
@@ -65,7 +65,7 @@ describe('an idempotent run that loses its lease', () => {
     expect((await first).kind).toBe('success');
   });
 
-  it('a second time fails with IDEMPOTENCY_LEASE_LOST', async () => {
+  it('again after reclaiming the key fails with IDEMPOTENCY_LEASE_LOST', async () => {
     world.store.record = async () => false;
     world.store.claim = async () => ({ kind: 'claimed' });
 
@@ -76,7 +76,7 @@ describe('an idempotent run that loses its lease', () => {
 describe('an idempotency store that fails', () => {
   const failures = (): unknown[] => world.logged.filter(({ level }) => level === 'error').map(({ message }) => message);
 
-  it('on claim is logged and reported as an outage, and the handler does not run', async () => {
+  it('in claim() causes a dependency-down outcome and an error log, and the handler does not run', async () => {
     world.store = brokenStore('claim', down);
 
     await expect(world.run(() => expect.unreachable('it must not run'))).resolves.toMatchObject({
@@ -86,7 +86,7 @@ describe('an idempotency store that fails', () => {
     expect(failures()).toEqual(['claiming an idempotency key failed']);
   });
 
-  it('by hanging is reported as an outage after the call timeout', async () => {
+  it('to answer within the call timeout causes a dependency-down outcome', async () => {
     world.store = brokenStore('claim', () => new Promise(() => undefined));
     const idempotency = idempotent({ key: () => 'order-1', store: world.store, ttlMs: TTL_MS });
     const limited = {
@@ -102,7 +102,7 @@ describe('an idempotency store that fails', () => {
     });
   });
 
-  it('on record fails the run, frees the key and logs an error', async () => {
+  it('to save the outcome makes the attempt fail with STORE_FAILED; the key is freed and an error is logged', async () => {
     let runs = 0;
     world.store = brokenStore('record', down);
     const work = (): Outcome => {
@@ -116,7 +116,7 @@ describe('an idempotency store that fails', () => {
     expect(failures()).toEqual(['recording an idempotency key failed', 'recording an idempotency key failed']);
   });
 
-  it('after saving the outcome fails the run, and the retry returns that outcome without running the handler', async () => {
+  it('after saving the outcome makes the attempt fail, and the retry returns the saved outcome without calling the handler', async () => {
     const inner = memoryIdempotencyStore();
     world.store = {
       ...brokenStore('record', down),
@@ -132,7 +132,7 @@ describe('an idempotency store that fails', () => {
     expect(await world.run(() => expect.unreachable('it must not run again'))).toEqual(skip('done'));
   });
 
-  it('on renew does not stop the run, and the renewal is retried', async () => {
+  it('to renew a lease does not abort the handler, and the renewal is retried', async () => {
     const inner = memoryIdempotencyStore();
     let renewals = 0;
     world.store = {
@@ -154,7 +154,7 @@ describe('an idempotency store that fails', () => {
     expect(failures()).toEqual(['renewing an idempotency key failed']);
   });
 
-  it("on release keeps the run's outcome, and the key is freed when its lease expires", async () => {
+  it("to release a key does not change the handler's outcome, and the key is freed when its lease expires", async () => {
     world.store = brokenStore('release', down);
 
     expect(await world.run(() => retry('later'))).toMatchObject({ kind: 'retry' });
@@ -163,7 +163,7 @@ describe('an idempotency store that fails', () => {
     expect((await world.run(() => success())).kind).toBe('success');
   });
 
-  it('because it is full is reported as an outage with STORE_FULL', async () => {
+  it('because it is full causes a dependency-down outcome with STORE_FULL', async () => {
     world.store = memoryIdempotencyStore({ maxEntries: 1 });
     void world.run(slowRun().next, { key: 'a' });
     await settlePromises();

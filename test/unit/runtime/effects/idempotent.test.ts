@@ -58,13 +58,13 @@ describe('an idempotency key with a recorded outcome', () => {
     expect(await world.run(() => skip('again'))).toMatchObject({ kind: 'skip' });
   });
 
-  it('does not apply to another handler', async () => {
+  it('does not stop a different handler from running for the same key', async () => {
     await world.run(() => success(), { handler: 'Billing.charge' });
 
     expect(await world.run(() => skip('ran'), { handler: 'Billing.refund' })).toMatchObject({ kind: 'skip' });
   });
 
-  it('applies to a differently named handler with the same scope', async () => {
+  it('also deduplicates messages for a differently named handler with the same scope option', async () => {
     const scoped = idempotent<Order>({
       key: ({ payload }) => payload.id,
       store: world.store,
@@ -117,7 +117,7 @@ describe('a claimed idempotency key', () => {
     expect(getEventListeners(world.aborts.signal, 'abort').length).toBe(0);
   });
 
-  it('is no longer renewed after the run is aborted, so a hanging handler loses it', async () => {
+  it("is no longer renewed once the handler's signal aborts, so another worker can take over from a hanging handler", async () => {
     void world.run(slowRun().next);
     await world.clock.advanceBy(LEASE_MS * 2);
     world.aborts.abort();
@@ -163,13 +163,13 @@ describe('an idempotent run that fails', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('by returning an invalid outcome passes that value on and frees its key', async () => {
+  it('by returning an invalid outcome returns that value unchanged and frees its idempotency key', async () => {
     expect(await world.run(() => undefined as never)).toBeUndefined();
 
     expect((await world.run(() => skip('ran'))).kind).toBe('skip');
   });
 
-  it('on an invalid outgoing message gets the cause publish-refused and frees its key', async () => {
+  it('on a rejected outgoing message returns a retry with the cause publish-refused and frees its idempotency key', async () => {
     const refused = new PulseworkError('PUBLISH_REFUSED', 'too large');
     const idempotency = idempotent({ key: () => 'order-1', store: world.store, ttlMs: TTL_MS });
     const refusing = { ...world.context(), prepare: () => Promise.reject(refused) };

@@ -185,7 +185,7 @@ describe('the text of explain', () => {
     expect(text).toBe(handlers.map((each) => each.text).join('\n\n'));
   });
 
-  it("does not repeat a crash section that matches an earlier handler's", () => {
+  it('prints "same as <handler> above" when a handler\'s crash behaviour matches an earlier handler\'s', () => {
     const second = { ...worker(), name: 'second', subscription: 'others' };
     const third = { ...worker({ deadLetter: 'block' }), name: 'third', subscription: 'yet others' };
     const { handlers, text } = explain([worker(), second, third]);
@@ -211,7 +211,7 @@ describe('a retry delay in explain', () => {
     expect(worstCaseMs).toBe(7_000);
   });
 
-  it('with jitter is shown as sent to the retry topic, from its shortest to its longest value', () => {
+  it('is shown as a range, marked "sent to the retry topic", when jitter and a retry topic are configured', () => {
     const backoff = exponentialBackoff({ minMs: minutes(20), maxMs: minutes(20), jitter: 'full' });
 
     expect(section('waits', { retryTopic: true, redelivery: { maxDeliveries: 2, backoff } })).toEqual([
@@ -219,7 +219,7 @@ describe('a retry delay in explain', () => {
     ]);
   });
 
-  it('that is long suggests a retry topic if there is none', () => {
+  it('of 11 minutes comes with the advice to set retryTopic if none is configured', () => {
     const backoff = fixedBackoff(minutes(11));
 
     expect(section('waits', { redelivery: { maxDeliveries: 3, backoff } })).toEqual([

@@ -77,7 +77,7 @@ describe('repeated log lines', () => {
     expect(clock.pendingTimers).toEqual([]);
   });
 
-  it('are counted for a bounded number of distinct lines, and evicting one logs its summary', () => {
+  it("are tracked for a bounded number of distinct lines, and an evicted line's suppressed count is logged", () => {
     const { log, lines } = new Lines({ maxRepeats: 1 });
     log.error('first');
     log.error('first');

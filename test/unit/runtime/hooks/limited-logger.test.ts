@@ -3,7 +3,7 @@ import { LimitedLogger } from '../../../../src/system/limited-logger.js';
 import { maskVariableText } from '../../../../src/system/outage-logger.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 
-test('the summary of similar lines quotes the first line without placeholders', () => {
+test('the "suppressed repeated log lines" summary quotes the first of the similar lines verbatim, without masking names', () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const limited = new LimitedLogger({ logger, clock: new FakeClock(), maxRepeats: 1, kindOf: maskVariableText });
 

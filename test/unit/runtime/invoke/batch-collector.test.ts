@@ -86,7 +86,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['100: a b']);
   });
 
-  it('on the next turn when maxWaitMs is 0', async () => {
+  it('on a later event loop turn, not synchronously, when maxWaitMs is 0', async () => {
     const bench = new Bench({ maxWaitMs: 0 });
     void bench.joinAll('a b');
     expect(bench.batches).toEqual([]);
@@ -108,7 +108,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: a b', '100: c']);
   });
 
-  it('with a single message that exceeds maxBytes', async () => {
+  it('with only one message if that message alone exceeds maxBytes', async () => {
     const bench = new Bench({ maxBytes: 10, concurrency: 9 });
     void bench.join('small', 1);
     void bench.join('large', 50);
@@ -140,7 +140,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['10: a', '110: b c d e', '210: f']);
   });
 
-  it('alongside others, up to the concurrency limit', async () => {
+  it('while other batches are still running, up to the concurrency limit', async () => {
     const bench = new Bench({ maxMessages: 1, concurrency: 3, takesMs: 100 });
     void bench.joinAll('a b c d e');
     await bench.clock.advanceBy(500);
@@ -148,7 +148,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: a', '0: b', '0: c', '100: d', '100: e']);
   });
 
-  it('even after earlier batches threw synchronously', async () => {
+  it('even after the handler threw synchronously for earlier batches', async () => {
     const boom = new Error('boom');
     const thrower: Answer = () => {
       throw boom;
@@ -239,7 +239,7 @@ describe('each delivery of a batch gets', () => {
 });
 
 describe('a delivery that waits for its batch', () => {
-  it('never starts after the collector is interrupted, and leaves no timer', async () => {
+  it('is rejected without reaching the handler when the batch collector is interrupted, and no timer remains', async () => {
     const bench = new Bench({ takesMs: 100, maxMessages: 1 });
     const outcomes = bench.joinAll('a b');
     bench.collector.interrupt(new Error('the end'));
@@ -250,7 +250,7 @@ describe('a delivery that waits for its batch', () => {
     expect(bench.clock.pendingTimers).toEqual([]);
   });
 
-  it('is rejected if its run was interrupted before it joined', async () => {
+  it('is rejected without reaching the handler if it was aborted before it was added to the batch', async () => {
     const bench = new Bench({ maxMessages: 1 });
     const run = new HandlerRun();
     run.interrupt(new Error('too late'));
@@ -260,7 +260,7 @@ describe('a delivery that waits for its batch', () => {
     expect(bench.batches).toEqual([]);
   });
 
-  it('is left out if its run has ended meanwhile', async () => {
+  it('is not passed to the batch handler if its HandlerRun is ended before the batch starts', async () => {
     const bench = new Bench({ maxWaitMs: 100 });
     void bench.joinAll('a b');
     bench.runs.get('a')?.end();
@@ -270,7 +270,7 @@ describe('a delivery that waits for its batch', () => {
   });
 });
 
-it('abandoning two deliveries of one batch frees one concurrency slot and counts as one abandoned run', async () => {
+it('when two messages of one running batch are abandoned, only one concurrency slot is freed for the next batch', async () => {
   const bench = new Bench({ maxMessages: 2, takesMs: 1_000 });
   void bench.joinAll('a b c d e f');
   const run = (name: string): HandlerRun => bench.runs.get(name)!;

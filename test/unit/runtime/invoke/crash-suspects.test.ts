@@ -46,7 +46,7 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     expect(runs.log).toEqual(['a starts at 0', 'b starts at 0']);
   });
 
-  it('runs a suspect immediately when idle, and others only after it', async () => {
+  it('starts a suspect immediately if nothing else is running, and starts other deliveries only after it finishes', async () => {
     runs.come('suspect', { suspect: true });
     runs.come('a');
     runs.come('b');
@@ -100,7 +100,7 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     expect(runs.log).toEqual(['1 starts at 0', '2 starts at 100', '3 starts at 200']);
   });
 
-  it('unblocks others when a waiting suspect is withdrawn', async () => {
+  it('starts the deliveries queued behind a waiting suspect when that suspect is removed from the queue', async () => {
     runs.come('long', { forMs: 400 });
     const suspect = runs.come('suspect', { suspect: true });
     runs.come('later');
@@ -110,7 +110,7 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     expect(runs.log).toEqual(['long starts at 0', 'later starts at 0']);
   });
 
-  it('keeps a suspect running alone when an earlier run is released twice', async () => {
+  it('starts nothing beside a running suspect when an earlier delivery calls release() twice', async () => {
     const a = runs.come('a', { forMs: 300 });
     runs.come('b', { forMs: 300 });
     runs.come('suspect', { suspect: true });

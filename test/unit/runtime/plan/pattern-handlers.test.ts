@@ -24,7 +24,7 @@ describe('a pattern handler', () => {
     ]);
   });
 
-  it('keeps the namespace in its pattern', () => {
+  it("subscribes in the namespace that its pattern names, not in the runtime's default namespace", () => {
     const { handlers } = explain([handler(/^persistent:\/\/acme\/dev\/orders-.+$/i)], { namespace: 'acme/prod' });
     expect(handlers[0]?.from).toEqual(['/persistent:\\/\\/acme\\/dev\\/orders-.+/i']);
   });

@@ -17,7 +17,7 @@ function heapBytes(): number {
 const nothing = (): void => undefined;
 const logger = { debug: nothing, info: nothing, warn: nothing, error: nothing };
 
-it('receiving from the source topic leaks no memory on an idle retry subscription', async () => {
+it('memory does not grow when many messages arrive on the source topic while the retry topic stays idle', async () => {
   const id = { ledgerId: 1, entryId: 1, partition: -1, batchIndex: -1, batchSize: 1, topic: 'persistent://a/b/own' };
   const message: ReceivedMessage = {
     id,

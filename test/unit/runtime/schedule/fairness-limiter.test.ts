@@ -67,7 +67,7 @@ describe('fairness with maxConcurrent', () => {
     expect(shares.trackedKeyCount).toBe(0);
   });
 
-  it("counts a run that skipped its key's queue towards the key's limit", () => {
+  it("does not start a key's next queued message when one that bypassed the queue ends, if the key is still at its limit", () => {
     const shares = fairness({ maxConcurrent: 1 });
     const [a1, a2, a3] = ['a1', 'a2', 'a3'].map((name) => record(name, 'a')) as [
       DeliveryRecord,
@@ -85,7 +85,7 @@ describe('fairness with maxConcurrent', () => {
     expect(turns).toEqual(['a1', 'a2']);
   });
 
-  it('reports a key as full from its queue limit until the queue falls to 90 %', () => {
+  it("reports a key's queue as full from when it reaches its limit until it shrinks to 90 % of that limit", () => {
     const shares = fairness({ maxConcurrent: 1 }, 10);
     const all = Array.from({ length: 11 }, () => record('x', 'noisy'));
     for (const one of all.slice(0, 10)) shares.enqueue(one);

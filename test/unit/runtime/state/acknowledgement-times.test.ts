@@ -17,7 +17,7 @@ it.each([{ ledgerId: 8 }, { entryId: 21 }, { entryId: 36 }, { partition: 2 }])(
   },
 );
 
-it('AcknowledgementTimes forgets the latest entry on clear, and can store it again', () => {
+it('AcknowledgementTimes returns undefined for the last stored entry after clear(), and can store that entry again', () => {
   const times = new AcknowledgementTimes();
   times.set(ENTRY, 100);
 

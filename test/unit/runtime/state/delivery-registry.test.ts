@@ -61,7 +61,7 @@ describe('duplicates', () => {
     expect(record.message).toBe(copy);
   });
 
-  it('of an acknowledged message are recognised within the duplicate window, and run after it', async () => {
+  it('of an acknowledged message are detected within the duplicate window, and treated as new messages once it has passed', async () => {
     registry.markAcknowledged(admitNew(message(1)));
     await clock.advanceBy(WINDOW_MS);
     expect(registry.admit(message(1))).toEqual({ duplicateOf: 'acknowledged' });
@@ -69,7 +69,7 @@ describe('duplicates', () => {
     expect(registry.admit(message(1))).toBeInstanceOf(DeliveryRecord);
   });
 
-  it('on a client without acknowledgement receipts are recognised only if the message was redelivered', () => {
+  it('of an acked message are detected without ack receipts only if the acked delivery had a redelivery count above 0', () => {
     registry = new DeliveryRegistry({
       clock,
       duplicateWindowMs: WINDOW_MS,
@@ -87,7 +87,7 @@ describe('duplicates', () => {
     expect(registry.admit(message(2))).toBeInstanceOf(DeliveryRecord);
   });
 
-  it('of a message with a delayed nack keep waiting until it is due', async () => {
+  it('of a message with a delayed nack do not run the handler, and the nack is still sent when due', async () => {
     const record = admitNew(message(1));
     fail(record);
     registry.scheduleNack(record, clock.now() + 500);
@@ -132,7 +132,7 @@ describe('attempt numbers', () => {
     expect(admitNew(message(1, {}, 4)).attempt).toBe(5);
   });
 
-  it("in a producer batch ignore the entry's redelivery count, which a neighbour may have raised", () => {
+  it("start at 1 for a message of a producer batch, because another message may have raised the entry's redelivery count", () => {
     expect(admitNew(message(1, { batchIndex: 0, batchSize: 2 }, 4)).attempt).toBe(1);
     expect(admitNew(message(2, { batchIndex: 0, batchSize: 1 }, 4)).attempt).toBe(5);
   });
@@ -147,7 +147,7 @@ describe('attempt numbers', () => {
 });
 
 describe('a lost connection', () => {
-  it('drops waiting messages, keeps running ones, and suspends delayed nacks until redelivery', async () => {
+  it('discards queued messages, still tracks running ones, and suspends delayed nacks until their messages are redelivered', async () => {
     const waiting = admitNew(message(1));
     const running = admitNew(message(2));
     running.beginRun(0);
@@ -164,7 +164,7 @@ describe('a lost connection', () => {
     expect(asked).toEqual(['3']);
   });
 
-  it('sends no delayed nack, and an overdue message runs as soon as it is redelivered', async () => {
+  it('stops a delayed nack from being sent, and the message is handled on redelivery if its delay has passed', async () => {
     const held = admitNew(message(3));
     fail(held);
     registry.scheduleNack(held, clock.now() + 100);
@@ -174,7 +174,7 @@ describe('a lost connection', () => {
     expect(admitNew(message(3, {}, 0, 2)).attempt).toBe(2);
   });
 
-  it('keeps the attempt count of an in-memory retry', () => {
+  it('does not reset the attempt count of a message that awaits an in-memory retry', () => {
     const kept = admitNew(message(1));
     fail(kept);
     registry.connectionLost('persistent://public/default/t');
@@ -207,7 +207,7 @@ describe('producer batches', () => {
     expect(registry.admit(inBatch(1, 1))).toEqual({ duplicateOf: 'in-progress', record: b });
   });
 
-  it('on redelivery, finished messages do not run again and those not yet due keep waiting', async () => {
+  it('when an entry is redelivered, its acknowledged messages do not run again and those with a pending delay still wait', async () => {
     const [a, b, c] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1)), admitNew(inBatch(1, 2))];
     registry.markAcknowledged(a);
     fail(b);
@@ -257,7 +257,7 @@ describe("a batch message that arrives during its entry's redelivery request", (
     answer = () => Promise.resolve();
   }
 
-  it('does not cancel the retry of that request if the message is a first delivery', async () => {
+  it('does not stop a failed request from being retried, if it is another message of the batch arriving for the first time', async () => {
     await askedBack();
     registry.markAcknowledged(admitNew(inBatch(1, 1)));
     await clock.advanceBy(5_000);
@@ -265,7 +265,7 @@ describe("a batch message that arrives during its entry's redelivery request", (
     expect(asked).toEqual(['1', '1']);
   });
 
-  it('cancels the retry of that request if the message is the requested redelivery', async () => {
+  it('stops a failed request from being retried, if it is the message whose redelivery was requested', async () => {
     await askedBack();
     registry.markAcknowledged(admitNew(inBatch(1, 0)));
     await clock.advanceBy(5_000);

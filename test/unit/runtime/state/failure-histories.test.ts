@@ -33,7 +33,7 @@ describe('failure histories', () => {
     expect(all.map((each) => histories.get(each).failures)).toEqual([1, 2, 3, 4, 5, 0, 7]);
   });
 
-  it("keep only a message's latest record, however old the previous one is", () => {
+  it('hold one entry per message, so forget() leaves no older failure count behind even after 50,000 other messages', () => {
     const histories = new FailureHistories(() => false);
     histories.remember(id(0), failed(1));
     for (let entry = 1; entry <= 50_000; entry++) histories.remember(id(entry), failed(1));
@@ -44,7 +44,7 @@ describe('failure histories', () => {
     expect(histories.get(id(0))).toBe(NO_FAILURES);
   });
 
-  it('are evicted when old, unless the message is still waiting', () => {
+  it('are evicted oldest first beyond a size limit, except for messages that still await a retry', () => {
     const histories = new FailureHistories(({ entryId }) => entryId === 0);
     const count = 160_000;
     for (let entry = 0; entry < count; entry++) histories.remember(id(entry), failed(1));

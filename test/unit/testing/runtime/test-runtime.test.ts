@@ -349,7 +349,7 @@ describe('testRuntime', () => {
     expect(await run()).toBe(first);
   });
 
-  it("partitions a handler's declared output topics", async () => {
+  it("creates a handler's declared output topic with the partition count from the partitions option", async () => {
     const handlers = [billing(() => success(receipts.message({ n: 1 })), { publishes: [receipts] })];
     await using kit = await testRuntime({ handlers, partitions: { receipts: 3 } });
     await kit.publish(orders, { id: 'A-1' });

@@ -106,7 +106,7 @@ it("properties with huge numeric names are read without iterating the addon's sp
   expect(Object.getPrototypeOf(properties)).toBeNull();
 });
 
-it("a property named length is recovered from the length of the addon's array", () => {
+it('a message property named "length" is delivered, although the addon stores properties in an array', () => {
   expect({ ...arrival(arrayOf({ a: '1', length: '7' })).properties }).toEqual({ a: '1', length: '7' });
 });
 
@@ -120,7 +120,7 @@ it('a message whose properties cannot be read is marked unreadable, with the rea
   expect(arrival(null).unreadable).toContain('properties');
 });
 
-it('the delivery time is read from pulsework-deliver-at, and an invalid value stays a property', () => {
+it('the pulsework-deliver-at property becomes deliverAtMs, and stays an ordinary property if it is not a valid time', () => {
   const read = arrival(arrayOf({ 'pulsework-deliver-at': '1234', a: '1' }));
   expect([read.deliverAtMs, { ...read.properties }]).toEqual([1234, { a: '1' }]);
   const wrong = arrival(arrayOf({ 'pulsework-deliver-at': 'soon' }));

@@ -48,7 +48,7 @@ it('the nack queue gets each message redelivered within 250 ms when a nack arriv
   ]);
 });
 
-it("without the nack queue, a nack every 10 ms starves the official client's nack timer", async () => {
+it('without the nack queue, the official client redelivers nothing while a nack arrives every 10 ms', async () => {
   const { clock, tracker, backAtMs } = world();
   for (let i = 0; i < 300; i++) {
     tracker.add(idOf(i));
@@ -57,7 +57,7 @@ it("without the nack queue, a nack every 10 ms starves the official client's nac
   expect(backAtMs.size).toBe(0);
 });
 
-it("the nack burst interval exceeds the official client's timer tick, and the nack delay is a multiple of 3 and at least 100 ms", () => {
+it("queued nacks are flushed less often than the official client's nack timer ticks, and its delay is a multiple of 3 and at least 100 ms", () => {
   expect(MIN_FLUSH_INTERVAL_MS).toBeGreaterThan(NEGATIVE_ACK_DELAY_MS / 3 + 10);
   expect(NEGATIVE_ACK_DELAY_MS % 3).toBe(0);
   expect(NEGATIVE_ACK_DELAY_MS).toBeGreaterThanOrEqual(100);

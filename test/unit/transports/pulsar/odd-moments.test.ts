@@ -71,7 +71,7 @@ it('the adapter calls receive only while a concurrency slot is free (R2)', async
   await runtime.drain();
 });
 
-it("the attempt number keeps rising when the broker's count resets, and follows a higher broker count (R5)", async () => {
+it("the attempt number still rises after a reconnect resets the broker's redelivery count, and follows a higher count (R5)", async () => {
   const { client, clock, consumer, runs, runtime } = await running((_, attempt) => (attempt < 2 ? retry() : success()));
   await consumer.deliver(1, '1');
   consumer.connected = false;
@@ -84,7 +84,7 @@ it("the attempt number keeps rising when the broker's count resets, and follows 
   await runtime.drain();
 });
 
-it('a message that arrives before a reconnect is detected still runs and is acknowledged (R7)', async () => {
+it('a message that arrives before the adapter notices a reconnect is still handled and acknowledged (R7)', async () => {
   const { client, clock, consumer, runs, runtime } = await running();
   consumer.connected = false;
   await clock.advanceBy(CONNECTION_POLL_INTERVAL_MS);
@@ -96,7 +96,7 @@ it('a message that arrives before a reconnect is detected still runs and is ackn
   await runtime.drain();
 });
 
-it('a duplicate of a running message does not run, and both are acknowledged once (R7)', async () => {
+it('a message that is redelivered while its handler is running is handled once and acknowledged once (R7)', async () => {
   let end: () => void = () => undefined;
   const ended = new Promise<void>((resolve) => (end = resolve));
   const { client, clock, consumer, runs, runtime } = await running(() => ended.then(() => success()), 2);
@@ -112,7 +112,7 @@ it('a duplicate of a running message does not run, and both are acknowledged onc
   await runtime.drain();
 });
 
-it('a message that arrives while disconnected is dropped and delivered after the reconnect (R7)', async () => {
+it('a message that arrives while the consumer is disconnected is discarded, and its redelivered copy is received (R7)', async () => {
   const { consumer, states, take } = await subscribed();
   const taking = take();
   await turn();
@@ -185,7 +185,7 @@ it('a message whose ack the client rejected can still be acknowledged or nacked'
   expect([consumer.acknowledged, consumer.nacked]).toEqual([['(1,1,-1,-1)'], ['(1,2,-1,-1)']]);
 });
 
-it('a duplicate that arrives during an ack can still be nacked', async () => {
+it('a message that is redelivered while its ack is in flight can still be nacked', async () => {
   const { consumer, clock, subscription } = await subscribed();
   const taking = subscription.receive(forever);
   await turn();
@@ -218,7 +218,7 @@ it('a message that arrives during a seek is delivered on the connection after th
   expect([await taking, states]).toEqual(['a 2', ['connected 1', 'a came', 'lost 1', 'connected 2']]);
 });
 
-it("a message that arrived before a seek's disconnect is dropped", async () => {
+it('receive does not return a message that arrives during a seek, before the broker disconnects the consumer', async () => {
   const { consumer, clock, subscription, take } = await subscribed();
   const taking = take();
   const seeking = subscription.seek('latest');
@@ -233,7 +233,7 @@ it("a message that arrived before a seek's disconnect is dropped", async () => {
   expect(await taking).toBe('after 2');
 });
 
-it('a failed seek keeps the queued messages, the unsettled ids and the connection state', async () => {
+it('after a failed seek, queued messages are still received, earlier ones can be nacked and no disconnect is reported', async () => {
   const { consumer, clock, subscription, states, take } = await subscribed();
   const taking = subscription.receive(forever);
   await turn();
@@ -287,7 +287,7 @@ it('the client closes only after all its consumers and producers have closed (R1
   expect(client.closes.open).toHaveLength(1);
 });
 
-it('a consumer or producer that opens during transport close is closed and rejected (R1)', async () => {
+it('subscribe() and publisher() calls that finish after the transport closes fail with ALREADY_CLOSED and close what they opened (R1)', async () => {
   const client = new ScriptedClient();
   const transport = pulsar({ client, module: moduleMaking(client), clock: new FakeClock() });
   let open: () => void = () => undefined;

@@ -52,7 +52,7 @@ it('pulsar() rejects numbers that the addon would truncate to 32 bits (R11)', ()
   expect(problemsOf({ serviceUrl, ioThreads: 1_001 })).toHaveLength(1);
 });
 
-it('a failing token supplier returns its last token, even if the logger throws (R11)', async () => {
+it('the previous token is reused when the token supplier returns no token, even if the logger throws (R11)', async () => {
   const thrower = (): never => {
     throw new Error('this logger throws');
   };
@@ -101,7 +101,7 @@ it.each([
   ['a malformed topic', { topics: ['persistent://a'] }, 'TOPIC_NAME_INVALID'],
   ['a NUL in the topic', { topics: ['a\0b'] }, 'NOT_SUPPORTED'],
   ['a prefetch of 0', { prefetch: 0 }, 'NOT_SUPPORTED'],
-])('subscribe with %s never reaches the addon (R3, R11)', async (_, more, code) => {
+])('subscribe rejects %s before calling the native addon (R3, R11)', async (_, more, code) => {
   const client = new ScriptedClient();
   client.letGo();
   const transport = pulsar({ serviceUrl, module: moduleMaking(client) });
@@ -113,7 +113,7 @@ it.each([
 it.each([
   ['in its initial subscription name', { initialSubscription: 'a\0b' }],
   ['in its producer name', { producerName: 'a\0b' }],
-])('a publisher with a NUL %s never reaches the addon (R11)', async (_where, request) => {
+])('creating a publisher with a NUL %s fails before calling the native addon (R11)', async (_where, request) => {
   const client = new ScriptedClient();
   client.letGo();
   const transport = pulsar({ serviceUrl, module: moduleMaking(client) });
@@ -184,7 +184,7 @@ it('a CommonJS pulsar-client package is found under its default export', async (
   expect(await loadOfficialModule(() => Promise.resolve({ default: module }))).toBe(module);
 });
 
-it('without the module option, the first publisher fails with a coded error if the addon or broker is missing (R12)', async () => {
+it('with the default pulsar-client import, a publisher fails with a PulseworkError if the addon or the broker is missing (R12)', async () => {
   const transport = pulsar({ serviceUrl: 'pulsar://localhost:1', operationTimeoutMs: 1_000 });
   const failure: unknown = await transport.publisher('t').catch((error: unknown) => error);
   // Where the addon loads, it is the broker that is missing.

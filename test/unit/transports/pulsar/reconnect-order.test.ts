@@ -75,7 +75,7 @@ describe('an ordered handler on the official client', () => {
     expect(await finish()).toEqual([1, 2, 3]);
   });
 
-  it('keeps its consumer when the new connection starts with the oldest unacknowledged message', async () => {
+  it('does not resubscribe if the first message after a reconnect is the oldest unacknowledged one', async () => {
     const { client, deliver, setConnected, finish } = await busyHandler();
     await setConnected(false);
     await deliver(2);
@@ -84,7 +84,7 @@ describe('an ordered handler on the official client', () => {
     expect([await finish(), client.consumers.length]).toEqual([[1, 2, 3], 1]);
   });
 
-  it('replaces its consumer only once when another worker has settled the older messages', async () => {
+  it('resubscribes only once after a reconnect if another worker has acknowledged the older messages', async () => {
     const { client, deliver, setConnected, finish } = await busyHandler();
     await deliver(2);
     await setConnected(false);

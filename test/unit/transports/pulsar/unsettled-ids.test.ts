@@ -19,7 +19,7 @@ function withBatch(): UnsettledIds {
   return ids;
 }
 
-it('the id of an unbatched message is forgotten after an ack or a nack', () => {
+it('UnsettledIds removes the id of an unbatched message after an ack or a nack', () => {
   const ids = new UnsettledIds();
   for (const entry of [1, 2]) ids.markReceived(idOf(entry), official(`m${entry}`));
   expect(ids.markAcknowledged(idOf(1))).toBe(true);
@@ -27,7 +27,7 @@ it('the id of an unbatched message is forgotten after an ack or a nack', () => {
   expect([ids.size, ids.findOfficialId(idOf(1)), ids.findAnyUnsettledId()]).toEqual([0, undefined, undefined]);
 });
 
-it("a batch's entry id resolves to one of its unacknowledged messages until all are acknowledged", () => {
+it("UnsettledIds returns an unacknowledged message for a batch's entry id, and nothing once the whole batch is acknowledged", () => {
   const ids = withBatch();
   expect(ids.markAcknowledged(idOf(1, 0))).toBe(false);
   expect(String(ids.findUnsettledIdInEntry(idOf(1)))).toBe('b1');
@@ -36,7 +36,7 @@ it("a batch's entry id resolves to one of its unacknowledged messages until all 
   expect(ids.findUnsettledIdInEntry(idOf(1))).toBeUndefined();
 });
 
-it("a batch message's id stays available after its ack and after its entry is nacked", () => {
+it('UnsettledIds still finds the id of a batch message after that message is acknowledged and its entry is nacked', () => {
   const ids = withBatch();
   ids.markAcknowledged(idOf(1, 0));
   ids.markNacked('1:1');
@@ -44,14 +44,14 @@ it("a batch message's id stays available after its ack and after its entry is na
   expect(ids.findUnsettledIdInEntry(idOf(1))).toBeUndefined();
 });
 
-it("a redelivered message's id replaces the earlier one", () => {
+it("UnsettledIds returns the official client's newest id object for a redelivered message", () => {
   const ids = new UnsettledIds();
   ids.markReceived(idOf(1), official('old'));
   ids.markReceived(idOf(1), official('new'));
   expect(String(ids.findOfficialId(idOf(1)))).toBe('new');
 });
 
-it('a cumulative ack settles all earlier ids, including part of a batch', () => {
+it('UnsettledIds treats all ids up to a cumulative ack as acknowledged, including part of a batch', () => {
   const ids = withBatch();
   ids.markReceived(idOf(0), official('before'));
   ids.markReceived(idOf(2), official('after'));
@@ -61,7 +61,7 @@ it('a cumulative ack settles all earlier ids, including part of a batch', () => 
   expect(String(ids.findOfficialId(idOf(2)))).toBe('after');
 });
 
-it('an id is forgotten if its message is not redelivered before the next disconnect', () => {
+it('UnsettledIds removes an id at the second disconnect unless its message was redelivered in between', () => {
   const ids = withBatch();
   ids.markReceived(idOf(2), official('elsewhere'));
   ids.onConnectionLost();
@@ -77,7 +77,7 @@ it('an id is forgotten if its message is not redelivered before the next disconn
   expect(ids.size).toBe(0);
 });
 
-it('at most 1,000 settled batches are remembered', () => {
+it('UnsettledIds stores the ids of at most 1,000 acknowledged batches, and evicts the oldest', () => {
   const ids = new UnsettledIds();
   for (let entry = 0; entry < 3_000; entry++) {
     ids.markReceived(idOf(entry, 0), official('x'));

@@ -65,7 +65,7 @@ it('receipts for old or unknown sequence ids resolve no publish', async () => {
   expect(server.received.filter(({ name }) => name === 'PRODUCER' || name === 'CONNECT')).toHaveLength(2);
 });
 
-it('a corrupted message fails if the broker drops its resend as a duplicate after later messages', async () => {
+it('a publish with a checksum error fails if later messages were stored first and the broker deduplicates the resend', async () => {
   let highest = -1;
   let changed = true;
   const { client } = await startClient({

@@ -148,7 +148,7 @@ it("a segment gets no permits until its grandparent segment's backlog is empty, 
   await expect.poll(() => subscription.topics()).toEqual([`${TOPIC}/0000-ffff-3`]);
 });
 
-it('a consumer without the admin API stays in the consumer group, which keeps its subscription registered', async () => {
+it('a scalable topic consumer without the admin API repeats SCALABLE_TOPIC_SUBSCRIBE within 15 s so its subscription stays registered', async () => {
   const { server, clock, client } = await start([segment(0, 0, 0xffff)]);
   await client.openSubscription({ topics: [TOPIC], subscription: 's' });
 

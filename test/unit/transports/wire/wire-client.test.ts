@@ -36,7 +36,7 @@ describe('connection', () => {
     });
   });
 
-  it('a challenge is answered with fresh credentials', async () => {
+  it('an AUTH_CHALLENGE from the broker is answered with fresh credentials', async () => {
     let token = 0;
     const authentication = { method: 'token', data: () => `token-${++token}` };
     const { server, client } = await start({}, { authentication });

@@ -13,7 +13,7 @@ const key = (id: string) => ({ name: 'job', id });
 const MB = 2 ** 20;
 const execution = (bytes: number, entries = 100) => ({ entries, bytes, record: { seed: 's' } }) as unknown as Execution;
 
-it('the execution cache returns a cached workflow with its write version, and removes it on that read', () => {
+it('the execution cache returns a workflow and its write version on the first take(), and nothing on the second', () => {
   const kept = new ExecutionCache();
   const long = execution(MB);
   kept.put(key('1'), long, 7);
@@ -32,7 +32,7 @@ it('the execution cache does not store a workflow with under 100 journal entries
   expect(kept.take(key('huge'))).toBeUndefined();
 });
 
-it('the execution cache evicts the oldest executions beyond 32 MiB', () => {
+it('the execution cache evicts the oldest workflow when the cached workflows exceed 32 MiB', () => {
   const kept = new ExecutionCache();
   for (const id of ['1', '2', '3']) kept.put(key(id), execution(15 * MB), 1);
   kept.put(key('2'), execution(15 * MB), 2);
@@ -42,7 +42,7 @@ it('the execution cache evicts the oldest executions beyond 32 MiB', () => {
   expect(kept.take(key('3'))?.known.writeVersion).toBe(1);
 });
 
-it("an execution's size counts its journal entries and step results", async () => {
+it("a workflow execution's estimated size in bytes includes its journal entries and step results", async () => {
   const workflow = {
     name: 'job',
     options: { version: 1, input: z.null() },

@@ -115,7 +115,7 @@ function byWorkflow(): ReadonlyMap<string, string[]> {
   return found;
 }
 
-it('permanently rejected messages block only their own workflows', async () => {
+it('an outgoing message that the broker rejects permanently blocks only later messages of the same workflow', async () => {
   for (let n = 0; n < 150; n++) {
     await write(`bad${n}`, 3);
     failing.set(`bad${n}/0`, 'message-rejected');
@@ -151,7 +151,7 @@ it('an unavailable topic does not block the relay for other topics', async () =>
   expect(tries).toHaveLength(101);
 });
 
-it('the workflow relay reports one stall for a failing topic, until another worker takes the rows', async () => {
+it('the workflow relay reports one stall while a topic rejects publishes, and clears it when another worker takes over the messages', async () => {
   failing.set('a', 'topic-rejected');
   await write('v', 1);
   await write('w', 1);

@@ -126,7 +126,7 @@ describe("a broker's authentication error", () => {
     expect(outcome).toMatchObject({ message: expect.stringMatching(/"not \[redacted\]"/) as unknown });
   });
 
-  it('is retried once with refreshed credentials', async () => {
+  it('makes the client connect once more, with refreshed credentials', async () => {
     const refused: number[] = [];
     let version = 1;
     const authentication = {
@@ -149,7 +149,7 @@ describe("a broker's authentication error", () => {
 });
 
 describe('authentication options', () => {
-  it('are validated together, without revealing their values', () => {
+  it('that are invalid are all reported in one error, without their values', () => {
     const wrong = { username: 'a:b', password: 5, passwort: SECRET } as unknown as BasicAuthenticationOptions;
     expect(thrownBy(() => basicAuthentication(wrong))).toMatchObject({
       problems: [

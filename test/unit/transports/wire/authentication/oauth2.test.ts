@@ -246,7 +246,7 @@ describe('OAuth2 options', () => {
   };
   const issuer = (text: string) => `oauth2Authentication: "issuerUrl" ${text}`;
 
-  it('are validated together, without revealing their values', () => {
+  it('that are invalid are all reported in one error, without their values', () => {
     const wrong = { clientId: '', clientSecret: { secret: SECRET }, audience: 5, keyfile: SECRET, requestTimeoutMs: 0 };
     expect(problemsOf(wrong as unknown as OAuth2Options)).toEqual([
       'oauth2Authentication: unknown option "keyfile", did you mean "keyFile"?',

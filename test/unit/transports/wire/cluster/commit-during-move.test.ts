@@ -48,11 +48,14 @@ it.each([
   [['unload', 'commit', 'reconnect', 'unload', 'reconnect'], 1],
   [['unload', 'abort', 'reconnect'], 0],
   [['commit', 'unload', 'reconnect'], 0],
-] as const)('after the events %j, a transactional ack is repeated as a plain ack %i times', async (order, expected) => {
-  const { steps, repeats, subscription } = await acknowledgedInTransaction();
+] as const)(
+  'an ack committed while its topic is unloaded is resent outside the transaction (events %j: %i resends)',
+  async (order, expected) => {
+    const { steps, repeats, subscription } = await acknowledgedInTransaction();
 
-  for (const step of order) await steps[step]();
-  await subscription.close();
+    for (const step of order) await steps[step]();
+    await subscription.close();
 
-  expect(repeats()).toBe(expected);
-});
+    expect(repeats()).toBe(expected);
+  },
+);

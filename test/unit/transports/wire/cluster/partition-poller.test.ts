@@ -83,7 +83,7 @@ describe('a publisher', () => {
     expect(server.received.filter(({ name }) => name === 'PRODUCER')).toHaveLength(3);
   });
 
-  it('keeps its current partitions and retries when new ones cannot be opened', async () => {
+  it("stays on its current partitions if a new partition's producer fails to open, and adds the new ones on a retry", async () => {
     const { client, grow, passing, answers, server, lines } = await start({}, { operationTimeoutMs: 0 });
     const publisher = await client.publisher(TOPIC);
     let refused = 0;

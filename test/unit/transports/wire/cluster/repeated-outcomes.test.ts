@@ -70,7 +70,7 @@ it('the client sends an abort to a partition twice, because a closing partition 
   expect(repeats()).toEqual({ partition: [ABORT, ABORT], subscription: [ABORT] });
 });
 
-it('client.close() waits for the second abort to be sent', async () => {
+it("client.close() waits until a transaction's abort has been sent to its partition a second time", async () => {
   const { client, transaction, clock, repeats } = await begun();
   await transaction.abort();
 
@@ -81,7 +81,7 @@ it('client.close() waits for the second abort to be sent', async () => {
   expect(repeats().partition).toEqual([ABORT, ABORT]);
 });
 
-it('client.destroy() does not wait for the second abort', async () => {
+it("client.destroy() does not wait to send a transaction's abort to its partition a second time", async () => {
   const { client, transaction, repeats } = await begun();
   await transaction.abort();
 
@@ -92,7 +92,7 @@ it('client.destroy() does not wait for the second abort', async () => {
   expect(repeats().partition).toEqual([ABORT]);
 });
 
-it('the client resends a commit, holds back the low watermark and logs a stall until an unloading partition confirms', async () => {
+it('the client resends a commit to an unloading partition, logs "progress stalled" and holds back the low watermark until confirmed', async () => {
   const { server, transaction, answers, clock, logger, guardEnded } = await begun();
   const lookups = count(server, 'LOOKUP');
   answers.partition = UNLOADING;
@@ -109,7 +109,7 @@ it('the client resends a commit, holds back the low watermark and logs a stall u
   expect(logger.info).toHaveBeenCalledWith('stall ended', expect.objectContaining({ topic: TOPIC }));
 });
 
-it('client.close() keeps holding back the low watermark until the partition confirms the commit', async () => {
+it('client.close() does not let the transaction low watermark advance until an unloading partition confirms the commit', async () => {
   const { client, server, transaction, answers, clock, guardEnded } = await begun();
   answers.partition = UNLOADING;
   await Promise.all([transaction.commit(), passes(clock, () => transaction.state === 'committed')]);
@@ -123,7 +123,7 @@ it('client.close() keeps holding back the low watermark until the partition conf
   await Promise.all([closing, passes(clock, guardEnded)]);
 });
 
-it('transactions begun within 2 s on one coordinator share the empty transaction that holds back the low watermark', async () => {
+it('the client opens one empty transaction per coordinator every 2 s to hold back the low watermark, not one per transaction', async () => {
   const { client, server, clock } = await begun();
 
   for (let n = 0; n < 3; n++) await client.newTransaction({ timeoutMs: 10_000 });
@@ -137,22 +137,25 @@ it('transactions begun within 2 s on one coordinator share the empty transaction
 it.each([
   ['was aborted', inStatus('ABORTING'), ABORT],
   ['is unknown to the coordinator before its deadline', FORGOTTEN, COMMIT],
-])('the client resends the outcome after a failed commit if the transaction %s', async (_, answer, action) => {
-  const { transaction, answers, clock, guardEnded, repeats } = await begun();
-  answers.commit = answer;
+])(
+  'after a failed commit, the client sends the actual outcome to partitions and subscriptions if the transaction %s',
+  async (_, answer, action) => {
+    const { transaction, answers, clock, guardEnded, repeats } = await begun();
+    answers.commit = answer;
 
-  await expect(transaction.commit()).rejects.toMatchObject({ retriable: false });
-  await passes(clock, () => guardEnded() && repeats().subscription.length > 0);
+    await expect(transaction.commit()).rejects.toMatchObject({ retriable: false });
+    await passes(clock, () => guardEnded() && repeats().subscription.length > 0);
 
-  expect(repeats()).toEqual({ partition: [action], subscription: [action] });
-});
+    expect(repeats()).toEqual({ partition: [action], subscription: [action] });
+  },
+);
 
 it.each([
   ['still open', {}, { partition: [ABORT], subscription: [ABORT] }],
   ['committing', inStatus('COMMITTING'), { partition: [COMMIT], subscription: [COMMIT] }],
   ['forgotten', FORGOTTEN, { partition: [COMMIT], subscription: [] }],
 ])(
-  'the client queries the coordinator after an unanswered commit, and finds the transaction %s',
+  'after an unanswered commit, the client asks the coordinator before sending partitions an outcome (transaction %s)',
   async (_, answer, expected) => {
     const { server, transaction, answers, clock, guardEnded, repeats } = await begun();
     Object.assign(answers, { commit: undefined, abort: answer });
@@ -180,7 +183,7 @@ it('the client resends a failed abort to participants once the coordinator is ba
   expect(repeats()).toEqual({ partition: [ABORT], subscription: [ABORT] });
 });
 
-it('the client warns and stops holding back the low watermark if only super users may resend a commit', async () => {
+it('the client warns once and opens no more low watermark guard transactions if only super users may resend a commit', async () => {
   const { client, server, transaction, answers, logger } = await begun();
   answers.partition = { error: NOT_FOUND.transaction, message: 'TC client (worker) is not a super user' };
 

@@ -6,7 +6,7 @@ import { TOPIC, batchSection, receiveMany, section } from '../../../../support/f
 import { message, NOT_FOUND, start, subscribed, all, order, count, entries } from './transaction-kit.js';
 
 describe('messages of a transaction', () => {
-  it('are sent after their partition is registered once, with the transaction id in both command and metadata', async () => {
+  it('are sent after a single ADD_PARTITION_TO_TXN, with the transaction id in both the SEND command and the metadata', async () => {
     const { client, server } = await start();
     const publisher = await client.publisher(TOPIC);
     const transaction = await client.newTransaction();
@@ -86,7 +86,7 @@ describe('messages of a transaction', () => {
     await expect(transaction.commit()).rejects.toMatchObject({ code: 'TRANSACTION_ABORTED' });
   });
 
-  it('that await registration are sent before their publisher closes, with the messages behind them', async () => {
+  it('are still sent, as are later messages, if the publisher closes while ADD_PARTITION_TO_TXN is unanswered', async () => {
     let answer = (): void => undefined;
     const { client, server } = await start({
       ADD_PARTITION_TO_TXN: ({ requestId }, peer) =>
@@ -174,7 +174,7 @@ describe('acknowledgements in a transaction', () => {
     expect(all(server, 'ACK').at(-1)?.messageId).toEqual([{ ledgerId: 1, entryId: 2 }]);
   });
 
-  it('fail on a conflict, which makes the commit abort', async () => {
+  it('fail with TRANSACTION_CONFLICT on a conflict, and commit() then aborts the transaction', async () => {
     const { subscription, client, server, deliver } = await subscribed(
       { type: 'shared' },
       {

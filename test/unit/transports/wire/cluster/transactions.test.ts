@@ -80,7 +80,7 @@ describe('transaction coordinators', () => {
     await expect(client.newTransaction()).rejects.toMatchObject(expected);
   });
 
-  it('are looked up again after a move, and the request is repeated', async () => {
+  it('are looked up again when a broker no longer hosts the coordinator, and the failed request is retried', async () => {
     let moved = 2;
     const { client, server } = await start({
       ADD_PARTITION_TO_TXN: ({ requestId }, peer) => {
@@ -180,7 +180,7 @@ describe('ending a transaction', () => {
     expect(transaction.state).toBe(state);
   });
 
-  it('a commit that finds the transaction gone has an unknown outcome', async () => {
+  it('a commit fails with TRANSACTION_OUTCOME_UNKNOWN if the coordinator does not know the transaction', async () => {
     const { client } = await start({
       END_TXN: ({ requestId }, peer) =>
         peer.send('END_TXN_RESPONSE', { requestId, error: NOT_FOUND.transaction, message: 'gone' }),

@@ -48,24 +48,27 @@ describe('a worker', () => {
   it.each([
     ['a consumer', ['orders']],
     ['only a producer', []],
-  ])('with %s reports a frozen broker as one stall, until it has reconnected', async (_, sources) => {
-    const { script, server, clock, runtime, pass, count } = await worker(sources);
-    if (sources.length === 0) await runtime.publisher(topic('orders')).publish(1);
-    await pass(20_000);
-    expect(count('progress stalled')).toBe(0);
+  ])(
+    'with %s logs "progress stalled" once when the broker stops answering pings, and "stall ended" after reconnecting',
+    async (_, sources) => {
+      const { script, server, clock, runtime, pass, count } = await worker(sources);
+      if (sources.length === 0) await runtime.publisher(topic('orders')).publish(1);
+      await pass(20_000);
+      expect(count('progress stalled')).toBe(0);
 
-    Object.assign(script, { PING: ignore, CONNECT: ignore });
-    await pass(10_000);
-    expect(runtime.stalls()).toMatchObject([{ reason: expect.stringContaining('does not answer pings') as unknown }]);
-    expect([server.peers.length, count('broker connection failed')]).toEqual([1, 0]);
+      Object.assign(script, { PING: ignore, CONNECT: ignore });
+      await pass(10_000);
+      expect(runtime.stalls()).toMatchObject([{ reason: expect.stringContaining('does not answer pings') as unknown }]);
+      expect([server.peers.length, count('broker connection failed')]).toEqual([1, 0]);
 
-    await pass(300_000);
-    expect([count('progress stalled'), count('stall ended')]).toEqual([1, 0]);
-    Object.assign(script, { PING: undefined, CONNECT: undefined });
-    await clock.advanceUntil(() => runtime.stalls().length === 0, { stepMs: 500 });
-    expect(server.received.filter(({ name }) => name === 'SUBSCRIBE' || name === 'PRODUCER')).toHaveLength(2);
-    expect(count('stall ended')).toBe(1);
-  });
+      await pass(300_000);
+      expect([count('progress stalled'), count('stall ended')]).toEqual([1, 0]);
+      Object.assign(script, { PING: undefined, CONNECT: undefined });
+      await clock.advanceUntil(() => runtime.stalls().length === 0, { stepMs: 500 });
+      expect(server.received.filter(({ name }) => name === 'SUBSCRIBE' || name === 'PRODUCER')).toHaveLength(2);
+      expect(count('stall ended')).toBe(1);
+    },
+  );
 
   it("shows the broker's error in health() while a new partition rejects its consumer, then recovers", async () => {
     let partitions = 1;
@@ -83,7 +86,7 @@ describe('a worker', () => {
     await clock.advanceUntil(() => runtime.health()[0]?.state === 'running', { maxMs: 70_000 });
   });
 
-  it('degrades only the handler whose consumer is rejected on reconnect', async () => {
+  it('reports "degraded" in health() only for the handler whose consumer the broker rejects on reconnect', async () => {
     const { script, server, clock, runtime, pass } = await worker(['orders', 'refunds']);
     script.SUBSCRIBE = ({ requestId }, peer) =>
       peer.send('ERROR', { requestId, error: AUTHORIZATION_ERROR, message: 'no permission' });
@@ -140,23 +143,26 @@ describe('lookups', () => {
   it.each([
     ['owns', 1, { CONNECT: ignore }],
     ['is asked about', 0, { LOOKUP: ignore }],
-  ] as const)('continue while an unresponsive broker %s many other topics', async (_, response, script) => {
-    const silent = await broker(script);
-    const service: WireServer = await broker({
-      LOOKUP: ({ requestId, topic: name }, peer) =>
-        peer.send(
-          'LOOKUP_RESPONSE',
-          name.endsWith('healthy')
-            ? { requestId, response: 1, brokerServiceUrl: service.url }
-            : { requestId, response, brokerServiceUrl: silent.url },
-        ),
-    });
-    const { client } = clientOf(service);
-    for (let n = 0; n < 60; n++) client.publisher(`stuck-${n}`).catch(ignore);
-    await service.command('LOOKUP', 50);
+  ] as const)(
+    'succeed for a healthy topic while an unresponsive broker %s many other topics',
+    async (_, response, script) => {
+      const silent = await broker(script);
+      const service: WireServer = await broker({
+        LOOKUP: ({ requestId, topic: name }, peer) =>
+          peer.send(
+            'LOOKUP_RESPONSE',
+            name.endsWith('healthy')
+              ? { requestId, response: 1, brokerServiceUrl: service.url }
+              : { requestId, response, brokerServiceUrl: silent.url },
+          ),
+      });
+      const { client } = clientOf(service);
+      for (let n = 0; n < 60; n++) client.publisher(`stuck-${n}`).catch(ignore);
+      await service.command('LOOKUP', 50);
 
-    await expect(client.publisher('healthy')).resolves.toBeDefined();
-  });
+      await expect(client.publisher('healthy')).resolves.toBeDefined();
+    },
+  );
 });
 
 it('destroy() ends pending calls and retries, and leaves no timer', async () => {

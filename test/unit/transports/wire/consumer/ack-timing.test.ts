@@ -20,7 +20,7 @@ it('an acknowledgement is written at the end of the current event loop turn', as
   expect(all('ACK')).toMatchObject([{ messageId: [{ entryId: 7 }] }]);
 });
 
-it('the ack round trip estimate follows a broker that becomes slow', async () => {
+it('the estimated ack round-trip time rises to about 200 ms when the broker slows from 1 ms to 200 ms', async () => {
   const clock = new FakeClock();
   let delayMs = 1;
   const ignore = (): void => undefined;

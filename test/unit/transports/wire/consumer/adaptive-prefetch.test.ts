@@ -67,20 +67,20 @@ it('the adaptive prefetch starts small again after an idle period', async () => 
   expect(take(1)).toBe(1);
 });
 
-it('the adaptive prefetch limits large messages to 32 MiB immediately, and recovers for small ones', () => {
+it('the adaptive prefetch drops to 32 MiB worth of messages after one large message, and grows again after small ones', () => {
   const { take } = setUp();
   take(5_000);
   expect(take(1, { bytes: MIB })).toBe(32);
   expect(take(500)).toBe(2_000);
 });
 
-it('the adaptive prefetch divides its limits among partitions', () => {
+it("the adaptive prefetch divides its message and byte limits among a topic's partitions", () => {
   const { take } = setUp({ topics: 100 });
   expect(take(5_000)).toBe(100);
   expect(take(1, { bytes: MIB / 16 })).toBe(5);
 });
 
-it('the adaptive prefetch sizes a busy partition by its own rate, and gives a newly active one an even share', () => {
+it('the adaptive prefetch gives the only busy partition the whole prefetch, and a newly active partition an even share', () => {
   const { take } = setUp({ topics: 8 });
   expect(take(799)).toBe(799);
   expect(take(1, { topic: { roundTripMs: 2 } })).toBe(100);

@@ -248,7 +248,7 @@ describe('an incomplete chunked message', () => {
     expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
   });
 
-  it('that was dropped is redelivered when its last chunk arrives, and keeps a redelivery count of 0', async () => {
+  it('that was evicted is requested again when its last chunk arrives, and is delivered with a redelivery count of 0', async () => {
     const { deliver, subscription, server } = await startSubscription(options);
     ['a', 'b', 'c'].forEach((uuid, entry) => deliver(entry, abc(0, {}, uuid)));
     deliver(3, abc(1, {}, 'a'));
@@ -368,7 +368,7 @@ describe('invalid chunks', () => {
     expect(lines).toMatchObject([{ level: 'error', text: expect.stringMatching(reason) }]);
   });
 
-  it('with a different chunk count start a new message', async () => {
+  it('whose chunk count differs from earlier chunks with the same uuid are reassembled as a new message', async () => {
     const { deliver, subscription } = await startSubscription();
     deliver(0, abc(0));
     deliver(1, chunk('u', ['x', 'y'], 0));
@@ -387,7 +387,7 @@ it('a message id with an invalid firstChunk is rejected', async () => {
 });
 
 describe('chunk options of a consumer', () => {
-  it('are validated together', async () => {
+  it('that are invalid are all reported in one error', async () => {
     const started = startSubscription({
       maxIncompleteChunkedMessages: 0,
       expireIncompleteChunksMs: 0,

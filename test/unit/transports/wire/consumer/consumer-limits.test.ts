@@ -61,7 +61,7 @@ it('a corrupt batch returns the permits of all its messages', async () => {
   expect(granted()).toBe(8);
 });
 
-it('permits lost to a batch with damaged metadata are granted again', async () => {
+it('a consumer grants the missing permits when broker stats show that an unreadable batch used more than the client counted', async () => {
   const { deliver, after, granted } = await start(
     { prefetch: 10 },
     {
@@ -141,7 +141,7 @@ const ONE_UNACKED: Script = {
     peer.send('CONSUMER_STATS_RESPONSE', { requestId, unackedMessages: 1, msgBacklog: 1 }),
 };
 
-it('a consumer with few unacknowledged messages requests statistics once after each arrival', async () => {
+it('a consumer with few unacked messages checks broker stats for an unacked limit once after a message arrives, not repeatedly', async () => {
   const { next, after, all } = await start({}, ONE_UNACKED);
   for (const count of [1, 2]) {
     await next(count);

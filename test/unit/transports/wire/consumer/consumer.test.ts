@@ -92,7 +92,7 @@ describe('unreadable entries', () => {
     expect(lines.map(({ text }) => /\(unreadable entries: (.*) so far\)/.exec(text)?.[1])).toEqual(['1', '10', '100']);
   });
 
-  it('a broker marker is acknowledged and not delivered', async () => {
+  it('an internal broker entry (markerType set) is acknowledged and not delivered', async () => {
     const { deliver, subscription, server } = await startSubscription();
     deliver(0, section('', { markerType: 21 }));
     deliver(1, section('message'));
@@ -114,7 +114,7 @@ describe('unreadable entries', () => {
 });
 
 describe('permits', () => {
-  it('are counted only for the unacknowledged messages of a batch', async () => {
+  it("are returned only for the messages that a redelivered batch's ack set leaves unacknowledged", async () => {
     const { deliver, subscription, granted, settled } = await startSubscription({ prefetch: 4 });
     deliver(0, batchSection(['a', 'b', 'c', 'd']), { ackSet: [0b1010n] });
 
@@ -216,7 +216,7 @@ describe('batch acknowledgements', () => {
     expect(await receiveTexts(subscription, 2)).toEqual(['b', 'c']);
   });
 
-  it("of another consumer's batch also end with an ack of the whole entry", async () => {
+  it('of a batch that this consumer never received become an ack of the whole entry at the last message', async () => {
     const { subscription, all } = await startSubscription();
     const id = { ledgerId: 9, entryId: 9, partition: -1, batchSize: 2, topic: TOPIC };
 
@@ -238,7 +238,7 @@ describe('batch acknowledgements', () => {
     expect(all('ACK')).toEqual([]);
   });
 
-  it('that are cumulative inside a batch first acknowledge the previous entry', async () => {
+  it('that are cumulative up to the middle of a batch send an ack of the previous entry, then a partial ack of the batch', async () => {
     const { deliver, subscription, all } = await startSubscription({ type: 'exclusive' });
     deliver(4, batchSection(['a', 'b', 'c']));
     const [, b] = await receiveMany(subscription, 3);

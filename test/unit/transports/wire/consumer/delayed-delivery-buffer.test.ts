@@ -28,7 +28,7 @@ it('a cumulative ack is rejected if it covers a delayed message that is not yet 
   expect(all('ACK')).toEqual([]);
 });
 
-it('a delayed message held by the client is dropped when the broker redelivers everything', async () => {
+it('the client discards its copy of a delayed message that arrived early when all unacked messages are requested again', async () => {
   const { subscription, after, now, deliver } = await withEarlyMessage();
   await subscription.redeliver([now.id]);
   await after(5_000);

@@ -83,7 +83,7 @@ it.each([
   [3, 2],
   [4, 1],
 ])(
-  'a paused consumer resubscribes only if all unacked messages are queued (3 queued, %i unacked: %i subscribes)',
+  'a paused consumer resubscribes to release prefetched messages only if no others are unacked (3 prefetched, %i unacked: %i subscribes)',
   async (unackedMessages, times) => {
     const script: Script = {
       CONSUMER_STATS: ({ requestId }, peer) => peer.send('CONSUMER_STATS_RESPONSE', { requestId, unackedMessages }),

@@ -110,7 +110,7 @@ describe('the orderedNegativeAck option', () => {
 });
 
 describe('negativeAcknowledgeOrdered', () => {
-  it('sends the nacked and returned ids after earlier acknowledgements (K-42)', async () => {
+  it('sends one NEGATIVE_ACK with the nacked ids and the ids handed back unprocessed, after any pending ACK (K-42)', async () => {
     const { deliver, subscription, server, consumerId } = await start();
     for (const entryId of [0, 1, 2]) deliver(entryId, section('x'));
     const [first, second, third] = (await receiveMany(subscription, 3)).map(({ id }) => id);
@@ -139,7 +139,7 @@ describe('negativeAcknowledgeOrdered', () => {
     expect(negativeAcked).toEqual([{ ...idOf(0), batchIndex: 1, ackSet: [0b110n] }]);
   });
 
-  it('keeps batch index acks, so a redelivered batch omits acknowledged messages (K-47)', async () => {
+  it('does not make a redelivered batch repeat messages that were already acknowledged (K-47)', async () => {
     const { deliver, subscription } = await start();
     deliver(0, batchSection(['a', 'b', 'c']));
     const [a, b] = (await receiveMany(subscription, 3)).map(({ id }) => id);
@@ -152,7 +152,7 @@ describe('negativeAcknowledgeOrdered', () => {
     expect((await receiveMany(subscription, 2)).map(textOf)).toEqual(['b', 'c']);
   });
 
-  it('drops the queued messages of a returned entry and returns their permits once (K-45)', async () => {
+  it("removes an entry that it hands back to the broker from the receiver queue, and returns the entry's permits once (K-45)", async () => {
     const { deliver, subscription, granted, settled, all } = await start({ prefetch: 4 });
     deliver(0, batchSection(['a', 'b', 'c', 'd']));
     const message = await subscription.receive(never);
@@ -209,7 +209,7 @@ describe('negativeAcknowledgeOrdered', () => {
     ]);
   });
 
-  it('sends nothing for a lost connection, even after the reconnect', async () => {
+  it('sends nothing if called while disconnected, not even after the reconnect', async () => {
     const { deliver, subscription, server, all, settled } = await start();
     deliver(0, section('x'));
     const message = await subscription.receive(never);
@@ -265,7 +265,7 @@ describe('K-40: ordered nack negotiation', () => {
     ['no mode', { orderedNegativeAck: undefined }, {}, keepsOrder],
     ['Shared', { type: 'shared' }, {}, keepsOrder],
   ])(
-    'with %s, returned messages use a plain redelivery request and no NEGATIVE_ACK is sent',
+    'with %s, unprocessed messages are handed back with a plain redelivery request and no NEGATIVE_ACK is sent',
     async (_, spec, options, CONNECT) => {
       const { deliver, subscription, all, settled, server } = await start(spec, { CONNECT }, options);
       for (const entryId of [0, 1]) deliver(entryId, section('x'));

@@ -109,7 +109,7 @@ describe('a pattern subscription with a topic watcher', () => {
     expect(subscribed('orders-b')).toMatchObject([{ initialPosition: 1, forceTopicCreation: false }]);
   });
 
-  it('drops deleted topics, and late acks of their messages fail with TOPIC_NOT_FOUND', async () => {
+  it("closes the consumer of a deleted topic, and later acks of that topic's messages fail with TOPIC_NOT_FOUND", async () => {
     const { tell, until, subscription, subscribed, server } = await start(namespaceOf(['orders-a', 'orders-b']));
     const states: SubscriptionState[] = [];
     subscription.onState((state) => states.push(state));

@@ -180,7 +180,7 @@ describe('a reader', () => {
     expect(await reader.hasMessageAvailable()).toBe(true);
   });
 
-  it('reports no message available once all delivered messages precede its start time', async () => {
+  it('reports no message available after a read has skipped all messages as older than the start time', async () => {
     const { reader } = await open(topicWith(5), { start: new Date(1_006) });
     // A broker that does not say where it begins.
     expect(await reader.hasMessageAvailable()).toBe(true);

@@ -53,7 +53,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(granted()).toBe(10 + 5);
   });
 
-  it('keeps blocking a key behind a nacked message without a timeout', async () => {
+  it('still returns a message to the broker 10 minutes after an earlier message of its key was nacked', async () => {
     const { arrived, subscription, after } = await startAdmitting();
     await arrived(['a1', 'a2']);
     const [a1, a2] = await takeAll(subscription);
@@ -92,7 +92,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(subscription.acquireForOrderedProcessing(last!)).toEqual(admitted);
   });
 
-  it('does not return an entry to the broker again after a nack has already returned it', async () => {
+  it('does not return an entry to the broker twice if the nack of an earlier message of its key has already returned it', async () => {
     const { deliver, settled, arrived, subscription, told } = await startAdmitting();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
@@ -135,7 +135,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(subscription.acquireForOrderedProcessing(await take(subscription))).toEqual(admitted);
   });
 
-  it('admits a redelivered message that was returned from the receiver queue', async () => {
+  it('admits a prefetched message that a nack sent back to the broker, once it is redelivered and the nacked one is acknowledged', async () => {
     const { arrived, subscription } = await startAdmitting();
     await arrived(['a1', 'a2', 'a3']);
     const a1 = await take(subscription);

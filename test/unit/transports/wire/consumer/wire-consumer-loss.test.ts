@@ -16,7 +16,7 @@ describe('a lost connection', () => {
     expect(await after(minutes(5))).toEqual([]);
   });
 
-  it('voids a nack of the old delivery, but not of the redelivered copy (N-29)', async () => {
+  it('makes the consumer ignore a nack of a message received before the loss, but not a nack of its redelivered copy (N-29)', async () => {
     const { subscription, next, after, server, clock } = await start();
     const old = await next(1);
     server.peers.at(-1)?.cut();
@@ -47,7 +47,7 @@ describe('a lost connection', () => {
     expect(await after(minutes(5))).toEqual([]);
   });
 
-  it('of one topic keeps the delayed nacks of other topics', async () => {
+  it('of one topic does not cancel the delayed nacks of other topics', async () => {
     const topics = [TOPIC, `${TOPIC}2`];
     const { subscription, deliver, say, after, settled, consumerIds } = await start({ topics });
     const [one = 0, two = 0] = consumerIds();
@@ -60,7 +60,7 @@ describe('a lost connection', () => {
     expect(await after(60_000)).toEqual([[1]]);
   });
 
-  it('cancels delayed nacks, as does a Failover switch to standby', async () => {
+  it('caused by a Failover switch to standby cancels delayed nacks', async () => {
     const { subscription, next, after, say, consumerId, settled } = await start({ type: 'failover' });
     subscription.negativeAcknowledge(await next(1));
     say('ACTIVE_CONSUMER_CHANGE', { consumerId, isActive: false });

@@ -50,7 +50,7 @@ describe('the nack delay', () => {
     expect(await after(1)).toEqual([[1]]);
   });
 
-  it('of 0 sends one immediate request, even for a message that is already waiting (N-11)', async () => {
+  it('of 0 sends one redelivery request immediately, even if the message already has a delayed nack pending (N-11)', async () => {
     const { subscription, next, after } = await start({
       negativeAckBackoff: fixedBackoff(9_000),
       negativeAckRedeliveryDelayMs: 0,
@@ -106,7 +106,7 @@ describe('the nack delay', () => {
     expect(await after(minutes(5))).toEqual(everything);
   });
 
-  it('is not started for a message of another topic, whose nack throws', async () => {
+  it('does not start for a message from a topic that the consumer does not read: the nack throws', async () => {
     const { subscription, next } = await start();
     const message = await next(1);
     const foreign = { ...message, id: { ...message.id, topic: 'persistent://public/default/other' } };
@@ -176,7 +176,7 @@ describe('a delayed nack', () => {
     expect(all('ACK')).toEqual([]);
   });
 
-  it('is replaced by an immediate redelivery request', async () => {
+  it('is cancelled when redeliver() requests the same message, so only one redelivery request is sent', async () => {
     const { subscription, next, after } = await start();
     const message = await next(1);
     subscription.negativeAcknowledge(message);

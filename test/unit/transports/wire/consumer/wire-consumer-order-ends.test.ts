@@ -6,7 +6,7 @@ import { reconnected } from './wire-consumer-kit.js';
 import { keyedBatch, start, take, takeAll } from './wire-consumer-order-kit.js';
 
 describe('K-46: a key blocked by a nack on the consumer', () => {
-  it('is released when the ack is sent, before its receipt', async () => {
+  it("is released as soon as the nacked message's ack is sent, before the broker confirms it", async () => {
     const { arrived, subscription, received, told, settled } = await start({}, { ACK: () => undefined });
     await arrived(['a1']);
     const failed = await take(subscription);
@@ -69,7 +69,7 @@ describe('K-46: a key blocked by a nack on the consumer', () => {
     expect(await received()).toEqual(['a2']);
   });
 
-  it('is released when the broker redelivers a returned message', async () => {
+  it('is released when the broker redelivers a later message of the key that the nack had handed back', async () => {
     const { arrived, subscription, received } = await start();
     await arrived(['a1', 'a2']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -105,7 +105,7 @@ describe('K-46: a key blocked by a nack on the consumer', () => {
     expect(await received()).toEqual(['a3']);
   });
 
-  it('stays blocked when the retry is requested and received', async () => {
+  it('stays blocked while the nacked message is redelivered but not yet acknowledged', async () => {
     const { arrived, subscription, received, after } = await start();
     await arrived(['a1']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -117,7 +117,7 @@ describe('K-46: a key blocked by a nack on the consumer', () => {
 });
 
 describe('a partly nacked batch (K-47)', () => {
-  it('unblocks its key without waiting for messages that the redelivered ack set marks as acknowledged', async () => {
+  it("unblocks its key without a local ack for a nacked message that the broker's ack set shows as acknowledged", async () => {
     const { deliver, arrived, subscription, received, settled } = await start();
     deliver(1, keyedBatch('a', ['x', 'y', 'z']));
     await settled();

@@ -177,7 +177,7 @@ describe('K-44: the receiver queue after an ordered nack', () => {
     ]);
   });
 
-  it('delivers earlier messages of the key and the retry', async () => {
+  it("still delivers the key's earlier messages and the redelivered nacked message, but not later ones", async () => {
     const { arrived, subscription, received } = await start();
     await arrived(['a5']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -197,7 +197,7 @@ describe('K-44: the receiver queue after an ordered nack', () => {
     expect(await told()).toEqual([[[1], [2]]]);
   });
 
-  it('holds the later of two nacked entries until the earlier is acknowledged, and never lists it as both nacked and returned (K-22)', async () => {
+  it('withholds the later of two nacked entries until the earlier is acked, and no NEGATIVE_ACK lists it as both nacked and returned (K-22)', async () => {
     const { deliver, arrived, subscription, told, received, settled, all } = await start();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
@@ -219,7 +219,7 @@ describe('K-44: the receiver queue after an ordered nack', () => {
     expect(await received()).toEqual(['x', 'y']);
   });
 
-  it('does not list an entry as returned when it is nacked while an earlier nack is pending (K-22)', async () => {
+  it('lists a second nacked entry of the key only as nacked in NEGATIVE_ACK, not also as returned to the broker (K-22)', async () => {
     const { deliver, arrived, subscription, told, settled } = await start();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
@@ -271,7 +271,7 @@ describe('K-45: a message returned by an ordered nack', () => {
     expect(granted()).toBe(4 + 5);
   });
 
-  it('has no ack timeout, even if part of its batch was received', async () => {
+  it('is not requested again by the ack timeout, even if part of its batch was already received', async () => {
     const { deliver, arrived, subscription, askedBack, after, settled } = await start({
       ackTimeoutMs: 1_000,
       negativeAckRedeliveryDelayMs: 60_000,

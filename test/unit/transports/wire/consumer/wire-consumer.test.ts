@@ -55,7 +55,7 @@ describe('the ack timeout', () => {
     expect(await after(1)).toEqual([[1]]);
   });
 
-  it('of one batch message redelivers the entry and cancels the delayed nack of another', async () => {
+  it('of one message in a batch requests the whole entry again, and cancels the delayed nack of another message in that batch', async () => {
     const { deliver, subscription, after } = await start({ ackTimeoutMs });
     deliver(1, batchSection(['a', 'b']));
     const [a] = await receiveMany(subscription, 2);
@@ -65,7 +65,7 @@ describe('the ack timeout', () => {
     expect(await after(minutes(5))).toEqual([[1]]);
   });
 
-  it('on Exclusive redelivers everything once (N-31)', async () => {
+  it('on Exclusive sends a single request to redeliver all unacknowledged messages (N-31)', async () => {
     const { next, after } = await start({ ackTimeoutMs, type: 'exclusive' });
     await next(1);
     await after(5_000);
@@ -94,7 +94,7 @@ describe('the ack timeout', () => {
 });
 
 describe('consumer options', () => {
-  it('are validated together before connecting', async () => {
+  it('that are invalid are all reported in one error before connecting', async () => {
     const { client: opened, server } = await startClient();
     const options = {
       topics: [],
@@ -124,7 +124,7 @@ describe('consumer options', () => {
     await expect(opened.subscribe(options)).rejects.toThrow(/"ackTimeoutBackoff" needs "ackTimeoutMs"/);
   });
 
-  it('for delays are rejected by openSubscription', async () => {
+  it('such as ackTimeoutMs are rejected by the low-level openSubscription(), which has no negativeAcknowledge()', async () => {
     const { client: opened } = await startClient();
     const options = { topics: [TOPIC], subscription: 's', ackTimeoutMs: 5_000 };
 

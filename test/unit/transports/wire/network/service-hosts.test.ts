@@ -115,7 +115,7 @@ describe('a service URL with several hosts', () => {
     await expect(clientOf([await broker(refuse(3)), server]).publisher(TOPIC)).resolves.toBeDefined();
   });
 
-  it('fails permanently only if all hosts do', async () => {
+  it('gives a permanent error only if every host rejects the client permanently, and a retriable error otherwise', async () => {
     const [a, b, dead] = [await broker(refuse(3)), await broker(refuse(3)), await deadHost()];
 
     await expect(clientOf([a, b]).publisher(TOPIC)).rejects.toMatchObject({

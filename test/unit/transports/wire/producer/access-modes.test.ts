@@ -184,7 +184,7 @@ describe('a migrated topic', () => {
     await other.close();
   });
 
-  it('is supported by the protocol version that the client announces', async () => {
+  it('requires protocol version 20, which the client announces in CONNECT', async () => {
     const { client, server } = await startClient();
     await client.publisher(TOPIC);
 

@@ -130,14 +130,14 @@ describe('a message published with chunking', () => {
     expect(count(server, 'SEND')).toBe(0);
   });
 
-  it('is rejected as too large once chunking is off', async () => {
+  it('is rejected with MESSAGE_TOO_LARGE when sent through a publisher without chunking instead', async () => {
     const { client } = await start();
     const publisher = await client.publisher(TOPIC, { batching: false });
 
     await expect(publisher.publish(message(250_000), 0)).rejects.toMatchObject({ code: 'MESSAGE_TOO_LARGE' });
   });
 
-  it('is copied when publish is called', async () => {
+  it('is sent unchanged even if the caller overwrites the payload buffer after calling publish', async () => {
     const { client, chunks } = await start();
     const publisher = await client.publisher(TOPIC, CHUNKING);
     const { payload, properties } = message(250_000);

@@ -137,7 +137,7 @@ describe('key-based batches', () => {
     expect(sent).toEqual([[1, 2], [0, 3], [4]]);
   });
 
-  it('distinguish keys from ordering keys, and strings from bytes', () => {
+  it('are separate for a string key, a binary key, an ordering key, an empty key and no key', () => {
     const { batches, sent } = batcher({ byKey: true });
     const k = Buffer.from('k');
     const keys: Partial<EncodedMessage>[] = [{ key: 'k' }, { key: k }, { orderingKey: k }, {}, { key: '' }];

@@ -43,7 +43,7 @@ it.each([
   },
 );
 
-it('a retry fails if a later sequence id has been stored meanwhile', async () => {
+it('retrying a failed publish with its old sequence id fails if a deduplicating broker has since stored a later one', async () => {
   const { client } = await start(deduplicating(failingWith(QUOTA_EXCEPTION)));
   const publisher = await client.publisher(TOPIC);
   await expect(publisher.publish(message('a'), 0)).rejects.toMatchObject({ retriable: true });
@@ -52,7 +52,7 @@ it('a retry fails if a later sequence id has been stored meanwhile', async () =>
   await expect(publisher.publish(message('a'), 0)).rejects.toThrow('publish it with a new sequence id');
 });
 
-it("one half of a split batch fails if another key's higher sequence id was stored first", async () => {
+it("a message from a split key-based batch fails if a deduplicating broker stored another key's higher sequence id first", async () => {
   const { client } = await start(deduplicating());
   const publisher = await client.publisher(TOPIC, { batching: { byKey: true, maxBytes: 1_000_000 } });
 
@@ -63,7 +63,7 @@ it("one half of a split batch fails if another key's higher sequence id was stor
   expect(results.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'fulfilled']);
 });
 
-it('a transactional message is not resent, and its transaction cannot commit', async () => {
+it("a transactional message is not resent after a lost connection, and its transaction's commit fails with TRANSACTION_ABORTED", async () => {
   const { client, server } = await start(deduplicating((_, peer) => peer.cut()));
   const publisher = await client.publisher(TOPIC);
   const transaction = await client.newTransaction();
@@ -98,7 +98,7 @@ it.each([
   ['AUTHENTICATION_FAILED', 3],
   ['NOT_ALLOWED', 4],
   ['TOPIC_NOT_FOUND', 11],
-])('a producer registers again on the next publish after %s', async (code, error) => {
+])('a producer whose reconnect failed with %s registers again on the next publish', async (code, error) => {
   let registrations = 0;
   const { client } = await start({
     ...deduplicating((_, peer) => peer.cut()),

@@ -121,7 +121,7 @@ describe('publish receipts', () => {
 });
 
 describe('receipts for duplicates', () => {
-  it('may overtake other receipts without causing a resend', async () => {
+  it('may arrive before the receipts of earlier messages without making the producer reconnect and resend', async () => {
     const { client, server } = await start({
       SEND: (send, peer) => {
         if (send.sequenceId === 5) return;

@@ -54,7 +54,7 @@ describe('the receipts of one entry', () => {
     expect(settled).toEqual([0, 1].map(() => ({ status: 'rejected', reason: error })));
   });
 
-  it('settle independently for the halves of a split batch', async () => {
+  it('are independent once an oversized batch is split: one half can fail while the other succeeds', async () => {
     const publisher = await publisherOf(
       {
         SEND: ({ producerId, sequenceId }, peer) => {
@@ -103,7 +103,7 @@ describe('a frame buffer', () => {
     expect(allocateFrame(10 * LARGE)).toHaveLength(10 * LARGE);
   });
 
-  it('is pooled only up to a limit', () => {
+  it('is not reused if the pool of freed buffers is already full', () => {
     const frames = Array.from({ length: MANY }, () => allocateFrame(LARGE));
     for (const frame of frames) freeFrameMemory(frame);
     const buffers = new Set(frames.map(({ buffer }) => buffer));
@@ -152,7 +152,7 @@ describe('a frame buffer', () => {
     expect(allocateFrame(LARGE).includes(mark)).toBe(false);
   });
 
-  it('is not freed if its sequence id was reused after a failure', async () => {
+  it('is not returned to the pool if its message reuses the sequence id of a failed publish', async () => {
     let sends = 0;
     const publisher = await publisherOf(
       {

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { TOPIC, startClient } from '../../../../support/fakes/scripted-consumer.js';
 
-it('a producer announces transactions, so that Pulsar 3 hides its uncommitted messages', async () => {
+it('a producer registers with txnEnabled, so that Pulsar 3 hides its uncommitted messages', async () => {
   const { client, server } = await startClient();
 
   await client.publisher(TOPIC);

@@ -41,7 +41,7 @@ describe.each(Object.entries(CODECS))('%s compression', (_name, number) => {
     }
   });
 
-  it('rejects a damaged block, or decodes it independently of earlier messages', async () => {
+  it('rejects a damaged block, or decodes it to the same bytes whichever message was decompressed before', async () => {
     const codec = await loadCodec(number);
     const size = 500;
     const earlier = ['A', 'B'].map((fill) => codec.compress(Buffer.alloc(size, fill)));

@@ -93,7 +93,7 @@ describe('frames', () => {
     expect(() => received(frame)).toThrow('FLOW.consumerId: the number exceeds 2^53-1');
   });
 
-  it('a missing required field is named', () => {
+  it('decoding a command without a required field throws an error that names the field', () => {
     const frame = encodeCommand('FLOW', { consumerId: 1 } as never);
 
     expect(() => received(frame)).toThrow('FLOW has no messagePermits');
