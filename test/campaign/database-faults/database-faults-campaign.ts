@@ -14,7 +14,6 @@ import { FAULT_KINDS, planFaults } from './faults.js';
 import { runFaults, type Totals } from './run.js';
 import { buildWorker } from './worker.js';
 
-const FAULTS_PER_RUN = 25;
 const LOG_FOLDER = join(tmpdir(), 'pulsework-database-faults');
 const PROGRAM_FOLDER = join(ROOT, 'node_modules', '.cache', 'pulsework-programs', `database-faults-${process.pid}`);
 
@@ -25,7 +24,7 @@ class DatabaseFaultsCampaign implements Campaign {
   readonly defaultRuns = 5;
   readonly atOnce = 5;
   readonly runLimitMs = 3_600_000;
-  readonly choices = { fault: ['all', ...FAULT_KINDS] };
+  readonly choices = { fault: ['all', ...FAULT_KINDS], count: ['25', '5'] };
   readonly #totals: Totals = { orders: 0, ticks: 0, recoveries: [] };
   #program: readonly string[] = [];
   #postgres: PostgresServer | undefined;
@@ -44,14 +43,14 @@ class DatabaseFaultsCampaign implements Campaign {
     return undefined;
   }
 
-  async run(seed: number, _minutes: number, { fault }: Choices): Promise<readonly string[]> {
+  async run(seed: number, _minutes: number, { fault, count }: Choices): Promise<readonly string[]> {
     const admin = new PulsarAdmin(this.#urls.adminUrl);
     const namespace = `public/database-faults-${randomBytes(6).toString('hex')}`;
     await admin.createNamespace(namespace);
     const settings = {
       faults: planFaults(
         seed,
-        FAULTS_PER_RUN,
+        Number(count),
         FAULT_KINDS.filter((kind) => fault === 'all' || fault === kind),
       ),
       program: this.#program,
