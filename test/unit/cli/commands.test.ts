@@ -66,11 +66,13 @@ it.each([
   [[], true, '', 1],
   [[], false, 'y\n', 2],
   [['--yes'], false, '', 0],
-])('a confirmation with %j, terminal %s and input %j exits with %d', async (args, tty, stdin, code) => {
-  const ask: AddCommand = (program, cli) =>
-    void cli
-      .addCommand(program, 'ask', { description: '', examples: [], destructive: true })
-      .action(() => cli.confirm('Delete?'));
+])(
+  'a destructive command with flags %j, isTTY %s and the answer %j at its confirmation prompt exits with %d',
+  async (args, tty, stdin, code) => {
+    const ask: AddCommand = (program, cli) =>
+      void cli
+        .addCommand(program, 'ask', { description: '', examples: [], destructive: true })
+        .action(() => cli.confirm('Delete?'));
 
     expect((await runCli(['ask', ...args], { commands: [ask], tty, stdin })).code).toBe(code);
   },

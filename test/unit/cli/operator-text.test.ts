@@ -18,9 +18,12 @@ it("userFramesFirst lists the application's frames before those of libraries", (
   ]);
 });
 
-it.each([[['Error: no', USERS, OURS]], [['Error: no', OURS]], [['no frames']]])('userFramesFirst keeps %j', (lines) => {
-  expect(moveUserFramesFirst(lines.join('\n'))).toBe(lines.join('\n'));
-});
+it.each([[['Error: no', USERS, OURS]], [['Error: no', OURS]], [['no frames']]])(
+  'userFramesFirst leaves the stack trace %j unchanged',
+  (lines) => {
+    expect(moveUserFramesFirst(lines.join('\n'))).toBe(lines.join('\n'));
+  },
+);
 
 it.each([
   ['{\n  "a": 1,\n}', 'line 3, column 1'],

@@ -197,9 +197,12 @@ describe('outage probes', () => {
     [0, 5, 32],
     [0, 2_000, 60_000],
     [90_000, 3, 90_000],
-  ])('with retryAfterMs %i: probe number %i waits %i ms', (delayMs, probes, waits) => {
-    expect(outageProbeDelayMs(delayMs, probes)).toBe(waits);
-  });
+  ])(
+    'after dependencyDown with retryAfterMs %i and %i earlier probes, the next retry is delayed by %i ms',
+    (delayMs, probes, waits) => {
+      expect(outageProbeDelayMs(delayMs, probes)).toBe(waits);
+    },
+  );
 });
 
 describe('outcomeProblem', () => {

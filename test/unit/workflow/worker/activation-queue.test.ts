@@ -7,15 +7,17 @@ it.each([
   { history: [undefined], kept: 10 },
   { history: [50], kept: 100 },
   { history: [50, 30_000, 50], kept: 10 },
-])('the activation queue accepts $kept workflows when recent activations took $history ms', ({ history, kept }) => {
-  const queue = new ActivationQueue(100);
-  const add = (id: string): void => queue.add(id, { name: 'job', id }, false);
-  for (const tookMs of history) {
-    add('earlier');
-    queue.take()?.release(tookMs);
-  }
-  let count = 0;
-  while (!queue.shouldOfferToOtherWorkers('job')) add(String(count++));
+])(
+  'a worker counts as busy once $kept workflows are queued, if recent executions took $history ms',
+  ({ history, kept }) => {
+    const queue = new ActivationQueue(100);
+    const add = (id: string): void => queue.add(id, { name: 'job', id }, false);
+    for (const tookMs of history) {
+      add('earlier');
+      queue.take()?.release(tookMs);
+    }
+    let count = 0;
+    while (!queue.shouldOfferToOtherWorkers('job')) add(String(count++));
 
     expect(count).toBe(kept);
   },
