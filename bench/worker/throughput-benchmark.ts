@@ -76,6 +76,11 @@ function publishing(source: Source): Benchmark {
     },
     variant(source, 'handler, default options', handler({}, { publishes: 'default' })),
     variant(source, 'handler, batching', handler({}, { publishes: 'batched' })),
+    {
+      ...variant(source, 'other build, default options', handler({}, { publishes: 'default', build: 'other build' })),
+      unavailable: otherBuildProblem,
+      baseline: 'handler, default options',
+    },
     officialLoop(source, publishingOfficialLoop),
     javaLoop(source, 'publish'),
   ]);
@@ -110,8 +115,8 @@ function benchmark(name: string, { backlog, eachWayMs }: Source, variants: reado
   return {
     name,
     processes: 1,
-    // A delay of 1 ms gives the headline ratios. Fewer rounds elsewhere keep the whole run short.
-    rounds: eachWayMs === 1 ? 5 : 3,
+    // A delay of 1 ms gives the headline ratios. Single rounds vary by a third, so their medians need many.
+    rounds: eachWayMs === 1 ? 15 : 3,
     prepare: async () => (await prepareLink(eachWayMs, backlog)) ?? prepareBacklog(backlog),
     variants,
   };
