@@ -227,7 +227,7 @@ export class EmbeddedBroker {
     if (origin !== undefined) checkOrigin(origin);
     const target = this.#resolvePublishTopic(topic, copy);
     const { id, stored } = target.append(
-      this.#entryFactory.single(copy, target.name, origin ?? this.#nextInternalProducerOrigin()),
+      this.#entryFactory.single(copy, target.name, origin ?? this.#nextProducerNameAndSequenceId()),
     );
     if (stored !== undefined) await stored;
     return id;
@@ -247,7 +247,7 @@ export class EmbeddedBroker {
     const [first] = copies;
     const target = this.#resolvePublishTopic(topic, first as EncodedMessage);
     const { id, stored } = target.append(
-      this.#entryFactory.batched(copies, target.name, origin ?? this.#nextInternalProducerOrigin(copies.length)),
+      this.#entryFactory.batched(copies, target.name, origin ?? this.#nextProducerNameAndSequenceId(copies.length)),
     );
     if (stored !== undefined) await stored;
     return copies.map((_, batchIndex) => ({ ...id, batchIndex }));
@@ -421,7 +421,7 @@ export class EmbeddedBroker {
     return new BrokerTopic({ ...context, transactionBuffers }, () => this.#ledgerIdAllocator.next());
   }
 
-  #nextInternalProducerOrigin(messages = 1): EntryOrigin {
+  #nextProducerNameAndSequenceId(messages = 1): EntryOrigin {
     const sequenceId = this.#lastSequenceId + 1;
     this.#lastSequenceId += messages;
     return { producerName: this.#internalProducerName, sequenceId };

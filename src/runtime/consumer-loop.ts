@@ -19,7 +19,7 @@ export interface ConsumerLoopOptions {
   readonly scheduler: Scheduler;
   readonly invoke: InvokeHandler;
   readonly settler: Settler;
-  readonly meter: OutcomeCounter;
+  readonly outcomeCounter: OutcomeCounter;
   /** Undefined without an AttemptStore. */
   readonly attemptRecorder: AttemptRecorder | undefined;
   /** Undefined if the transport cannot return prefetched messages. */
@@ -105,14 +105,14 @@ export class ConsumerLoop {
 
   /** Invokes the handler and settles its outcome. A step is awaited only if it is asynchronous. Never rejects. */
   async #deliver(record: DeliveryRecord): Promise<void> {
-    const { invoke, settler, attemptRecorder, meter } = this.#options;
+    const { invoke, settler, attemptRecorder, outcomeCounter } = this.#options;
     let attempt: AttemptStartDecision | undefined;
     let disposition: Disposition | undefined;
     try {
       if (attemptRecorder !== undefined) attempt = await attemptRecorder.begin(record);
       disposition = attempt?.postponement;
       if (disposition === undefined) {
-        const { listener } = meter;
+        const { listener } = outcomeCounter;
         const startedMs = listener === undefined ? 0 : listener.onRunStarted();
         const invoked = attempt?.outcomeInsteadOfRun ?? invoke(record);
         const result = this.#onHandlerFinished(record, invoked instanceof Promise ? await invoked : invoked);

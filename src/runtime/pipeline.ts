@@ -75,7 +75,7 @@ interface PipelineSharedState {
   readonly clock: Clock;
   readonly logger: HandlerLog;
   readonly stalls: SubscriptionStalls;
-  readonly meter: OutcomeCounter;
+  readonly outcomeCounter: OutcomeCounter;
   readonly wake: () => void;
   readonly connections: TopicConnections;
   readonly registry: DeliveryRegistry;
@@ -92,7 +92,7 @@ interface PipelineSharedState {
 
 export function createPipeline(plan: HandlerPlan, subscription: Subscription, context: RunnerContext): Pipeline {
   const state = createSharedState(plan, subscription, context, () => loop.wake());
-  const { calls, clock, logger, stalls, meter, wake, connections, registry, orderedNegativeAcks } = state;
+  const { calls, clock, logger, stalls, outcomeCounter, wake, connections, registry, orderedNegativeAcks } = state;
   const { slots, pauses, outage, stalledDeliveries, gate, deliveryPause } = state;
   const { telemetry, publishers, onFatal } = context;
   const { attemptStore: store } = context.options;
@@ -149,7 +149,7 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
     scheduler,
     invoke: invoker.invoke,
     settler,
-    meter,
+    outcomeCounter,
     attemptRecorder:
       store && new AttemptRecorder({ store, plan, calls, stalls: stalls.attemptStoreStalls, clock, logger, gate }),
     startProducerBatchDrain: (deadlineMs) =>
@@ -216,7 +216,7 @@ function createSharedState(
     clock,
     logger,
     stalls,
-    meter: new OutcomeCounter(),
+    outcomeCounter: new OutcomeCounter(),
     wake,
     connections,
     registry,
@@ -309,7 +309,7 @@ function createSettler(state: PipelineSharedState, context: RunnerContext, { lim
     deadLetters,
     stalledDeliveries,
   } = state;
-  const { calls, clock, logger, meter, deliveryPause } = state;
+  const { calls, clock, logger, outcomeCounter, deliveryPause } = state;
   const { plugins, telemetry, publishers } = context;
   const { transport, environment } = context.options;
   return new Settler({
@@ -318,7 +318,7 @@ function createSettler(state: PipelineSharedState, context: RunnerContext, { lim
     registry,
     orderedNegativeAcks,
     slots,
-    followUps: outgoingPublisher,
+    outgoingPublisher: outgoingPublisher,
     deadLetters,
     calls,
     telemetry,
@@ -326,7 +326,7 @@ function createSettler(state: PipelineSharedState, context: RunnerContext, { lim
     stalledOutput: stalledDeliveries,
     limits,
     random: environment.random,
-    reporter: new SettlementReporter({ plan, plugins, telemetry, meter, logger, clock, deliveryPause }),
+    reporter: new SettlementReporter({ plan, plugins, telemetry, outcomeCounter, logger, clock, deliveryPause }),
     transactions:
       plan.transactional &&
       new TransactionalSettlement({
@@ -336,7 +336,7 @@ function createSettler(state: PipelineSharedState, context: RunnerContext, { lim
         subscription,
         registry,
         orderedNegativeAcks,
-        followUps: outgoingPublisher,
+        outgoingPublisher: outgoingPublisher,
         calls,
         telemetry,
         clock,

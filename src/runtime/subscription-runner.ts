@@ -65,8 +65,8 @@ export class SubscriptionRunner {
     return this.#pipeline.registry.waitingRetries();
   }
 
-  get meter(): OutcomeCounter {
-    return this.#pipeline.meter;
+  get outcomeCounter(): OutcomeCounter {
+    return this.#pipeline.outcomeCounter;
   }
 
   /** The transport's subscription to the source, followed by that to the retry topic, if any. */

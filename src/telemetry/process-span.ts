@@ -23,11 +23,11 @@ export class ProcessSpan {
   readonly #redact: Redact | undefined;
   #logFields: LogFields | undefined;
 
-  constructor(parts: ProcessSpanDependencies) {
-    this.#redact = parts.redact;
-    this.#span = parts.span;
-    this.context = parts.context;
-    this.#trackedSpan = parts.openSpans.track(parts.span);
+  constructor(deps: ProcessSpanDependencies) {
+    this.#redact = deps.redact;
+    this.#span = deps.span;
+    this.context = deps.context;
+    this.#trackedSpan = deps.openSpans.track(deps.span);
   }
 
   /** Standard log correlation fields. Included for unsampled spans too, because the parent may be sampled. */

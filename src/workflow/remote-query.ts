@@ -79,10 +79,10 @@ async function deleteRequest(host: Pick<ClientHost, 'storeOnce'>, key: WorkflowK
 }
 
 /** Returns undefined unless the key is that of a request. */
-export function createQueryTask(key: WorkflowKey, parts: ActivationDependencies): ActivationTask | undefined {
+export function createQueryTask(key: WorkflowKey, deps: ActivationDependencies): ActivationTask | undefined {
   if (!key.name.startsWith(QUERY_RECORD_PREFIX)) return undefined;
   const ignore = (): void => undefined;
-  const lease = new Lease(key, parts, ignore);
+  const lease = new Lease(key, deps, ignore);
   const activity = {
     wasAcquired: false,
     wasWoken: false,
@@ -95,23 +95,23 @@ export function createQueryTask(key: WorkflowKey, parts: ActivationDependencies)
       if (acquired === undefined) return;
       activity.wasAcquired = true;
       const request = acquired.record.input as QueryRequest;
-      const isExpired = (): boolean => parts.clock.now() > request.expiresMs;
+      const isExpired = (): boolean => deps.clock.now() > request.expiresMs;
       try {
-        const result = isExpired() ? undefined : JSON.stringify(await buildQueryReply(request, parts));
+        const result = isExpired() ? undefined : JSON.stringify(await buildQueryReply(request, deps));
         await lease.write({ entries: [], outgoing: [], consumed: [], change: { status: 'completed', result } });
       } finally {
         lease.stopRenewing();
       }
-      parts.onEnded(key);
-      if (isExpired()) await deleteRequest(parts, key);
+      deps.onEnded(key);
+      if (isExpired()) await deleteRequest(deps, key);
     },
   };
   return activity;
 }
 
-async function buildQueryReply(request: QueryRequest, parts: ActivationDependencies): Promise<QueryReply> {
+async function buildQueryReply(request: QueryRequest, deps: ActivationDependencies): Promise<QueryReply> {
   try {
-    return { value: (await computeStoredQueryAnswer(parts, request)).value };
+    return { value: (await computeStoredQueryAnswer(deps, request)).value };
   } catch (error) {
     const code = error instanceof PulseworkError ? error.code : 'WORKFLOW_DIVERGED';
     return { code, message: toError(error).message };

@@ -30,12 +30,12 @@ export class ProducerHandle {
   readonly #deps: ProducerHandleDependencies;
   readonly #producer: BrokerProducer;
 
-  constructor(parts: ProducerHandleDependencies) {
-    const { topic, producer, lastSequenceId } = parts;
+  constructor(deps: ProducerHandleDependencies) {
+    const { topic, producer, lastSequenceId } = deps;
     this.topic = topic.name;
     this.producerName = producer.name;
     this.lastSequenceId = lastSequenceId;
-    this.#deps = parts;
+    this.#deps = deps;
     this.#producer = producer;
   }
 

@@ -26,26 +26,26 @@ const ALLOWED_TRANSITIONS: Readonly<Record<TransactionState, readonly FinalState
  * @throws TransportError TRANSACTION_ENDED, or a store error, after which the call can be retried.
  */
 export async function endTransaction(
-  parts: EndTransactionDependencies,
+  deps: EndTransactionDependencies,
   id: TransactionId,
   to: FinalState,
   check: (header: TxnHeader) => void = () => undefined,
 ): Promise<void> {
   const transaction = transactionKey(id);
   for (;;) {
-    const found = await parts.store.readHeader(transaction);
+    const found = await deps.store.readHeader(transaction);
     if (found === undefined) throw transactionNotFoundError(id);
     check(found.header);
     const { state } = found.header;
     if (!ALLOWED_TRANSITIONS[state].includes(to)) {
       const ended = state as FinalState;
       // The first request may have failed after deciding the outcome but before notifying the participants.
-      await notifyParticipants(parts, transaction, ended);
+      await notifyParticipants(deps, transaction, ended);
       throw invalidTransitionError(id, ended, to);
     }
-    if (state === to || (await tryFinalizeHeader(parts, found, to))) break;
+    if (state === to || (await tryFinalizeHeader(deps, found, to))) break;
   }
-  await notifyParticipants(parts, transaction, to);
+  await notifyParticipants(deps, transaction, to);
 }
 
 /** Returns false if a concurrent call decided first. The header must then be read again. */

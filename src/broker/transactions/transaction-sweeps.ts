@@ -19,27 +19,27 @@ export interface SweepDependencies extends EndTransactionDependencies {
 const PAGE_SIZE = 500;
 
 /** Aborts open transactions that are past their deadline. A concurrent commit may win. */
-export async function abortTimedOutTransactions(parts: SweepDependencies): Promise<void> {
-  const nowMs = parts.clock.now();
+export async function abortTimedOutTransactions(deps: SweepDependencies): Promise<void> {
+  const nowMs = deps.clock.now();
   for (;;) {
-    const overdue = await parts.store.openPastDeadline(nowMs, PAGE_SIZE);
-    await settleAllOrThrow(overdue.map(({ transaction }) => abortUnlessEnded(parts, transaction)));
-    if (overdue.length < PAGE_SIZE || parts.isClosed()) return;
+    const overdue = await deps.store.openPastDeadline(nowMs, PAGE_SIZE);
+    await settleAllOrThrow(overdue.map(({ transaction }) => abortUnlessEnded(deps, transaction)));
+    if (overdue.length < PAGE_SIZE || deps.isClosed()) return;
   }
 }
 
 /** Aborts all open transactions. Use only when their clients are known to be gone. */
-export async function abortOpenTransactions(parts: SweepDependencies): Promise<void> {
+export async function abortOpenTransactions(deps: SweepDependencies): Promise<void> {
   for (;;) {
-    const open = await parts.store.open(PAGE_SIZE);
-    await settleAllOrThrow(open.map(({ transaction }) => abortUnlessEnded(parts, transaction)));
-    if (open.length < PAGE_SIZE || parts.isClosed()) return;
+    const open = await deps.store.open(PAGE_SIZE);
+    await settleAllOrThrow(open.map(({ transaction }) => abortUnlessEnded(deps, transaction)));
+    if (open.length < PAGE_SIZE || deps.isClosed()) return;
   }
 }
 
-async function abortUnlessEnded(parts: SweepDependencies, transaction: string): Promise<void> {
+async function abortUnlessEnded(deps: SweepDependencies, transaction: string): Promise<void> {
   try {
-    await endTransaction(parts, parseTransactionKey(transaction), 'ABORTED');
+    await endTransaction(deps, parseTransactionKey(transaction), 'ABORTED');
   } catch (error) {
     if (!hasTransactionEndedCode(error)) throw error;
   }
@@ -49,26 +49,26 @@ async function abortUnlessEnded(parts: SweepDependencies, transaction: string): 
  * Notifies the participants of ended transactions again, then deletes expired headers that have no operations, then
  * deletes expired events. This order never deletes a record that is still needed.
  */
-export async function cleanUpEndedTransactions(parts: SweepDependencies, retentionMs: number): Promise<void> {
-  const untilMs = parts.clock.now() - retentionMs;
-  await resendOutcomes(parts);
+export async function cleanUpEndedTransactions(deps: SweepDependencies, retentionMs: number): Promise<void> {
+  const untilMs = deps.clock.now() - retentionMs;
+  await resendOutcomes(deps);
   // Nothing can have ended by then.
   if (untilMs < 0) return;
-  await deleteHeaders(parts, 'COMMITTED', untilMs);
-  await deleteHeaders(parts, 'ABORTED', untilMs);
-  await deleteEvents(parts, untilMs);
+  await deleteHeaders(deps, 'COMMITTED', untilMs);
+  await deleteHeaders(deps, 'ABORTED', untilMs);
+  await deleteEvents(deps, untilMs);
 }
 
 /**
  * Notifies participants that still have operations of an ended transaction. This happens if the event was lost,
  * applying the outcome failed, or the operation was appended late. A missing header means ABORTED (T-38).
  */
-async function resendOutcomes(parts: SweepDependencies): Promise<void> {
-  const { store } = parts;
+async function resendOutcomes(deps: SweepDependencies): Promise<void> {
+  const { store } = deps;
   let transaction = await store.nextWithOps();
-  while (transaction !== undefined && !parts.isClosed()) {
+  while (transaction !== undefined && !deps.isClosed()) {
     const state = (await store.readHeader(transaction))?.header.state ?? 'ABORTED';
-    if (state !== 'OPEN') await notifyParticipants(parts, transaction, state);
+    if (state !== 'OPEN') await notifyParticipants(deps, transaction, state);
     transaction = await store.nextWithOps(transaction);
   }
 }

@@ -18,7 +18,7 @@ import {
   type TxnEvent,
   type TxnHeader,
   type TxnOp,
-  type WriteOp,
+  type TxnWriteRecord,
 } from './txn-records.js';
 
 const { TXN_SECONDARY_INDEX_NAMES } = paths;
@@ -138,9 +138,9 @@ export class TxnMetadataStore {
   }
 
   /** Lists the segment's write operations across all transactions. */
-  async writesTo(segment: string): Promise<readonly StoredOp<WriteOp>[]> {
+  async writesTo(segment: string): Promise<readonly StoredOp<TxnWriteRecord>[]> {
     const range = { index: TXN_SECONDARY_INDEX_NAMES.writesBySegment, key: paths.segmentKey(segment) };
-    return (await this.#store.scanIndex(range)).map((entry) => decodeStoredOp<WriteOp>(entry));
+    return (await this.#store.scanIndex(range)).map((entry) => decodeStoredOp<TxnWriteRecord>(entry));
   }
 
   /** Lists the subscription's ack operations across all transactions. */

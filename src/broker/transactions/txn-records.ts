@@ -20,7 +20,7 @@ export interface TxnHeader {
 }
 
 /** Records that the transaction writes to a segment. */
-export interface WriteOp {
+export interface TxnWriteRecord {
   readonly kind: 'WRITE';
   readonly segment: string;
   /** 0 where the operation is written before the entry. */
@@ -49,7 +49,7 @@ export interface BatchIndexAcks {
 }
 
 /** A transaction's operation on one participant (T-34). */
-export type TxnOp = WriteOp | AckOp;
+export type TxnOp = TxnWriteRecord | AckOp;
 
 /** Notifies participants. The header remains authoritative (T-38). */
 export interface TxnEvent {

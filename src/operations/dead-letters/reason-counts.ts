@@ -6,7 +6,7 @@ type ReasonCountList = NonNullable<DeadLetterResult['reasons']>;
 
 const MAX_NORMALIZED_REASONS = 1_000;
 /** Beyond this, the reasons of one kind differ by an id, and one example stands for all. */
-const MAX_VARIANTS_PER_REASON = 3;
+const MAX_TEXTS_PER_NORMALIZED_REASON = 3;
 const MAX_LISTED_REASONS = 20;
 
 export class ReasonCounts {
@@ -19,13 +19,14 @@ export class ReasonCounts {
     if (kind.count === 0 && this.#byNormalizedReason.size >= MAX_NORMALIZED_REASONS) return;
     this.#byNormalizedReason.set(name, kind);
     kind.count += 1;
-    if (kind.variants.size <= MAX_VARIANTS_PER_REASON) kind.variants.set(reason, (kind.variants.get(reason) ?? 0) + 1);
+    if (kind.variants.size <= MAX_TEXTS_PER_NORMALIZED_REASON)
+      kind.variants.set(reason, (kind.variants.get(reason) ?? 0) + 1);
   }
 
   result(): ReasonCountList {
     const reasons = [...this.#byNormalizedReason.values()].flatMap(({ count, variants }): ReasonCountList => {
       const all = [...variants].map(([reason, own]) => ({ reason, count: own, isExample: false }));
-      return all.length <= MAX_VARIANTS_PER_REASON
+      return all.length <= MAX_TEXTS_PER_NORMALIZED_REASON
         ? all
         : all.slice(0, 1).map(({ reason }) => ({ reason, count, isExample: true }));
     });

@@ -40,14 +40,14 @@ export class Publishers {
   readonly #telemetry: TelemetryHost;
   readonly #producers: ProducerCache;
 
-  constructor(transport: Transport, parts: PublishersDependencies) {
-    this.audience = parts.audience;
-    this.registry = createSchemaRegistry(transport, parts.calls);
+  constructor(transport: Transport, deps: PublishersDependencies) {
+    this.audience = deps.audience;
+    this.registry = createSchemaRegistry(transport, deps.calls);
     this.#transport = transport;
-    this.#calls = parts.calls;
-    this.#plugins = parts.plugins;
-    this.#telemetry = parts.telemetry;
-    this.#producers = new ProducerCache(transport, parts.calls);
+    this.#calls = deps.calls;
+    this.#plugins = deps.plugins;
+    this.#telemetry = deps.telemetry;
+    this.#producers = new ProducerCache(transport, deps.calls);
   }
 
   /**

@@ -30,7 +30,7 @@ export class OutageController implements DependencyWatcher {
   readonly #dependenciesWithKnownErrors: Set<string>;
   readonly #falseOutageDetector: FalseOutageDetector = new FalseOutageDetector();
   /** Failed probes since the last trial began. */
-  #failedProbesSinceTrial = 0;
+  #failedProbesSinceTrialDelivery = 0;
   #trialDelivery: DeliveryRecord | undefined;
   #retryProbeNow: ((probe: DeliveryRecord) => void) | undefined;
   #concurrencyLimit: number;
@@ -67,12 +67,12 @@ export class OutageController implements DependencyWatcher {
   }
 
   get needsTrialDelivery(): boolean {
-    return this.#failedProbesSinceTrial > 0 && this.#trialDelivery?.state !== 'running';
+    return this.#failedProbesSinceTrialDelivery > 0 && this.#trialDelivery?.state !== 'running';
   }
 
   /** Prefers a message that has not reported the outage, unless none arrived between two probes. */
   isTrialCandidate(record: DeliveryRecord): boolean {
-    return record.probes === 0 || this.#failedProbesSinceTrial > 1;
+    return record.probes === 0 || this.#failedProbesSinceTrialDelivery > 1;
   }
 
   beginTrialDelivery(record: DeliveryRecord): void {
@@ -87,7 +87,7 @@ export class OutageController implements DependencyWatcher {
 
   onTrialDeliveryDue(dependency: string): void {
     if (!this.#dependenciesWithKnownErrors.has(dependency) || this.#trialDelivery?.state === 'running') return;
-    this.#setFailedProbeCount(this.#failedProbesSinceTrial + 1);
+    this.#setFailedProbeCount(this.#failedProbesSinceTrialDelivery + 1);
     this.#options.wake();
   }
 
@@ -192,13 +192,13 @@ export class OutageController implements DependencyWatcher {
   }
 
   #setFailedProbeCount(count: number): void {
-    this.#failedProbesSinceTrial = count;
+    this.#failedProbesSinceTrialDelivery = count;
     this.#updateAwaitingTrialFlag();
   }
 
   #updateAwaitingTrialFlag(): void {
     this.#options.pauses.setAwaitingTrialDelivery(
-      this.#isAnyDependencyDown ? this.#failedProbesSinceTrial > 0 : this.#needsTrialPublish,
+      this.#isAnyDependencyDown ? this.#failedProbesSinceTrialDelivery > 0 : this.#needsTrialPublish,
     );
   }
 

@@ -6,9 +6,9 @@ export class ReadyDeliveries {
   #records: DeliveryRecord[] = [];
   readonly #fairness: FairnessLimiter | undefined;
 
-  constructor(parts: Omit<FairnessDependencies, 'onAdmitted'>) {
+  constructor(deps: Omit<FairnessDependencies, 'onAdmitted'>) {
     const onAdmitted = (record: DeliveryRecord): void => void this.#records.push(record);
-    this.#fairness = parts.plan.fairness && new FairnessLimiter({ ...parts, onAdmitted });
+    this.#fairness = deps.plan.fairness && new FairnessLimiter({ ...deps, onAdmitted });
   }
 
   /** Number of admitted deliveries that wait for a slot. */

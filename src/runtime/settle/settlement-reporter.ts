@@ -20,7 +20,7 @@ export interface SettlementReporterOptions {
   readonly plan: HandlerPlan;
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
-  readonly meter: OutcomeCounter;
+  readonly outcomeCounter: OutcomeCounter;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly deliveryPause: { settled(settlement: Settlement): void } | undefined;
@@ -34,13 +34,13 @@ export class SettlementReporter {
   }
 
   /**
-   * Tells the circuit breaker and the meter, once. A success must count before its acknowledgement is confirmed.
+   * Tells the circuit breaker and the outcome counter, once. A success must count before its acknowledgement is confirmed.
    * Otherwise failures, which need no receipt, would appear to be consecutive.
    */
   recordInBreakerAndMeter(record: DeliveryRecord, pending: PendingSettlement): void {
     if (pending.isCounted) return;
     this.#options.deliveryPause?.settled(pending.settlement);
-    this.#options.meter.recordSettlement(record, pending);
+    this.#options.outcomeCounter.recordSettlement(record, pending);
     pending.isCounted = true;
   }
 

@@ -62,7 +62,7 @@ export interface SettlerOptions {
   readonly registry: DeliveryRegistry;
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
   readonly slots: ConcurrencySlots;
-  readonly followUps: OutgoingMessagePublisher;
+  readonly outgoingPublisher: OutgoingMessagePublisher;
   /** Undefined for a handler without transactions. */
   readonly transactions: TransactionalSettlement | undefined;
   readonly deadLetters: DeadLetterPublisher;
@@ -232,8 +232,8 @@ export class Settler {
     pending: PendingSettlement,
     messages: readonly OutgoingMessage[],
   ): Promise<Disposition> {
-    const { transactions, followUps } = this.#options;
-    const encoding = followUps.encode(record, messages, pending);
+    const { transactions, outgoingPublisher } = this.#options;
+    const encoding = outgoingPublisher.encode(record, messages, pending);
     const encodingFailure = encoding instanceof Promise ? await encoding : encoding;
     if (encodingFailure !== undefined) return this.#onPublishFailed(record, pending, encodingFailure);
     if (transactions !== undefined) return this.#settleInTransaction(record, pending, transactions);
@@ -241,7 +241,7 @@ export class Settler {
     // The delivery frees its slot while it waits for the receipts.
     const slots = record.hasSlot ? this.#options.slots : undefined;
     const bytes = inputAndOutputBytes(record, pending);
-    const publishing = followUps.publish(pending);
+    const publishing = outgoingPublisher.publish(pending);
     let failure: PublishFailure | undefined;
     try {
       slots?.onPublishSent(messages.length, bytes);
@@ -420,7 +420,7 @@ export class Settler {
     pending: PendingSettlement,
     failure: PublishFailure,
   ): Promise<Disposition> | Disposition {
-    if (isOutage(failure) && !this.#options.followUps.hasUnknownReplyAddress(pending, failure))
+    if (isOutage(failure) && !this.#options.outgoingPublisher.hasUnknownReplyAddress(pending, failure))
       return this.#retrySettlement(record, pending, 'publishing', failure);
     const outcome = failure.kind === 'user-code' ? retry(failure.error) : publishRejectedOutcome(failure.error);
     return this.#performSettlement(

@@ -19,7 +19,7 @@ import type { TimedCalls } from '../base/timed-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import { withProducerBatching } from './group-batching.js';
-import { TransactionGroups, type TransactionGroupMember } from './transaction-groups.js';
+import { TransactionBatcher, type TransactionGroupMember } from './transaction-batcher.js';
 
 /** The result of one try. `call` names the call that failed. */
 export type TransactionResult =
@@ -59,7 +59,7 @@ export interface TransactionalSettlementOptions {
   readonly subscription: Subscription;
   readonly registry: Pick<DeliveryRegistry, 'requestRedelivery'>;
   readonly orderedNegativeAcks: Pick<OrderedNegativeAcks, 'acknowledging'> | undefined;
-  readonly followUps: Pick<OutgoingMessagePublisher, 'publishIn'>;
+  readonly outgoingPublisher: Pick<OutgoingMessagePublisher, 'publishIn'>;
   readonly calls: TimedCalls;
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
@@ -87,12 +87,12 @@ interface AckCall {
 export class TransactionalSettlement {
   readonly #options: TransactionalSettlementOptions;
   /** Undefined if each input has its own transaction. */
-  readonly #groups: TransactionGroups<TransactionMember> | undefined;
+  readonly #groups: TransactionBatcher<TransactionMember> | undefined;
 
   constructor(options: TransactionalSettlementOptions) {
     this.#options = options;
     this.#groups = options.transactional.group
-      ? new TransactionGroups<TransactionMember>(options.plan.concurrency, (first, take) =>
+      ? new TransactionBatcher<TransactionMember>(options.plan.concurrency, (first, take) =>
           this.#runGroupTransaction(first, take),
         )
       : undefined;
@@ -144,9 +144,10 @@ export class TransactionalSettlement {
 
   /** @returns false if the transaction is aborted. The members that were not at fault then get a new one at once. */
   async #publish(transaction: Transaction, members: readonly TransactionMember[]): Promise<boolean> {
-    const { followUps, transactional, clock } = this.#options;
+    const { outgoingPublisher, transactional, clock } = this.#options;
     const unconfirmed = new Map<TransactionMember, Promise<PublishFailure | undefined>>();
-    for (const member of members) unconfirmed.set(member, followUps.publishIn(transaction, member.pendingSettlement));
+    for (const member of members)
+      unconfirmed.set(member, outgoingPublisher.publishIn(transaction, member.pendingSettlement));
     const published = Promise.all(
       Array.from(unconfirmed, async ([member, publishing]) => {
         if ((await publishing) === undefined) unconfirmed.delete(member);

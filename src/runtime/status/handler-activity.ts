@@ -160,7 +160,7 @@ export class HandlerActivity implements RunListener {
   }
 
   #snapshotCounters(): CounterSnapshot {
-    return { elapsedMs: this.#clock.elapsedMs(), counts: this.#runner.meter.counts() };
+    return { elapsedMs: this.#clock.elapsedMs(), counts: this.#runner.outcomeCounter.counts() };
   }
 
   #ratesPerSecond(now: CounterSnapshot, windowMs: number): OutcomeCounts {

@@ -8,7 +8,7 @@ import type { HandlerIdentity } from './report-types.js';
 
 export interface ObservedRunner {
   readonly plan: HandlerPlan;
-  readonly meter: OutcomeCounter;
+  readonly outcomeCounter: OutcomeCounter;
   health(): SubscriptionHealth;
   waitingRetries(): Iterable<WaitingRetry>;
   blockedKeys(): readonly BlockedKey[];

@@ -34,7 +34,7 @@ export class WorkerActivity {
       if (this.#activityByHandler.has(runner.plan.name)) continue;
       const activity = new HandlerActivity(runner, this.#clock, this.#lastSampleMs, this.#toFullTopicName);
       this.#activityByHandler.set(runner.plan.name, activity);
-      runner.meter.listener = activity;
+      runner.outcomeCounter.listener = activity;
     }
   }
 

@@ -36,7 +36,7 @@ export type TestConfig = Omit<TestRuntimeOptions, 'handlers'> & Pick<PulseworkCo
 /** Options of `Runtime.start` that the test kit sets and a test must not pass. */
 const RESERVED_OPTIONS: readonly string[] = ['transport', 'clock'];
 
-export interface TestStartPlan extends StartPlan {
+export interface ResolvedTestRuntimeOptions extends StartPlan {
   readonly config: PulseworkConfig;
   /** Partition counts by full topic name. */
   readonly partitionCountByTopic: ReadonlyMap<string, number>;
@@ -50,7 +50,7 @@ export function planTestRuntime(
   given: unknown,
   kit: Omit<RuntimeOptions, 'handlers' | 'plugins'>,
   plugin: object,
-): TestStartPlan {
+): ResolvedTestRuntimeOptions {
   const check = new OptionChecker('testRuntime');
   const options = toOptionsObject(given, check);
   const known = CONFIG_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));

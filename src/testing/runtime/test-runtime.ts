@@ -88,12 +88,12 @@ export class TestRuntime implements AsyncDisposable {
   readonly #deps: TestRuntimeDependencies;
 
   /** Use `testRuntime` to create an instance. @internal */
-  constructor(world: Pick<TestRuntime, 'clock' | 'broker' | 'runtime'>, parts: TestRuntimeDependencies) {
+  constructor(world: Pick<TestRuntime, 'clock' | 'broker' | 'runtime'>, deps: TestRuntimeDependencies) {
     this.clock = world.clock;
     this.broker = world.broker;
     this.runtime = world.runtime;
-    this.#deps = parts;
-    if (parts.workflows !== undefined) this.#runClockDuringQueriesAndUpdates(parts.workflows);
+    this.#deps = deps;
+    if (deps.workflows !== undefined) this.#runClockDuringQueriesAndUpdates(deps.workflows);
   }
 
   /** The workflow API. Await `settled` or `advanceBy` before a result. @throws PulseworkError ILLEGAL_STATE */

@@ -60,12 +60,12 @@ export class EmbeddedPublisher implements Publisher {
   #pendingPublishChain: Promise<void> | undefined;
   #closed = false;
 
-  constructor(parts: EmbeddedPublisherDependencies) {
-    this.topic = parts.topic;
-    this.#deps = parts;
-    this.#storageStallReporter = new StorageStallReporter(parts.reports, parts.broker.clock, parts.topic);
-    this.#topicSource = new NamedTopicSource(parts.broker, [parts.topic]);
-    const { batching, broker } = parts;
+  constructor(deps: EmbeddedPublisherDependencies) {
+    this.topic = deps.topic;
+    this.#deps = deps;
+    this.#storageStallReporter = new StorageStallReporter(deps.reports, deps.broker.clock, deps.topic);
+    this.#topicSource = new NamedTopicSource(deps.broker, [deps.topic]);
+    const { batching, broker } = deps;
     const limits = batching && { ...batching, maxBytes: Math.min(batching.maxBytes, broker.options.maxMessageBytes) };
     this.#batcher =
       limits &&

@@ -65,13 +65,13 @@ export class EmbeddedSubscription implements Subscription {
   };
 
   /** Connects at once, to all topics or none. @throws TransportError CONSUMER_BUSY, TOPIC_NOT_FOUND. */
-  constructor(parts: EmbeddedSubscriptionDependencies) {
-    this.#deps = parts;
-    this.#spec = parts.spec;
-    const { source, spec } = parts;
+  constructor(deps: EmbeddedSubscriptionDependencies) {
+    this.#deps = deps;
+    this.#spec = deps.spec;
+    const { source, spec } = deps;
     this.#prefetch = spec.adaptivePrefetch === true ? Math.min(spec.prefetch, MAX_ADAPTIVE_PREFETCH) : spec.prefetch;
     this.#permitRationing = new PermitRationing({
-      clock: parts.broker.clock,
+      clock: deps.broker.clock,
       isReceiveWaiting: () => this.#queue.hasWaiter && !this.#paused,
       topicCount: () => this.#attachmentsByTopic.size,
       grantPermits: (attachment, limit) =>

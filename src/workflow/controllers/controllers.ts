@@ -25,13 +25,13 @@ export function controllerRecordVersions(workflows: readonly string[]): Workflow
 /** Returns undefined if the key belongs to a workflow. */
 export function createControllerActivation(
   key: WorkflowKey,
-  parts: ActivationDependencies & IntakeDependencies,
+  deps: ActivationDependencies & IntakeDependencies,
 ): AnyControllerActivation | undefined {
   if (key.name.startsWith(SCHEDULE_RECORD_PREFIX))
-    return new ControllerActivation(key, parts, createScheduleController(key, parts));
+    return new ControllerActivation(key, deps, createScheduleController(key, deps));
   if (key.name.startsWith(LIMITER_RECORD_PREFIX))
-    return new ControllerActivation(key, parts, createLimiterController(key, parts));
+    return new ControllerActivation(key, deps, createLimiterController(key, deps));
   if (key.name.startsWith(START_ORDER_RECORD_PREFIX))
-    return new ControllerActivation(key, parts, createStartOrderController(key, parts));
+    return new ControllerActivation(key, deps, createStartOrderController(key, deps));
   return undefined;
 }

@@ -36,9 +36,9 @@ type Dependencies = ActivationDependencies & Pick<IntakeDependencies, 'dispatch'
 
 export function createLimiterController(
   key: WorkflowKey,
-  parts: Dependencies,
+  deps: Dependencies,
 ): Controller<LimiterState, LimiterCommand> {
-  return (state, commands) => new LimiterIteration(key, state, parts).run(commands);
+  return (state, commands) => new LimiterIteration(key, state, deps).run(commands);
 }
 
 class LimiterIteration {

@@ -29,9 +29,9 @@ type Dependencies = IntakeDependencies & { readonly leaseMs: number };
 
 export function createScheduleController(
   key: WorkflowKey,
-  parts: Dependencies,
+  deps: Dependencies,
 ): Controller<ScheduleState, ScheduleCommand> {
-  const own = new Scheduler(key, parts);
+  const own = new Scheduler(key, deps);
   return (state, commands) => own.runIteration(state, commands);
 }
 

@@ -19,18 +19,18 @@ type Dependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'wake' | 'w
 
 export function createStartOrderController(
   { name }: WorkflowKey,
-  parts: Dependencies,
+  deps: Dependencies,
 ): Controller<StartOrderState, PermitRequest> {
   const workflow = name.slice(START_ORDER_RECORD_PREFIX.length);
   return async (state, requests) => {
     const untilMs = requests.reduce((latest, { startedMs }) => Math.max(latest, startedMs + 1), state.queuedBeforeMs);
-    const earlier = await findMissingPermitRequests(workflow, state.queuedBeforeMs, untilMs, requests, parts);
+    const earlier = await findMissingPermitRequests(workflow, state.queuedBeforeMs, untilMs, requests, deps);
     // A limiter drops a repeated request, so the turn may be repeated.
     for (const request of [...earlier, ...requests].toSorted(compareByStartOrder)) {
-      await parts.store('updating a workflow limiter', (store) =>
-        sendPermitRequest(store, workflow, request, parts.clock.now()),
+      await deps.store('updating a workflow limiter', (store) =>
+        sendPermitRequest(store, workflow, request, deps.clock.now()),
       );
-      parts.wake(limiterKey(workflow, request.limiter), false);
+      deps.wake(limiterKey(workflow, request.limiter), false);
     }
     return { state: { queuedBeforeMs: untilMs }, nextRunAt: undefined };
   };
@@ -42,7 +42,7 @@ async function findMissingPermitRequests(
   createdFromMs: number,
   createdBeforeMs: number,
   received: readonly PermitRequest[],
-  parts: Dependencies,
+  deps: Dependencies,
 ): Promise<readonly PermitRequest[]> {
   const missing: PermitRequest[] = [];
   if (createdFromMs === createdBeforeMs) return missing;
@@ -50,9 +50,9 @@ async function findMissingPermitRequests(
   let after: WorkflowRecord | undefined;
   do {
     const filter = { name, status: 'running', createdFromMs, createdBeforeMs, after, limit: PAGE_SIZE } as const;
-    const page = await parts.store('listing workflows', (store) => store.list(filter));
+    const page = await deps.store('listing workflows', (store) => store.list(filter));
     for (const record of page) {
-      const workflow = parts.workflowFor(record);
+      const workflow = deps.workflowFor(record);
       // A workflow that already waits for a limiter may have asked after this turn began.
       const isNew = record.createdMs === record.runStartedMs && record.waits.every(({ limiter }) => limiter);
       if (workflow === undefined || !isNew || known.has(record.id)) continue;

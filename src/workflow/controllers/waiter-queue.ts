@@ -19,11 +19,11 @@ export async function takeWaiters(
   queue: WaiterQueue,
   count: number,
   usedPages: string[],
-  parts: Dependencies,
+  deps: Dependencies,
 ): Promise<PermitWaiter[]> {
   const id = queue.head.length === 0 ? queue.pages.shift() : undefined;
   if (id !== undefined) {
-    const page = await parts.store('reading queued workflows', (store) =>
+    const page = await deps.store('reading queued workflows', (store) =>
       store.get({ name: WAITER_PAGE_RECORD_NAME, id }),
     );
     queue.head = (page?.input ?? []) as PermitWaiter[];
@@ -32,27 +32,27 @@ export async function takeWaiters(
   return (queue.head.length > 0 ? queue.head : queue.tail).splice(0, count);
 }
 
-export async function storeFullWaiterPages(queue: WaiterQueue, parts: Dependencies): Promise<void> {
+export async function storeFullWaiterPages(queue: WaiterQueue, deps: Dependencies): Promise<void> {
   while (queue.tail.length >= WAITERS_PER_PAGE) {
-    const nowMs = parts.clock.now();
-    const key = { name: WAITER_PAGE_RECORD_NAME, id: `${nowMs}-${parts.newSeed()}` };
+    const nowMs = deps.clock.now();
+    const key = { name: WAITER_PAGE_RECORD_NAME, id: `${nowMs}-${deps.newSeed()}` };
     const waiters = queue.tail.splice(0, WAITERS_PER_PAGE);
-    await parts.store('storing queued workflows', (store) => createRecordIfAbsent(store, key, waiters, nowMs));
+    await deps.store('storing queued workflows', (store) => createRecordIfAbsent(store, key, waiters, nowMs));
     // A new record is due, and every scan would have to skip it.
-    await updateWaiterPage(key, { status: 'running', waits: [] }, parts);
+    await updateWaiterPage(key, { status: 'running', waits: [] }, deps);
     queue.pages.push(key.id);
   }
 }
 
 /** The page is then purged like a finished workflow. */
-export function discardWaiterPage(id: string, parts: Dependencies): Promise<void> {
-  return updateWaiterPage({ name: WAITER_PAGE_RECORD_NAME, id }, { status: 'completed' }, parts);
+export function discardWaiterPage(id: string, deps: Dependencies): Promise<void> {
+  return updateWaiterPage({ name: WAITER_PAGE_RECORD_NAME, id }, { status: 'completed' }, deps);
 }
 
-function updateWaiterPage(key: WorkflowKey, change: WorkflowChange, parts: Dependencies): Promise<void> {
-  return parts.store('storing queued workflows', async (store) => {
-    const nowMs = parts.clock.now();
-    const page = await store.acquire(key, { owner: parts.owner, leaseMs: parts.leaseMs, nowMs });
+function updateWaiterPage(key: WorkflowKey, change: WorkflowChange, deps: Dependencies): Promise<void> {
+  return deps.store('storing queued workflows', async (store) => {
+    const nowMs = deps.clock.now();
+    const page = await store.acquire(key, { owner: deps.owner, leaseMs: deps.leaseMs, nowMs });
     if (page === undefined) return;
     const fence = { epoch: page.epoch, expectedVersion: page.writeVersion, nowMs };
     await store.write(key, { ...fence, entries: [], consumed: [], outgoing: [], change, release: { seen: 0 } });

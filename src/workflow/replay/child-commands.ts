@@ -12,7 +12,7 @@ import { checkCompensation, resolveCompensation, type CompensationArgument } fro
 interface CallingWorkflow {
   readonly record: WorkflowRecord;
   readonly commands: readonly Command[];
-  readonly reusedResults: ReusedResults | undefined;
+  readonly resultsFromEarlierRun: ReusedResults | undefined;
 }
 
 export interface ChildArguments {
@@ -43,7 +43,7 @@ export function buildChildCommand(
     check.problem('"attributes" must be an object with string values');
   if (options.compensate !== undefined) checkCompensation(options.compensate, check);
   check.throwIfAny();
-  const earlierId = caller.reusedResults?.earlierChild(name);
+  const earlierId = caller.resultsFromEarlierRun?.earlierChild(name);
   const own = options.id ?? earlierId ?? `${ownName}/${id}/${run}/${caller.commands.length}`;
   const child = {
     name,

@@ -47,7 +47,7 @@ interface FlowExecution {
   readonly updates: Updates;
   readonly signalHandlers: SignalHandlers;
   readonly scopes: CancellationScopes;
-  readonly reusedResults: ReusedResults | undefined;
+  readonly resultsFromEarlierRun: ReusedResults | undefined;
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
   issue(name: string, work: WorkflowCommandSpec): Command;
   patched(change: string): boolean;

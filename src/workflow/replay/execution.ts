@@ -87,7 +87,7 @@ export class Execution {
   readonly updates: Updates;
   readonly attributes: SearchAttributes;
   /** Set in a retry or fork. */
-  reusedResults: ReusedResults | undefined;
+  resultsFromEarlierRun: ReusedResults | undefined;
   readonly #deps: ExecutionDependencies;
   #format = new JournalFormat([]);
   /** The first answer of `patched` for each name. */
@@ -199,8 +199,8 @@ export class Execution {
 
   /** The open commands that may start or expire now. */
   get runnable(): readonly Command[] {
-    if (this.reusedResults?.isActive !== true) return this.open;
-    const { current } = this.reusedResults;
+    if (this.resultsFromEarlierRun?.isActive !== true) return this.open;
+    const { current } = this.resultsFromEarlierRun;
     return this.open.filter((command) => command === current);
   }
 
@@ -234,9 +234,9 @@ export class Execution {
     // A run that inherited a cancellation is cancelled before its method starts.
     const [, second] = journal;
     const isCancelled =
-      this.reusedResults === undefined && this.has('inheritsCancellation') && second?.kind === 'cancelled';
+      this.resultsFromEarlierRun === undefined && this.has('inheritsCancellation') && second?.kind === 'cancelled';
     if (isCancelled) this.#cancel(second.timeoutMs);
-    const start = isCancelled ? 2 : Number(this.reusedResults !== undefined);
+    const start = isCancelled ? 2 : Number(this.resultsFromEarlierRun !== undefined);
     this.#entriesLeftToReplay -= start;
     await this.#runCodeUntilItWaits(() => void this.#runWorkflowMethod(method, input.value));
     for (const entry of journal.slice(start)) {
@@ -252,7 +252,7 @@ export class Execution {
 
   /** Returns the format markers to write before a new entry. Call it before applying the entry. */
   markersBefore(entry: JournalEntry): readonly JournalEntry[] {
-    return this.#format.takeFormatMarkersBefore(entry, this.cancellationSignal.aborted);
+    return this.#format.formatVersionEntriesToWriteBefore(entry, this.cancellationSignal.aborted);
   }
 
   /** Returns the entry for a finished attempt. A result that cannot be stored blocks the workflow instead. */
@@ -285,7 +285,7 @@ export class Execution {
 
   /** Applies a replayed or new entry and advances the method. */
   async apply(entry: JournalEntry): Promise<void> {
-    this.reusedResults?.applied(entry);
+    this.resultsFromEarlierRun?.applied(entry);
     const format = readFormatVersion(entry);
     if (format !== undefined) {
       this.#format.applyFormatMarker(format);
@@ -323,7 +323,7 @@ export class Execution {
     this.#checkAgainstJournal(command);
     this.commands.push(command);
     this.#openCommands.push(command);
-    this.reusedResults?.issued(command);
+    this.resultsFromEarlierRun?.issued(command);
     return command;
   }
 
@@ -336,7 +336,9 @@ export class Execution {
     const isRecorded = next?.command === 'patched' && next.name === change;
     const isNew = known !== false && next === undefined && this.#entriesLeftToReplay === 0;
     const answer =
-      this.reusedResults?.isActive === true ? this.reusedResults.origin.patches.includes(change) : isRecorded || isNew;
+      this.resultsFromEarlierRun?.isActive === true
+        ? this.resultsFromEarlierRun.origin.patches.includes(change)
+        : isRecorded || isNew;
     this.#isPatchedByName.set(change, known ?? answer);
     if (!answer) return false;
     const command = this.issue(change, { command: 'patched' });
@@ -376,7 +378,7 @@ export class Execution {
   #inheritFromEarlierRun(journal: readonly JournalEntry[]): void {
     const origin = readRunOrigin(journal);
     if (origin === undefined) return;
-    this.reusedResults = new ReusedResults(origin);
+    this.resultsFromEarlierRun = new ReusedResults(origin);
     this.seededValues.inherited = origin.seeds;
     this.#workflowTimeMs = origin.startedMs ?? this.#workflowTimeMs;
   }
@@ -651,7 +653,7 @@ export class Execution {
     if (inDoubt) this.stopped.push(command);
     this.#cancelChild(command);
     // A retry or fork waits for each result that the earlier run waited for, so that it issues the same commands.
-    const action = commandActionOnScopeStop(command, this.reusedResults?.wasRunning(command) === true);
+    const action = commandActionOnScopeStop(command, this.resultsFromEarlierRun?.wasRunning(command) === true);
     if (action === 'abandon') command.abandon(reason);
     else if (action === 'reject') this.#failCommand(command, reason);
   }

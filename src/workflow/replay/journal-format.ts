@@ -71,7 +71,7 @@ export class JournalFormat {
    * Returns the marker to write before a new entry, if any. An older journal is upgraded only when it needs a newer
    * rule, so that older workers can run it for as long as possible.
    */
-  takeFormatMarkersBefore(entry: JournalEntry, isCancelled: boolean): readonly JournalEntry[] {
+  formatVersionEntriesToWriteBefore(entry: JournalEntry, isCancelled: boolean): readonly JournalEntry[] {
     const upgrades = this.#currentFormat < UPGRADE_TARGET_FORMAT && (isCancelled || needsFormatUpgrade(entry));
     if (!this.#isJournalEmpty && !upgrades) return [];
     this.#isJournalEmpty = false;

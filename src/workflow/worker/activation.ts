@@ -417,11 +417,11 @@ export class Activation {
       this.#log.warnIfReusingCompensatedResult(command, entry, this.#execution.commands);
     else if (command?.step !== undefined) this.#log.logStepFailure(command, entry);
     this.#reporter.traceJournalEntry(entry, command);
-    this.#pendingWrite.entries.push(...this.#takeFormatMarkersBefore(entry));
+    this.#pendingWrite.entries.push(...this.#formatVersionEntriesToWriteBefore(entry));
     this.#pendingWrite.add(entry, this.#reporter.progressFor(entry, command));
   }
 
-  #takeFormatMarkersBefore(entry: JournalEntry): readonly JournalEntry[] {
+  #formatVersionEntriesToWriteBefore(entry: JournalEntry): readonly JournalEntry[] {
     const markers = this.#execution.markersBefore(entry);
     return this.#limiterClient?.flagEntriesAsAdmitted(markers) ?? markers;
   }
@@ -557,7 +557,7 @@ export class Activation {
     const end = await buildRunEnd(this.#execution, ending, this.#outboxRowBuilder, this.#deps);
     if ('problem' in end) return this.#blockWorkflow(end.problem);
     this.#log.logUnfinishedHandlers(this.#execution.signalHandlers.unfinished);
-    const entries = end.entries.flatMap((entry) => [...this.#takeFormatMarkersBefore(entry), entry]);
+    const entries = end.entries.flatMap((entry) => [...this.#formatVersionEntriesToWriteBefore(entry), entry]);
     return this.#writeRunEnd({ ...end, entries });
   }
 

@@ -24,7 +24,7 @@ const NEWER_FORMAT_MAX_WAIT_MS = hours(24);
 
 export function createEventHandler(
   name: string,
-  parts: () => IntakeDependencies,
+  deps: () => IntakeDependencies,
   redact: Redact | undefined,
   codec: WorkflowCodec | undefined,
 ): HandlerDefinition {
@@ -39,9 +39,9 @@ export function createEventHandler(
     redact,
     handle: (delivery) => {
       const { payload, publishTimeMs } = delivery;
-      if (isNewerFormat(payload)) return deferUntilWorkerUpgrade(name, delivery, parts());
-      if (!decodedEvents.has(payload)) parts().plainDataWarning?.checkTopicEvent(name, payload, publishTimeMs);
-      return handle(name, delivery, parts(), { redact, hasCodec: codec !== undefined });
+      if (isNewerFormat(payload)) return deferUntilWorkerUpgrade(name, delivery, deps());
+      if (!decodedEvents.has(payload)) deps().plainDataWarning?.checkTopicEvent(name, payload, publishTimeMs);
+      return handle(name, delivery, deps(), { redact, hasCodec: codec !== undefined });
     },
   });
 }
@@ -55,12 +55,12 @@ function ensureEventId(delivery: Delivery<EventMessage>): EventMessage {
 function deferUntilWorkerUpgrade(
   name: string,
   { payload, publishTimeMs }: Delivery<EventMessage>,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): Outcome {
   const problem = 'problem' in payload ? String(payload.problem) : undefined;
   const reason = problem ?? `the event has format ${payload.v}, but this release reads format 1; upgrade Pulsework`;
-  if (parts.clock.now() - publishTimeMs >= NEWER_FORMAT_MAX_WAIT_MS) return poison(reason);
-  parts.logger.warn(`workflow event deferred: ${problem ?? 'it has a newer format; upgrade Pulsework'}`, {
+  if (deps.clock.now() - publishTimeMs >= NEWER_FORMAT_MAX_WAIT_MS) return poison(reason);
+  deps.logger.warn(`workflow event deferred: ${problem ?? 'it has a newer format; upgrade Pulsework'}`, {
     workflow: name,
     format: payload.v,
   });
@@ -70,20 +70,20 @@ function deferUntilWorkerUpgrade(
 async function handle(
   name: string,
   delivery: Delivery<EventMessage>,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
   { redact, hasCodec }: { readonly redact: Redact | undefined; readonly hasCodec: boolean },
 ): Promise<Outcome> {
   const { payload, properties } = delivery;
   const { id, kind } = payload;
   try {
     if (barrierMarkerSentMs(payload) !== WAKE_ONLY_MARKER_TIME) {
-      const result = await storeEvent(name, ensureEventId(delivery), parts.telemetry.contextOf(properties), parts);
+      const result = await storeEvent(name, ensureEventId(delivery), deps.telemetry.contextOf(properties), deps);
       // Like `signalWithStart`, a start that carries a signal is rejected if the workflow has ended.
       const reason =
         kind === 'start' || result.kind === 'invalid' ? deadLetterReason(name, payload, result) : undefined;
       if (reason !== undefined && hasCodec && result.kind === 'invalid') {
         // A schema's message can quote the value, and the properties of a dead letter are not encoded.
-        parts.logger.warn('workflow event rejected', {
+        deps.logger.warn('workflow event rejected', {
           workflow: name,
           id,
           reason: redactText(reason.message, redact),
@@ -92,16 +92,16 @@ async function handle(
       }
       if (reason !== undefined) return poison(reason);
       if (result.kind === 'reply') {
-        if (wakesWorkflow(payload, result)) parts.wake({ name, id }, false);
+        if (wakesWorkflow(payload, result)) deps.wake({ name, id }, false);
         return success(eventTopic(result.parent).message(result.reply, { key: result.reply.id }));
       }
       if (result.kind === 'unknown')
-        parts.logger.info('workflow event ignored', { workflow: name, id, event: kind, answer: 'unknown' });
+        deps.logger.info('workflow event ignored', { workflow: name, id, event: kind, answer: 'unknown' });
     }
   } catch (error) {
-    if (!(await isStoreDown(error, parts))) return retry(toError(error));
-    return dependencyDown(`workflow store ${parts.storeName}`, { reason: toError(error) });
+    if (!(await isStoreDown(error, deps))) return retry(toError(error));
+    return dependencyDown(`workflow store ${deps.storeName}`, { reason: toError(error) });
   }
-  parts.wake({ name, id }, kind === 'terminate');
+  deps.wake({ name, id }, kind === 'terminate');
   return success();
 }

@@ -70,29 +70,29 @@ export async function storeEvent(
   name: string,
   event: EventMessage,
   context: MessageProperties | undefined,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
   const key = { name, id: event.id };
   try {
-    const problem = describeLimitViolation(event) ?? (await findValidationProblem(key, event, parts));
+    const problem = describeLimitViolation(event) ?? (await findValidationProblem(key, event, deps));
     if (problem !== undefined) {
       const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(key)}: ${problem}`);
       const failure = toFailureEvent(event, error);
-      if (failure !== undefined) return await appendEvent(key, failure, context, parts);
-      return rejectEvent(key, event, error, parts);
+      if (failure !== undefined) return await appendEvent(key, failure, context, deps);
+      return rejectEvent(key, event, error, deps);
     }
-    if (event.kind === 'result') return await answerResultRequest(key, event, parts);
-    if (event.kind === 'restart') return await handleRestartEvent(key, context, parts);
-    if (event.kind !== 'start') return await appendEvent(key, event, context, parts);
-    const result = await (permitsIdReuse(idReusePolicyOf(key, event, parts)) ? startWithIdReuse : startWithoutIdReuse)(
+    if (event.kind === 'result') return await answerResultRequest(key, event, deps);
+    if (event.kind === 'restart') return await handleRestartEvent(key, context, deps);
+    if (event.kind !== 'start') return await appendEvent(key, event, context, deps);
+    const result = await (permitsIdReuse(idReusePolicyOf(key, event, deps)) ? startWithIdReuse : startWithoutIdReuse)(
       key,
       event,
       context,
-      parts,
+      deps,
     );
     return result === STORED_RESULT ? confirmStartIfDetached(event) : result;
   } catch (error) {
-    if (isPermanentError(error)) return rejectEvent(key, event, toError(error), parts);
+    if (isPermanentError(error)) return rejectEvent(key, event, toError(error), deps);
     throw error;
   }
 }
@@ -101,68 +101,68 @@ async function startWithoutIdReuse(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
   // The store buffers an early signal, so the workflow never runs without it.
   const signal = signalOfStartEvent(event);
-  const sent = signal && (await appendEvent(key, signal, context, parts));
+  const sent = signal && (await appendEvent(key, signal, context, deps));
   if (sent?.kind === 'stored' && sent.ignoreReason === 'ended') return sent;
-  return (await createWorkflow(key, buildNewWorkflow(key, event, context, parts), parts))
+  return (await createWorkflow(key, buildNewWorkflow(key, event, context, deps), deps))
     ? STORED_RESULT
-    : handleDuplicateStart(key, event, parts);
+    : handleDuplicateStart(key, event, deps);
 }
 
 async function startWithIdReuse(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
-  const policy = idReusePolicyOf(key, event, parts);
-  const request = { ...toStartRequestEvent(key, event, parts), ...(context !== undefined && { context }) };
-  const workflow = { ...buildNewWorkflow(key, event, context, parts), startId: request.eventId };
-  const times = { nowMs: parts.clock.now(), keepMs: EARLY_SIGNAL_RETENTION_MS };
+  const policy = idReusePolicyOf(key, event, deps);
+  const request = { ...toStartRequestEvent(key, event, deps), ...(context !== undefined && { context }) };
+  const workflow = { ...buildNewWorkflow(key, event, context, deps), startId: request.eventId };
+  const times = { nowMs: deps.clock.now(), keepMs: EARLY_SIGNAL_RETENTION_MS };
   // `previous` is read before the append that finds the request new, so two copies of a request cannot begin two runs.
   let previous: WorkflowSnapshot | undefined;
-  while ((await parts.store('storing a workflow event', (store) => store.append(key, request, times))) === 'ended') {
+  while ((await deps.store('storing a workflow event', (store) => store.append(key, request, times))) === 'ended') {
     if (previous !== undefined && hasEnded(previous.record.status)) {
       const isRetriedChild = event.parent !== undefined && isChildOfEarlierRun(previous.record, event.parent, event);
       if (isRetriedChild || !allowsReuse(policy, previous.record.status))
-        return startWithoutIdReuse(key, event, context, parts);
-      if (await startNextRun(previous, policy, workflow, request, parts)) return STORED_RESULT;
+        return startWithoutIdReuse(key, event, context, deps);
+      if (await startNextRun(previous, policy, workflow, request, deps)) return STORED_RESULT;
     }
-    previous = await parts.store('reading a workflow', (store) => store.read(key));
+    previous = await deps.store('reading a workflow', (store) => store.read(key));
   }
-  return (await createWorkflow(key, workflow, parts)) ? STORED_RESULT : handleDuplicateStart(key, event, parts);
+  return (await createWorkflow(key, workflow, deps)) ? STORED_RESULT : handleDuplicateStart(key, event, deps);
 }
 
 function idReusePolicyOf(
   { name }: WorkflowKey,
   event: StartEvent | undefined,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): IdReusePolicy | undefined {
-  const [newest] = parts.versions(name);
+  const [newest] = deps.versions(name);
   return newest === undefined ? event?.idReuse : newest.options.idReuse;
 }
 
-function toStartRequestEvent(key: WorkflowKey, event: StartEvent, parts: IntakeDependencies): WorkflowEvent {
+function toStartRequestEvent(key: WorkflowKey, event: StartEvent, deps: IntakeDependencies): WorkflowEvent {
   const { signal, parent, parentSeed, input, attributes = {} } = event;
   if (parent !== undefined)
     return createStartRequestEvent(messageIdOf({ record: parent, idSeed: parentSeed }, parent.at));
-  if (signal === undefined) return createStartRequestEvent(event.eventId ?? parts.newSeed());
+  if (signal === undefined) return createStartRequestEvent(event.eventId ?? deps.newSeed());
   const { name, payload } = signal;
-  const start = { version: resolveStartVersionNumber(key, event, parts), input, attributes };
+  const start = { version: resolveStartVersionNumber(key, event, deps), input, attributes };
   return createSignalWithStartEvent({ kind: 'signal', eventId: `${name}/${signal.eventId}`, name, payload, start });
 }
 
 async function handleRestartEvent(
   key: WorkflowKey,
   context: MessageProperties | undefined,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
-  const previous = await parts.store('reading a workflow', (store) => store.read(key));
+  const previous = await deps.store('reading a workflow', (store) => store.read(key));
   if (previous !== undefined)
-    await restartIfSignalsUnread(previous, idReusePolicyOf(key, undefined, parts), context, parts);
+    await restartIfSignalsUnread(previous, idReusePolicyOf(key, undefined, deps), context, deps);
   return STORED_RESULT;
 }
 
@@ -189,11 +189,11 @@ function buildReplyToParent(
 async function answerResultRequest(
   key: WorkflowKey,
   { eventId, parent }: Extract<EventMessage, { kind: 'result' }>,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
-  const record = await parts.store('reading a workflow', (store) => store.get(key));
+  const record = await deps.store('reading a workflow', (store) => store.get(key));
   // A workflow that this worker does not register may belong to a service with another store.
-  if (record === undefined && parts.versions(key.name).length === 0) return { kind: 'unknown' };
+  if (record === undefined && deps.versions(key.name).length === 0) return { kind: 'unknown' };
   if (record !== undefined && !hasEnded(record.status)) return STORED_RESULT;
   const end =
     record === undefined
@@ -215,12 +215,12 @@ export function deadLetterReason(name: string, { id }: EventMessage, result: Int
 }
 
 /** Distinguishes an outage from an event that cannot be stored, by writing a signal that expires immediately. */
-export async function isStoreDown(error: unknown, parts: IntakeDependencies): Promise<boolean> {
+export async function isStoreDown(error: unknown, deps: IntakeDependencies): Promise<boolean> {
   if (error instanceof PulseworkError && STORE_OUTAGE_CODES.includes(error.code)) return true;
-  const probe: WorkflowEvent = { kind: 'signal', name: 'probe', eventId: parts.newSeed() };
-  const times = { nowMs: parts.clock.now(), keepMs: 0 };
+  const probe: WorkflowEvent = { kind: 'signal', name: 'probe', eventId: deps.newSeed() };
+  const times = { nowMs: deps.clock.now(), keepMs: 0 };
   try {
-    await parts.storeOnce('probing the workflow store', (store) =>
+    await deps.storeOnce('probing the workflow store', (store) =>
       store.append({ name: 'pulsework/probe', id: 'probe' }, probe, times),
     );
     return false;
@@ -266,24 +266,24 @@ function rejectEvent(
 async function handleDuplicateStart(
   key: WorkflowKey,
   event: StartEvent,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
   const { parent } = event;
   if (parent === undefined) return { kind: 'stored', ignoreReason: 'exists' };
-  const existing = await parts.store('reading a workflow', (store) => store.get(key));
+  const existing = await deps.store('reading a workflow', (store) => store.get(key));
   if (existing === undefined) return STORED_RESULT;
   const isSameSeed = existing.parentSeed === undefined || existing.parentSeed === event.parentSeed;
   if (isStartedBy(parent, existing) && isSameSeed)
     return hasEnded(existing.status) && event.detached !== true ? resendChildResult(existing, parent) : STORED_RESULT;
-  if (isStaleChild(existing, parent, event) && (await restartChild(key, event, parts))) return STORED_RESULT;
+  if (isStaleChild(existing, parent, event) && (await restartChild(key, event, deps))) return STORED_RESULT;
   if (!hasEnded(existing.status) && isChildOfEarlierRun(existing, parent, event)) {
     // The child's end makes the parent send the start again.
     const about = { workflow: key.name, id: key.id, parent: describeKey(parent) };
-    parts.logger.warn('child workflow starts again once its run from before the retry has ended', about);
+    deps.logger.warn('child workflow starts again once its run from before the retry has ended', about);
     return { kind: 'stored', ignoreReason: 'exists' };
   }
   const rule = `workflow ${describeKey(key)} already exists and was not started by this parent; use a different child id`;
-  return rejectEvent(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), parts);
+  return rejectEvent(key, event, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), deps);
 }
 
 /** The parent repeats a start while it has no result. The event has its original id, so a duplicate is dropped. */
@@ -307,9 +307,9 @@ function isChildOfEarlierRun({ parent: own }: WorkflowRecord, parent: WorkflowPa
 }
 
 /** Runs a left-over child again. @returns false if the store cannot do that */
-async function restartChild(key: WorkflowKey, event: StartEvent, parts: IntakeDependencies): Promise<boolean> {
-  const source = await parts.store('reading a workflow', (store) => store.read(key));
-  if (source === undefined) return createWorkflow(key, buildNewWorkflow(key, event, undefined, parts), parts);
+async function restartChild(key: WorkflowKey, event: StartEvent, deps: IntakeDependencies): Promise<boolean> {
+  const source = await deps.store('reading a workflow', (store) => store.read(key));
+  if (source === undefined) return createWorkflow(key, buildNewWorkflow(key, event, undefined, deps), deps);
   const { input, attributes = {}, parent, parentSeed } = event;
   const { record } = source;
   if (record.parentSeed === parentSeed) return true;
@@ -317,27 +317,27 @@ async function restartChild(key: WorkflowKey, event: StartEvent, parts: IntakeDe
   const fresh = {
     input,
     attributes,
-    version: resolveStartVersionNumber(key, event, parts),
+    version: resolveStartVersionNumber(key, event, deps),
     retries: record.run,
     runOffset: record.run,
   };
   const next = {
-    seed: parts.newSeed(),
-    nowMs: parts.clock.now(),
+    seed: deps.newSeed(),
+    nowMs: deps.clock.now(),
     recordOverrides: { parent, parentSeed, ...(!reusesResults && fresh) },
   };
   const workflow = buildRetriedWorkflow(reusesResults ? source : { record, journal: [], inbox: [] }, next);
   // If the store returns false, a duplicate of this event was faster.
-  return (await parts.store('starting a workflow', async (store) => store.restore?.(workflow))) !== undefined;
+  return (await deps.store('starting a workflow', async (store) => store.restore?.(workflow))) !== undefined;
 }
 
-function resolveStartVersionNumber({ name }: WorkflowKey, event: StartEvent, parts: IntakeDependencies): number {
-  return selectDefinitionToStart(event, parts.versions(name))?.options.version ?? event.version ?? 0;
+function resolveStartVersionNumber({ name }: WorkflowKey, event: StartEvent, deps: IntakeDependencies): number {
+  return selectDefinitionToStart(event, deps.versions(name))?.options.version ?? event.version ?? 0;
 }
 
 /** Also true if the workflow does not exist. */
-async function isChildOf(parent: WorkflowParent, key: WorkflowKey, parts: IntakeDependencies): Promise<boolean> {
-  const existing = await parts.store('reading a workflow', (store) => store.get(key));
+async function isChildOf(parent: WorkflowParent, key: WorkflowKey, deps: IntakeDependencies): Promise<boolean> {
+  const existing = await deps.store('reading a workflow', (store) => store.get(key));
   return existing === undefined || isStartedBy(parent, existing);
 }
 
@@ -350,15 +350,15 @@ function buildNewWorkflow(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): NewWorkflow {
   const { input, attributes = {}, parent, parentSeed } = event;
-  const version = resolveStartVersionNumber(key, event, parts);
+  const version = resolveStartVersionNumber(key, event, deps);
   const traceContext = context === undefined ? {} : { context };
   return {
     version,
     input,
-    seed: parts.newSeed(),
+    seed: deps.newSeed(),
     attributes,
     parent,
     ...traceContext,
@@ -367,24 +367,24 @@ function buildNewWorkflow(
 }
 
 /** @returns whether the workflow was created */
-async function createWorkflow(key: WorkflowKey, workflow: NewWorkflow, parts: IntakeDependencies): Promise<boolean> {
+async function createWorkflow(key: WorkflowKey, workflow: NewWorkflow, deps: IntakeDependencies): Promise<boolean> {
   const { version } = workflow;
-  const atMs = parts.clock.now();
-  const startRank = nextStartOrderTiebreaker(key.name, atMs, parts);
+  const atMs = deps.clock.now();
+  const startRank = nextStartOrderTiebreaker(key.name, atMs, deps);
   const ranked = startRank > 0 ? { ...workflow, startRank } : workflow;
-  const isNew = await parts.store('starting a workflow', (store) => store.start(key, ranked, atMs));
-  if (!isNew || !parts.feed.hasListeners) return isNew;
+  const isNew = await deps.store('starting a workflow', (store) => store.start(key, ranked, atMs));
+  if (!isNew || !deps.feed.hasListeners) return isNew;
   const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;
-  parts.feed.emit(progress);
+  deps.feed.emit(progress);
   return true;
 }
 
 /** Limits admit workflows in the order of their starts, which the time alone does not settle. */
-function nextStartOrderTiebreaker(name: string, atMs: number, parts: IntakeDependencies): number {
-  const latest = START_COUNTS_IN_LATEST_MILLISECOND.get(parts);
+function nextStartOrderTiebreaker(name: string, atMs: number, deps: IntakeDependencies): number {
+  const latest = START_COUNTS_IN_LATEST_MILLISECOND.get(deps);
   const counts = latest?.atMs === atMs ? latest.counts : new Map<string, number>();
   const rank = counts.get(name) ?? 0;
-  START_COUNTS_IN_LATEST_MILLISECOND.set(parts, { atMs, counts: counts.set(name, rank + 1) });
+  START_COUNTS_IN_LATEST_MILLISECOND.set(deps, { atMs, counts: counts.set(name, rank + 1) });
   return rank;
 }
 
@@ -392,22 +392,22 @@ async function appendEvent(
   key: WorkflowKey,
   { eventId, kind, name, payload, parent }: InboxMessage,
   context: MessageProperties | undefined,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
   // Callers choose signal event ids and may use the same id for signals with different names.
   const ownId = kind === 'signal' ? `${name}/${eventId}` : eventId;
   const event = { eventId: ownId, kind, name, payload, ...(context !== undefined && { context }) };
-  const times = { nowMs: parts.clock.now(), keepMs: EARLY_SIGNAL_RETENTION_MS };
+  const times = { nowMs: deps.clock.now(), keepMs: EARLY_SIGNAL_RETENTION_MS };
   const answer =
-    parent === undefined || (await isChildOf(parent, key, parts))
-      ? await parts.store('storing a workflow event', (store) => store.append(key, event, times))
+    parent === undefined || (await isChildOf(parent, key, deps))
+      ? await deps.store('storing a workflow event', (store) => store.append(key, event, times))
       : 'of another parent';
   if (answer === 'unknown') return { kind: 'unknown' };
   const item = answer === 'ended' || answer === 'of another parent' ? decodeEvent(event) : undefined;
   const about = { workflow: key.name, id: key.id, event: kind, name, answer };
   if (item?.kind === 'signal')
-    parts.logger.warn('workflow signal not delivered: the workflow has ended', { ...about, eventId });
-  else if (item !== undefined && item.kind !== 'marker') parts.logger.info('workflow event ignored', about);
+    deps.logger.warn('workflow signal not delivered: the workflow has ended', { ...about, eventId });
+  else if (item !== undefined && item.kind !== 'marker') deps.logger.info('workflow event ignored', about);
   return answer === 'ended' ? { kind: 'stored', ignoreReason: 'ended' } : STORED_RESULT;
 }
 
@@ -415,21 +415,21 @@ async function appendEvent(
 async function findValidationProblem(
   key: WorkflowKey,
   event: EventMessage,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): Promise<string | undefined> {
-  const versions = parts.versions(key.name);
+  const versions = deps.versions(key.name);
   if (event.kind === 'start') {
     const checked = await validateStoredValue(selectDefinitionToStart(event, versions)?.options.input, event.input);
     if ('problem' in checked) return `its input does not match the schema: ${checked.problem}`;
     const signal = signalOfStartEvent(event);
-    return signal && findValidationProblem(key, signal, parts);
+    return signal && findValidationProblem(key, signal, deps);
   }
   // The workflow validates an update, because its caller waits for the answer.
   if (event.kind !== 'signal' || updateNameOf(event) !== undefined) return undefined;
   const problems = await Promise.all(versions.map(({ options }) => findSignalProblem(event, options.signals)));
   // An older version may accept a signal that the newest version rejects.
   if (problems.includes(undefined)) return undefined;
-  const existing = await parts.store('reading a workflow', (store) => store.get(key));
+  const existing = await deps.store('reading a workflow', (store) => store.get(key));
   const hasUnregisteredVersion =
     existing !== undefined && !versions.some(({ options }) => options.version === existing.version);
   return hasUnregisteredVersion ? undefined : problems[0];

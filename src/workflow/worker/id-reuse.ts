@@ -40,10 +40,10 @@ export async function startNextRun(
   policy: IdReusePolicy | undefined,
   workflow: NewWorkflow,
   request: WorkflowEvent | undefined,
-  parts: Dependencies,
+  deps: Dependencies,
 ): Promise<boolean> {
   const { name, id, run, seed } = previous.record;
-  const nowMs = parts.clock.now();
+  const nowMs = deps.clock.now();
   const numbers = { run: run + 1, runOffset: run, createdMs: nowMs, runStartedMs: nowMs };
   const record = { name, id, ...workflow, ...numbers, status: 'running', waits: [] } as const;
   const inbox = [
@@ -51,10 +51,10 @@ export async function startNextRun(
     ...(request === undefined ? [] : [request]),
   ];
   const next = { record, journal: [], inbox, replacesSeed: seed, keepsEventIds: true };
-  const isStored = await parts.store('starting a workflow', async (store) => store.restore?.(next));
-  if (isStored === undefined) throw unsupportedByStoreError(parts.storeName, 'id reuse', 'restore');
+  const isStored = await deps.store('starting a workflow', async (store) => store.restore?.(next));
+  if (isStored === undefined) throw unsupportedByStoreError(deps.storeName, 'id reuse', 'restore');
   if (isStored)
-    parts.feed.emit({ workflow: name, id, run: record.run, atMs: nowMs, kind: 'started', version: record.version });
+    deps.feed.emit({ workflow: name, id, run: record.run, atMs: nowMs, kind: 'started', version: record.version });
   return isStored;
 }
 
@@ -63,12 +63,12 @@ export async function restartIfSignalsUnread(
   previous: WorkflowSnapshot,
   policy: IdReusePolicy | undefined,
   context: NewWorkflow['context'],
-  parts: Dependencies,
+  deps: Dependencies,
 ): Promise<void> {
   const [first] = signalsForNextRun(previous, policy);
   if (first === undefined) return;
-  const workflow = { ...first.start, seed: parts.newSeed(), startId: first.eventId, ...(context && { context }) };
-  await startNextRun(previous, policy, workflow, undefined, parts);
+  const workflow = { ...first.start, seed: deps.newSeed(), startId: first.eventId, ...(context && { context }) };
+  await startNextRun(previous, policy, workflow, undefined, deps);
 }
 
 function signalsForNextRun(

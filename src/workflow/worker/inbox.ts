@@ -85,7 +85,7 @@ export class Inbox {
 
   /** Once `takeNextApplicable` finds nothing, an open wait for a buffered signal has lost a race. Returns each such name once. */
   newlyBufferedSignals(execution: Execution): readonly string[] {
-    if (!this.has('signal') || execution.reusedResults?.isActive === true) return [];
+    if (!this.has('signal') || execution.resultsFromEarlierRun?.isActive === true) return [];
     const buffered = new Set(itemsOfKind(this.items, 'signal').map(({ name }) => name));
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
     const names = [...awaited].filter((name) => buffered.has(name) && !this.#reportedBufferedSignalNames.has(name));
@@ -137,7 +137,7 @@ async function effectOfSignal(
   execution: Execution,
   atMs: number,
 ): Promise<InboxEffect | undefined> {
-  if (execution.reusedResults?.isActive === true) return undefined;
+  if (execution.resultsFromEarlierRun?.isActive === true) return undefined;
   const waiting = execution.signalWait(name);
   if (waiting === undefined && !(execution.signalHandlers.handlers.has(name) && execution.acceptsUpdates))
     return undefined;
@@ -157,7 +157,7 @@ async function effectOfUpdate(
 ): Promise<InboxEffect | undefined> {
   const { id, name, value } = update;
   if (execution.updates.has(id)) return {};
-  if (!execution.acceptsUpdates || execution.reusedResults?.isActive === true) return undefined;
+  if (!execution.acceptsUpdates || execution.resultsFromEarlierRun?.isActive === true) return undefined;
   const { updates = {}, version } = execution.workflow.options;
   const checked = Object.hasOwn(updates, name)
     ? await validateStoredValue(updates[name]?.input, value)

@@ -37,12 +37,12 @@ export class LimiterClient {
     inbox: readonly InboxItem[],
     workflow: RunnableWorkflow | undefined,
     lease: RetryingStore,
-    parts: Dependencies,
+    deps: Dependencies,
   ): LimiterClient | undefined {
     const limiters = itemsOfKind(inbox, 'permit').map(({ limiter }) => limiter);
     if (record.waits[0]?.limiter !== undefined) limiters.push(record.waits[0].limiter);
     if (limiters.length === 0 && workflow?.options.limits === undefined) return undefined;
-    return new LimiterClient(record, limiters, lease, parts);
+    return new LimiterClient(record, limiters, lease, deps);
   }
 
   private constructor(record: WorkflowRecord, limiterIds: readonly string[], lease: RetryingStore, deps: Dependencies) {

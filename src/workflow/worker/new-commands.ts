@@ -40,23 +40,23 @@ export interface NewCommandEntries {
 export async function buildNewCommandEntries(
   execution: Execution,
   rows: OutboxRowBuilder,
-  parts: Dependencies,
+  deps: Dependencies,
 ): Promise<NewCommandEntries> {
   const unrecorded = execution.commands.filter(({ recorded }) => !recorded);
-  const nowMs = parts.clock.now();
+  const nowMs = deps.clock.now();
   const outgoing: OutgoingRow[] = [];
   const settled: JournalEntry[] = [];
   for (const command of unrecorded) {
     if (command.kind !== 'child' && command.kind !== 'publish') continue;
     const { at, work } = command;
-    if (work.command === 'child' && !command.isWait) parts.onChild(work.child.name);
+    if (work.command === 'child' && !command.isWait) deps.onChild(work.child.name);
     if (work.command === 'child' && command.isStartDeferred) continue;
-    if (execution.reusedResults?.wasPublished(command) === true) {
+    if (execution.resultsFromEarlierRun?.wasPublished(command) === true) {
       settled.push({ kind: 'completed', at, atMs: nowMs, keptMs: execution.nowMs });
       continue;
     }
     try {
-      outgoing.push(await buildOutboxRow(execution, command, rows, parts));
+      outgoing.push(await buildOutboxRow(execution, command, rows, deps));
       if (command.kind === 'publish') settled.push({ kind: 'completed', at, atMs: nowMs });
     } catch (error) {
       settled.push({ kind: 'failed', at, atMs: nowMs, error: toRedactedJournalError(toError(error), command.redact) });
@@ -83,11 +83,11 @@ function unrecordedNoteEntries(
 
 /** Returns an entry that needs no event or timer: a reused result, or the end of a `flow.condition`. */
 export function immediateResultEntry(execution: Execution, atMs: number): JournalEntry | undefined {
-  const { reusedResults } = execution;
+  const { resultsFromEarlierRun } = execution;
   const entry =
-    reusedResults &&
-    (buildReusedResultEntry(execution, reusedResults, atMs) ?? buildSkippedCommandEntry(execution, atMs));
-  if (entry !== undefined || reusedResults?.isActive === true) return entry;
+    resultsFromEarlierRun &&
+    (buildReusedResultEntry(execution, resultsFromEarlierRun, atMs) ?? buildSkippedCommandEntry(execution, atMs));
+  if (entry !== undefined || resultsFromEarlierRun?.isActive === true) return entry;
   try {
     const met = execution.open.find(({ work }) => work.command === 'signal' && !work.drainsInbox && work.condition?.());
     return met && { kind: 'completed', at: met.at, atMs, value: true };
@@ -145,13 +145,13 @@ export async function buildChildStart(
   execution: Execution,
   command: Command,
   rows: OutboxRowBuilder,
-  parts: Dependencies,
+  deps: Dependencies,
 ): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
   const { at, attempts, isStartDeferred } = command;
-  const atMs = parts.clock.now();
+  const atMs = deps.clock.now();
   const attempt = Math.max(attempts, isStartDeferred ? 0 : 1) + 1;
   try {
-    const row = await buildOutboxRow(execution, command, rows, parts);
+    const row = await buildOutboxRow(execution, command, rows, deps);
     // The store drops a row whose id it still holds, although the earlier row may already have had its effect.
     const outgoing = [
       { ...row, messageId: execution.isRemoteChild(command) ? row.messageId : `${row.messageId}/${attempt}` },
@@ -197,7 +197,7 @@ async function buildOutboxRow(
   execution: Execution,
   { at, work }: Command,
   rows: OutboxRowBuilder,
-  parts: Pick<Dependencies, 'newest'>,
+  deps: Pick<Dependencies, 'newest'>,
 ): Promise<OutgoingRow> {
   const messageId = messageIdOf(execution, at);
   if (work.command === 'publish') {
@@ -218,7 +218,7 @@ async function buildOutboxRow(
       { v: 1, id: child.id, kind: 'result', eventId: messageId, parent },
       messageId,
     );
-  const local = parts.newest(child.name)?.options;
+  const local = deps.newest(child.name)?.options;
   // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
   const version = local && 'value' in (await validateStoredValue(local.input, input)) ? local.version : undefined;
   const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, parent } as const;

@@ -15,7 +15,7 @@ import type { TriggerLagTracker } from './trigger-lag-tracker.js';
 export function createTriggerHandlers(
   name: string,
   triggers: readonly WorkflowTrigger[],
-  parts: () => IntakeDependencies,
+  deps: () => IntakeDependencies,
   redact: Redact | undefined,
   lag?: TriggerLagTracker,
 ): HandlerDefinition[] {
@@ -33,7 +33,7 @@ export function createTriggerHandlers(
       ordering: 'key',
       redact,
       async handle(message) {
-        const outcome = await handle(name, group, message, parts());
+        const outcome = await handle(name, group, message, deps());
         signalLag?.onMessageHandled(message, outcome);
         return outcome;
       },
@@ -45,7 +45,7 @@ async function handle(
   name: string,
   triggers: readonly WorkflowTrigger[],
   message: Delivery,
-  parts: IntakeDependencies,
+  deps: IntakeDependencies,
 ): Promise<Outcome> {
   let events: EventMessage[];
   try {
@@ -54,23 +54,23 @@ async function handle(
     // The functions depend only on the message, so a retry would fail again.
     return poison(toError(error));
   }
-  if (permitsIdReuse(parts.versions(name)[0]?.options.idReuse)) events = mergeIntoSignalWithStart(events);
+  if (permitsIdReuse(deps.versions(name)[0]?.options.idReuse)) events = mergeIntoSignalWithStart(events);
   if (events.length === 0) return skip('no trigger returned a workflow id');
   const stored = new Set<string>();
   try {
     for (const event of events) {
-      const result = await storeEvent(name, event, parts.telemetry.contextOf(message.properties), parts);
+      const result = await storeEvent(name, event, deps.telemetry.contextOf(message.properties), deps);
       const reason = deadLetterReason(name, event, result);
       if (reason !== undefined) return poison(reason);
       stored.add(event.id);
     }
     return success();
   } catch (error) {
-    if (!(await isStoreDown(error, parts))) return retry(toError(error));
-    return dependencyDown(`workflow store ${parts.storeName}`, { reason: toError(error) });
+    if (!(await isStoreDown(error, deps))) return retry(toError(error));
+    return dependencyDown(`workflow store ${deps.storeName}`, { reason: toError(error) });
   } finally {
     // A workflow that is woken between its start and its signal could end without the signal.
-    for (const id of stored) parts.wake({ name, id }, false);
+    for (const id of stored) deps.wake({ name, id }, false);
   }
 }
 

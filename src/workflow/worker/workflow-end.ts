@@ -43,21 +43,21 @@ export async function buildRunEnd(
   execution: Execution,
   ending: RunEnding,
   rows: OutboxRowBuilder,
-  parts: Dependencies,
+  deps: Dependencies,
 ): Promise<EndWriteOrProblem> {
-  const atMs = parts.clock.now();
+  const atMs = deps.clock.now();
   switch (ending.kind) {
     case 'completed':
       return buildCompletedEnd(execution, ending.value, atMs, rows);
     case 'continued': {
       const { input } = ending;
-      const version = await versionOfNextRun(execution, input, parts);
-      return { change: { status: 'continued', input, seed: parts.newSeed(), version }, entries: [], outgoing: [] };
+      const version = await versionOfNextRun(execution, input, deps);
+      return { change: { status: 'continued', input, seed: deps.newSeed(), version }, entries: [], outgoing: [] };
     }
     case 'failed':
     case 'cancelled': {
       const { kind: status, causes } = ending;
-      const error = toJournalError(toError(ending.error), parts.redact);
+      const error = toJournalError(toError(ending.error), deps.redact);
       const outgoing = rows.buildParentResultRows(execution.record, { error });
       const entry = { kind: 'ended', atMs, status, error, ...(causes.length > 0 && { causes }) } as const;
       return { change: { status, error }, entries: [entry], outgoing };
@@ -66,8 +66,8 @@ export async function buildRunEnd(
 }
 
 /** Uses the newest version, unless its schema rejects the input. */
-async function versionOfNextRun({ record }: Execution, input: unknown, parts: Dependencies): Promise<number> {
-  const newest = parts.newest(record.name);
+async function versionOfNextRun({ record }: Execution, input: unknown, deps: Dependencies): Promise<number> {
+  const newest = deps.newest(record.name);
   if (newest === undefined || 'problem' in (await validateStoredValue(newest.options.input, input)))
     return record.version;
   return newest.options.version;

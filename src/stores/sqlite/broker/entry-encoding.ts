@@ -171,12 +171,12 @@ class LazyPayloadMessage implements EncodedMessage {
   properties: MessageProperties = NO_PROPERTIES;
   eventTimeMs: number | undefined;
   deliverAtMs: number | undefined;
-  readonly #block: Uint8Array;
+  readonly #encodedEntry: Uint8Array;
   #payloadStart = -1;
   #payloadEnd = -1;
 
-  constructor(block: Uint8Array) {
-    this.#block = block;
+  constructor(encodedEntry: Uint8Array) {
+    this.#encodedEntry = encodedEntry;
   }
 
   setPayloadRange(from: number, to: number): void {
@@ -185,7 +185,7 @@ class LazyPayloadMessage implements EncodedMessage {
   }
 
   get payload(): Uint8Array | null {
-    return this.#payloadStart < 0 ? null : this.#block.subarray(this.#payloadStart, this.#payloadEnd);
+    return this.#payloadStart < 0 ? null : this.#encodedEntry.subarray(this.#payloadStart, this.#payloadEnd);
   }
 }
 

@@ -69,10 +69,10 @@ export class WireSubscription implements Subscription {
   /** Identifies the client whose transactions this subscription accepts. */
   readonly #context: WireContext;
 
-  private constructor(context: WireContext, spec: ConsumerSpec, parts: WireSubscriptionDependencies) {
+  private constructor(context: WireContext, spec: ConsumerSpec, deps: WireSubscriptionDependencies) {
     this.#context = context;
     this.#spec = spec;
-    this.#deps = parts;
+    this.#deps = deps;
     this.#suspensionLog = new SuspendedSubscriptionLogger(context.options.logger, context.options.clock);
     const owner: ConsumerOwner = {
       onMessages: (_consumer, messages) => this.#onMessages(messages),
@@ -80,7 +80,7 @@ export class WireSubscription implements Subscription {
       onStateChanged: ({ state }) => this.#onStateChanged(state),
       isOpen: () => this.#isOpen,
     };
-    this.#segmentSource = new SegmentSource(context, parts.source, {
+    this.#segmentSource = new SegmentSource(context, deps.source, {
       topics: spec.topics,
       subscription: spec.subscription,
       isDurable: spec.startOf === undefined,
@@ -88,7 +88,7 @@ export class WireSubscription implements Subscription {
       createsMissingTopics: spec.createTopics !== false,
     });
     const consumers: TopicConsumersDependencies = {
-      logLabel: `subscription "${spec.subscription}" on ${parts.source.text}`,
+      logLabel: `subscription "${spec.subscription}" on ${deps.source.text}`,
       stall: new OperationStallTracker(context.reports, { kind: 'connection', subscription: spec.subscription }),
       create: (topic, isNewPartition) => this.#createConsumer(topic, isNewPartition, owner),
       skipsMissingTopics: (topic) => {
@@ -108,16 +108,16 @@ export class WireSubscription implements Subscription {
       onSegmentFinished: () => this.#onTopicsChanged(),
     });
     this.#backlogPoller = new BacklogPoller(context.options.clock, () => this.#consumers.all());
-    this.#flowControl.setPaused(parts.paused === true);
+    this.#flowControl.setPaused(deps.paused === true);
   }
 
   /** Subscribes to all current topics or to none. Later topics are added as they appear. @throws TransportError */
   static async open(
     context: WireContext,
     spec: ConsumerSpec,
-    parts: WireSubscriptionDependencies,
+    deps: WireSubscriptionDependencies,
   ): Promise<WireSubscription> {
-    const subscription = new WireSubscription(context, spec, parts);
+    const subscription = new WireSubscription(context, spec, deps);
     try {
       await subscription.#open();
       return subscription;

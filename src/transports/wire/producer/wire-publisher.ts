@@ -50,12 +50,12 @@ export class WirePublisher implements Publisher {
   #lastSequenceId = -1;
   #closed = false;
 
-  private constructor(context: WireContext, topic: string, codec: Codec, parts: WirePublisherDependencies) {
+  private constructor(context: WireContext, topic: string, codec: Codec, deps: WirePublisherDependencies) {
     this.#context = context;
     this.topic = topic;
-    this.#deps = parts;
+    this.#deps = deps;
     const { clock, random } = context.options;
-    const { options, maxMessageBytes } = parts;
+    const { options, maxMessageBytes } = deps;
     this.#pendingLimiter = new PendingPublishLimiter(
       options.maxPendingMessages,
       context.pendingBytes,
@@ -75,8 +75,8 @@ export class WirePublisher implements Publisher {
   }
 
   /** @param topic full name. @throws TransportError */
-  static async open(context: WireContext, topic: string, parts: WirePublisherDependencies): Promise<WirePublisher> {
-    const publisher = new WirePublisher(context, topic, await loadCompressionCodec(parts.options.compression), parts);
+  static async open(context: WireContext, topic: string, deps: WirePublisherDependencies): Promise<WirePublisher> {
+    const publisher = new WirePublisher(context, topic, await loadCompressionCodec(deps.options.compression), deps);
     try {
       await publisher.#open();
     } catch (error) {

@@ -7,13 +7,13 @@ import {
 } from '../../../../src/broker/transactions/transaction-coordinator.js';
 import { TxnMetadataStore } from '../../../../src/broker/transactions/txn-metadata-store.js';
 import type { FinalState } from '../../../../src/broker/transactions/txn-paths.js';
-import type { AckOp, TransactionState, WriteOp } from '../../../../src/broker/transactions/txn-records.js';
+import type { AckOp, TransactionState, TxnWriteRecord } from '../../../../src/broker/transactions/txn-records.js';
 import { PulseworkError } from '../../../../src/core/base/errors.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 
 export const SEGMENT = 'segment://shop/eu/orders/0000-7fff-3';
 
-export const WRITE: WriteOp = { kind: 'WRITE', segment: SEGMENT, ledgerId: 0, entryId: 0 };
+export const WRITE: TxnWriteRecord = { kind: 'WRITE', segment: SEGMENT, ledgerId: 0, entryId: 0 };
 
 export function ackOn(subscription: string, entryId = 0): AckOp {
   return { kind: 'ACK', segment: SEGMENT, subscription, ledgerId: 1, entryId, cumulative: null, batch: null };

@@ -3,7 +3,7 @@ import type { MetadataStore } from 'pulsework/sqlite';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { TxnMetadataStore } from '../../../../src/broker/transactions/txn-metadata-store.js';
 import * as paths from '../../../../src/broker/transactions/txn-paths.js';
-import type { AckOp, TxnHeader, WriteOp } from '../../../../src/broker/transactions/txn-records.js';
+import type { AckOp, TxnHeader, TxnWriteRecord } from '../../../../src/broker/transactions/txn-records.js';
 import { transactionKey } from '../../../../src/core/message/transaction-id.js';
 import { parseTransactionKey } from '../../../../src/broker/transactions/txn-paths.js';
 import { metadataPlaces, type MetadataPlace } from '../../../support/fixtures/metadata-places.js';
@@ -11,7 +11,7 @@ import { metadataPlaces, type MetadataPlace } from '../../../support/fixtures/me
 const SEGMENT = 'segment://shop/eu/orders/0000-7fff-3';
 const ENCODED = 'segment%3A%2F%2Fshop%2Feu%2Forders%2F0000-7fff-3';
 const OPEN: TxnHeader = { state: 'OPEN', timeoutMs: 60_000, createdAtMs: 1_000, finalizedAtMs: null, owner: null };
-const WRITE: WriteOp = { kind: 'WRITE', segment: SEGMENT, ledgerId: 0, entryId: 0 };
+const WRITE: TxnWriteRecord = { kind: 'WRITE', segment: SEGMENT, ledgerId: 0, entryId: 0 };
 const ACK: AckOp = {
   kind: 'ACK',
   segment: SEGMENT,

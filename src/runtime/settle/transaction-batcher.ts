@@ -35,7 +35,7 @@ interface GroupQueue<M> {
   openTransactionCount: number;
 }
 
-export class TransactionGroups<M extends TransactionGroupMember> {
+export class TransactionBatcher<M extends TransactionGroupMember> {
   readonly #runTransaction: RunTransaction<M>;
   readonly #maxOpenTransactionsPerQueue: number;
   readonly #queueByOutputTopics = new Map<string, GroupQueue<M>>();
