@@ -48,6 +48,8 @@ export interface ChunkJoinerDependencies {
 interface AbandonedMessage {
   entries: readonly EntryPosition[];
   redeliveryRequestCount: number;
+  /** See `IncompleteMessage.lacksOnlyEnd`. */
+  lacksOnlyEnd: boolean;
 }
 
 export class ChunkJoiner {
@@ -100,8 +102,24 @@ export class ChunkJoiner {
     this.#expiryCountByMessageKey.clear();
     for (const [key, { redeliveryRequestCount }] of this.#abandonedMessages) {
       if (redeliveryRequestCount === 0) this.#abandonedMessages.delete(key);
-      else this.#abandonedMessages.set(key, { entries: [], redeliveryRequestCount });
+      else this.#abandonedMessages.set(key, { entries: [], redeliveryRequestCount, lacksOnlyEnd: false });
     }
+  }
+
+  /** The entries of all messages whose first chunks have arrived, but not their end. */
+  unfinishedEntries(): readonly EntryPosition[] {
+    return [...this.#incompleteMessages.values(), ...this.#abandonedMessages.values()]
+      .filter(({ lacksOnlyEnd }) => lacksOnlyEnd)
+      .reduce<readonly EntryPosition[]>((all, { entries }) => unionOfPositions(all, entries), []);
+  }
+
+  /** Discards `unfinishedEntries`. Call only if the missing chunks were never stored, so that no publish succeeded. */
+  discardUnfinished(): void {
+    const entries = this.unfinishedEntries();
+    for (const messages of [this.#incompleteMessages, this.#abandonedMessages])
+      for (const [key, { lacksOnlyEnd }] of messages) if (lacksOnlyEnd) messages.delete(key);
+    this.#deps.unreadableEntries.onEntriesAssembled(entries);
+    this.#deps.discard(entries);
   }
 
   /** Handles a chunk other than the first when its message is not buffered. */
@@ -115,6 +133,7 @@ export class ChunkJoiner {
   /** Once the last chunk arrives, the broker has them all, so a redelivery can complete the message. */
   #addToAbandoned(abandoned: AbandonedMessage, entry: EntryPosition, chunk: Chunk): AddChunkResult {
     abandoned.entries = unionOfPositions(abandoned.entries, [entry]);
+    if (chunk.index === chunk.count - 1) abandoned.lacksOnlyEnd = false;
     if (chunk.index < chunk.count - 1 || abandoned.redeliveryRequestCount >= MAX_REDELIVERY_REQUESTS)
       return { kind: 'buffered' };
     abandoned.redeliveryRequestCount += 1;
@@ -225,6 +244,7 @@ export class ChunkJoiner {
     this.#abandonedMessages.set(key, {
       entries: unionOfPositions(earlier?.entries ?? [], entries),
       redeliveryRequestCount: earlier?.redeliveryRequestCount ?? 0,
+      lacksOnlyEnd: message.lacksOnlyEnd && (earlier?.lacksOnlyEnd ?? true),
     });
     evictOldest(this.#abandonedMessages, MAX_ABANDONED_MESSAGES);
   }

@@ -112,6 +112,12 @@ export class IncompleteMessage {
     return this.#chunksByIndex.size === this.#latestChunk.count && this.#bufferedBytes < this.#latestChunk.totalBytes;
   }
 
+  /** Whether the chunks run from the first without a gap, so that only the end of the message is missing. */
+  get lacksOnlyEnd(): boolean {
+    const { size } = this.#chunksByIndex;
+    return [...this.#chunksByIndex.keys()].every((index) => index < size);
+  }
+
   #hasSameChunkTotals({ count, totalBytes }: Chunk): boolean {
     return count === this.#latestChunk.count && totalBytes === this.#latestChunk.totalBytes;
   }

@@ -3,7 +3,7 @@
 import type { MessageCrypto } from '../encryption/message-crypto.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import { decodeReceivedEntry, type ReceivedEntry, type DecodedEntry } from './entry-decoder.js';
-import { EntryRouter, type EntryRouterDependencies, type EntryAction } from './entry-router.js';
+import { EntryRouter, type EntryRouterDependencies, type EntryAction, type UnfinishedChunks } from './entry-router.js';
 import { Fifo } from '../producer/fifo.js';
 import type { CommandBody } from '../protocol/commands.js';
 
@@ -77,6 +77,10 @@ export class EntryDecodeQueue {
   /** Discards incomplete chunked messages. The broker redelivers their chunks to this or another consumer. */
   discardIncompleteChunks(): void {
     this.#entryRouter.discardIncompleteChunks();
+  }
+
+  get unfinishedChunks(): UnfinishedChunks {
+    return this.#entryRouter.unfinishedChunks;
   }
 
   /** @throws TransportError NOT_ALLOWED if acknowledging up to `id` would discard an unreadable entry. */

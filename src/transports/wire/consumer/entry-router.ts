@@ -33,6 +33,8 @@ export type EntryAction =
   /** Neither delivered nor acknowledged: it is kept here, or another consumer, or a later version of this one, may read it. */
   | { readonly kind: 'ignore' };
 
+export type UnfinishedChunks = Pick<ChunkJoiner, 'unfinishedEntries' | 'discardUnfinished'>;
+
 const IGNORE_ENTRY_ACTION: EntryAction = { kind: 'ignore' };
 
 export interface EntryRouterDependencies {
@@ -87,6 +89,10 @@ export class EntryRouter {
     this.#chunkJoiner.reset();
     this.#unreadableEntries.onRewind();
     this.#unreadableEntryStall.clear();
+  }
+
+  get unfinishedChunks(): UnfinishedChunks {
+    return this.#chunkJoiner;
   }
 
   checkCumulativeAck(id: EntryPosition): void {

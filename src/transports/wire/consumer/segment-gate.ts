@@ -2,6 +2,7 @@
 // acknowledged all older segments that share keys with it. Every worker decides this alone, from the broker's backlog.
 import { TransportError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
+import { comparePositions } from '../../../core/client/entry-order.js';
 import type { Timer } from '../../../ports/clock.js';
 import { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
 import type { SegmentSource } from '../cluster/segment-source.js';
@@ -130,7 +131,7 @@ export class SegmentGate {
     const consumer = this.#deps.consumers.get(segment.name);
     const isFinal = this.#isBacklogFinal(segment, sealed, consumer);
     // A disconnected consumer reports its own stall.
-    const backlog = await consumer?.fetchBacklogEntryCount().catch(() => undefined);
+    const backlog = await backlogOf(consumer, isFinal).catch(() => undefined);
     if (backlog !== sealed.lastBacklogChange.backlog) sealed.lastBacklogChange = { backlog, atMs: clock.now() };
     const idleMs = clock.now() - sealed.lastBacklogChange.atMs;
     const isStuck = consumer !== undefined && (backlog ?? 0) > 0 && idleMs >= BACKLOG_STALL_THRESHOLD_MS;
@@ -193,4 +194,25 @@ export class SegmentGate {
       `${message} in the sealed segment ${segment.brokerName} is unacknowledged and holds up ${waiting} entries in newer segments; fix its failure or dead-letter it`,
     );
   }
+}
+
+/** Fetches a sealed segment's backlog. Chunks that this call discards still count. */
+async function backlogOf(consumer: TopicConsumer | undefined, isFinal: boolean): Promise<number | undefined> {
+  if (consumer === undefined) return undefined;
+  const backlog = await consumer.fetchBacklogEntryCount();
+  if (isFinal && backlog !== undefined && backlog > 0) await discardCutOffChunks(consumer, backlog);
+  return backlog;
+}
+
+/**
+ * A seal can cut a chunked message short. Its publish was not confirmed, and its producer sends it whole to a successor.
+ * The stored chunks would block the successors, so they are acknowledged once they are the segment's entire backlog.
+ */
+async function discardCutOffChunks(consumer: TopicConsumer, backlog: number): Promise<void> {
+  const chunks = consumer.unfinishedChunks;
+  if (chunks.unfinishedEntries().length < backlog) return;
+  // A cumulative acknowledgement may have removed some of these entries from the backlog.
+  const { markDeletePosition: acknowledged = { ledgerId: -1, entryId: -1 } } = await consumer.fetchLastMessage();
+  const inBacklog = chunks.unfinishedEntries().filter((entry) => comparePositions(entry, acknowledged) > 0);
+  if (inBacklog.length === backlog) chunks.discardUnfinished();
 }

@@ -16,7 +16,7 @@ import { DEFAULT_CHUNK_LIMITS } from '../../../chunks/chunk.js';
 import { DispatchWatchdog } from './dispatch-watchdog.js';
 import { EntryAcks, toEntryIdData } from './entry-acks.js';
 import { EntryDecodeQueue } from './entry-decode-queue.js';
-import type { EntryAction } from './entry-router.js';
+import type { EntryAction, UnfinishedChunks } from './entry-router.js';
 import { requestLastMessageId, type LastMessageIdResponse } from './last-message.js';
 import {
   usesOrderedNacks,
@@ -162,6 +162,10 @@ export class TopicConsumer implements ConsumerListener {
     const request = this.#connection?.request('CONSUMER_STATS', { consumerId: this.#consumerId }, this.topic);
     const stats = await request?.catch(() => undefined);
     return stats?.name === 'CONSUMER_STATS_RESPONSE' ? stats.body.unackedMessages : undefined;
+  }
+
+  get unfinishedChunks(): UnfinishedChunks {
+    return this.#decodeQueue.unfinishedChunks;
   }
 
   get unusedPermits(): number {

@@ -1,9 +1,10 @@
 // Splits and merges in the orders of events that a real broker does not produce on demand.
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { segmentRoutingHash } from '../../../../src/transports/wire/cluster/segments.js';
 import type { CommandBody } from '../../../../src/transports/wire/protocol/commands.js';
-import { WireClient } from '../../../../src/wire.js';
+import { WireClient, type WireConsumerOptions } from '../../../../src/wire.js';
 import { closedAfterTest } from '../../../support/closed-after-test.js';
+import { ScriptedTopic, receiveTexts, section } from '../../../support/fakes/scripted-consumer.js';
 import { SocketClock, WireServer, connectedWith, type Script } from '../../../support/fakes/wire-server.js';
 
 const TOPIC = 'topic://public/default/orders';
@@ -146,6 +147,63 @@ it("a segment gets no permits until its grandparent segment's backlog is empty, 
 
   expect((await server.command('FLOW', 2)).consumerId).toBe(child!.consumerId);
   await expect.poll(() => subscription.topics()).toEqual([`${TOPIC}/0000-ffff-3`]);
+});
+
+describe('chunks of an incomplete message in a sealed segment', () => {
+  /** Delivers these chunks of a message with three. The chunk numbers are also the entry ids. */
+  async function receiveChunks(
+    chunkIds: readonly number[],
+    { backlog = chunkIds.length, markDeleteEntryId = -1 },
+    options: Partial<WireConsumerOptions> = {},
+  ) {
+    const acked = new Set<number>();
+    const { server, clock, client, roundTrip } = await start([segment(0, 0, 0xffff, 1), segment(1, 0, 0xffff)], {
+      ACK: ({ messageId = [] }) => messageId.forEach(({ entryId }) => acked.add(entryId)),
+      CONSUMER_STATS: ({ requestId }, peer) =>
+        peer.send('CONSUMER_STATS_RESPONSE', { requestId, msgBacklog: backlog - acked.size }),
+      GET_LAST_MESSAGE_ID: ({ requestId }, peer) =>
+        peer.send('GET_LAST_MESSAGE_ID_RESPONSE', {
+          requestId,
+          lastMessageId: { ledgerId: 1, entryId: 2 },
+          consumerMarkDeletePosition: { ledgerId: 1, entryId: markDeleteEntryId },
+        }),
+    });
+    const subscription = await client.subscribe({ topics: [TOPIC], subscription: 's', type: 'exclusive', ...options });
+    const { deliver, all, settled } = new ScriptedTopic(server, (await server.command('SUBSCRIBE')).consumerId).face();
+    const deliverChunk = (chunkId: number): void =>
+      deliver(chunkId, section(String(chunkId), { uuid: 'u', chunkId, numChunksFromMsg: 3, totalChunkMsgSize: 3 }));
+    chunkIds.forEach(deliverChunk);
+    await settled();
+    // Two backlog polls, each with up to three commands.
+    for (let step = 0; step < 8; step++) {
+      await roundTrip();
+      await clock.advanceBy(100);
+    }
+    const readSegments = new Set(all('FLOW').map(({ consumerId }) => consumerId)).size;
+    return { subscription, deliverChunk, acked: [...acked], readSegments };
+  }
+
+  it.each([{}, { deliverUnreadable: true }, { expireIncompleteChunksMs: 1 }])(
+    'are acknowledged if the seal cut the message short, and the successor is read, with %o',
+    async (options) => {
+      expect(await receiveChunks([0, 1], {}, options)).toMatchObject({ acked: [0, 1], readSegments: 2 });
+    },
+  );
+
+  it.each([
+    ['the last chunk is still in the backlog', { backlog: 3 }],
+    ['a cumulative acknowledgement covers them, but not the last chunk', { backlog: 1, markDeleteEntryId: 1 }],
+  ])('are kept while %s', async (_, cursor) => {
+    const { subscription, deliverChunk, ...state } = await receiveChunks([0, 1], cursor);
+    deliverChunk(2);
+
+    expect(state).toEqual({ acked: [], readSegments: 1 });
+    expect(await receiveTexts(subscription, 1)).toEqual(['012']);
+  });
+
+  it('are kept if the first chunk is missing', async () => {
+    expect(await receiveChunks([1, 2], {})).toMatchObject({ acked: [], readSegments: 1 });
+  });
 });
 
 it('a scalable topic consumer without the admin API repeats SCALABLE_TOPIC_SUBSCRIBE within 15 s so its subscription stays registered', async () => {
