@@ -145,7 +145,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   #createActivationScheduler(): ActivationScheduler {
     const { scanIntervalMs, concurrency, retentionMs } = this.#options;
     const stranded = new StrandedWorkflowMonitor(this, (key, terminates) => this.wake(key, terminates));
-    const onScan = (): void => {
+    const onScanForDueWorkflows = (): void => {
       void stranded.check();
       this.#outboxRelay.wake();
       this.#countPoller.refreshIfDue();
@@ -155,7 +155,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       concurrency,
       scanIntervalMs,
       retentionMs,
-      onScan,
+      onScanForDueWorkflows,
       createControllerTask: (key) => createControllerActivation(key, this) ?? createQueryTask(key, this),
     });
   }

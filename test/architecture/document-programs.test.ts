@@ -48,7 +48,7 @@ it('every TypeScript sample in the documentation compiles', { timeout: 240_000 }
   expect(compile()).toBe('');
 });
 
-it('some documentation samples state their expected output', () => {
+it('at least one documentation sample with expected output is found', () => {
   expect(printing).not.toEqual([]);
 });
 

@@ -63,12 +63,10 @@ onEveryStore('format 1 histories keep their results and are upgraded only when n
 });
 
 onEveryStore('a journal in a newer format blocks the workflow', async (fleet) => {
-  const newer = histories
-    .slice(0, 1)
-    .map((history) => ({
-      ...history,
-      journal: [...history.journal, createFormatVersionEntry(JOURNAL_FORMAT_VERSION + 1, 0)],
-    }));
+  const newer = histories.slice(0, 1).map((history) => ({
+    ...history,
+    journal: [...history.journal, createFormatVersionEntry(JOURNAL_FORMAT_VERSION + 1, 0)],
+  }));
   const workflows = await workerWith(fleet, newer);
 
   await eventually(async () => (await workflows.describe('keys', '1'))?.error?.message).toContain(

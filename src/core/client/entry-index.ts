@@ -11,7 +11,7 @@ const GROWTH_FACTOR = 1.5;
 /** Ledger, entry and partition, side by side. */
 const NUMBERS_PER_KEY = 3;
 
-/** A chained hash table. An entry keeps its slot until it is removed; the slot may then be reused. */
+/** Maps the position of a Pulsar entry to an array slot, with a chained hash table. Freed slots are reused. */
 export class EntryIndex {
   #capacity = INITIAL_CAPACITY;
   /** The three numbers of each slot; NaN as the first marks a free one. */

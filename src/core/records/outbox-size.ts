@@ -7,7 +7,10 @@ export function outboxRecordBytes({ payload, headers }: OutboxRecord): number {
 }
 
 /** Takes rows until their size reaches `maxBytes`. The last row may exceed it, so that no row is too large to take. */
-export function takeRowsUpToBytes<Row extends OutboxRecord>(rows: Iterable<Row>, maxBytes: number = Infinity): Row[] {
+export function takeRowsUntilBytesReached<Row extends OutboxRecord>(
+  rows: Iterable<Row>,
+  maxBytes: number = Infinity,
+): Row[] {
   const taken: Row[] = [];
   let bytes = 0;
   for (const row of rows) {

@@ -32,7 +32,7 @@ export class BlockedKeys {
   }
 
   get size(): number {
-    return this.#delayedDeliveries.blockedRecords.length + this.#abandonedRunsNotYetFailed().length;
+    return this.#delayedDeliveries.recordsNeedingIntervention.length + this.#abandonedRunsNotYetFailed().length;
   }
 
   list(redact?: Redact): readonly BlockedKey[] {
@@ -118,6 +118,8 @@ export class BlockedKeys {
 
   /** A message without a key never blocks a key. */
   #blockingRecords(): readonly DeliveryRecord[] {
-    return this.#delayedDeliveries.blockedRecords.filter((record) => this.#keyQueues?.keyOf(record) !== undefined);
+    return this.#delayedDeliveries.recordsNeedingIntervention.filter(
+      (record) => this.#keyQueues?.keyOf(record) !== undefined,
+    );
   }
 }

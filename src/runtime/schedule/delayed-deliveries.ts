@@ -49,7 +49,7 @@ export class DelayedDeliveries {
   }
 
   /** The records that need manual intervention. */
-  get blockedRecords(): readonly DeliveryRecord[] {
+  get recordsNeedingIntervention(): readonly DeliveryRecord[] {
     return [...this.#timerByRecord.keys()].filter(({ blockedBy }) => blockedBy !== undefined);
   }
 

@@ -58,7 +58,10 @@ export class ConcurrencySlots {
     const publishing =
       Math.min(this.#publishingDeliveryCount, allowance) +
       Math.min(this.#pendingDeadOrRetryLetterCount, this.#maxPublishingDeliveries);
-    return Math.min(this.#pendingAckCount + publishing + this.#commitWindow.size, this.#limits.maxPendingSettlements);
+    return Math.min(
+      this.#pendingAckCount + publishing + this.#commitWindow.slotExemptCount,
+      this.#limits.maxPendingSettlements,
+    );
   }
 
   /** Can exceed the concurrency, because the window may shrink. */

@@ -14,7 +14,7 @@ export class PendingCommitWindow {
   }
 
   /** The waiting deliveries that need no slot. */
-  get size(): number {
+  get slotExemptCount(): number {
     return Math.min(this.#uncommittedCount, this.#currentCapacity);
   }
 

@@ -2,7 +2,7 @@
 import { PENDING_ROW_COUNT_LIMIT, nextOutboxSequenceId, type OutboxRecord } from '../../core/records/outbox-record.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../ports/outbox-store.js';
-import { takeRowsUpToBytes } from '../../core/records/outbox-size.js';
+import { takeRowsUntilBytesReached } from '../../core/records/outbox-size.js';
 import type { Clock } from '../../ports/clock.js';
 
 /** Counter for unique store ids. */
@@ -128,7 +128,7 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
       row.number === undefined &&
       !exceptTopics.includes(row.topic) &&
       !refused.some((other) => other === row || hasSameTopicAndKey(other, row));
-    const rows = takeRowsUpToBytes(this.#rows.filter(isFree).slice(0, limit), maxBytes);
+    const rows = takeRowsUntilBytesReached(this.#rows.filter(isFree).slice(0, limit), maxBytes);
     for (const row of rows) row.number = this.#lastSequenceId = nextOutboxSequenceId(this.#lastSequenceId, nowMs);
     return copiesOf(rows.filter(isClaimed));
   }

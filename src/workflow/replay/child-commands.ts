@@ -15,7 +15,7 @@ interface CallingWorkflow {
   readonly resultsFromEarlierRun: ReusedResults | undefined;
 }
 
-export interface ChildArguments {
+export interface ChildStartOptions {
   readonly id?: string | undefined;
   readonly attributes?: Readonly<Record<string, string>> | undefined;
   readonly compensate?: CompensationArgument | undefined;
@@ -28,7 +28,7 @@ export function buildChildCommand(
   caller: CallingWorkflow,
   workflow: unknown,
   input: unknown,
-  options: ChildArguments,
+  options: ChildStartOptions,
   awaits?: 'start',
 ): WorkflowCommandSpec {
   const name = requireWorkflowName('child', workflow);

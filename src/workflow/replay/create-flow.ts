@@ -8,7 +8,7 @@ import {
   buildChildCommand,
   buildAwaitResultCommand,
   buildSignalEvent,
-  type ChildArguments,
+  type ChildStartOptions,
 } from './child-commands.js';
 import { Command, describeCommand, type WorkflowCommandSpec, type SendEventSpec } from './command.js';
 import type { CancellationScope } from './cancellation-scope.js';
@@ -82,11 +82,11 @@ export function createFlow(execution: FlowExecution): Flow {
       issueCommand(execution, name, () => ({ command: 'sleep', until: validateDeadline(name, clampToZero(until)) })),
     signal: (name: string, options: { payload?: StandardSchemaV1; timeoutMs?: number | undefined } = {}) =>
       issueCommand(execution, name, () => buildSignalWaitCommand(execution, name, options)),
-    child: (workflow: unknown, input: unknown, options: ChildArguments = {}) =>
+    child: (workflow: unknown, input: unknown, options: ChildStartOptions = {}) =>
       issueCommand(execution, workflowNameOf(workflow) ?? '', () =>
         buildChildCommand(execution, workflow, input, options),
       ),
-    startChild: (workflow: unknown, input: unknown, options: ChildArguments = {}) =>
+    startChild: (workflow: unknown, input: unknown, options: ChildStartOptions = {}) =>
       startChild(execution, workflow, input, options),
     handle: (workflow: unknown, id: string) => createExternalWorkflowHandle(execution, workflow, id),
     scope: (name: string, run: () => unknown, options: ScopeOptions = {}) => createScope(execution, name, run, options),
@@ -318,7 +318,7 @@ function startChild(
   execution: FlowExecution,
   workflow: unknown,
   input: unknown,
-  options: ChildArguments,
+  options: ChildStartOptions,
 ): Promise<unknown> {
   const started = issueCommand(execution, workflowNameOf(workflow) ?? '', () =>
     buildChildCommand(execution, workflow, input, options, 'start'),
@@ -346,13 +346,13 @@ function createExternalWorkflowHandle(execution: FlowExecution, workflow: unknow
   };
 }
 
-function operationsOf(promise: unknown): readonly CommandOrScope[] {
+function commandsAndScopesOf(promise: unknown): readonly CommandOrScope[] {
   return OPERATIONS_BY_PROMISE.get(Object(promise) as object) ?? [];
 }
 
 /** Associates `promise` with the operations behind `promises`. */
 function linkPromiseToOperations<T extends Promise<unknown>>(promises: readonly unknown[], promise: T): T {
-  OPERATIONS_BY_PROMISE.set(promise, promises.flatMap(operationsOf));
+  OPERATIONS_BY_PROMISE.set(promise, promises.flatMap(commandsAndScopesOf));
   return promise;
 }
 
@@ -360,7 +360,7 @@ function linkPromiseToOperations<T extends Promise<unknown>>(promises: readonly 
 function blockIfWaitWasCancelled(execution: FlowExecution, call: 'all' | 'race', promises: readonly unknown[]): void {
   const withdrawn = promises
     .flatMap((each) =>
-      operationsOf(each)
+      commandsAndScopesOf(each)
         .filter((command) => command instanceof Command)
         .filter(({ promise }) => promise === each),
     )
@@ -393,7 +393,7 @@ function createRace(
   const race = (): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const won = (settle: () => void): void => {
-        for (const operation of waits.flatMap(operationsOf)) {
+        for (const operation of waits.flatMap(commandsAndScopesOf)) {
           if (!(operation instanceof Command)) execution.scopes.cancel(operation);
           else if (operation.state === 'open' && operation.isWait) operation.state = 'withdrawn';
         }

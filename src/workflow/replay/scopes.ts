@@ -38,7 +38,7 @@ export class CancellationScopes {
   readonly #host: ScopeHost;
   /** Running and failing scopes, oldest first. */
   readonly #openScopes: Set<CancellationScope> = new Set();
-  readonly #journalNotes: JournalNote[] = [];
+  readonly #scopeEndNotes: JournalNote[] = [];
   #recordedNoteCount = 0;
 
   constructor(host: ScopeHost) {
@@ -77,7 +77,7 @@ export class CancellationScopes {
     if (scope.phase !== 'running' || scope.reason !== undefined) return;
     scope.reason = scope.undelivered = reason;
     const hasTimedOut = scope.deadline?.state === 'settled';
-    this.#journalNotes.push({ kind: 'scope', name: scope.name, outcome: hasTimedOut ? 'timed out' : 'cancelled' });
+    this.#scopeEndNotes.push({ kind: 'scope', name: scope.name, outcome: hasTimedOut ? 'timed out' : 'cancelled' });
     cancelScopeTimeout(scope);
   }
 
@@ -109,7 +109,7 @@ export class CancellationScopes {
 
   /** The notes for the timeline that are not in the journal yet. */
   get newNotes(): readonly JournalNote[] {
-    return this.#journalNotes.slice(this.#recordedNoteCount);
+    return this.#scopeEndNotes.slice(this.#recordedNoteCount);
   }
 
   #hasOpenScopesOrCommands(scope: CancellationScope): boolean {

@@ -32,8 +32,8 @@ export interface ActivationSchedulerOptions {
   readonly concurrency: number;
   readonly scanIntervalMs: number;
   readonly retentionMs: number;
-  /** Called with each scan. */
-  readonly onScan: () => void;
+
+  readonly onScanForDueWorkflows: () => void;
   /** Returns undefined if the key is that of a workflow. */
   readonly createControllerTask?: (key: WorkflowKey) => ActivationTask | undefined;
 }
@@ -187,7 +187,7 @@ export class ActivationScheduler {
       nextMs = Math.min(SCAN_RETRY_MS, scanIntervalMs);
     }
     if (!this.#isOpen) return;
-    this.#options.onScan();
+    this.#options.onScanForDueWorkflows();
     this.#scanTimer = deps.clock.setTimer(nextMs, () => void this.#scanForDueWorkflows());
   }
 

@@ -215,7 +215,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(subscription.blockedKeys()).toMatchObject([{ key: 'a' }]);
     });
 
-    it('stays blocked across a disconnect, without another run', async () => {
+    it('stays blocked after a reconnect, and the handler is not called again for the failed message', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       runs.length = 0;
       world.broker.unload(TOPIC);

@@ -108,7 +108,7 @@ describe('a random ordering program', () => {
     expect([calm > 100, calm < 250]).toEqual([true, true]);
   });
 
-  it('shrinks to the smallest program that still violates the rule', async () => {
+  it('that fails a check is shrunk to the fewest steps that still fail it', async () => {
     const program = programOf(3, 'broker');
     const violates = async ({ steps }: Program): Promise<boolean> =>
       steps.some((step) => step.do === 'publish') && steps.some((step) => step.do === 'pass' && step.ms > 0);

@@ -40,7 +40,7 @@ describe('a random transaction program', () => {
     expect(second.story).toEqual(first.story);
   });
 
-  it('shrinks to the smallest program that still violates the rule', async () => {
+  it('that fails a check is shrunk to the fewest steps that still fail it', async () => {
     const program = programOf(3);
     const violates = async ({ steps }: Program): Promise<boolean> =>
       steps.some((step) => step.do === 'publish') && steps.some((step) => step.do === 'begin');

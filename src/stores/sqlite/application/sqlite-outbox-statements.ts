@@ -4,7 +4,7 @@ import {
   nextOutboxSequenceId,
   type OutboxRecord,
 } from '../../../core/records/outbox-record.js';
-import { takeRowsUpToBytes } from '../../../core/records/outbox-size.js';
+import { takeRowsUntilBytesReached } from '../../../core/records/outbox-size.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import { createStatementCache } from '../database/prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from '../database/sqlite-driver.js';
@@ -96,7 +96,7 @@ export class SqliteOutboxStatements {
       exceptTopics.length === 0
         ? this.#prepareCached(CLAIMABLE_IDS_SQL).all(limit)
         : this.#prepareCached(CLAIMABLE_EXCEPT_TOPICS_SQL).all(limit, JSON.stringify(exceptTopics), limit);
-    const rows = takeRowsUpToBytes(this.#loadRowsLazily(ids), maxBytes);
+    const rows = takeRowsUntilBytesReached(this.#loadRowsLazily(ids), maxBytes);
     if (rows.length === 0) return [];
     const last = Number(this.#prepareCached('SELECT last_number FROM pulsework_outbox_relay').get()?.['last_number']);
     const first = nextOutboxSequenceId(last, nowMs);

@@ -15,7 +15,7 @@ import { WireSubscription } from './wire-subscription.js';
 /** The read position in one topic. */
 type ReadPosition =
   | { readonly from: 'earliest' }
-  /** The first message published at or after `ms`. Messages up to `behind` are known to be too early. */
+  /** The first message published at or after `minPublishTimeMs`. Messages up to `skippedThrough` are known to be too early. */
   | { readonly from: 'time'; readonly minPublishTimeMs: number; readonly skippedThrough?: MessageId }
   | { readonly from: 'message'; readonly id: MessageId; readonly inclusive: boolean };
 

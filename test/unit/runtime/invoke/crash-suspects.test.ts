@@ -121,7 +121,7 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     expect(runs.log).toEqual(['a starts at 0', 'b starts at 0', 'suspect starts at 300']);
   });
 
-  it('stops isolating a suspect whose run ends synchronously', () => {
+  it('no longer reports a suspect as running once its permit is released synchronously', () => {
     const gate = new CrashIsolationGate();
     gate.requestPermit('suspect', true, (pass) => pass.release());
 

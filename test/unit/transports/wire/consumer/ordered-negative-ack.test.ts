@@ -77,7 +77,7 @@ describe('the ordered nack protocol', () => {
 describe('experimentalOrderedNegativeAck', () => {
   const serviceUrl = 'pulsar://localhost:1';
 
-  it('enables the ordered-negative-ack capability', () => {
+  it('adds ordered-negative-ack to the capabilities that the transport reports', () => {
     expect(wire({ serviceUrl, experimentalOrderedNegativeAck: true }).capabilities).toContain('ordered-negative-ack');
     expect(wire({ serviceUrl }).capabilities).not.toContain('ordered-negative-ack');
   });
