@@ -438,17 +438,6 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     await context.expect.poll(figures).toMatchObject({ backlog: 2, consumers: [{ unacked: 2 }], isMissing: false });
   });
 
-  test('makes example 16 print its expected output on a real broker', async () => {
-    const run = await runProgram('examples/16-scalable-topics/main.ts', {
-      env: { PULSAR_URL: serviceUrl, PULSAR_ADMIN_URL: adminUrl },
-    });
-
-    expect(run).toMatchObject({
-      stdout: readFileSync(join(ROOT, 'examples/16-scalable-topics/expected-output.txt'), 'utf8'),
-      exit: 0,
-    });
-  });
-
   // These start last: the client waits only 10 s for the admin API, and a broker that has just started can be slower.
   test.for(['with', 'without'])(
     'keeps what is published while no worker runs, %s the admin API',
@@ -469,6 +458,18 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
       expect(problems().includes('is registered only while a worker runs')).toBe(access === 'without');
     },
   );
+});
+
+// Runs alone: the example must create its topic and subscribe within the default 30 s, which a saturated broker exceeds.
+test('example 16 prints its expected output on a real scalable topic', { timeout: TIMEOUT_MS }, async () => {
+  const run = await runProgram('examples/16-scalable-topics/main.ts', {
+    env: { PULSAR_URL: serviceUrl, PULSAR_ADMIN_URL: adminUrl },
+  });
+
+  expect(run, run.stderr).toMatchObject({
+    stdout: readFileSync(join(ROOT, 'examples/16-scalable-topics/expected-output.txt'), 'utf8'),
+    exit: 0,
+  });
 });
 
 test('a handler on a scalable topic fails at start on an older broker', async (context) => {
