@@ -115,7 +115,7 @@ export class PluginTestEnvironment {
 
   /**
    * Returns the result of `work`.
-   * @throws OperationHung on timeout.
+   * @throws OperationHungError on timeout.
    */
   async advanceUntilSettled<T>(work: Promise<T>, what: string): Promise<T> {
     let settled = false;
@@ -125,7 +125,7 @@ export class PluginTestEnvironment {
     return work;
   }
 
-  /** @throws OperationHung if `look` does not return true in time. */
+  /** @throws OperationHungError if `look` does not return true in time. */
   async advanceUntilTrue(look: () => boolean, what: string): Promise<void> {
     const begunMs = systemClock.now();
     await this.clock.advanceBy(0);
@@ -153,7 +153,7 @@ export class PluginTestEnvironment {
 
   /**
    * Closes the runtime and checks for leaks.
-   * @throws OperationHung if a hook is still running.
+   * @throws OperationHungError if a hook is still running.
    */
   async closeAndCheckLeaks(): Promise<void> {
     const runtime = this.#runtime;

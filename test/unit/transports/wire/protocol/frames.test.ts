@@ -194,8 +194,8 @@ describe('batches', () => {
     batch.add({ payloadSize: 0, nullValue: true }, Buffer.alloc(0));
 
     expect(decodeBatch(batch.view(), 2)).toEqual([
-      { index: 0, metadata: { payloadSize: 2, partitionKey: 'ключ', sequenceId: 1 }, start: 18, end: 20 },
-      { index: 1, metadata: { payloadSize: 0, nullValue: true }, start: 28, end: 28 },
+      { index: 0, metadata: { payloadSize: 2, partitionKey: 'ключ', sequenceId: 1 }, payloadStart: 18, payloadEnd: 20 },
+      { index: 1, metadata: { payloadSize: 0, nullValue: true }, payloadStart: 28, payloadEnd: 28 },
     ]);
   });
 
