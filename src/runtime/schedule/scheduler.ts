@@ -9,7 +9,7 @@ import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord, WaitState } from '../state/delivery-record.js';
 import type { DeliveryRegistry } from '../state/delivery-registry.js';
-import type { Disposition, RunResult } from '../state/disposition.js';
+import { POSTPONED_DISPOSITION, type Disposition, type RunResult } from '../state/disposition.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import type { ConcurrencySlots } from '../state/concurrency-slots.js';
 import type { TopicConnections } from '../state/topic-connections.js';
@@ -259,6 +259,8 @@ export class Scheduler {
         if (disposition.outage !== undefined) outage.reportDependencyDown(disposition.outage, record);
         return;
       case 'awaiting-redelivery':
+        // The copy can arrive at any step of the settlement, before the record begins to wait.
+        if (record.hasBeenRedelivered) return this.#applyDisposition(record, POSTPONED_DISPOSITION);
         record.delayUntil(clock.now() + (plan.transactional?.timeoutMs ?? 0) + REDELIVERY_TIMEOUT_MS);
         return this.#delayRecord(record, 'awaiting-redelivery');
       case 'retrying-settlement':

@@ -328,7 +328,7 @@ export class Settler {
         reporter.reportSettlementFailure(record, pending, end.call, end.error, undefined);
         telemetry.dropped(pending.observer);
         record.discardSettlement();
-        return end.isRedelivered ? POSTPONED_DISPOSITION : AWAITING_REDELIVERY;
+        return AWAITING_REDELIVERY;
     }
   }
 

@@ -33,7 +33,6 @@ export type TransactionResult =
       readonly kind: 'awaiting-redelivery';
       readonly call: string;
       readonly error: Error;
-      readonly isRedelivered: boolean;
     };
 
 const COMMITTED: TransactionResult = { kind: 'committed' };
@@ -297,8 +296,9 @@ export class TransactionalSettlement {
     // An unrequested copy may belong to an acknowledged message. Run it only after a known abort.
     const isRedelivered = isAborted && record.message !== message;
     const isRedeliveredByBroker = isAborted && isHeldByTransaction && supportsIndividualRedelivery(plan.spec.type);
+    record.expectRedelivery(isRedelivered);
     if (!isRedelivered && !isRedeliveredByBroker) registry.requestRedelivery(record);
-    return { kind: 'awaiting-redelivery', isRedelivered, ...why };
+    return { kind: 'awaiting-redelivery', ...why };
   }
 
   /** One request is observed once, by the run of the first member. */

@@ -48,6 +48,7 @@ export class DeliveryRecord {
   #observer: RunObserver | undefined;
   #retryDueMs = 0;
   #needsRedeliveryRequest = false;
+  #hasBeenRedelivered = false;
   #holdsConcurrencySlot = false;
   #maxHandlerBatchSize: number | undefined;
   #timedOutRunPromise: Promise<unknown> | undefined;
@@ -250,6 +251,7 @@ export class DeliveryRecord {
   /** Replaces the message with a later copy, because the acknowledgement must use the current connection. */
   replaceMessage(copy: ArrivedMessage): void {
     this.#message = copy;
+    if (!this.#needsRedeliveryRequest) this.#hasBeenRedelivered = true;
   }
 
   /** Continues a retry that a disconnect suspended. */
@@ -323,6 +325,16 @@ export class DeliveryRecord {
 
   retryLetterRejected(): void {
     this.#mayUseRetryTopic = false;
+  }
+
+  /** Whether a copy that may run has arrived since `expectRedelivery`. */
+  get hasBeenRedelivered(): boolean {
+    return this.#hasBeenRedelivered;
+  }
+
+  /** @param hasArrived whether the current copy is already the redelivered one. */
+  expectRedelivery(hasArrived: boolean): void {
+    this.#hasBeenRedelivered = hasArrived;
   }
 
   redeliveryScheduled(): void {

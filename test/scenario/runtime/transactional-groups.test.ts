@@ -291,6 +291,26 @@ describe('the other messages of a group', () => {
   });
 });
 
+it.each([true, { group: true }])(
+  'with transactional %j, an aborted input reruns before its successor, whenever its redelivery arrives',
+  async (transactional) => {
+    await start(echo, { type: 'key-shared', ordering: 'key', transactional });
+    // Each round reports the abort one microtask later, so that the redelivery meets every step of the settlement.
+    for (const round of range(60)) {
+      faults.commit = async (transaction) => {
+        delete faults.commit;
+        void transaction.abort();
+        for (let tick = 0; tick < round; tick++) await Promise.resolve();
+        return fail('TRANSACTION_ABORTED', false);
+      };
+      for (const n of [2 * round, 2 * round + 1]) await world.publish('jobs', n, { key: 'a' });
+      await world.clock.advanceBy(seconds(1));
+      expect(world.backlog('jobs', 's')).toBe(0);
+    }
+    expect(await outputs()).toEqual(range(120));
+  },
+);
+
 describe.each<readonly [string, HandlerOptions]>([
   ['Key_Shared', { type: 'key-shared', ordering: 'key' }],
   ['Failover', { type: 'failover', ordering: 'key', concurrency: 16 }],
