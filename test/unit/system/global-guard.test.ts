@@ -38,7 +38,7 @@ it.each(CALLS)(
       call();
     });
 
-    const place = expect.stringMatching(/^nondeterminism-detector\.test\.ts:\d+$/) as string;
+    const place = expect.stringMatching(/^global-guard\.test\.ts:\d+$/) as string;
     expect(uses).toEqual([
       { expression: what, deterministicAlternative: instead, sourceLocation: place },
       { expression: what, deterministicAlternative: instead, sourceLocation: place },
