@@ -1,7 +1,7 @@
 // `broker-scale`: the steps of the embedded broker at up to a million messages, in counts that no load of the machine changes.
 import { runProgram } from '../../support/process/run-node.js';
 import { fasterThanLog, type OperationSteps } from './step-growth.js';
-import type { Campaign } from '../campaign.js';
+import type { Campaign, Choices } from '../campaign.js';
 
 const SIZES = ['1000', '10000', '100000', '1000000'];
 const BYTES_PER_MESSAGE = 300;
@@ -12,16 +12,18 @@ class BrokerScaleCampaign implements Campaign {
     'checks that the embedded broker needs O(log n) steps per operation and at most 300 bytes per message, up to a million messages';
   readonly defaultRuns = 1;
   readonly runLimitMs = 3_600_000;
+  readonly choices = { messages: ['1000000', '100000'] };
   #report: string[] = [];
 
   summary(): string {
     return this.#report.join('\n');
   }
 
-  async run(): Promise<readonly string[]> {
-    const counted = await runProgram('test/campaign/broker-scale/scale-program.ts', { args: SIZES });
+  async run(_seed: number, _minutes: number, { messages }: Choices): Promise<readonly string[]> {
+    const sizes = SIZES.filter((size) => Number(size) <= Number(messages));
+    const counted = await runProgram('test/campaign/broker-scale/scale-program.ts', { args: sizes });
     const operations = JSON.parse(counted.stdout) as OperationSteps[];
-    const measured = await runProgram('test/campaign/broker-scale/memory-program.ts', { args: SIZES.slice(-1) });
+    const measured = await runProgram('test/campaign/broker-scale/memory-program.ts', { args: sizes.slice(-1) });
     const bytes = JSON.parse(measured.stdout) as Record<string, number>;
     this.#report = [
       ...operations.map(

@@ -9,11 +9,11 @@ export const queryPlansCampaign: Campaign = {
   says: 'runs the PostgreSQL stores on a million rows with stale and fresh statistics; no statement may scan a table',
   defaultRuns: 1,
   runLimitMs: 900_000,
-  choices: { tables: ['all', ...Object.keys(WORKLOADS)] },
+  choices: { tables: ['all', ...Object.keys(WORKLOADS)], rows: ['1000000', '100000'] },
   setUp: async () => postgresMissing(),
-  async run(seed, _minutes, { tables = 'all' }) {
+  async run(seed, _minutes, { tables = 'all', rows }) {
     const server = await PostgresServer.start({ shared_buffers: '256MB' });
-    const check = { url: server.url, schema: 'plans', rows: 1_000_000, analysedAt: seed % 2 === 0 ? 0 : 20 };
+    const check = { url: server.url, schema: 'plans', rows: Number(rows), analysedAt: seed % 2 === 0 ? 0 : 20 };
     const scans: string[] = [];
     try {
       for (const [name, workload] of Object.entries(WORKLOADS))
