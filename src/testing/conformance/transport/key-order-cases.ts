@@ -6,6 +6,8 @@ import { openKeySharedConsumer, publishPerKeyInRounds } from './key-shared-cases
 
 /** Exceeds the broker's look-ahead limit for two consumers, at 2,000 messages each. */
 const COUNT_ABOVE_LOOK_AHEAD_LIMIT = 4_100;
+/** The time that a broker gets to read a message that it has no consumer for. */
+const BROKER_READ_MS = 300;
 /** Keys that move to c2 when it joins c1. */
 const KEYS_MOVED_TO_NEW_CONSUMER = ['A', 'B', 'k1', 'k2', 'key2', 'key01'];
 
@@ -41,7 +43,9 @@ export const keyOrderCases: readonly TransportCase[] = [
       await publishPerKeyInRounds(world, topic, ['C', 'A'], [0, 1, 2, 3]);
       await free.expectTexts('A:0', 'A:1', 'A:2', 'A:3');
       await full.expectTexts('C:0', 'C:1');
-      await publishPerKeyInRounds(world, topic, ['C'], [4, 5]);
+      await publishPerKeyInRounds(world, topic, ['C', 'A'], [4, 5]);
+      // This shows that the broker has read the new messages of `C` while `C:3` was still waiting.
+      await free.expectTexts('A:4', 'A:5');
       await expectOnlyPayloads(full, 'C:2', 'C:3', 'C:4', 'C:5');
     }),
   },
@@ -58,10 +62,15 @@ export const keyOrderCases: readonly TransportCase[] = [
         prefetch: 1,
         transport: await world.newTransport(),
       });
+      // `A:0` uses the only permit of c2, so the broker replays nothing until the new messages are stored and read.
+      // Pulsar 4.0.7 can repeat a message or stall if a replay overlaps the read of a new message.
+      await publishPerKeyInRounds(world, topic, ['A'], [0]);
       await publishPerKeyInRounds(world, topic, ['C'], [0, 1, 2]);
       await leaving.expectTexts('C:0', 'C:1', 'C:2');
-      await Promise.all([leaving.close(), publishPerKeyInRounds(world, topic, ['C'], [3, 4])]);
-      await expectOnlyPayloads(staying, 'C:0', 'C:1', 'C:2', 'C:3', 'C:4');
+      await leaving.close();
+      await publishPerKeyInRounds(world, topic, ['C'], [3, 4]);
+      await world.elapse(BROKER_READ_MS);
+      await expectOnlyPayloads(staying, 'A:0', 'C:0', 'C:1', 'C:2', 'C:3', 'C:4');
     }),
   },
   {
