@@ -44,7 +44,8 @@ const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
   [
     'an await of a non-flow promise',
     async (flow) => {
-      await delay(200);
+      // The timer must not fire during the replay, even if the process stalls.
+      await delay(minutes(60), undefined, { ref: false });
       await flow.step('charge', () => 1);
     },
     'the workflow method is awaiting a non-flow promise',
