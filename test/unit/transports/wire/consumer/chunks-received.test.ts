@@ -239,7 +239,7 @@ describe('an incomplete chunked message', () => {
   const options = { maxIncompleteChunkedMessages: 2, expireIncompleteChunksMs: 1_000 };
 
   it('is dropped with an error log and no ack when too many are incomplete', async () => {
-    const { deliver, settled, all, lines } = await startSubscription(options);
+    const { deliver, settled, all, lines } = await start(options);
     ['a', 'b', 'c'].forEach((uuid, entry) => deliver(entry, abc(0, {}, uuid)));
     await settled();
 
@@ -249,7 +249,7 @@ describe('an incomplete chunked message', () => {
   });
 
   it('that was evicted is requested again when its last chunk arrives, and is delivered with a redelivery count of 0', async () => {
-    const { deliver, subscription, server } = await startSubscription(options);
+    const { deliver, subscription, server } = await start(options);
     ['a', 'b', 'c'].forEach((uuid, entry) => deliver(entry, abc(0, {}, uuid)));
     deliver(3, abc(1, {}, 'a'));
     deliver(4, abc(2, {}, 'a'));
