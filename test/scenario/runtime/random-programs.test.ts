@@ -125,6 +125,9 @@ class Program {
     const single = this.#type === 'exclusive' || this.#type === 'failover';
     if (this.#alive.length >= (this.#type === 'exclusive' ? 1 : 3)) return;
     const inner = embedded({ broker: this.world.broker });
+    // The default consumer name contains the host and the process id, and decides which worker owns a key.
+    const subscribe = inner.subscribe.bind(inner);
+    inner.subscribe = (spec) => subscribe({ ...spec, consumerName: 'worker' });
     const options = {
       name: 'worker',
       source: topic('jobs'),
