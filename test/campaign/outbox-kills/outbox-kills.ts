@@ -188,11 +188,14 @@ async function everythingOf(transport: ReturnType<typeof embedded>): Promise<rea
     prefetch: 100_000,
     consumerName: 'observer',
   });
+  // A message without a payload marks the end of the topic.
+  await transport.broker.publish('movements', { payload: null, properties: {} });
+  const never = new AbortController().signal;
   const seen: Sent[] = [];
   for (;;) {
-    const message = await subscription.receive(AbortSignal.timeout(300));
-    if (message === undefined) return seen;
-    seen.push(JSON.parse(Buffer.from(message.payload ?? []).toString()) as Sent);
+    const message = await subscription.receive(never);
+    if (message === undefined || message.payload === null) return seen;
+    seen.push(JSON.parse(Buffer.from(message.payload).toString()) as Sent);
   }
 }
 
