@@ -19,7 +19,7 @@ import { test, type SharedPulsar } from '../support/servers/real-pulsar/integrat
 const PATIENCE = { timeout: 60_000, interval: 50 };
 
 async function startWorker(
-  { serviceUrl }: SharedPulsar,
+  { serviceUrl }: Pick<SharedPulsar, 'serviceUrl'>,
   name: string,
   handle: (delivery: Delivery<string>) => Outcome | Promise<Outcome>,
   options: HandlerOptions = {},
@@ -64,6 +64,7 @@ test('a worker busy with long jobs returns its prefetched batches to the broker,
   await publish(pulsar, name, 'quick', 500, 100);
   await vi.waitFor(() => expect(first.runs).toHaveLength(500), PATIENCE);
   await publish(pulsar, name, 'long', 40, 4);
+  await vi.waitFor(() => expect(first.runs).toHaveLength(504), PATIENCE);
   second.release();
   await startWorker(pulsar, name, second.handle);
   await vi.waitFor(() => expect(second.runs).toHaveLength(36), PATIENCE);
@@ -125,12 +126,16 @@ test('a worker that waits for a long job during graceful shutdown still handles 
 
 test('a worker does not recreate the partitions of a deleted topic, and resumes when the topic is back', async ({
   pulsar,
+  proxy,
 }) => {
   const name = pulsar.newTopic();
   await pulsar.admin.createPartitionedTopic(name, 2);
   const { runs, handle } = recorder();
-  const { runtime } = await startWorker(pulsar, name, handle);
+  const { runtime } = await startWorker(proxy, name, handle);
+  // The broker deletes the partitions before the topic. A consumer that reconnects in between still finds the topic.
+  proxy.freeze();
   await pulsar.admin.call('DELETE', `/${name.replace('://', '/')}/partitions?force=true`);
+  proxy.heal();
   await vi.waitFor(() => expect(runtime.health()[0]?.reason).toContain('was deleted'), PATIENCE);
   await pulsar.admin.createPartitionedTopic(name, 2);
   await vi.waitFor(() => expect(runtime.health()[0]?.state).toBe('running'), PATIENCE);
