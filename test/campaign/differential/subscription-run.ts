@@ -164,10 +164,18 @@ export class SubscriptionRun {
 
   async finish(): Promise<void> {
     for (const slot of this.openSlots) {
+      const held = this.arrivals.heldTexts();
       await this.close(slot);
+      await this.#waitForTakeover(held);
       await this.#world.pause(AFTER_CLOSE_MS);
     }
     await this.open(LAST_SLOT);
+  }
+
+  /** Waits until the remaining consumers hold the messages of the consumer that left; see `AFTER_CLOSE_MS`. */
+  async #waitForTakeover(texts: readonly string[]): Promise<void> {
+    if (this.hasOneActive || this.#plan.flow === 'narrow' || this.#consumers.size === 0) return;
+    await this.#world.settle(() => texts.every((text) => this.arrivals.holderOf(text) !== undefined));
   }
 
   async #takeAll(slot: number, { port, end }: OpenConsumer): Promise<void> {

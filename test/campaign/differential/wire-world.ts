@@ -3,13 +3,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EncodedMessage, MessageId } from 'pulsework';
 import { WireClient, WireTransport } from 'pulsework/wire';
-import { AdminCallError, type TopicStats } from '../../support/servers/real-pulsar/pulsar-admin.js';
+import { AdminCallError, type CursorStats, type TopicStats } from '../../support/servers/real-pulsar/pulsar-admin.js';
 import type { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
 import type { DifferentialWorld, SubscriptionFigures } from './differential-world.js';
 
 /** How long nothing must come for it to be believed that nothing will. */
 const QUIET_MS = 100;
 const LOOK_AGAIN_MS = 15;
+
+interface InternalStats {
+  /** Oldest first. The last ledger is open. */
+  readonly ledgers: readonly { readonly ledgerId: number; readonly entries: number }[];
+  readonly cursors: Readonly<Record<string, CursorStats & { readonly state: string }>>;
+}
 
 /** @param topic full name. @param patienceMs how long what must come may take. */
 export async function wireWorld(pulsar: SharedPulsar, topic: string, patienceMs: number): Promise<DifferentialWorld> {
@@ -18,6 +24,12 @@ export async function wireWorld(pulsar: SharedPulsar, topic: string, patienceMs:
   const publisher = await client.publisher(topic, { batching: { maxDelayMs: 0, byKey: false } });
   const publishAll = (messages: readonly EncodedMessage[]): Promise<MessageId[]> =>
     Promise.all(messages.map((message) => publisher.publish(message)));
+  const settle: DifferentialWorld['settle'] = async (isThere) => {
+    const giveUpAt = Date.now() + patienceMs;
+    while (!(await isThere()) && Date.now() < giveUpAt) await sleep(LOOK_AGAIN_MS);
+  };
+  const internalStats = async () =>
+    (await pulsar.admin.call('GET', `/${topic.replace('://', '/')}/internalStats`)) as InternalStats;
   return {
     transport: new WireTransport(client),
     publish: async (message) => {
@@ -25,21 +37,36 @@ export async function wireWorld(pulsar: SharedPulsar, topic: string, patienceMs:
       return id!;
     },
     publishBatch: publishAll,
+    // The broker confirms an acknowledgement before it has stored the cursor. An unload in between loses the
+    // acknowledgement, and a trim in between keeps the ledger.
     unload: async () => {
+      await settle(async () => !isCreatingCursorLedger(await internalStats()));
       await pulsar.admin.unload(topic);
     },
-    trim: async () => {
-      await pulsar.admin.trim(topic);
-    },
+    trim: () =>
+      settle(async () => {
+        await pulsar.admin.trim(topic);
+        return !hasConsumedLedger(await internalStats());
+      }),
     figures: async () => figuresOf(await statsOf(pulsar, topic)),
     pause: (ms) => sleep(ms),
-    settle: async (isThere) => {
-      const giveUpAt = Date.now() + patienceMs;
-      while (!(await isThere()) && Date.now() < giveUpAt) await sleep(LOOK_AGAIN_MS);
-    },
+    settle,
     comes: (promise, isExpected) => Promise.race([promise, sleep(isExpected ? patienceMs : QUIET_MS, undefined)]),
     close: () => client.close(),
   };
+}
+
+function isCreatingCursorLedger({ cursors }: InternalStats): boolean {
+  return Object.values(cursors).some(({ state }) => state === 'SwitchingLedger');
+}
+
+/** Whether the oldest ledger is closed and every cursor has passed its last entry. */
+function hasConsumedLedger({ ledgers: [oldest, next], cursors }: InternalStats): boolean {
+  if (oldest === undefined || next === undefined) return false;
+  return Object.values(cursors).every(({ markDeletePosition }) => {
+    const [ledgerId = -1, entryId = -1] = markDeletePosition.split(':').map(Number);
+    return ledgerId > oldest.ledgerId || (ledgerId === oldest.ledgerId && entryId >= oldest.entries - 1);
+  });
 }
 
 /** Undefined while nobody has loaded the topic. The precise backlog is counted, not estimated. */
