@@ -23,19 +23,14 @@ afterEach(async () => {
   for (const runtime of runtimes.splice(0)) await runtime.drain();
 });
 
-/** A subscription `s` of this runtime that waits `delayMs` after a failure. */
-async function handle(
-  pulsar: SharedPulsar,
-  name: string,
-  outcome: (delivery: Delivery) => Outcome,
-  delayMs = 200,
-): Promise<Runtime> {
+/** A subscription `s` of this runtime that waits 200 ms after a failure. */
+async function handle(pulsar: SharedPulsar, name: string, outcome: (delivery: Delivery) => Outcome): Promise<Runtime> {
   const handler = defineHandler({
     name: 'kitchen',
     source: topic(name, { codec: bytesCodec }),
     subscription: 's',
     retryTopic: true,
-    redelivery: { maxDeliveries: 3, backoff: fixedBackoff(delayMs) },
+    redelivery: { maxDeliveries: 3, backoff: fixedBackoff(200) },
     handle: outcome,
   });
   const transport = wire({ serviceUrl: pulsar.serviceUrl });
@@ -89,11 +84,14 @@ test('Java retries a Pulsework retry message up to maxRedeliverCount, then dead-
   const name = pulsar.newTopic();
   const desk = await java.subscribe(pulsar.serviceUrl, `${name}-s-RETRY`, { subscription: 'desk' });
   const dead = await java.subscribe(pulsar.serviceUrl, `${name}-s-DLQ`, { subscription: 'desk' });
-  const runtime = await handle(pulsar, name, failing, 8_000);
+  // The worker shuts down during the first attempt, so it leaves the retry message to Java.
+  const runtime: Runtime = await handle(pulsar, name, () => {
+    void runtime.drain();
+    return failing();
+  });
   const [sent] = await java.produce(pulsar.serviceUrl, name, [ORIGINAL]);
   await desk.receive(1);
-  // It is not due for a while: Java takes it over.
-  await runtime.drain();
+  await runtime.closed;
 
   const consumer = await java.subscribe(pulsar.serviceUrl, name, {
     subscription: 's',
