@@ -76,11 +76,12 @@ class Run {
 
     log(folder, 'waiting for the remaining results');
     const { sent, sightings } = this.#auditor;
-    await eventually(
+    const isFinished = await eventually(
       async () =>
         (await this.#auditor.hasResults(0, sent)) && (await unfinishedSubscriptions(cluster.admin)).length === 0,
     );
-    const unfinished = await unfinishedSubscriptions(cluster.admin);
+    // An idle worker may replace its consumer at any time, so a second look could count one consumer too few.
+    const unfinished = isFinished ? [] : await unfinishedSubscriptions(cluster.admin);
     const exits = await this.#workers.stop();
 
     const evidence: Evidence = {
