@@ -142,7 +142,7 @@ const expiryCases: readonly TransportCase[] = [
       await subscription.redeliver(a, b);
       await subscription.acknowledge(a, b, fresh);
       await subscription.expectQuiet();
-      expectEqual((await world.figures(topic)).backlog, 0, 'the backlog');
+      await world.backlogIs(topic, 0);
     }),
   })),
   {
