@@ -1,7 +1,7 @@
 // Cases for transactional publishes: atomic visibility, ordering, failures and timeouts.
 import { SUBSCRIPTION_TYPES } from '../../../core/message/subscription-spec.js';
 import { forSubscriptionTypes, withNewTopic, type TransportCase } from './conformance-case.js';
-import { expectEqual, expectRejectedWithCode, payloadTexts } from './expectations.js';
+import { expectEqual, expectRejectedWithCode, expectTrue, payloadTexts } from './expectations.js';
 import { expectOnlyPayloads } from './subscription-expectations.js';
 
 const REQUIRED_FEATURES = ['transactions'] as const;
@@ -184,10 +184,16 @@ const completionCases: readonly TransportCase[] = [
       const first = await world.begin();
       await world.publishIn(first, topic, 'aborted');
       await world.abort(first);
-      const transaction = await world.begin({ timeoutMs: 5_000 });
+      const timeoutMs = 5_000;
+      const earliestAbortMs = world.clock.now() + timeoutMs;
+      const transaction = await world.begin({ timeoutMs });
       await world.publishIn(transaction, topic, 'never');
       await world.publish(topic, 'behind');
       await subscription.expectTexts('behind');
+      const earlyMs = earliestAbortMs - world.clock.now();
+      expectTrue(earlyMs <= 0, `the transaction was aborted ${earlyMs} ms before its timeout`);
+      // After a stall, the process can read the message before it runs the transaction's overdue timer.
+      await world.eventually(() => transaction.state !== 'open', 'the transaction ends in the client');
       expectEqual(transaction.state, 'timed-out', 'the state of the transaction');
       await expectRejectedWithCode(
         transaction.commit(),
