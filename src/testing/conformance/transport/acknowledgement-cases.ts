@@ -118,6 +118,7 @@ const sharedSubscriptionCases: readonly TransportCase[] = forSubscriptionTypes(
     description: `${type}: a consumer may acknowledge another consumer's messages`,
     releasedTitle: `${type}: a consumer may acknowledge what another one holds`,
     rules: ['A-14: a consumer may acknowledge a message that was delivered to another consumer'],
+    needs: ['statistics'],
     run: withNewTopic(async (world, topic) => {
       const one = await world.subscribe(topic, { type });
       const two = await world.subscribe(topic, { type, transport: await world.newTransport() });
@@ -125,6 +126,8 @@ const sharedSubscriptionCases: readonly TransportCase[] = forSubscriptionTypes(
       const [ofOne = [], ofTwo = []] = await receiveFromSubscriptions(world, [one, two], 20);
       await one.acknowledge(...ofTwo);
       await two.acknowledge(...ofOne);
+      // A close before the acknowledgements arrive starts a redelivery, which could reach the next consumer.
+      await world.backlogIs(topic, 0);
       await one.close();
       await two.close();
       await expectNewConsumerReceives(world, topic, [], { type });
