@@ -53,6 +53,11 @@ async function awaitRedelivery(
     hang,
   );
   await handler.waitForRuns('slow1');
+  // The other consumer must not take all fillers while the handler's request for its next message is in transit.
+  await world.eventually(async () => {
+    const { unacknowledged } = await world.figures(topic, TEST_SUBSCRIPTION_NAME);
+    return unacknowledged > 1 || world.clock.now() - handler.runStartMsOf('slow1') >= ACK_TIMEOUT_MS;
+  }, 'the client has prefetched a filler');
   await world.elapse(100);
   const other = await world.subscribe(topic, { subscription: TEST_SUBSCRIPTION_NAME });
   const taken = await other.takeThrough('"slow"');
@@ -78,7 +83,7 @@ const redeliveredCases: readonly TransportCase[] = [
       'A-02: the ack timeout never fires early',
       'A-05: an expired ack timeout requests redelivery and stops tracking the message',
     ],
-    needs: ['redelivery-count'],
+    needs: ['redelivery-count', 'statistics'],
     async run(world) {
       const { receivedMessages, redeliveredAfterMs } = await awaitRedelivery(
         world,
@@ -96,7 +101,7 @@ const redeliveredCases: readonly TransportCase[] = [
     description: 'runtime, shared: ackTimeoutBackoff extends the ack timeout',
     releasedTitle: 'runtime, shared: the backoff of the ack timeout is added to it',
     rules: ['A-06: the ack timeout backoff is computed from the redelivery count and added to the timeout'],
-    needs: ['redelivery-count'],
+    needs: ['redelivery-count', 'statistics'],
     async run(world) {
       const options = { ackTimeoutMs: ACK_TIMEOUT_MS, ackTimeoutBackoff: fixedBackoff(700) };
       const { redeliveredAfterMs } = await awaitRedelivery(world, options, (topic) =>
