@@ -132,7 +132,6 @@ const orderAndBacklogCases: readonly TransportCase[] = [
     ],
     needs: ['delayed-delivery'],
     run: withNewTopic(async (world, topic) => {
-      const subscription = await world.subscribe(topic, { type });
       const publisher = await world.publisher(topic);
       const dueMs = world.heldFor(DELIVERY_DELAY_MS);
       const publish = (text: string, deliverAtMs: number) =>
@@ -143,6 +142,8 @@ const orderAndBacklogCases: readonly TransportCase[] = [
       const texts = Array.from({ length: 10 }, (_, i) => String(i));
       const publishing = [publish('never', dueMs + NEVER_DUE_DELAY_MS), ...texts.map((text) => publish(text, dueMs))];
       await world.until(Promise.all(publishing), 'the receipts');
+      // One read serves the whole backlog. A later read could find its messages already due and send them first.
+      const subscription = await world.subscribe(topic, { type });
       await subscription.expectTexts(...texts);
     }),
   })),
