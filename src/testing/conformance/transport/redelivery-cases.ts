@@ -143,8 +143,9 @@ const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
     rules: ['N-33: the client drops prefetched copies before it requests redelivery'],
     needs: ['redelivery-count'],
     run: withNewTopic(async (world, topic) => {
-      const subscription = await world.subscribe(topic, { type });
+      // One read serves the whole backlog, so b arrives with a. A nack that crosses b in transit yields two copies.
       const [, id] = await world.publish(topic, 'a', 'b', 'c');
+      const subscription = await world.subscribe(topic, { type });
       await subscription.expectTexts('a');
       await world.elapse(200);
       if (id !== undefined) await subscription.port.redeliver([id]);
