@@ -147,8 +147,9 @@ test.for([
   ['key-shared', []],
 ] as const)(
   '%s: an encrypted entry is reported as unreadable and stays in the backlog until it is skipped at the broker',
-  async ([type, delivered], { module, pulsar }) => {
-    const { transport, stalls } = observedTransport({ module, serviceUrl: pulsar.serviceUrl });
+  async ([type, delivered], { module, pulsar, proxy }) => {
+    // The adapter polls for a disconnect. The proxy runs on the same event loop, so the client cannot reconnect between two polls.
+    const { transport, stalls } = observedTransport({ module, serviceUrl: proxy.serviceUrl });
     const topic = pulsar.newTopic();
     const subscription = await transport.subscribe(specOf(topic, { type }));
     await publishEncrypted(module, pulsar, topic);
