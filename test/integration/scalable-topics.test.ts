@@ -13,7 +13,9 @@ import {
   retry,
   retryAfter,
   success,
+  systemClock,
   topic,
+  type Clock,
   type HandlerDefinition,
   type MessageId,
   type RuntimeOptions,
@@ -47,6 +49,12 @@ const TIMEOUT_MS = 900_000;
 const SLOW_BROKER_MS = 240_000;
 /** Without a limit, a slow broker falls behind until the send timeout expires. A round has one message for each key. */
 const MAX_UNCONFIRMED_ROUNDS = 4;
+/** The client's timeout for registering a subscription through the admin API. No option changes it. */
+const ADMIN_API_TIMEOUT_MS = 10_000;
+const PATIENT_CLOCK: Clock = {
+  ...systemClock,
+  setTimer: (ms, run) => systemClock.setTimer(ms === ADMIN_API_TIMEOUT_MS ? SLOW_BROKER_MS : ms, run),
+};
 const KEYS = ['a', 'key-0', 'key-1', 'order-42', 'Zürich', '日本語', '😀', 'b'];
 const folder = mkdtempSync(join(tmpdir(), 'pulsework-scalable-'));
 
@@ -438,13 +446,13 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     await context.expect.poll(figures).toMatchObject({ backlog: 2, consumers: [{ unacked: 2 }], isMissing: false });
   });
 
-  // These start last: the client waits only 10 s for the admin API, and a broker that has just started can be slower.
   test.for(['with', 'without'])(
     'keeps what is published while no worker runs, %s the admin API',
     async (access, context) => {
       const scalable = await newTopic().create();
       const { logger, problems } = problemLog();
-      const client = connect(context, { logger, ...(access === 'with' && { adminUrl }) });
+      const withAdmin = { adminUrl, clock: PATIENT_CLOCK, requestTimeoutMs: SLOW_BROKER_MS };
+      const client = connect(context, { logger, ...(access === 'with' && withAdmin) });
       const spec = { topics: [scalable.name], subscription: 's', initialPosition: 'latest' } as const;
       const publisher = await client.publisher(scalable.name);
       await publisher.publish(bytes('before the subscription'));
