@@ -15,6 +15,8 @@ import { WorkerPool } from './worker-pool.js';
 const KEYS = Array.from({ length: 16 }, (_, index) => `key-${index}`);
 const SEND_INTERVAL_MS = 500;
 const CHANGE_INTERVAL_MS = 1_000;
+/** The next change also waits for this many stored messages. A responsive broker stores about 32 in each interval. */
+const MIN_MESSAGES_PER_CHANGE = 26;
 const MAX_SEGMENTS = 5;
 
 export interface RunOptions {
@@ -32,6 +34,11 @@ export interface RunResult extends Verdict {
   readonly sent: number;
 }
 
+interface Progress {
+  /** Stored messages of all keys. */
+  sent: number;
+}
+
 export async function runSplitsAndMerges(options: RunOptions): Promise<RunResult> {
   const { cluster, java, folder } = options;
   const create = (name: string): Promise<ScalableTopic> =>
@@ -42,13 +49,15 @@ export async function runSplitsAndMerges(options: RunOptions): Promise<RunResult
   const stop = new AbortController();
   try {
     const audit = await OutputAudit.start({ java, input, output, folder });
-    const sending = Promise.all(KEYS.map((key) => sendUntil(stop.signal, java, input.name, key)));
+    const progress = { sent: 0 };
+    const sending = Promise.all(KEYS.map((key) => sendUntil(stop.signal, java, { topic: input.name, key }, progress)));
     sending.catch(() => undefined);
     if (!(await eventually(async () => (await audit.pollStream()) > 0)))
       throw new Error(`no worker started; see ${folder}`);
-    await changeSegments(options, { input, output, workers });
+    await changeSegments(options, { input, output, workers }, progress);
     stop.abort();
-    const sent = (await sending).reduce((sum, count) => sum + count, 0);
+    await sending;
+    const { sent } = progress;
     return { sent, ...(await audit.verdict(sent)) };
   } finally {
     stop.abort();
@@ -56,8 +65,13 @@ export async function runSplitsAndMerges(options: RunOptions): Promise<RunResult
   }
 }
 
-/** Sends a key's next message only after a receipt, so that the input is in order. Returns how many were stored. */
-async function sendUntil(signal: AbortSignal, java: Peer, topic: string, key: string): Promise<number> {
+/** Sends a key's next message only after a receipt, so that the input is in order. */
+async function sendUntil(
+  signal: AbortSignal,
+  java: Peer,
+  { topic, key }: { topic: string; key: string },
+  progress: Progress,
+): Promise<void> {
   let n = 0;
   let isStored = true;
   while (!isStored || !signal.aborted) {
@@ -65,18 +79,19 @@ async function sendUntil(signal: AbortSignal, java: Peer, topic: string, key: st
       await java.request('send', { topic, key, value: JSON.stringify({ key, n }) });
       isStored = true;
       n += 1;
+      progress.sent += 1;
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       isStored = false;
     }
     await sleep(SEND_INTERVAL_MS);
   }
-  return n;
 }
 
 async function changeSegments(
   { seed, changes, brokersToKill, folder }: RunOptions,
   { input, output, workers }: { input: ScalableTopic; output: ScalableTopic; workers: WorkerPool },
+  progress: Progress,
 ): Promise<void> {
   const random = scattered(seed);
   const killEvery = Math.ceil(changes / (brokersToKill.length + 1));
@@ -87,6 +102,7 @@ async function changeSegments(
     log(folder, `${splits ? 'split' : 'merged'} ${topic.name}`);
   };
   for (let change = 1; change <= changes; change++) {
+    const sentBefore = progress.sent;
     await retry(folder, () => splitOrMerge(input));
     if (change % 3 === 0) {
       workers.kill(random());
@@ -100,5 +116,6 @@ async function changeSegments(
       await retry(folder, () => broker.start());
     }
     await sleep(CHANGE_INTERVAL_MS);
+    await eventually(() => progress.sent >= sentBefore + MIN_MESSAGES_PER_CHANGE);
   }
 }
