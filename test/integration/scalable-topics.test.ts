@@ -27,6 +27,7 @@ import { sqliteOutbox } from 'pulsework/sqlite';
 import { WireClient, wire, type WireOptions } from 'pulsework/wire';
 import { Workflows, defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
 import { afterAll, beforeEach, describe, expect, inject, test, type TestContext } from 'vitest';
+import { ADMIN_API_TIMEOUT_MS } from '../../src/transports/wire/cluster/subscription-registration.js';
 import { z } from 'zod';
 import type { HandlerDetail } from '../../src/operations/monitor/types.js';
 import { ROOT } from '../architecture/source-files.js';
@@ -49,8 +50,7 @@ const TIMEOUT_MS = 900_000;
 const SLOW_BROKER_MS = 240_000;
 /** Without a limit, a slow broker falls behind until the send timeout expires. A round has one message for each key. */
 const MAX_UNCONFIRMED_ROUNDS = 4;
-/** The client's timeout for registering a subscription through the admin API. No option changes it. */
-const ADMIN_API_TIMEOUT_MS = 10_000;
+/** Extends the client's timeout for registering a subscription through the admin API, which no option changes. */
 const PATIENT_CLOCK: Clock = {
   ...systemClock,
   setTimer: (ms, run) => systemClock.setTimer(ms === ADMIN_API_TIMEOUT_MS ? SLOW_BROKER_MS : ms, run),

@@ -22,7 +22,7 @@ import type { WireContext } from './wire-context.js';
 
 const CONSUMER_TYPE_STREAM = 0;
 /** Leaves time to join the group instead, before the start of a runtime times out. */
-const ADMIN_API_TIMEOUT_MS = seconds(10);
+export const ADMIN_API_TIMEOUT_MS = seconds(10);
 /** The member belongs to the worker that joined last. The others take it over well within its grace period. */
 const REGISTRATION_RENEW_INTERVAL_MS = { afterSuccess: seconds(15), afterFailure: seconds(2) } as const;
 
