@@ -1,7 +1,9 @@
-// A producer whose partitioned topic is deleted, on a real broker that creates topics automatically.
+// A producer or consumer whose partitioned topic is deleted, on a real broker that creates topics automatically.
 import { expect } from 'vitest';
+import { systemClock } from '../../src/index.js';
 import { WireClient } from '../../src/wire.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
+import { receive, texts } from '../support/received.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
 const message = { payload: Buffer.from('1'), properties: {} };
@@ -29,3 +31,44 @@ test('a producer does not recreate the partitions of a deleted topic, and resume
   await pulsar.admin.createPartitionedTopic(name, 2);
   await expect.poll(publishes).toBe(true);
 });
+
+test.for(['producer', 'consumer'])(
+  'a %s waits before it recreates a deleted partition, because the topic may be deleted next',
+  async (role, { pulsar }) => {
+    const name = pulsar.newTopic();
+    await pulsar.admin.createPartitionedTopic(name, 1);
+    const partition = `${name}-partition-0`;
+    const partitionExists = async () =>
+      ((await pulsar.admin.call('GET', `/${name.replace('://', '/').replace(/\/[^/]+$/, '')}`)) as string[]).includes(
+        partition,
+      );
+    let nowMs = Date.now();
+    const failures: string[] = [];
+    const ignore = () => undefined;
+    const client = closedAfterTest(
+      new WireClient({
+        serviceUrl: pulsar.serviceUrl,
+        clock: { ...systemClock, now: () => nowMs },
+        reconnectMaxMs: 200,
+        logger: {
+          debug: ignore,
+          info: ignore,
+          error: ignore,
+          warn: (_, fields) => void failures.push(String(fields?.['error'])),
+        },
+      }),
+    );
+    const subscribe = () => client.subscribe({ topics: [name], subscription: 's', initialPosition: 'earliest' });
+    const publisher = role === 'producer' ? await client.publisher(name) : undefined;
+    const consumer = role === 'consumer' ? await subscribe() : undefined;
+
+    await pulsar.admin.deleteTopic(partition);
+    await expect.poll(() => failures.join()).toContain('unless its topic is deleted too');
+    expect(await partitionExists()).toBe(false);
+
+    nowMs += 5_000;
+    await expect.poll(partitionExists).toBe(true);
+    await (publisher ?? (await client.publisher(name))).publish(message);
+    expect(texts(await receive(consumer ?? (await subscribe()), 1))).toEqual(['1']);
+  },
+);

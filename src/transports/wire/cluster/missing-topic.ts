@@ -1,6 +1,6 @@
 // Finds out whether a producer would be rejected because its topic does not exist, without creating the topic.
 import { TransportError } from '../../../core/base/errors.js';
-import { partitionName, partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
+import { partitionName } from '../../../core/message/topic-name.js';
 import type { Connection } from '../network/connection.js';
 import type { WireContext } from './wire-context.js';
 
@@ -26,23 +26,6 @@ export async function brokerReportsTopicNotFound(
     () => false,
     (error: unknown) => error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND',
   );
-}
-
-/**
- * Call before registering again. A broker would create the bare partition of a deleted topic, which other clients do not use.
- * @throws TransportError TOPIC_NOT_FOUND if `topic` is a partition that its topic no longer has.
- */
-export async function checkPartitionExists({ lookup }: Pick<WireContext, 'lookup'>, topic: string): Promise<void> {
-  const partition = partitionOf(topic);
-  if (partition < 0) return;
-  const parent = withoutPartition(topic);
-  const count = await lookup.partitionsNow(parent).catch((error: unknown) => {
-    if (error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND') return 0;
-    throw error;
-  });
-  if (partition < count) return;
-  const text = `${parent} was deleted or no longer has partition ${partition}; create it with its former partitions, or restart the worker`;
-  throw new TransportError('TOPIC_NOT_FOUND', text, { retriable: true });
 }
 
 /** True only if the broker confirms that the topic exists. Creates nothing. @throws TransportError */

@@ -1,6 +1,6 @@
 // The consumer of one topic or partition: registration, reconnects, permits and acknowledgements. Each registration
 // starts a new generation and invalidates the previous one's state.
-import { checkPartitionExists } from '../cluster/missing-topic.js';
+import { DeletedPartitionGuard } from '../cluster/deleted-partition-guard.js';
 import { deferred, endsWithin } from '../../../core/base/waits.js';
 import { TransportError, catchIfPromise, toError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
@@ -94,6 +94,7 @@ export class TopicConsumer implements ConsumerListener {
   readonly #seekQueue = new SeekQueue();
   #nextSubscribeDeferred = deferred();
   readonly #location: TopicBrokerLocator;
+  readonly #deletedPartitionGuard: DeletedPartitionGuard;
 
   #isPartitionMissing = false;
   #endReached = false;
@@ -109,6 +110,7 @@ export class TopicConsumer implements ConsumerListener {
     this.#consumerId = context.nextId();
     this.#partition = partitionOf(topic);
     this.#location = new TopicBrokerLocator(context, brokerName);
+    this.#deletedPartitionGuard = new DeletedPartitionGuard(context, topic);
     const { clock, logger, maxDecompressedBytes, encryption } = context.options;
     this.#decodeQueue = new EntryDecodeQueue({
       ...{ topic, partition: this.#partition, acks: this.#entryAcks, clock, logger },
@@ -448,7 +450,7 @@ export class TopicConsumer implements ConsumerListener {
     await this.#seekQueue.whenIdle();
     // Reconnecting must not create a partition, so it first tries without. A partition can exist in metadata only.
     const isReconnectToPartition = this.#connectionGeneration > 0 && this.#partition >= 0;
-    if (this.#isPartitionMissing) await checkPartitionExists(this.#context, this.topic);
+    if (this.#isPartitionMissing) await this.#deletedPartitionGuard.checkMayRecreate();
     const spec =
       isReconnectToPartition && !this.#isPartitionMissing ? { ...this.#spec, createTopics: false } : this.#spec;
     this.#isPartitionMissing = false;
@@ -493,6 +495,7 @@ export class TopicConsumer implements ConsumerListener {
         this.#connectionGeneration === generation && this.#connection !== undefined && !this.#seekQueue.isInFlight,
       acknowledge: (batch) => catchIfPromise(this.#pendingAcks.add(batch)),
     });
+    this.#deletedPartitionGuard.reset();
     this.#permits.reset();
     this.#entryAcks.onSubscribed();
     this.#dispatchWatch?.start();

@@ -1,6 +1,7 @@
 // The producer of one topic or partition. After each reconnect it resends unconfirmed entries unchanged and in order.
 // Transactional entries are never resent.
-import { checkPartitionExists, brokerReportsTopicNotFound } from '../cluster/missing-topic.js';
+import { DeletedPartitionGuard } from '../cluster/deleted-partition-guard.js';
+import { brokerReportsTopicNotFound } from '../cluster/missing-topic.js';
 import { TransportError, toError, type ErrorCode } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { partitionOf } from '../../../core/message/topic-name.js';
@@ -68,6 +69,7 @@ export class TopicProducer implements ProducerListener {
   readonly #producerId: number;
   readonly #partition: number;
   readonly #location: TopicBrokerLocator;
+  readonly #deletedPartitionGuard: DeletedPartitionGuard;
   readonly #isKeyBasedBatching: boolean;
   readonly #brokerAttachment: Reconnector;
   readonly #batcher: Batcher;
@@ -106,6 +108,7 @@ export class TopicProducer implements ProducerListener {
     this.#producerId = context.nextId();
     this.#partition = partitionOf(topic);
     this.#location = new TopicBrokerLocator(context, brokerName);
+    this.#deletedPartitionGuard = new DeletedPartitionGuard(context, topic);
     this.#stall = new OperationStallTracker(context.reports, { kind: 'publish', topic });
     this.#name = deps.options.producerName;
     this.#isKeyBasedBatching = deps.options.batching?.byKey === true;
@@ -306,7 +309,7 @@ export class TopicProducer implements ProducerListener {
     const connection = await this.#location.connect();
     const isReconnectToPartition = this.#hasEverRegisteredWithBroker && partitionOf(this.topic) >= 0;
     if (isReconnectToPartition && (await brokerReportsTopicNotFound(connection, this.topic)))
-      await checkPartitionExists(this.#context, this.topic);
+      await this.#deletedPartitionGuard.checkMayRecreate();
     if (this.#fatalError !== undefined) throw this.#fatalError;
     connection.producers.set(this.#producerId, this);
     try {
@@ -323,6 +326,7 @@ export class TopicProducer implements ProducerListener {
     const unsendable = this.#pendingEntries.takeUnsendable();
     this.#connection = connection;
     this.#attachError = undefined;
+    this.#deletedPartitionGuard.reset();
     this.#stall.clear();
     for (const entry of this.#pendingEntries.toArray()) {
       entry.wasResent = true;
