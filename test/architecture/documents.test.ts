@@ -21,7 +21,7 @@ it('VERSION is the version of package.json', () => {
   expect(VERSION).toBe((JSON.parse(textOf('package.json')) as { version: string }).version);
 });
 
-it('relative links point to existing files and headings', () => {
+it('relative links in the documentation point to existing files and headings', () => {
   const links = documents.flatMap((from) =>
     [...textOf(from).matchAll(/\]\((?!https?:)([^)#]*)(?:#([^)]+))?\)/g)].map(([link, path = '', title]) => {
       const to = path === '' ? from : join(dirname(from), path);

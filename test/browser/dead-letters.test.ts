@@ -39,7 +39,7 @@ it('an operator finds a dead letter, redrives it and sees it succeed', async (co
   await findAndRedrive(world, view, await browser.open(context, view.plugin, '/dead-letters'));
 });
 
-it('a group redrive is still shown after a reload and can be cancelled, and the rest can be purged', async (context) => {
+it('the redrive of a dead letter group is still shown after a page reload and can be cancelled, and the rest of the group can be purged', async (context) => {
   await world.store(55, { properties: FAILURE });
   const { plugin } = await LetterDashboard.start(world);
   const page = await browser.open(context, plugin, '/dead-letters?handler=charge');
@@ -140,7 +140,7 @@ it('the read-only dead letter view offers a redacted download but no actions', a
   await expect(view.count({ action: 'purge', id })).rejects.toThrow('403');
 });
 
-it('the dead letter view explains that the topic is in use, and recovers', async (context) => {
+it('the dead letter view says when another consumer is using the topic, and lists the dead letters once the topic is free', async (context) => {
   await world.store(2);
   const listing = world.letters().list();
   await listing.next();

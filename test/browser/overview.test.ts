@@ -203,7 +203,7 @@ it('the handler view shows markup as text, and offers no controls when read-only
   await screenshots(page, 'handler-markup');
 });
 
-it("times show the offset of the browser's time zone", async (context) => {
+it("a timestamp's tooltip in the dashboard shows the UTC offset of the browser's time zone", async (context) => {
   const { plugin, orders } = await start([defineHandler({ ...base, handle: () => poison('invalid') })]);
   await orders.publish(1);
   const page = await browser.open(context, plugin, '/handlers/charge', 'America/St_Johns');

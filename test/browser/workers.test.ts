@@ -10,7 +10,7 @@ import { World, payloadOf } from '../support/fixtures/runtime-world.js';
 const browser = useBrowser();
 const WAIT = { timeout: 60_000 };
 
-it('the dashboard totals the statistics of 200 workers with 30 handlers each, and lists a missing worker first', async (context) => {
+it('the dashboard totals the statistics of 200 workers with 30 handlers each, and lists a worker that stopped reporting first', async (context) => {
   const world = new World();
   const plugin = dashboard({ port: 0 });
   const handlers = Array.from({ length: 30 }, (_, n) =>

@@ -9,7 +9,7 @@ beforeAll(() => (lab = new ConsumerLab()).prepare(), TIMEOUT_MS);
 afterAll(() => lab.remove(), TIMEOUT_MS);
 
 it.each(SETUPS.map((setup) => [setup.title, setup] as const))(
-  'the packed package retries a message: %s',
+  'an application that installs the npm tarball can run a handler that retries a message: %s',
   { timeout: TIMEOUT_MS },
   async (_, setup) => {
     expect(await lab.run(setup)).toMatch(setup.output);

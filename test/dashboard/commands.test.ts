@@ -44,7 +44,7 @@ it('`pulsework dashboard` uses the token from the environment and does not print
   ).toBe(200);
 });
 
-it('`pulsework dashboard` warns about --no-token', async () => {
+it('`pulsework dashboard --no-token` serves requests without a token, and warns that anyone who can connect has access', async () => {
   const command = await startCommand(['dashboard', '--port', '0', '--no-token'], await project());
 
   expect((await fetch(`${command.signInUrl}api/session`)).status).toBe(200);

@@ -199,7 +199,7 @@ it('purging the group of dead letters that belong to no handler does not delete 
   expect(await listAll(world.letters())).toMatchObject([{ key: 'ours' }]);
 });
 
-it('the dashboard API rejects a redrive or purge that selects no dead letters, and the confirmation of a cancelled redrive', async () => {
+it('the dashboard API rejects a redrive or purge that selects no dead letters, and refuses to confirm a cancelled redrive', async () => {
   const view = await LetterDashboard.start(world);
   await world.store(1);
   const counted = await view.count({ action: 'redrive', id: (await view.find('k0')).id });
@@ -220,7 +220,7 @@ it('the dashboard does not attach to a dead letter subscription that a handler c
   expect(status.problems).toEqual([expect.stringContaining('handler "alert" consumes its subscription')]);
 });
 
-it("redriving a corrected trigger message starts a workflow in the worker's memory store", async () => {
+it("redriving a dead-lettered workflow trigger with a corrected payload starts the workflow in the worker's in-memory store", async () => {
   const view = await LetterDashboard.start(world);
   const workflows = await Workflows.start({
     runtime: view.runtime,

@@ -114,21 +114,24 @@ it("the handler view separates one worker's counts from those of the whole parti
 it.each([
   ['delayed nacks', {}],
   ['in-memory retries', { type: 'exclusive' }],
-] as const)('the handler view lists the %s that are due first', async (_, options) => {
-  const { world, detail } = await start(
-    defineHandler({ ...base, ...options, redelivery, handle: () => retry('busy') }),
-  );
-  for (let n = 0; n < 12; n++) {
-    await world.publish('orders', n);
-    await world.clock.advanceBy(1_000);
-  }
+] as const)(
+  'the handler view lists the ten waiting %s that are due soonest, with the total count',
+  async (_, options) => {
+    const { world, detail } = await start(
+      defineHandler({ ...base, ...options, redelivery, handle: () => retry('busy') }),
+    );
+    for (let n = 0; n < 12; n++) {
+      await world.publish('orders', n);
+      await world.clock.advanceBy(1_000);
+    }
 
-  const { total, rows } = (await detail()).waitingRetries;
-  expect(total).toBe(12);
-  expect(rows.map(({ dueInMs, failures }) => [Math.round(dueInMs / 1_000), failures])).toEqual(
-    Array.from({ length: 10 }, (_, n) => [48 + n, 1]),
-  );
-});
+    const { total, rows } = (await detail()).waitingRetries;
+    expect(total).toBe(12);
+    expect(rows.map(({ dueInMs, failures }) => [Math.round(dueInMs / 1_000), failures])).toEqual(
+      Array.from({ length: 10 }, (_, n) => [48 + n, 1]),
+    );
+  },
+);
 
 it('the skip action applies only to the displayed message of a blocked key, and keys and errors are redacted', async () => {
   const { world, detail, attention, act } = await start(

@@ -121,7 +121,7 @@ it('`explain` and `provision` list the topics of the "status" option', async () 
   }
 });
 
-it('a standalone dashboard controls all workers, and says when the broker is unreachable', async () => {
+it('a standalone dashboard pauses a handler in a separate worker, and shows when the broker becomes unreachable', async () => {
   const { broker, setup, worker } = await application(charge);
   const runtime = await worker();
   const address = await startCommand(['dashboard', '--port', '0'], setup);

@@ -43,7 +43,7 @@ test('the workflow timeline shows children, attempts and compensations', async (
   ]);
 });
 
-test('the workflow timeline distinguishes abandoned, expired and pending waits', async (context) => {
+test('the workflow timeline shows a signal wait as abandoned if it lost a race, timed out if it expired, and waiting while it is open', async (context) => {
   const waits = defineWorkflow({
     name: 'waits',
     version: 1,
@@ -128,7 +128,7 @@ test('the workflow routes reject an action on an unknown workflow or one in the 
   expect(shop.logs.join('\n')).not.toContain('private');
 });
 
-test('the overview summarizes the workflows that need attention, with capped counts', async (context) => {
+test('the overview groups failed workflows by name, redacts their error and stops counting a group at 20', async (context) => {
   const { runtime, store } = await openShop(context, { redact: [/secret/] });
   const failed = { status: 'failed', error: { name: 'Error', message: 'bad secret' } } as const;
   for (let n = 0; n < 40; n++)

@@ -38,7 +38,7 @@ async function startWorker(name: string, options: WireOptions, log: string[] = [
 }
 
 test.for(['frozen', 'down'] as const)(
-  'an idle worker reports a broker that is %s, and recovers',
+  "an idle worker's health is degraded while the broker is %s, and the worker handles messages again afterwards",
   PATIENT,
   async (fault, { pulsar, proxy }) => {
     const { runtime, log, expectDelivery } = await startWorker(pulsar.newTopic(), { serviceUrl: proxy.serviceUrl });

@@ -106,34 +106,38 @@ test(
   },
 );
 
-test('on the development broker, a dead letter survives a restart and is redriven after the fix', LONG, async () => {
-  saveHandler(BROKEN);
-  const first = start('dev', '--port', '0');
-  await first.prints(/runtime started/);
-  expect(await pulsework('publish', 'orders', 'orders.ndjson')).toContain('Published 2 messages');
-  await first.prints(/charged A-1.*shipped A-1/s);
-  await first.prints(/ERROR .*unsupported currency EUR/);
-  const signInUrl = await first.prints(/(?<=Dashboard at )\S+(?=\n)/);
-  expect(await (await fetch(signInUrl)).text()).toContain('<title>Pulsework</title>');
-  expect(await callApi({ signInUrl }, 'session')).toMatchObject({ status: 200, body: { standalone: false } });
-  await first.stop('SIGKILL');
+test(
+  "under `pulsework dev`, the tutorial's dead letter survives a restart and is redriven once the handler is fixed",
+  LONG,
+  async () => {
+    saveHandler(BROKEN);
+    const first = start('dev', '--port', '0');
+    await first.prints(/runtime started/);
+    expect(await pulsework('publish', 'orders', 'orders.ndjson')).toContain('Published 2 messages');
+    await first.prints(/charged A-1.*shipped A-1/s);
+    await first.prints(/ERROR .*unsupported currency EUR/);
+    const signInUrl = await first.prints(/(?<=Dashboard at )\S+(?=\n)/);
+    expect(await (await fetch(signInUrl)).text()).toContain('<title>Pulsework</title>');
+    expect(await callApi({ signInUrl }, 'session')).toMatchObject({ status: 200, body: { standalone: false } });
+    await first.stop('SIGKILL');
 
-  saveHandler('export const = ;');
-  const second = start('dev', '--port', '0');
-  await second.prints(/billing\.ts:1.*The worker stopped/s);
-  saveHandler(FIXED);
-  await second.prints(/runtime started/);
-  saveHandler(`${FIXED}console.error('reloaded');`);
-  // An overloaded worker may be killed before it logs its shutdown.
-  await second.prints(/(deadlineMs=5000|was killed).*reloaded/s);
+    saveHandler('export const = ;');
+    const second = start('dev', '--port', '0');
+    await second.prints(/billing\.ts:1.*The worker stopped/s);
+    saveHandler(FIXED);
+    await second.prints(/runtime started/);
+    saveHandler(`${FIXED}console.error('reloaded');`);
+    // An overloaded worker may be killed before it logs its shutdown.
+    await second.prints(/(deadlineMs=5000|was killed).*reloaded/s);
 
-  expect(await pulsework('dead-letters', 'list')).toContain('unsupported currency EUR');
-  await redriveAndCheck();
-  await second.prints(/shipped A-2/);
-  expect(await pulsework('workflows', 'list')).toContain('A-2');
-  expect(await second.stop('SIGINT')).toBe(0);
-  expect(existsSync(join(project, '.pulsework/dev.json'))).toBe(false);
-});
+    expect(await pulsework('dead-letters', 'list')).toContain('unsupported currency EUR');
+    await redriveAndCheck();
+    await second.prints(/shipped A-2/);
+    expect(await pulsework('workflows', 'list')).toContain('A-2');
+    expect(await second.stop('SIGINT')).toBe(0);
+    expect(existsSync(join(project, '.pulsework/dev.json'))).toBe(false);
+  },
+);
 
 test(
   "on Pulsar, the tutorial's dead letter is redriven successfully and reaches no other subscription",

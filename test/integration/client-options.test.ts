@@ -175,7 +175,10 @@ describe.each([
     expect(low).toEqual(new Set(numbers(50).filter((key) => murmur3(key) % 65_536 < 10_000)));
   });
 
-  test('readCompacted skips replaced values', async ({ pulsar, connect }) => {
+  test('a handler with readCompacted receives only the latest value of a key on a compacted topic', async ({
+    pulsar,
+    connect,
+  }) => {
     const name = pulsar.newTopic();
     await pulsar.admin.createSubscription(name, 's');
     const prices = await publisher(connect(), name);

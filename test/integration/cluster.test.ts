@@ -40,24 +40,28 @@ test(
   },
 );
 
-test('three workers lose nothing when a broker is killed', { timeout: TIMEOUT_MS }, async ({ skip }) => {
-  const missing = postgresMissing();
-  requirePostgres(missing);
-  skip(missing !== undefined, missing);
-  const folder = mkdtempSync(join(tmpdir(), 'pulsework-cluster-'));
+test(
+  'three workers lose no messages when one broker of the cluster is killed',
+  { timeout: TIMEOUT_MS },
+  async ({ skip }) => {
+    const missing = postgresMissing();
+    requirePostgres(missing);
+    skip(missing !== undefined, missing);
+    const folder = mkdtempSync(join(tmpdir(), 'pulsework-cluster-'));
 
-  const { evidence, violations } = await runFaults({
-    cluster: cluster!,
-    worker: await buildWorker(),
-    faults: [{ kind: 'kill', broker: 0, delayMs: 0 }],
-    folder,
-  });
+    const { evidence, violations } = await runFaults({
+      cluster: cluster!,
+      worker: await buildWorker(),
+      faults: [{ kind: 'kill', broker: 0, delayMs: 0 }],
+      folder,
+    });
 
-  expect(violations, `logs are in ${folder}`).toEqual([]);
-  expect(evidence.faults).toMatchObject([{ recoveredAtMs: expect.any(Number) }]);
-  expect(evidence.stored['persistent://public/dedup-on/committed']).toHaveLength(evidence.sent);
-  rmSync(folder, { recursive: true });
-});
+    expect(violations, `logs are in ${folder}`).toEqual([]);
+    expect(evidence.faults).toMatchObject([{ recoveredAtMs: expect.any(Number) }]);
+    expect(evidence.stored['persistent://public/dedup-on/committed']).toHaveLength(evidence.sent);
+    rmSync(folder, { recursive: true });
+  },
+);
 
 async function npmStart(serviceUrl: string): Promise<string> {
   const env = { ...process.env, PULSAR_URL: serviceUrl };

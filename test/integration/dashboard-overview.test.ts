@@ -58,7 +58,7 @@ async function charge(address: DashboardAddress): Promise<HandlerDetail> {
   return (await callApi<HandlerDetail>(address, 'handler?handler=charge')).body;
 }
 
-test('`pulsework dashboard` shows rates and consumers without subscribing', async ({
+test("`pulsework dashboard` shows a handler's message rates and connected consumers without consuming from its subscription", async ({
   pulsar,
   skip,
   onTestFinished,

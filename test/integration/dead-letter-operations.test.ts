@@ -14,7 +14,9 @@ function worldOn(pulsar: SharedPulsar, source = pulsar.newTopic(), options?: Par
 
 for (const [title, run] of DEAD_LETTER_CASES) test(title, ({ pulsar }) => run(worldOn(pulsar)));
 
-test('a redrive of a partitioned topic continues after an unload', async ({ pulsar }) => {
+test('a redrive handles all dead letters of a partitioned topic even if the topic is unloaded midway', async ({
+  pulsar,
+}) => {
   const world = worldOn(pulsar);
   await pulsar.admin.createPartitionedTopic(world.queue, 2);
   await world.store(200);

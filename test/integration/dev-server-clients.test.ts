@@ -49,7 +49,7 @@ describe.each(CLIENTS)('the $client client', ({ test }) => {
   });
 
   test.for(['none', 'lz4', 'zstd'] as const)(
-    'uses partitions and batches with compression %s',
+    'produces, consumes and acknowledges batches on a partitioned topic with compression %s',
     async (compression, { peer }) => {
       const topic = newTopic();
       dev.broker.createPartitionedTopic(topic, 3);
@@ -90,7 +90,9 @@ describe.each(CLIENTS)('the $client client', ({ test }) => {
     await expect.poll(() => dev.broker.stats(topic).subscriptions.size, { timeout: WAIT_MS }).toBe(0);
   });
 
-  test('delays a message', async ({ peer }) => {
+  test('sends a delayed message, which the development broker holds back while it delivers an undelayed one', async ({
+    peer,
+  }) => {
     const topic = newTopic();
     await peer.produce(dev.serviceUrl, topic, [{ value: 'later', deliverAfterMs: 3_600_000 }, { value: 'now' }], {
       batching: 'on',

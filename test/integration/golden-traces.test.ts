@@ -70,24 +70,27 @@ afterEach(async () => {
   cleanUp = async () => undefined;
 });
 
-test.for(traceScenarios)('the trace matches its golden file: $name', async (scenario, { pulsar }) => {
-  const sdk = new OtelSdk();
-  sdk.register();
-  const place = new WirePlace(pulsar);
-  await pulsar.admin.createNamespace(place.namespace);
-  cleanUp = async () => {
+test.for(traceScenarios)(
+  'the OpenTelemetry spans recorded on a real broker match the golden file of the scenario $name',
+  async (scenario, { pulsar }) => {
+    const sdk = new OtelSdk();
+    sdk.register();
+    const place = new WirePlace(pulsar);
+    await pulsar.admin.createNamespace(place.namespace);
+    cleanUp = async () => {
+      await place.end();
+      await pulsar.admin.deleteNamespace(place.namespace);
+    };
+
+    await scenario.run(place);
+    // The last run is open until its settlement has come to its end: a drain must not cut that short.
+    await until(() => sdk.spans.length === sdk.started);
     await place.end();
-    await pulsar.admin.deleteNamespace(place.namespace);
-  };
 
-  await scenario.run(place);
-  // The last run is open until its settlement has come to its end: a drain must not cut that short.
-  await until(() => sdk.spans.length === sdk.started);
-  await place.end();
-
-  const rename = (text: string): string => text.replaceAll(place.namespace, 'public/default');
-  const expected = new URL(`../scenario/telemetry/expected/${scenario.name}.txt`, import.meta.url);
-  expect(sdk.spans).toHaveLength(sdk.started);
-  expect(place.complaints).toEqual([]);
-  expect(traceTree(sdk.spans, { startOrder: sdk.startOrder, rename })).toBe(readFileSync(expected, 'utf8'));
-});
+    const rename = (text: string): string => text.replaceAll(place.namespace, 'public/default');
+    const expected = new URL(`../scenario/telemetry/expected/${scenario.name}.txt`, import.meta.url);
+    expect(sdk.spans).toHaveLength(sdk.started);
+    expect(place.complaints).toEqual([]);
+    expect(traceTree(sdk.spans, { startOrder: sdk.startOrder, rename })).toBe(readFileSync(expected, 'utf8'));
+  },
+);

@@ -152,7 +152,10 @@ test('the Java client sends a message to its retry topic and receives it from th
   expect(copy?.properties).toMatchObject({ why: 'busy', RECONSUMETIMES: '1', DELAY_TIME: '100' });
 });
 
-test('a delayed message is at most one tick early', async ({ pulsar, java }) => {
+test("a delayed message arrives no earlier than its delivery time minus the broker's delayed-delivery tick", async ({
+  pulsar,
+  java,
+}) => {
   const topic = pulsar.newTopic();
   const consumer = await java.subscribe(pulsar.serviceUrl, topic, { subscription: 's', type: 'shared' });
   const { earlyDeliveryMs } = await brokerBehaviour(pulsar.admin);

@@ -148,7 +148,7 @@ describe.concurrent('a message of the corpus', () => {
 });
 
 test.for(EVOLUTIONS)(
-  'avroCodec resolves $title as Java and Python do',
+  'avroCodec resolves writer and reader schemas as Java and Python do: $title',
   async ({ writer, reader, value, differsInPython }, { clients }) => {
     const bytes = (await clients.java.request('encode', { writer, value })) as string;
     const resolve = (client: Peer) =>

@@ -81,7 +81,10 @@ test.for([
   },
 );
 
-test('Java reassembles encrypted chunks with any one of the keys', async ({ pulsar, java }) => {
+test('Java decrypts and reassembles a chunked message that was encrypted with two keys, using only one private key', async ({
+  pulsar,
+  java,
+}) => {
   const { serviceUrl } = pulsar;
   const name = pulsar.newTopic();
   const consumer = await java.subscribe(serviceUrl, name, {
@@ -97,7 +100,10 @@ test('Java reassembles encrypted chunks with any one of the keys', async ({ puls
   expect(String((await consumer.receive(1, PATIENCE_MS))[0]?.value)).toBe('x'.repeat(5_000));
 });
 
-test('encrypted retry messages and dead letters reveal nothing without the key', async ({ pulsar, java }) => {
+test('a consumer without the private key cannot read the payload from an encrypted retry message, a dead letter or their properties', async ({
+  pulsar,
+  java,
+}) => {
   const { serviceUrl } = pulsar;
   const name = pulsar.newTopic();
   const { publicKey, privateKey } = KEYS.rsa;

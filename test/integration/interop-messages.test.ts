@@ -142,7 +142,7 @@ for (const { client, test } of CLIENTS) {
       },
     );
 
-    test(`${client} receives a delayed message separately from its batch and at most one tick early`, async ({
+    test(`${client} receives a delayed message after an undelayed one sent with it, and at most one delayed-delivery tick early`, async ({
       pulsar,
       peer,
     }) => {
@@ -214,7 +214,10 @@ for (const { client, test } of CLIENTS) {
       },
     );
 
-    test(`a delayed message from ${client} arrives at most one tick early`, async ({ pulsar, peer }) => {
+    test(`a delayed message from ${client} arrives no earlier than its delivery time minus the broker's delayed-delivery tick`, async ({
+      pulsar,
+      peer,
+    }) => {
       const topic = pulsar.newTopic();
       const subscription = await subscribe(pulsar, topic);
       const { earlyDeliveryMs } = await brokerBehaviour(pulsar.admin);

@@ -246,7 +246,7 @@ test.for([
   ['has another schema', schemas.int8Codec, 1, 'schemaValidationEnforced', false],
   ['forbids automatic schema updates', bytesCodec, Buffer.from('old'), 'isAllowAutoUpdateSchema', false],
 ] as const)(
-  'a dead letter stays readable on a topic that %s',
+  'an Avro dead letter can still be decoded from a dead letter topic that %s',
   async ([, codec, old, policy, setting], { pulsar, source }) => {
     const deadLetterTopic = await pulsar.admin.newTopicWithPolicy(policy, setting);
     const { publish } = await worker(connect(pulsar), source, avroCodec(User, NAMED), { deadLetterTopic });

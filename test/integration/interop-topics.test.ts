@@ -73,7 +73,7 @@ test('a reader starts after or at a message id from Java, also inside a batch', 
   expect(await rest(inclusive)).toEqual(names(6).slice(2));
 });
 
-test('an exclusive producer cannot open while a Java producer is connected, and Java cannot open a producer after it', async ({
+test('an exclusive producer cannot open while a Java producer is connected, and once open it blocks new Java producers', async ({
   pulsar,
   java,
 }) => {

@@ -95,7 +95,7 @@ describe.each([
   });
 
   test.for([200, 400])(
-    'a shutdown right after a retry repeats none of the finished messages (%i messages)',
+    'finished messages are not handled again when a worker shuts down right after one message asks for a retry (%i messages)',
     async (count, { jobs }) => {
       const first: Runtime = await jobs.start(async ({ payload, attempt }) => {
         if (payload === 40 && attempt === 1) {

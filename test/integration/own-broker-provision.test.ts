@@ -68,7 +68,7 @@ function transportOf(broker: RealPulsar, role: string) {
 }
 
 test(
-  'provision and migrate suffice for a worker with produce, consume and DML rights',
+  'after `provision` and `migrate`, a worker runs with only produce and consume permissions and DML rights on the database',
   LIMIT,
   async ({ broker, skip }) => {
     skip(postgresMissing() !== undefined, postgresMissing());

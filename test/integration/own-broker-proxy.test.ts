@@ -47,7 +47,7 @@ test("a worker behind the proxy uses the broker's message size limit", async ({ 
   });
 });
 
-test("behind the proxy, a pattern that matches no topic and `publish --dry-run` use the broker's message size limit", async ({
+test("behind the proxy, a pattern consumer without matching topics and `publish --dry-run` both learn the broker's message size limit", async ({
   secured,
 }) => {
   const access = secured.access();

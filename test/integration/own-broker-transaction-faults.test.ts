@@ -74,7 +74,7 @@ test(
 );
 
 test.for([false, true])(
-  'a second worker does not repeat the committed part of a batch (unload: %s)',
+  'a second worker does not republish the output of a batched message whose transaction the first worker committed (topic unload: %s)',
   LIMIT,
   async (unload, { broker }) => {
     const [input, output] = [`batch-${unload}`, `batch-output-${unload}`];

@@ -43,7 +43,7 @@ test.for([
   { repeatTransactionOutcomes: false, results: ['later'], backlog: 1 },
   { repeatTransactionOutcomes: true, results: ['skipped', 'later'], backlog: 0 },
 ])(
-  'when a topic misses a commit and a later transaction commits, consumers read $results (repeatTransactionOutcomes: $repeatTransactionOutcomes)',
+  "if a topic is not told of one transaction's commit before the next commits, consumers read $results (repeatTransactionOutcomes: $repeatTransactionOutcomes)",
   LIMIT,
   async ({ repeatTransactionOutcomes, results, backlog }, { broker }) => {
     const name = `skipped-${repeatTransactionOutcomes}`;

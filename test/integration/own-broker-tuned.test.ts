@@ -26,7 +26,7 @@ describe('with batch index acknowledgement', PATIENT, () => {
     test(title('Python'), ({ broker, python }) => run(new SharedPulsar(broker), python));
   }
 
-  test('grouped transactions produce each result of batched jobs once, although workers are killed', async ({
+  test('workers that handle several messages per transaction publish each output exactly once, even when they are killed', async ({
     broker,
     java,
   }) => {

@@ -47,17 +47,20 @@ test.for([
   { partitions: 8, options: { concurrency: 1, prefetch: 1 }, held: 2 },
   { partitions: 8, options: { concurrency: 1 }, held: 2 },
   { partitions: 1, options: {}, held: 32 },
-])('a busy worker with $options on $partitions partitions holds at most $held messages', async (row, { pulsar }) => {
-  const { publish, startWorker, attempts } = await setUp(pulsar, row.partitions);
-  const busy = await startWorker(row.options, true);
-  await publish(80);
-  const idle = await startWorker({}, false);
-  await expect.poll(() => idle.jobs.length, WAIT).toBeGreaterThanOrEqual(80 - row.held);
+])(
+  'a busy worker with $options on $partitions partitions takes at most $held messages and leaves the rest to an idle worker',
+  async (row, { pulsar }) => {
+    const { publish, startWorker, attempts } = await setUp(pulsar, row.partitions);
+    const busy = await startWorker(row.options, true);
+    await publish(80);
+    const idle = await startWorker({}, false);
+    await expect.poll(() => idle.jobs.length, WAIT).toBeGreaterThanOrEqual(80 - row.held);
 
-  busy.release();
-  await expect.poll(() => [...busy.jobs, ...idle.jobs].sort((a, b) => a - b), WAIT).toEqual(range(80));
-  expect([...attempts]).toEqual([1]);
-});
+    busy.release();
+    await expect.poll(() => [...busy.jobs, ...idle.jobs].sort((a, b) => a - b), WAIT).toEqual(range(80));
+    expect([...attempts]).toEqual([1]);
+  },
+);
 
 test('a lone worker that returned prefetched messages to the broker later handles each once, as attempt 1', async ({
   pulsar,

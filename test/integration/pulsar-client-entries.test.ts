@@ -188,7 +188,7 @@ test("a message that is below the broker's limit only when compressed is deliver
   expect((await take(subscription, 1))[0]!.payload?.length).toBe(6_000_000);
 });
 
-test('a user-supplied client causes one warning that end-to-end encryption is not enabled', async ({
+test('passing an existing pulsar-client Client to the transport logs one warning that end-to-end encryption is not enabled', async ({
   module,
   pulsar,
 }) => {

@@ -6,7 +6,7 @@ import { SILENT, message, numbers, publishAll, specOf, takeUntilQuiet } from '..
 import { recorded } from '../support/pulsar-client/recorded-addon.js';
 import { test } from '../support/pulsar-client/addon-test.js';
 
-test('the adapter keeps at most one receive() pending, sends no needless nacks and passes the expected options (R2, R3, R9)', async ({
+test('the pulsar-client adapter has at most one native receive() pending, nacks nothing on aborted receives and passes its options (R2, R3, R9)', async ({
   module,
   pulsar,
 }) => {

@@ -45,7 +45,11 @@ test("two transports created from different pulsar-client module objects both re
   for (const { linesWith } of both) await expect.poll(() => linesWith('Connection refused'), PATIENT).not.toEqual([]);
 });
 
-test('an unresponsive broker is reported until it answers again', async ({ module, pulsar, proxy }) => {
+test('the transport reports "does not answer" while the broker is frozen, and clears the report when the broker answers again', async ({
+  module,
+  pulsar,
+  proxy,
+}) => {
   const { transport, stalls } = observedTransport({ module, serviceUrl: proxy.serviceUrl });
   await transport.subscribe(specOf(pulsar.newTopic()));
   proxy.freeze();
@@ -55,7 +59,7 @@ test('an unresponsive broker is reported until it answers again', async ({ modul
 });
 
 test.for(['serviceUrl', 'client'])(
-  'a consumer whose reconnect is rejected with ConsumerBusy resumes once the subscription is free (option %s)',
+  'a consumer whose reconnect is rejected with ConsumerBusy resumes once the subscription is free (transport created with %s)',
   async (option, { module, pulsar, proxy }) => {
     const { serviceUrl } = proxy;
     const client = option === 'client' ? closedAfterTest(new module.Client({ serviceUrl })) : undefined;

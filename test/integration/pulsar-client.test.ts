@@ -92,7 +92,7 @@ describe.concurrent('the adapter on the real addon', () => {
     await transport.close();
   });
 
-  test('properties with unusual names are read, and unreadable properties are reported (R11)', async ({
+  test('properties with names such as "constructor" are read, and a non-numeric "length" property marks the message unreadable (R11)', async ({
     module,
     pulsar,
   }) => {

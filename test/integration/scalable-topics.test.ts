@@ -128,7 +128,7 @@ async function expectNoBacklog(context: TestContext, scalable: ScalableTopic, su
 const eachKeyHas = (numbers: readonly number[]) => Object.fromEntries(KEYS.map((key) => [key, numbers]));
 
 describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
-  test("passes Java's messages through three workers in key order, across splits, merges and a kill", async (context) => {
+  test("delivers Java's messages to three workers in key order while segments split and merge and a worker is killed", async (context) => {
     const java = await startScalablePeer(serviceUrl, join(folder, 'java.log'));
     context.onTestFinished(() => java.close());
     const fourSegments = await newTopic().create(4);
@@ -161,7 +161,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     { name: 'batches', options: {} },
     { name: 'chunks', options: { batching: false, chunking: true, maxChunkBytes: 1_024 } },
   ] as const)(
-    'stores $name that are in flight during a segment split or merge once and in key order',
+    'stores $name exactly once and in key order when they are published during a segment split or merge',
     async ({ options }, context) => {
       const scalable = await newTopic().create();
       const client = connect(context);
@@ -258,7 +258,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     },
   );
 
-  test('reports its new name in health() and in the start error of a transactional worker that still uses its classic topic name', async (context) => {
+  test('that was migrated from a classic topic makes a transactional worker report the new topic name in health() and in its start error', async (context) => {
     const scalable = newTopic();
     // A broker's first topic can take longer to load than a worker may take to start.
     await admin().createTopic(classicName(scalable));
@@ -447,7 +447,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
   });
 
   test.for(['with', 'without'])(
-    'keeps what is published while no worker runs, %s the admin API',
+    'delivers the messages published after a segment split while no consumer was connected, %s access to the admin API',
     async (access, context) => {
       const scalable = await newTopic().create();
       const { logger, problems } = problemLog();

@@ -196,7 +196,7 @@ test.for(['shared', 'key-shared', 'failover'] as const)(
 );
 
 test.for(['shared', 'key-shared', 'exclusive'] as const)(
-  '%s: orphaned chunks are delivered as one unreadable message',
+  '%s: the chunks of a message whose last chunk never arrives are delivered as one unreadable message',
   async (type, { pulsar }) => {
     const chunk = { uuid: 'u', numChunksFromMsg: 3, totalChunkMsgSize: 6 };
     const name = await topicWith(pulsar, [

@@ -170,7 +170,7 @@ describe('seek', () => {
     expect([nothing, texts(await receive(subscription, 3))]).toEqual([[], names(3)]);
   });
 
-  test('to a time moves all partitions', async ({ pulsar, java }) => {
+  test('to a time redelivers the messages published since then on every partition', async ({ pulsar, java }) => {
     const topic = pulsar.newTopic();
     await pulsar.admin.createPartitionedTopic(topic, 2);
     const keyed = (from: number) =>
@@ -190,7 +190,10 @@ describe('seek', () => {
     expect(texts(await receiveAll(subscription, 10)).toSorted()).toEqual([...names(20).slice(10)].sort());
   });
 
-  test('to a message moves only its own partition', async ({ pulsar, java }) => {
+  test('to a message id redelivers from that message on its partition, and nothing from other partitions', async ({
+    pulsar,
+    java,
+  }) => {
     const topic = pulsar.newTopic();
     await pulsar.admin.createPartitionedTopic(topic, 2);
     for (const partition of [0, 1])

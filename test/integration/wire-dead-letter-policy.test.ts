@@ -14,7 +14,7 @@ test.for([
   { cause: 'nack', values: ['good', 'bad'] },
   { cause: 'ack timeout', values: ['bad'] },
 ])(
-  'deadLetterPolicy dead-letters only the failed message among $values, after its last allowed $cause',
+  'of the messages $values, deadLetterPolicy dead-letters only "bad", once a $cause takes it past maxRedeliverCount',
   async ({ cause, values }, { pulsar }) => {
     const topic = pulsar.newTopic();
     const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl }));
@@ -70,7 +70,7 @@ test.for([
   [{ deadLetterPolicy: { maxRedeliverCount: 0 } }, /"deadLetterPolicy.maxRedeliverCount" must be/],
   [{ deadLetterPolicy, type: 'failover' }, /needs the type "shared" or "key-shared"/],
   [{ topics: ['segment://public/default/t/0000-ffff-0'] }, /only the embedded broker/],
-] as const)('subscribe() rejects %j', async ([options, reason], { pulsar }) => {
+] as const)('subscribe() rejects the invalid options %j with an explanation', async ([options, reason], { pulsar }) => {
   const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl }));
   await expect(client.subscribe({ topics: [pulsar.newTopic()], subscription: 's', ...options })).rejects.toThrow(
     reason,

@@ -169,7 +169,9 @@ describe('acknowledgements and pending nacks', () => {
 });
 
 describe('a nacked message that waits for its delay', () => {
-  test('goes to another consumer at once on close, with redelivery count 0 (N-16)', async ({ pulsar }) => {
+  test('is redelivered to another consumer at once when its consumer closes, with redelivery count 0 (N-16)', async ({
+    pulsar,
+  }) => {
     const topic = pulsar.newTopic();
     await publish(pulsar.serviceUrl, topic, ['a']);
     const first = await subscribe(pulsar.serviceUrl, topic, { prefetch: 1 });

@@ -39,7 +39,9 @@ describe('a broker without ordered negative acknowledgement (PIP-493)', () => {
     await expect(connection.closed).resolves.toMatchObject({ code: 'CONNECTION_LOST' });
   });
 
-  test('makes a "required" subscription fail with an error that names the partition', async ({ pulsar }) => {
+  test('makes subscribing with orderedNegativeAck "required" fail with an error that names the partition', async ({
+    pulsar,
+  }) => {
     const topic = pulsar.newTopic();
     await pulsar.admin.createPartitionedTopic(topic, 2);
 

@@ -68,7 +68,9 @@ test('a pattern consumer reads 1,000 existing topics and 50 that are created lat
   await publishing.close();
 }, 600_000);
 
-test("a pattern that exceeds the broker's length limit still finds new topics", async ({ pulsar }) => {
+test("a consumer finds new topics even if its topic pattern exceeds the broker's pattern length limit", async ({
+  pulsar,
+}) => {
   const namespace = await newNamespace(pulsar);
   const name = 'a-name-that-alone-is-longer-than-fifty-characters-of-a-pattern';
   const topics = [0, 1].map((index) => `persistent://${namespace}/${name}-${index}`);

@@ -104,7 +104,7 @@ test('an operator finds a failing handler, pauses four workers, resumes, and red
   expect(finished.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 90 }, (_, n) => n));
 });
 
-test('without topic auto-creation, a worker warns until `provision` creates the control topic, and a pause survives ledger trimming', async ({
+test('without topic auto-creation, a worker warns until `provision` creates the control topic, and a handler stays paused after that topic is trimmed', async ({
   pulsar,
 }) => {
   const { admin } = pulsar;

@@ -20,7 +20,7 @@ afterEach(async () => {
 });
 
 test.for(Object.entries(PROMPT_WORKFLOWS))(
-  'the workflow trace matches its golden file: %s',
+  'the OpenTelemetry spans of a workflow on a real broker match the golden file of the scenario %s',
   async ([name, run], { pulsar }) => {
     const sdk = new OtelSdk();
     sdk.register();

@@ -43,7 +43,7 @@ describe('with an unresponsive server', () => {
     await (await beginIn(store)).rollback();
   });
 
-  test("begin() fails with STORE_UNREACHABLE, but not before the time it may wait for another transaction's lock has passed", async ({
+  test('begin() fails with STORE_UNREACHABLE, but only after its lock wait timeout has passed', async ({
     postgres,
   }) => {
     const { proxy, pool, clock, store } = await proxied(postgres);
@@ -57,7 +57,9 @@ describe('with an unresponsive server', () => {
   });
 });
 
-test('commit() fails with STORE_UNREACHABLE when the connection was lost before it', async ({ postgres }) => {
+test('commit() fails with STORE_UNREACHABLE when the connection was lost before commit() was called', async ({
+  postgres,
+}) => {
   const { proxy, pool, store } = await proxied(postgres);
   const transaction = await beginIn(store);
   proxy.reset();
@@ -182,7 +184,9 @@ describe('connection settings', () => {
       await transaction.rollback();
     });
 
-  test("a handler's statements keep the connection's lock_timeout", async ({ postgres }) => {
+  test("a transactional inbox transaction does not change the connection's lock_timeout for the handler's statements", async ({
+    postgres,
+  }) => {
     const { schema } = postgres;
     const pool = await poolWith(postgres, `SET lock_timeout = '777ms'`);
     const store = postgresEffects({ pool, schema });

@@ -66,7 +66,7 @@ test('a transaction whose connection is terminated writes nothing and releases i
   await (await beginIn(place)).rollback();
 });
 
-test("the effect store and the idempotency store of one schema see each other's committed or claimed idempotency keys", async ({
+test('in one schema, the idempotency store returns an outcome that the effect store committed, and its claim makes the effect store answer "busy"', async ({
   postgres,
 }) => {
   const { pool, schema } = postgres;

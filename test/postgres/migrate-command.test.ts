@@ -55,7 +55,7 @@ test.for(Object.keys(CONFIGS))(
 );
 
 test.for(['applied', 'printed'])(
-  'a role named in `migrate --grant` can use the stores when the SQL is %s',
+  'the role named in `migrate --grant` can use the stores, with the migration SQL %s by the command',
   async (how, { postgres }) => {
     const { role, url } = await postgres.newRole();
     const args = ['migrate', '--grant', role, ...(how === 'printed' ? ['--print'] : [])];

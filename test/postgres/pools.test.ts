@@ -50,7 +50,7 @@ describe('behind PgBouncer', () => {
     },
   );
 
-  test('the other stores and outbox.add work in transaction mode and leave the session unchanged', async ({
+  test('the inbox, idempotency and workflow stores and outbox.add work in transaction mode and leave no session state behind', async ({
     postgres,
   }) => {
     const { schema } = postgres;
@@ -118,7 +118,7 @@ describe('a pool that is too small', () => {
   });
 });
 
-test('a pool with binary results is rejected', async ({ postgres }) => {
+test('the PostgreSQL outbox fails to open on a connection pool with the "binary" option', async ({ postgres }) => {
   const pool = postgres.newPool({ binary: true } as pg.PoolConfig);
   await expect(postgresOutbox({ pool, schema: postgres.schema }).open()).rejects.toThrow('"binary" pool option');
 });

@@ -114,7 +114,7 @@ test('a read-only database causes STORE_NOT_WRITABLE', async ({ postgres }) => {
   });
 });
 
-test('a transaction with constant serialization failures fails after 5 tries and reports the count', async ({
+test('a transaction that hits a serialization failure on every try fails with STORE_FAILED after 5 tries, and the error names the count', async ({
   postgres,
 }) => {
   const { pool, schema } = postgres;

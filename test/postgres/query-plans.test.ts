@@ -6,7 +6,7 @@ import { test } from '../support/servers/postgres/postgres-test.js';
 
 describe.each([0, 20])('with tables last analysed at %i rows', (analysedAt) => {
   test.for(Object.entries(WORKLOADS))(
-    'no statement for %s scans a table',
+    'no SQL statement of the workload "%s" scans a whole table',
     async ([, workload], { postgres: { url, schema } }) => {
       expect(await findScans(workload, { url, schema, rows: 20_000, analysedAt })).toEqual([]);
     },

@@ -173,7 +173,7 @@ describe('a worker whose connection goes silent', () => {
     await expect(startAndAcquireLease(second)).rejects.toMatchObject({ code: 'STORE_LOCKED' });
   });
 
-  test("does not block another worker's start() of an existing limiter workflow by holding that workflow's lock", async ({
+  test("does not block another worker's start() of an existing limiter workflow, even while it holds that workflow's lock", async ({
     postgres: { pool, schema },
   }) => {
     const store = postgresWorkflowStore({ pool, schema });

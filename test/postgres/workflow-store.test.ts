@@ -165,7 +165,7 @@ test('a write whose connection breaks can be repeated and is applied once', asyn
   expect(await store.takeOutgoing({ ...LEASE, limit: 9 })).toHaveLength(1);
 });
 
-test('completing a workflow clears an event that arrived while the write waited for a row lock', async ({
+test('completing a workflow deletes an incoming signal that was stored while the completing write waited for a row lock', async ({
   postgres,
 }) => {
   const store = await storeOf(postgres);

@@ -92,15 +92,18 @@ describe.each([
     expect(await failuresOf(sample.slice(0, 1), throughProcesses)).toEqual([]);
   }, 600_000);
 
-  it.each(ENTRY_POINTS)('are rejected by %s with a message that names a conflict', async (_, entryPoint) => {
-    for (const rule of CONFLICTS)
-      for (const row of rowsBreaking(rule)) {
-        const message = await Promise.resolve({ style, row })
-          .then(entryPoint)
-          .then((deployment) => deployment.stop().then(() => 'it started'), String);
+  it.each(ENTRY_POINTS)(
+    'are rejected by %s if two options conflict, with an error that names the conflicting options',
+    async (_, entryPoint) => {
+      for (const rule of CONFLICTS)
+        for (const row of rowsBreaking(rule)) {
+          const message = await Promise.resolve({ style, row })
+            .then(entryPoint)
+            .then((deployment) => deployment.stop().then(() => 'it started'), String);
 
-        const isNamed = message.split('\n').some((line) => Object.keys(rule).every((path) => names(line, path, row)));
-        expect(isNamed, `${JSON.stringify(rule)}: ${message}`).toBe(true);
-      }
-  });
+          const isNamed = message.split('\n').some((line) => Object.keys(rule).every((path) => names(line, path, row)));
+          expect(isNamed, `${JSON.stringify(rule)}: ${message}`).toBe(true);
+        }
+    },
+  );
 });

@@ -208,7 +208,7 @@ describe('a subscription that reassembles chunks', () => {
     expect(textOf(await take())).toBe('a0a1a2');
   });
 
-  it('drops the oldest of more than ten incomplete messages with a warning and no ack, and reassembles it later', async () => {
+  it('evicts the oldest of 11 incomplete messages with a warning and no ack, and still delivers it whole when its other chunks arrive', async () => {
     const world = new World();
     const { subscription, take } = await world.subscribe();
     const send = world.producer();
@@ -243,7 +243,7 @@ describe('a subscription that reassembles chunks', () => {
     },
   );
 
-  it('drops an incomplete message after exactly one minute without a chunk', async () => {
+  it('logs an incomplete message as expired exactly one minute after its latest chunk, and leaves its chunks unacknowledged', async () => {
     const world = new World();
     await world.subscribe();
     const send = world.producer();

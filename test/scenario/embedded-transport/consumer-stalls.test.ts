@@ -157,36 +157,39 @@ it('a cumulative acknowledgement beyond an unreadable entry fails with NOT_ALLOW
   expect(subscription.backlog()).toBe(2);
 });
 
-it.each(['a handler', 'the application'])('a full disk is reported with its cause when %s publishes', async (who) => {
-  const world = new DurableWorld({});
-  onTestFinished(() => world.end());
-  // The store commits in real turns of the event loop.
-  const pass = async (count: number): Promise<void> => {
-    for (let second = 0; second < count; second++) {
-      await world.clock.advanceBy(seconds(1));
-      await world.transport.broker.written()?.catch(() => undefined);
-    }
-  };
-  const out = topic('out', { codec: bytesCodec });
-  const large = Buffer.alloc(1_000_000);
-  await world.transport.publisher('out', { initialSubscription: 's' });
-  const { runtime, problems, backlog } = await start(world.transport, () => success(out.message(large)));
-  world.database?.pragma('max_page_count = 100');
-  if (who === 'a handler') await runtime.publisher(source).publish(Buffer.of(1));
-  else
-    await runtime
-      .publisher(out)
-      .publish(large)
-      .catch(() => undefined);
+it.each(['a handler', 'the application'])(
+  'health is degraded with the reason "disk is full" when %s publishes to a broker whose disk is full',
+  async (who) => {
+    const world = new DurableWorld({});
+    onTestFinished(() => world.end());
+    // The store commits in real turns of the event loop.
+    const pass = async (count: number): Promise<void> => {
+      for (let second = 0; second < count; second++) {
+        await world.clock.advanceBy(seconds(1));
+        await world.transport.broker.written()?.catch(() => undefined);
+      }
+    };
+    const out = topic('out', { codec: bytesCodec });
+    const large = Buffer.alloc(1_000_000);
+    await world.transport.publisher('out', { initialSubscription: 's' });
+    const { runtime, problems, backlog } = await start(world.transport, () => success(out.message(large)));
+    world.database?.pragma('max_page_count = 100');
+    if (who === 'a handler') await runtime.publisher(source).publish(Buffer.of(1));
+    else
+      await runtime
+        .publisher(out)
+        .publish(large)
+        .catch(() => undefined);
 
-  await pass(10);
-  expect(runtime.health()[0]).toMatchObject({
-    state: 'degraded',
-    reason: expect.stringContaining('disk is full') as string,
-  });
-  expect(problems()).toContain('disk is full');
+    await pass(10);
+    expect(runtime.health()[0]).toMatchObject({
+      state: 'degraded',
+      reason: expect.stringContaining('disk is full') as string,
+    });
+    expect(problems()).toContain('disk is full');
 
-  world.database?.pragma('max_page_count = 100000');
-  await pass(120);
-  expect([backlog(), runtime.health()[0]?.state]).toEqual([0, 'running']);
-});
+    world.database?.pragma('max_page_count = 100000');
+    await pass(120);
+    expect([backlog(), runtime.health()[0]?.state]).toEqual([0, 'running']);
+  },
+);

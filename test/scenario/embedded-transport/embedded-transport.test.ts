@@ -141,7 +141,7 @@ describe('prefetch and permits', () => {
     expect((await drain(subscription)).map(text)).toEqual(['3']);
   });
 
-  it('resume serves a pending receive when the prefetch is 0', async () => {
+  it('with a prefetch of 0, a receive() called while paused gets its message only after resume()', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe({ prefetch: 0 });
     subscription.pause();
@@ -221,7 +221,7 @@ describe('redeliver', () => {
     expect((await drain(subscription)).map(text)).toEqual(['1', '2', '3', '4', '5']);
   });
 
-  it('N-33: drops queued messages of the same batch, because the whole entry is redelivered', async () => {
+  it("N-33: redelivers the whole producer batch for one message, and removes the batch's other messages from the receiver queue", async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     const batch = ['a', 'b'].map((letter) => ({ payload: new TextEncoder().encode(letter), properties: {} }));

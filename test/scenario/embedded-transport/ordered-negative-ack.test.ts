@@ -28,7 +28,7 @@ function idsOf(messages: readonly ReceivedMessage[], ...texts: string[]): Messag
 }
 
 describe('K-27: ordered nacks on the embedded transport', () => {
-  it('messages returned with a nack free their permits at once, and are redelivered in order after the nacked one is acknowledged', async () => {
+  it('later same-key messages handed back with a nack free their permits, and are redelivered in order once the nacked one is acked', async () => {
     const test = new TestTransport();
     const subscription = await subscribed(test, { prefetch: 4 });
     await published(test, 'A1', 'A2', 'A3', 'A4', 'B1', 'B2', 'B3', 'B4');

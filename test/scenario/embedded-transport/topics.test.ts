@@ -53,7 +53,7 @@ describe('S-43: added partitions', () => {
     expect([test.stats().backlog, subscription.topics().length]).toEqual([0, 3]);
   });
 
-  it("start the subscription's 60 s discovery timer, which is not running before and is cancelled on close", async () => {
+  it('make the subscription start a 60 s partition discovery timer, which close() cancels', async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders', 1);
     const subscription = await test.open();
@@ -65,7 +65,7 @@ describe('S-43: added partitions', () => {
     expect(test.clock.pendingTimers).toEqual([]);
   });
 
-  it('receive keyed and unkeyed messages within 60 s', async () => {
+  it('are used by an open publisher after 60 s, for keyed and unkeyed messages', async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders', 1);
     const publisher = await test.transport.publisher('orders');

@@ -6,7 +6,7 @@ const SEEDS = [20_261_130, 20_261_131, 20_261_132];
 const LIMIT_MS = 120_000;
 
 it(
-  'transactions in random programs stay atomic when the broker is killed, and leave no transaction metadata behind',
+  'randomly generated transactions stay atomic when the broker is killed, and leave no transaction metadata behind',
   async () => {
     const totals = { kills: 0, committed: 0, aborted: 0, cut: 0 };
     for (const seed of SEEDS) expect(await runTransactionKills(seed, totals), `seed ${seed}`).toEqual([]);

@@ -37,7 +37,7 @@ const run = (line: string, setup?: CliSetup): Promise<CliResult> => start(line, 
 const remaining = async (): Promise<number[]> => numbersOf(await listAll(world.letters()));
 const firstId = async (): Promise<string> => (await listAll(world.letters()))[0]!.id;
 
-it.each(DEAD_LETTER_CASES)('%s', (_, check) => check(world));
+it.each(DEAD_LETTER_CASES)('dead letter operations over the wire transport: %s', (_, check) => check(world));
 
 it('the dead-letters commands list, group and show messages with control characters escaped', async () => {
   await world.store(3, {
@@ -135,7 +135,7 @@ it('dead-letters redrive prints why a message fails again, and does not delete t
   expect([(await waiting.done).code, await remaining()]).toEqual([130, [0]]);
 });
 
-it('dead-letters purge lists the reasons before it asks', async () => {
+it('dead-letters purge lists the failure reasons with their counts before it asks for confirmation', async () => {
   await world.store(2, { properties: { 'pulsework-reason': 'gateway answered 503' } });
   await world.store(1, { properties: { 'pulsework-reason': 'test card' } });
 

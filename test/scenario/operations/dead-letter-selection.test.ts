@@ -31,7 +31,7 @@ async function failWith(reasons: readonly (string | Error)[], properties: Record
 const gatewayError = (message: string): Error => new Error(message);
 const remaining = async (): Promise<number[]> => numbersOf(await listAll(world.letters()));
 
-it('unrelated errors from one function form separate groups, and a purge of one keeps the other', async () => {
+it('unrelated errors thrown by one function form separate dead letter groups, and purging one group does not delete the other', async () => {
   await failWith(['test card used', 'gateway answered 503', 'gateway answered 502'].map(gatewayError));
   const { groups } = await world.letters().groups();
 
@@ -64,7 +64,7 @@ it('two errors without a stack that differ only by their cause get fingerprints 
   expect(counts).toEqual([1, 1]);
 });
 
-it('reasons that differ by an email address form one group', async () => {
+it('dead letters whose failure reasons differ only by an email address form one group', async () => {
   await failWith(['ann@example.com', 'bob.k2@mail.example.org', 'zoë@example.de'].map((to) => `no mailbox for ${to}`));
 
   expect((await world.letters().groups()).groups).toMatchObject([{ count: 3, fingerprint: 'no mailbox for #' }]);
@@ -81,7 +81,7 @@ it.each([
   expect(normalizeReason(reason)).toBe(expected);
 });
 
-it('a dry run lists the distinct reasons, with one example for those that differ by an id', async () => {
+it('a dry run of a purge lists the distinct failure reasons, with one example for reasons that differ only by an id', async () => {
   const missing = [1, 2, 3, 4, 5].map((id) => `order ${id} is missing`);
   await failWith([...missing, 'status 503', 'status 503', 'status 402']);
 
@@ -94,7 +94,7 @@ it('a dry run lists the distinct reasons, with one example for those that differ
 
 const MOVE_MARKS = { 'pulsework-moved-for': 'other', 'pulsework-moved-from': '9:9:-1' };
 
-it('a dead letter does not inherit internal properties', async () => {
+it("a dead letter inherits the original message's user properties, but not internal ones such as pulsework-chunks", async () => {
   await failWith(['no'], { ...MOVE_MARKS, 'pulsework-entry': 'null', 'pulsework-chunks': '[]', tenant: 'acme' });
 
   const [letter] = await listAll(world.letters());

@@ -28,7 +28,7 @@ beforeEach(() => {
   world = new DeadLetterWorld(() => embedded({ broker }));
 });
 
-it.each(DEAD_LETTER_CASES)('%s', (_, run) => run(world));
+it.each(DEAD_LETTER_CASES)('dead letter operations on the embedded transport: %s', (_, run) => run(world));
 
 it.each([
   [{ fingerprint: 'odd', limit: 2 }, [1, 3]],
@@ -68,7 +68,7 @@ it('grouping covers the dead letters of all partitions and reports progress', as
   expect(reports.at(-1)).toMatchObject({ total: 9, scanned: 9 });
 });
 
-it('a dry run changes nothing, and its snapshot excludes later dead letters', async () => {
+it('a dry-run redrive changes nothing, and a purge limited to its snapshot does not delete dead letters that arrived later', async () => {
   await world.store(3);
   const letters = world.letters([world.handler({ retryTopic: true })]);
 
@@ -188,14 +188,17 @@ it.each([
   [{ 'pulsework-entry': '{}' }, undefined, 'raw entry'],
   [{}, 'retry-topic', 'has no retry topic'],
   [{}, 'source', 'does not exist'],
-] as const)('a redrive skips and keeps a dead letter with %j via %s', async (properties, via, reason) => {
-  await world.store(1, { properties });
+] as const)(
+  'a redrive skips a dead letter that it cannot route, and leaves it on the topic (properties %j, via %s)',
+  async (properties, via, reason) => {
+    await world.store(1, { properties });
 
-  const result = await world.letters().redrive({ via });
+    const result = await world.letters().redrive({ via });
 
-  expect(result).toMatchObject({ completed: 0, skipped: 1, problems: [{ reason: expect.stringContaining(reason) }] });
-  expect(await listAll(world.letters())).toHaveLength(1);
-});
+    expect(result).toMatchObject({ completed: 0, skipped: 1, problems: [{ reason: expect.stringContaining(reason) }] });
+    expect(await listAll(world.letters())).toHaveLength(1);
+  },
+);
 
 it.each([false, 'retries'])(
   "a redrive skips another deployment's dead letters with retryTopic: %s",
@@ -221,7 +224,7 @@ it('a redrive to a terminated source topic fails with TOPIC_TERMINATED and keeps
   expect(await listAll(world.letters())).toHaveLength(3);
 });
 
-it('a redrive keeps the dead letters if the handler stops the runtime', async () => {
+it('a redrive fails with HANDLER_REQUESTED_STOP and deletes no dead letter if the handler returns fatal()', async () => {
   await world.store(40);
   world.outcome = () => fatal(new Error('wrong database'));
 
@@ -254,7 +257,7 @@ it('a redrive does not exceed its rate limit', async () => {
   expect(world.runs).toHaveLength(6);
 });
 
-it('two concurrent redrives and an unload run each dead letter once', async () => {
+it('each dead letter is handled exactly once despite a topic unload during one redrive and two concurrent redrives after it', async () => {
   await world.store(100);
   world.outcome = ({ key }) => {
     if (key === 'k30') broker.unload(world.queue);

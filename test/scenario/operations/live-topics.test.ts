@@ -28,7 +28,7 @@ it.each(['orders', 'orders-billing-RETRY'])(
 it.each([
   ['orders', {}],
   ['orders-billing-RETRY', { REAL_TOPIC: 'persistent://public/default/orders' }],
-])('a purge without a config keeps the unprocessed messages of %s', async (topic, properties) => {
+])('a dead letter purge without a config does not delete the unprocessed messages of %s', async (topic, properties) => {
   const { world, query, backlog } = await withBacklog(topic, properties);
 
   expect(await world.letters([]).purge(query)).toMatchObject({ completed: 0, skipped: 1 });

@@ -104,7 +104,7 @@ it('the status lists every worker with its version, and adds up outcomes, latenc
   expect(JSON.stringify((await world.read('pulsework-status')).map(payloadOf))).not.toContain('sk_live');
 });
 
-it('latency percentiles stay accurate when only a sample of the runs is timed', async () => {
+it('the status reports the correct median latency when only a sample of the handler calls is timed', async () => {
   const { world, start, summary } = cluster();
   const handle = ({ payload }: { readonly payload: unknown }): Outcome | Promise<Outcome> =>
     payload === 0 ? success() : new Promise((resolve) => world.clock.setTimer(10, () => resolve(success())));
@@ -213,7 +213,7 @@ it("publishing a command removes old resume commands from the control topic's ba
   expect(world.backlog('pulsework-control', 'pulsework-control')).toBe(2);
 });
 
-it('release and skip reach the worker that holds the key, and a new worker does not repeat them', async () => {
+it('release and skip commands unblock a key on the worker where it is blocked, and a worker started later does not apply them', async () => {
   const { world, start, send, summary } = cluster();
   const handled: unknown[] = [];
   let isBroken = true;
@@ -326,7 +326,7 @@ it('a pattern subscription does not receive status reports', async () => {
   expect(runtime.health()[0]?.topics).toEqual(['persistent://public/default/orders']);
 });
 
-it('startup rejects an invalid "status", and a transport without readers', async () => {
+it('startup rejects an invalid "status" option, and rejects "status" on a transport that does not support readers', async () => {
   const { transportWith } = cluster();
   const transport = transportWith(() => ({ reader: undefined }) as never);
 
@@ -344,7 +344,7 @@ it('the test kit accepts a config with "status" and publishes no reports', async
   expect([kit.outcomes().length, kit.broker.hasTopic('pulsework-status')]).toEqual([1, false]);
 });
 
-it('a worker with a slow startup runs no handler before it has started, and then retries in key order', async () => {
+it("a worker runs no handler until a slow plugin's onStart has finished, and then retries messages in key order", async () => {
   const { world, start } = cluster();
   const events: unknown[] = [];
   const handler = defineHandler({

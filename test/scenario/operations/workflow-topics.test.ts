@@ -80,7 +80,7 @@ it('a redrive skips a dead-lettered remote step request, unless `via` is set or 
   expect(await world.letters([handler]).redrive({ via: 'handler' })).toMatchObject({ completed: 1 });
 });
 
-it('the application plan and explain use the triggers of the newest workflow version', async () => {
+it('planApplication() and the explain command use only the triggers of the newest workflow version', async () => {
   const triggers = [startOn('legacy', { id: () => 'A-1' })];
   const old = defineWorkflow({ name: 'checkout', version: 1, input: z.string(), triggers, run: async () => '' });
   const config = { workflows: { store: memoryWorkflowStore(), definitions: [checkout, old] } };

@@ -127,21 +127,24 @@ const lostAnswers: readonly (readonly [string, (transaction: Transaction) => Pro
 ];
 
 describe('an effect store commit whose response', () => {
-  it.each(lostAnswers)('%s takes effect once, and the retry finds the recorded outcome', async (_name, commit) => {
-    const { world, facts } = await ordered({ store: firstCommitBy(commit) });
-    await world.clock.advanceBy(120_000);
-    expect(await facts()).toEqual({ written: [1], runs: 1, deadLetters: 0, backlog: 0 });
-    expect(world.reports.map(({ outcome, attempt }) => [outcome, attempt])).toEqual([
-      ['defer', 1],
-      ['success', 1],
-    ]);
-    expect(world.log).toContainEqual(
-      expect.objectContaining({
-        level: 'warn',
-        message: expect.stringContaining('did not confirm the commit'),
-      }),
-    );
-  });
+  it.each(lostAnswers)(
+    '%s is applied once, and the retried message is acknowledged without a second handler call',
+    async (_name, commit) => {
+      const { world, facts } = await ordered({ store: firstCommitBy(commit) });
+      await world.clock.advanceBy(120_000);
+      expect(await facts()).toEqual({ written: [1], runs: 1, deadLetters: 0, backlog: 0 });
+      expect(world.reports.map(({ outcome, attempt }) => [outcome, attempt])).toEqual([
+        ['defer', 1],
+        ['success', 1],
+      ]);
+      expect(world.log).toContainEqual(
+        expect.objectContaining({
+          level: 'warn',
+          message: expect.stringContaining('did not confirm the commit'),
+        }),
+      );
+    },
+  );
 
   it('is lost while nothing was committed makes the handler run again without counting an attempt', async () => {
     const { world, facts } = await ordered({ store: firstCommitBy(() => Promise.reject(unknownCommit())) });
@@ -167,7 +170,7 @@ function reachable(down: { is: boolean }): (inner: Store) => Store {
 }
 
 describe("an effect store's database", () => {
-  it('that is down pauses the subscription until it recovers, without using attempts', async () => {
+  it('that is down pauses the subscription until the database recovers, and the wait does not count as a delivery attempt', async () => {
     const down = { is: true };
     const { world, runtime, facts } = await ordered({ store: reachable(down) });
     await world.clock.advanceBy(600_000);
@@ -211,7 +214,7 @@ describe("an effect store's database", () => {
     ['onError', { onError: [on(PulseworkError, (error) => poison(error))] }, 1, []],
     ['outage', { outage: [{ dependency: 'billing database', errors: [PulseworkError] }] }, 0, ['billing database']],
   ])(
-    "that is unreachable causes the outcome that the handler's %s option specifies",
+    "that is unreachable raises an error that the handler's %s rules turn into a dead letter or a dependency outage",
     async (_rule, more, deadLetters, dependenciesDown) => {
       const { world, runtime, facts } = await ordered({ store: reachable({ is: true }), more });
       await world.clock.advanceBy(10_000);

@@ -74,7 +74,7 @@ describe('a handler with effects', () => {
     ['retry', retry('later')],
     ['poison', poison('never')],
     ['defer', defer(60_000)],
-  ])('rolls back a run that ends with %s', async (_kind, outcome) => {
+  ])('has its database writes and outbox messages rolled back when it returns %s', async (_kind, outcome) => {
     const { world, outbox, written, handler, sent } = worldWithEffects();
     await world.start({ handlers: [handler(() => outcome)], outbox });
     await world.publish('orders', { id: 1 });
@@ -82,7 +82,7 @@ describe('a handler with effects', () => {
     expect([written, await sent()]).toEqual([[], []]);
   });
 
-  it('rolls back a run that throws, and retries', async () => {
+  it('has its transaction rolled back when it throws, and the retry commits the writes once', async () => {
     const { world, outbox, written, handler, sent } = worldWithEffects();
     let runs = 0;
     const failsOnce = handler(() => {
@@ -117,7 +117,7 @@ describe('a handler with effects', () => {
     expect(world.reports[0]?.failure?.error).toMatchObject({ code: 'PUBLISH_REFUSED' });
   });
 
-  it('cannot get its transaction after the run has ended', async () => {
+  it('gets an error if it asks for its transaction after it has returned', async () => {
     const { world, outbox, billing, handler } = worldWithEffects();
     let kept: Delivery<{ readonly id: number }> | undefined;
     const keeps = handler((order) => {

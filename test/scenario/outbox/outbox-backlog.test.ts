@@ -64,7 +64,7 @@ it.each([
   },
 );
 
-it('the relay sends 64 backlog rows at once, and stores each once and in key order through failures and takeovers', async () => {
+it('the relay publishes 64 rows concurrently, and the topic gets each row once and in key order despite failures and leader changes', async () => {
   const { world, outbox, add } = worldWithOutbox();
   Object.assign(world, { broker: new EmbeddedBroker({ clock: world.clock, deduplication: true }) });
   const keys = Array.from({ length: 200 }, (_, n) => `key-${n}`);

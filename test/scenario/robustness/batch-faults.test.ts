@@ -86,7 +86,7 @@ describe('a plugin around each delivery of a batch', () => {
     },
   );
 
-  it('that never returns has its runs abandoned, and shutdown still completes', async () => {
+  it('that never returns leaves the messages unacknowledged, and does not block a graceful shutdown', async () => {
     const { world, ...left } = await through(never);
     expect(left).toEqual({ deadLetters: [], drainedMs: 0, unhandled: [], backlog: 4 });
     expect(world.clock.pendingTimers).toEqual([]);

@@ -180,7 +180,7 @@ describe('a lost connection', () => {
     expect(runs).toContain('2#1');
   });
 
-  it("caused by another consumer's seek during an outage does not pause the subscription permanently", async () => {
+  it("caused by another consumer's seek while a dependency is down does not pause the subscription permanently", async () => {
     // The same on the embedded transport alone: a seek disconnects every consumer of the subscription.
     let down = true;
     await world.start({
@@ -295,7 +295,7 @@ describe('a lost connection on one of two topics', () => {
 });
 
 describe('a settlement that resumes after a reconnect', () => {
-  it("reports the run's real duration, even if its outgoing message is then rejected", async () => {
+  it("reports a durationMs no longer than the elapsed time when the handler's outgoing message is then rejected", async () => {
     let failure = new TransportError('CONNECTION_LOST', 'away', { retriable: true });
     const refusing = transportWith(cut.transport, {
       publisher: async (name, options) => {

@@ -52,13 +52,13 @@ function embeddedWith(change: (inner: Transport) => Partial<Transport>): Transpo
 }
 
 describe('a graceful shutdown', () => {
-  it('ends by its deadline when onDrain never resolves', async () => {
+  it("completes even if a plugin's onDrain hook never resolves", async () => {
     // The deadline is the drain's, hooks included: the longest a drain takes is known.
     const runtime = await start(() => success(), {}, { plugins: [{ name: 'p', onDrain: never }] });
     expect(await ends(runtime.drain({ deadlineMs: seconds(5) }), seconds(300))).toBe(true);
   });
 
-  it('ends when onClose never resolves', async () => {
+  it("completes even if a plugin's onClose hook never resolves", async () => {
     const runtime = await start(() => success(), {}, { plugins: [{ name: 'p', onClose: never }] });
     expect(await ends(runtime.drain({ deadlineMs: seconds(5) }), seconds(300))).toBe(true);
   });
@@ -86,7 +86,7 @@ describe('a graceful shutdown', () => {
     expect(await ends(runtime.drain({ deadlineMs: seconds(5) }), seconds(120))).toBe(true);
   });
 
-  it('does not count an interrupted run as an attempt, even if that run also times out', async () => {
+  it('does not count a handler call that it interrupts as an attempt, even if that call also times out', async () => {
     world.endsEarly = true;
     // "Drain is not failure": no dead letter although maxDeliveries is 1.
     const runtime = await start(never, { timeoutMs: 1_000, abandonAfterMs: 100, redelivery: { maxDeliveries: 1 } });
@@ -122,7 +122,7 @@ describe('a graceful shutdown', () => {
     },
   );
 
-  it('runs no handler after it has ended', async () => {
+  it('does not call the handler for a message whose payload validation finishes after the shutdown', async () => {
     // The payload was still being checked when the deadline passed.
     let answer: (result: { value: unknown }) => void = () => undefined;
     const validate = () => new Promise<{ value: unknown }>((resolve) => (answer = resolve));

@@ -39,7 +39,7 @@ const wait = (ms: number): Promise<void> => new Promise((resolve) => world.clock
 
 describe('an attempt', () => {
   it.each(['answer-lost', 'hangs-done', 'rejects-late', 'throws', 'hangs'] as const)(
-    'number is neither skipped nor repeated when a redelivery request has the fault %s',
+    'gets the next number, with none skipped or repeated, when a redelivery request has the fault %s',
     async (fault) => {
       // "One delivery more, never one fewer": a request asked twice must not eat a delivery.
       const transport = new FaultyTransport(embedded({ broker: world.broker }), { at: 1, fault, clock: world.clock });
@@ -126,20 +126,23 @@ describe('runtime limits', () => {
     ['every limit 1', { maxHeld: 1, maxHeldBytes: 1, maxLaneMessages: 1, prefetch: 1, concurrency: 1 }],
     ['one slot and key ordering', { concurrency: 1, type: 'key-shared', ordering: 'key' }],
     ['partition ordering', { type: 'failover', ordering: 'partition', maxLaneMessages: 1 }],
-  ] as [string, HandlerOptions][])('such as %s still let the handler empty the backlog', async (_, options) => {
-    let failures = 0;
-    await start(
-      (d) => {
-        if (Number(d.payload) % 3 !== 0 || d.attempt > 2) return success();
-        return failures++ % 2 === 0 ? retry() : defer(500);
-      },
-      { redelivery: { backoff: () => 100 }, ...options },
-    );
-    for (let i = 0; i < 60; i++) await world.publish('orders', i, { key: `k${i % 4}` });
-    await world.publishBatch('orders', [61, 62, 63, 66, 69]);
-    await world.clock.advanceBy(seconds(600));
-    expect(world.backlog('orders', 's')).toBe(0);
-  });
+  ] as [string, HandlerOptions][])(
+    'do not stop a handler that retries and defers messages from emptying the backlog (%s)',
+    async (_, options) => {
+      let failures = 0;
+      await start(
+        (d) => {
+          if (Number(d.payload) % 3 !== 0 || d.attempt > 2) return success();
+          return failures++ % 2 === 0 ? retry() : defer(500);
+        },
+        { redelivery: { backoff: () => 100 }, ...options },
+      );
+      for (let i = 0; i < 60; i++) await world.publish('orders', i, { key: `k${i % 4}` });
+      await world.publishBatch('orders', [61, 62, 63, 66, 69]);
+      await world.clock.advanceBy(seconds(600));
+      expect(world.backlog('orders', 's')).toBe(0);
+    },
+  );
 });
 
 describe('key ordering', () => {
@@ -162,7 +165,7 @@ describe('key ordering', () => {
     expect(most).toBe(1);
   });
 
-  it('holds on Failover when another process becomes active while a message waits in memory', async () => {
+  it('on Failover stops a worker from retrying a message in memory once another worker has become the active consumer', async () => {
     // Standing by, this process must not run what the broker gave to the other one.
     const runs: string[] = [];
     const runtimeOf = (name: string, handle: () => Outcome) =>

@@ -34,7 +34,7 @@ describe('a load', () => {
     ['key-shared', 'key'],
     ['exclusive', 'partition'],
   ] as const)(
-    'of 20,000 messages with random outcomes on %s, ordering %s, ends with everything settled once',
+    'of 20,000 messages with random outcomes on %s, ordering %s, is fully consumed, with no delivery settled twice',
     async (type, ordering) => {
       const world = new World();
       const random = seeded(7);

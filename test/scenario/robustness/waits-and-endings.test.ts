@@ -198,7 +198,7 @@ class BankDown extends Error {}
 const bank = { outage: [{ dependency: 'bank', errors: [BankDown], retryAfterMs: seconds(1) }] };
 
 describe('an outage', () => {
-  it('pauses a second subscription after one run if its handler reports the same dependency as down', async () => {
+  it('of a dependency also pauses a second subscription as soon as its handler reports the same dependency as down', async () => {
     let runs = 0;
     const first = define('first', () => dependencyDown('bank'));
     const second = define('second', () => (runs++, dependencyDown('bank')), { concurrency: 1 });
@@ -211,7 +211,7 @@ describe('an outage', () => {
     expect(runs).toBe(1);
   });
 
-  it('does not leave other subscriptions paused after recovery if an operator paused the subscription that tests the dependency', async () => {
+  it('of a dependency stops pausing other subscriptions after recovery, even if an operator paused the subscription that probes it', async () => {
     let down = true;
     const ask = (): Outcome => {
       if (down) throw new BankDown('x');
@@ -252,7 +252,7 @@ describe('after the runtime has closed', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('no timer remains for a settlement that failed during the close', async () => {
+  it('no timer remains for a dead letter publish that failed while the runtime was closing', async () => {
     // Closing begins after 1 s and must end before the shutdown is forced. The publish fails in between.
     const transport = embeddedWith((inner) => ({
       subscribe: async (spec) => {

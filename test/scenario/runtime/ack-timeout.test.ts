@@ -59,7 +59,7 @@ describe('an ack timeout', () => {
   });
 
   // what waits for its slot is not timed; A-06: the backoff is added to the timeout.
-  it("A-03, A-06: counts from the start of the run, not from the message's arrival", async () => {
+  it('A-03, A-06: starts when the handler is called, not when the message arrives', async () => {
     const world = new World();
     const { handle } = lasting(world, [seconds(4), seconds(4), seconds(4)]);
     await world.start({ handlers: [handler(handle, { concurrency: 1, ackTimeoutBackoff: fixedBackoff(100) })] });

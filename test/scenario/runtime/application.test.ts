@@ -101,7 +101,7 @@ describe('the test kit', () => {
     expect(shop.log).toEqual(['start', 'shipped A-1', 'stop', 'start', 'shipped A-1', 'stop']);
   });
 
-  it('sets the RuntimeRef that the container binds', async () => {
+  it('makes the RuntimeRef bound in the dependency injection container resolve to the test runtime', async () => {
     const { container, config } = createShop();
     container.bind(RuntimeRef).toConstantValue(new RuntimeRef());
     await using kit = await testRuntime(config);
@@ -232,7 +232,7 @@ describe('startApplication', () => {
   });
 });
 
-it('/runningz stays 200 during an outage that fails /readyz, and is 503 during a shutdown', async () => {
+it('/runningz returns 200 while a dependency outage makes /readyz return 503, and returns 503 during a shutdown', async () => {
   const handler = { name: 'charge', source: orders, subscription: 'billing' };
   const handlers = [defineHandler({ ...handler, handle: () => dependencyDown('bank') })];
   const health = healthEndpoint({ port: 0 });
@@ -325,7 +325,7 @@ describe('a redrive', () => {
   });
 });
 
-it('NestJS runs a config, and lets a global module that is imported first publish at bootstrap', async () => {
+it('under NestJS, a global module imported before PulseworkModule can publish in onApplicationBootstrap, and the message is handled', async () => {
   const { shop, config } = createShop();
   const useFactory = (runtime: RuntimeRef) => ({
     onApplicationBootstrap: () => runtime.publisher(orders).publish('A-1'),

@@ -132,7 +132,7 @@ describe('each delivery of a batch', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('is settled by a single outcome returned for the whole batch', async () => {
+  it('is dead-lettered when the handler returns a single poison outcome for the whole batch', async () => {
     await world.startBatches(() => poison('bad'));
     await world.publishAll('a b c');
     await world.clock.advanceBy(0);

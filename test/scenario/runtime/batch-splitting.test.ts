@@ -45,19 +45,22 @@ it.each<[string, HandlerOptions]>([
     'a rule that makes the error permanent',
     { onError: [{ errorClass: RowError, outcome: (error: Error) => poison(error) }] },
   ],
-])('a throwing batch handler dead-letters only the bad rows with %s', async (_, options) => {
-  const { inserted } = await insertRows({ ...options, concurrency: 1 }, hours(1));
-  expect(inserted).toEqual(ROWS.filter((row) => !BAD.includes(row)).map((row) => [row, 1]));
-  expect((await world.deadLetters('rows', 's')).map(payloadOf)).toEqual(BAD);
-});
+])(
+  'when a batch handler throws, only the messages that cause the error are dead-lettered (with %s)',
+  async (_, options) => {
+    const { inserted } = await insertRows({ ...options, concurrency: 1 }, hours(1));
+    expect(inserted).toEqual(ROWS.filter((row) => !BAD.includes(row)).map((row) => [row, 1]));
+    expect((await world.deadLetters('rows', 's')).map(payloadOf)).toEqual(BAD);
+  },
+);
 
-it('a failing batch is not split during an outage', async () => {
+it('a failing batch is not split into smaller batches if its error matches a dependency outage rule', async () => {
   const { sizes } = await insertRows({ outage: [{ dependency: 'database', errors: [RowError] }] }, 500);
   expect(sizes).toEqual([100]);
 });
 
 it.each<HandlerOptions>([{ timeoutMs: 1_000 }, { timeoutMs: 1_000, retryTopic: true }, { ackTimeoutMs: 1_000 }])(
-  'a hanging batch handler dead-letters only the rows that hang with %j',
+  'when a batch handler hangs, only the messages that cause the hang are dead-lettered (options %j)',
   async (options) => {
     const { inserted } = await insertRows({ ...options, redelivery: { maxDeliveries: 3 } }, hours(1));
     expect(inserted).toHaveLength(ROWS.length - BAD.length);

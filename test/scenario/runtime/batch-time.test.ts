@@ -41,7 +41,7 @@ describe('batch handler timeouts', () => {
     expect(world.settled).toEqual(['success#1']);
   });
 
-  it('do not count while a batch waits for a slot', async () => {
+  it('exclude the time that a batch waits for a concurrency slot', async () => {
     await world.startBatches(() => world.wait(80).then(() => success()), { timeoutMs: 100, concurrency: 1 });
     await world.publishAll('a b c d e f g h i');
     await world.clock.advanceBy(seconds(5));

@@ -37,7 +37,7 @@ describe('a delivery that waits for its batch', () => {
     expect(world.backlog('orders', 's')).toBe(1);
   });
 
-  it('does not start during an outage, except to test the dependency', async () => {
+  it('is not passed to the handler while a dependency is down, except to test whether the dependency has recovered', async () => {
     let down = true;
     await world.startBatches(() => (down ? dependencyDown('db', { retryAfterMs: seconds(1) }) : success()), {
       batch: { maxMessages: 1, maxWaitMs: 10 },
@@ -134,7 +134,7 @@ describe('a disconnect while a batch is being collected', () => {
     expect(world.settled).toEqual(['success#1']);
   });
 
-  it('does not pause the subscription permanently if a collected message was an outage probe', async () => {
+  it('does not pause the subscription permanently if a collected message was about to test a failed dependency', async () => {
     let down = true;
     await world.startBatches(() => (down ? dependencyDown('db', { retryAfterMs: seconds(1) }) : success()), {
       batch: { maxMessages: 2, maxWaitMs: 500 },

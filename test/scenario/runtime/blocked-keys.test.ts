@@ -140,7 +140,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(world.backlog('accounts', 's')).toBe(0);
     });
 
-    it('after a poison outcome is listed by blockedKeys() under the topic name when ordering is by partition', async () => {
+    it('is listed by blockedKeys() under the topic name when ordering is by partition and the handler returns poison()', async () => {
       const runtime = await world.start({
         handlers: [
           defineHandler({
@@ -165,7 +165,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(world.backlog('accounts', 's')).toBe(0);
     });
 
-    it('can be released by its bytes', async () => {
+    it('can be released by passing the key to release() as a Buffer', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       expect(subscription.release(Buffer.from('a'))).toBe(true);
     });
@@ -240,7 +240,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(await world.deadLetters('accounts', 's')).toHaveLength(1);
     });
 
-    it('is redelivered in order after a restart', async () => {
+    it('has its messages handled in order after a worker restart', async () => {
       const { runtime } = await blocked({ orderedNegativeAck });
       await world.drain(runtime);
       runs.length = 0;

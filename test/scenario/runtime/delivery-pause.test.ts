@@ -177,7 +177,7 @@ describe('K-53: the deliveryPause circuit breaker', () => {
     expect(pause()).toEqual({ state: 'open', opened: 2, delayMs: 2_000 });
   });
 
-  it('counts undecodable dead letters as failures and skips as successes', async () => {
+  it('counts undecodable messages as failures, and messages that the handler skips as successes', async () => {
     await start(() => skip('not mine'));
     await publish(3 * WINDOW);
     await world.clock.advanceBy(0);
@@ -321,7 +321,7 @@ describe('K-53: a half-open circuit breaker', () => {
   });
 });
 
-it("deliveryPause problems are reported at start with the handler's other problems", async () => {
+it("invalid deliveryPause options are reported at start in the same error as the handler's other invalid options", async () => {
   const starting = start(() => success(), { concurrency: 0, deliveryPause: { windowSize: 1.5, multiplier: 0 } });
   await expect(starting).rejects.toMatchObject({
     problems: [

@@ -66,7 +66,7 @@ describe('a graceful shutdown', () => {
     expect(world.backlog('orders', 's')).toBe(2);
   });
 
-  it('aborts runs at the deadline and returns their messages without counting an attempt', async () => {
+  it('aborts running handlers at the deadline, and their messages are redelivered as attempt 1', async () => {
     const runtime = await startHandler(
       (order) =>
         new Promise((_, reject) => {
@@ -114,7 +114,7 @@ describe('a graceful shutdown', () => {
     expect(world.backlog('orders', 's')).toBe(1);
   });
 
-  it('reports handlers that ignore their signal, and still closes', async () => {
+  it('lists handlers that ignore their abort signal in stillRunning, and still closes the runtime', async () => {
     world.endsEarly = true;
     const runtime = await startHandler(() => new Promise(() => undefined));
     await world.publish('orders', 1);
@@ -173,7 +173,7 @@ describe('a graceful shutdown', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('with an infinite deadline waits as long as it takes', async () => {
+  it('with an infinite deadline waits for a handler that runs for an hour', async () => {
     const runtime = await startHandler(async () => {
       await wait(seconds(3_600));
       return success();

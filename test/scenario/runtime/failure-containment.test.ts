@@ -163,7 +163,7 @@ describe('a hanging handler with an ack timeout', () => {
 });
 
 it.each(['retry topic', 'attempt store'])(
-  'a failing message keeps its delays and attempts across restarts with the %s',
+  'a failing message is retried on schedule with the right attempt number across restarts, using the %s',
   async (kind) => {
     const world = newWorld();
     const startMs = world.clock.now();

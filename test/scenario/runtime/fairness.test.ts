@@ -105,7 +105,7 @@ describe('one tenant with 10,000 messages ahead of 9 tenants with 10 each', () =
 });
 
 describe('messages over a fairness quota', () => {
-  it('queue up to maxLaneMessages, then pause the subscription until some have run', async () => {
+  it('queue up to maxLaneMessages per tenant, then pause the subscription until some have run', async () => {
     await start(slowly, { concurrency: 4, maxLaneMessages: 10, fairness: { by: tenantOf, maxConcurrent: 1 } });
     await publish(...numbered('noisy/k', 20), 'calm/k#1');
     await world.clock.advanceBy(0);

@@ -104,7 +104,7 @@ describe('an idempotent handler', () => {
     await world.end();
   });
 
-  it('rejects an option value that idempotent() did not create', async () => {
+  it('fails at start if its "idempotent" option was not created with idempotent()', async () => {
     const { world, handler } = setUp(() => success(), { idempotent: {} as never });
     await expect(world.start({ handlers: [handler] })).rejects.toThrow(
       /"idempotent" must be created with idempotent\(\)/,

@@ -34,7 +34,7 @@ async function startOutage(options: Partial<RuntimeOptions> = {}) {
   return { world, cut, runtime, fail, lines };
 }
 
-it('an outage logs each cause once, then summaries, and logs "stall ended" for each "progress stalled"', async () => {
+it('a long publish failure logs one warning and then summaries, and each "progress stalled" gets a matching "stall ended"', async () => {
   const { world, cut, runtime, lines } = await startOutage();
 
   await world.clock.advanceBy(100_000);
@@ -68,7 +68,7 @@ it('an outage logs each cause once, then summaries, and logs "stall ended" for e
   expect(world.clock.pendingTimers).toEqual([]);
 });
 
-it('a publish failure that returns after a recovery logs a new warning', async () => {
+it('a new warning is logged when publishing fails again after it had recovered', async () => {
   const { world, cut, fail, lines } = await startOutage();
   await world.clock.advanceBy(1_000);
   cut.publishFails = false;

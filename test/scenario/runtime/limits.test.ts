@@ -116,7 +116,7 @@ describe('timeoutMs', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('pauses a subscription with more abandoned runs than its concurrency, until they end', async () => {
+  it('pauses the subscription while more timed-out handler calls are still running than `concurrency`', async () => {
     const endings: (() => void)[] = [];
     const { runtime } = await startHandler(
       ({ attempt }) => (attempt < 3 ? new Promise((resolve) => endings.push(() => resolve(success()))) : success()),
@@ -191,7 +191,7 @@ describe('maxHeld', () => {
 });
 
 describe('pause and resume', () => {
-  it('stop new runs while paused and continue afterwards', async () => {
+  it('stop handler calls while the subscription is paused, and handle its backlog afterwards', async () => {
     const { runtime, runs } = await startHandler(() => success(), {});
     const handle = runtime.subscription('s', 'orders');
     handle.pause();

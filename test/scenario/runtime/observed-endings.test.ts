@@ -175,7 +175,7 @@ describe('oldestRunMs', () => {
     await world.drain(runtime);
   });
 
-  it('in health counts from the reconnect when a failed publish is retried on a new connection', async () => {
+  it('in health is measured from the reconnect when a failed publish is retried on a new connection', async () => {
     const cut = new CutTransport(embedded({ broker: world.broker }));
     const handler = defineHandler({ ...common, handle: () => success(receipts.message(1)) });
     const runtime = await world.start({ transport: cut.transport, handlers: [handler] });

@@ -135,7 +135,7 @@ describe('splitting', () => {
   const options = { batch: { maxMessages: 100 }, redelivery: { maxDeliveries: 10 } };
   const rows = (count: number): string => Array.from({ length: count }, (_, row) => row).join(' ');
 
-  it('a failed batch backs off when all parts fail too, and counts an attempt only for single-message batches', async () => {
+  it('a failed batch backs off when all its parts fail too, and only a failed batch of one message counts as an attempt', async () => {
     let isUp = false;
     await world.startBatches(() => {
       if (!isUp) throw new Error('too many connections');

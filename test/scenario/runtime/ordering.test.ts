@@ -74,7 +74,7 @@ describe.each(['disabled', 'best-effort'] as const)('key ordering (ordered nacks
         throw new Error('boom');
       },
     ],
-  ])('blocks only its own key when a message ends with %s', async (_, failing) => {
+  ])('delays only the later messages of the same key when a handler call ends with %s', async (_, failing) => {
     let failed = false;
     const { runs } = await start(({ payload }) => {
       if (payload !== 'a1' || failed) return success();

@@ -50,7 +50,7 @@ class Bank {
 }
 
 describe('a dependency outage', () => {
-  it('is probed with two messages after 10 s, backing off up to a minute, without counting attempts', async () => {
+  it('is first probed with two messages after 10 s, then at intervals that grow to a minute, and the probes use no attempts', async () => {
     const bank = new Bank();
     bank.backMs = minutes(5);
     await bank.world.start({ handlers: [handler('pay', bank.ask, { concurrency: 1 })] });
@@ -86,7 +86,7 @@ describe('a dependency outage', () => {
     await bank.world.end();
   });
 
-  it("also pauses a handler that lists the dependency without error classes, but that handler's errors cause no pause", async () => {
+  it('also pauses a handler that lists the dependency without error classes, though errors from that handler start no pause', async () => {
     const bank = new Bank();
     const along: number[] = [];
     const startMs = bank.world.clock.now();
@@ -136,7 +136,7 @@ describe('a dependency outage', () => {
     await world.end();
   });
 
-  it("of two dependencies lists each in health's dependenciesDown until that dependency recovers", async () => {
+  it("is listed in health's dependenciesDown until that dependency recovers, independently of a second failed dependency", async () => {
     const world = new World();
     const down = new Set(['bank', 'mail']);
     const handle = ({ payload }: Delivery): Outcome => {
@@ -180,7 +180,7 @@ describe('a dependency outage', () => {
     await world.end();
   });
 
-  it('with "scope: key" but no ordering fails the run with an explanation', async () => {
+  it('reported with "scope: key" fails the message with an error saying that the "ordering" option is required', async () => {
     const world = new World();
     await world.start({ handlers: [handler('pay', () => dependencyDown('x', { scope: 'key' }))] });
     await world.publish('pay-jobs', 1);
@@ -218,7 +218,7 @@ describe('a dependency outage', () => {
     [[{ dependency: 'x', errors: [BankDown], after: 1 }], /unknown option "outage\[0\].after"/],
     [[{ errors: [BankDown] }], /"outage\[0\].dependency" is missing; it must be the name of the dependency/],
     ['bank', /"outage" must be an array/],
-  ])('rule with the invalid value %j is rejected at start', async (outage, reason) => {
+  ])('configured with the invalid "outage" option %j is rejected at start', async (outage, reason) => {
     const world = new World();
     const options = { outage } as unknown as Partial<HandlerOptions>;
     await expect(world.start({ handlers: [handler('pay', () => success(), options)] })).rejects.toThrow(reason);

@@ -111,7 +111,7 @@ describe('retry', () => {
   });
 
   it.each(['exclusive', 'failover', 'shared', 'key-shared'] as const)(
-    'counts attempts correctly on %s',
+    'passes the attempt numbers 1, 2 and 3 to the handler on a subscription of type %s',
     async (type) => {
       const { runs } = await startHandler((order) => (order.attempt < 3 ? retry() : success()), { type });
       await world.publish('orders', { id: 'a' });
@@ -183,7 +183,7 @@ describe('defer', () => {
     expect(world.backlog('orders', 'billing')).toBe(0);
   });
 
-  it('accepts a Date', async () => {
+  it('with a Date runs the message again at that time', async () => {
     const due = new Date(world.clock.now() + seconds(3));
     const { runs } = await startHandler(() => (world.clock.now() < due.getTime() ? defer(due) : success()));
     await world.publish('orders', { id: 'a' });
@@ -239,7 +239,7 @@ describe('dependencyDown', () => {
 });
 
 describe('fatal', () => {
-  it('drains the runtime, rejects closed, and leaves the message in the subscription', async () => {
+  it('shuts the runtime down, rejects the runtime.closed promise, and leaves the message in the backlog', async () => {
     const { runtime } = await startHandler(() => fatal('licence expired'));
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(seconds(40));
@@ -273,7 +273,7 @@ describe('an invalid outcome', () => {
     defer(Infinity),
     defer(new Date(NaN)),
     dependencyDown('x', { retryAfterMs: -5 }),
-  ])('with an invalid number counts as a failed run: %o', async (outcome) => {
+  ])('such as %o, whose delay is invalid, does not leave its message stuck in the backlog', async (outcome) => {
     await startHandler((order) => (order.attempt === 1 ? outcome : success()));
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(seconds(2));

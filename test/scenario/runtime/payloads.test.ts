@@ -56,7 +56,7 @@ describe('undecodable payloads', () => {
     expect(world.backlog('orders', 'billing')).toBe(0);
   });
 
-  it('do not include a payload whose schema throws an exception: that message is retried, not dead-lettered', async () => {
+  it('are not dead-lettered if the schema itself throws: the message is retried until the schema works', async () => {
     let broken = true;
     const schema = z.object({ id: z.string() }).refine(() => {
       if (broken) throw new TypeError('validator broken');
@@ -99,7 +99,7 @@ describe('an invalid outgoing message', () => {
     ['an oversized payload', {}, receipts.message({ order: 'x'.repeat(6 * 1024 * 1024) })],
     ['an unknown option', {}, receipts.message({ order: 'a' }, { keey: 'k' } as never)],
     ['a non-string property', {}, receipts.message({ order: 'a' }, { properties: { n: 5 as never } })],
-  ] as const)('is rejected for %s', async (_, options, message) => {
+  ] as const)('dead-letters its input message with the cause publish-refused for %s', async (_, options, message) => {
     await startHandler(() => success(message), { ...options, redelivery: { maxDeliveries: 1 } });
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(0);

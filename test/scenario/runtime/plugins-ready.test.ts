@@ -87,7 +87,7 @@ describe('a plugin that hangs', () => {
     expect(await draining).toMatchObject({ complete: true });
   });
 
-  it('in onClose does not keep other plugins from flushing records and releasing ports and listeners', async () => {
+  it('in onClose does not stop other plugins from flushing the audit log, closing the health port and removing signal listeners', async () => {
     const written: AuditRecord[] = [];
     const audit = auditLog({ write: (record) => after(10).then(() => void written.push(record)) });
     const health = healthEndpoint({ port: 0 });

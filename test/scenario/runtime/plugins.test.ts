@@ -112,7 +112,7 @@ describe('starting with plugins', () => {
     expect(trace.slice(0, 5)).toEqual(['a start', 'b start', 'a run begins', 'b run begins', 'handler']);
   });
 
-  it('logs which plugin it is waiting for after 10 s', async () => {
+  it('logs the name of a plugin whose onStart has not finished after 10 s', async () => {
     let go: () => void = () => undefined;
     const waiting = traced('b', { onStart: () => new Promise((resolve) => (go = resolve)) });
     const starting = start(() => success(), [traced('a'), waiting]);
@@ -141,7 +141,7 @@ describe('starting with plugins', () => {
 });
 
 describe('a run with plugins', () => {
-  it('enters the plugins from the outermost inwards, and leaves in reverse', async () => {
+  it('nests the aroundHandler and aroundPublish hooks in list order, with the first plugin outermost', async () => {
     expect(
       await traceOf(() => (trace.push('handler'), success(receipts.message(1))), [traced('a'), traced('b')]),
     ).toEqual([

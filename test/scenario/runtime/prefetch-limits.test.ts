@@ -51,7 +51,7 @@ async function publishJobs(first: number, count: number, ms: number): Promise<vo
 const jobsOf = (name: string): number[] => runs.filter(({ worker }) => worker === name).map(({ job }) => job);
 
 describe.each<HandlerOptions>([{}, { retryTopic: true }])('with %j', (options) => {
-  it('a worker that turns slow returns prefetched messages to the broker, and another runs them as attempt 1', async () => {
+  it('a worker whose jobs become slow returns prefetched messages to the broker, and another worker runs them as attempt 1', async () => {
     await startWorker('a', options);
     await publishJobs(100, 10, 0);
     await world.clock.advanceBy(100);

@@ -93,7 +93,7 @@ describe('a graceful shutdown', () => {
     ['waits for a short retry', {}, retryAfter(2_000)],
     ['moves a long retry to the retry topic', { retryTopic: true }, retryAfter(minutes(1))],
     ['moves a deferral to the retry topic', { retryTopic: true }, defer(8_000)],
-  ])('%s', async (_, options, failure) => {
+  ])('%s, so that the next worker does not rerun the rest of the producer batch', async (_, options, failure) => {
     const worker = await start(options, failsOnce(failure));
     await publish(range(50));
     await world.clock.advanceBy(150);
@@ -116,7 +116,7 @@ describe('a graceful shutdown', () => {
   it.each([
     ['stops waiting for retries that keep failing', 10, 'closed', 1],
     ['waits for failing retries that will be dead-lettered in time', 3, 'draining', 0],
-  ])('%s', async (_, maxDeliveries, state, warned) => {
+  ])('in the middle of a producer batch %s', async (_, maxDeliveries, state, warned) => {
     const worker = await start({ redelivery: { maxDeliveries } }, ({ payload }) =>
       payload === 0 ? success() : retry('bad'),
     );

@@ -215,7 +215,7 @@ describe.each<[ErrorCode, boolean]>([
     expect(await service.stored('orders-s-DLQ')).toEqual([0, 1]);
   });
 
-  it('delays outbox rows without rejecting them', async () => {
+  it('delays the publishing of outbox rows until the topic recovers, and loses none', async () => {
     const service = new Service();
     await service.start(forward, {}, { outbox: service.outbox });
     await service.addToOutbox(receipts.message(0, { key: 'k' }));
@@ -259,18 +259,21 @@ describe('a failure caused by the message', () => {
   it.each<[ErrorCode, number | undefined, string]>([
     ['MESSAGE_TOO_LARGE', undefined, 'the message is too large'],
     ['NOT_ALLOWED', hours(1), 'NotAllowedError: Exceeds max allowed delivery delay'],
-  ])('uses an attempt: %s with the delay %s', async (code, deliverAfterMs, text) => {
-    const service = new Service();
-    await service.start(async (value) => {
-      await service.runtime.publisher(receipts).publish(value, { deliverAfterMs });
-      return success();
-    }, once);
-    await service.send(0);
-    service.rejections.set(full('receipts'), new TransportError(code, text, { retriable: false }));
-    await service.send(1);
+  ])(
+    'counts as a failed attempt when the broker rejects a publish with %s (deliverAfterMs: %s)',
+    async (code, deliverAfterMs, text) => {
+      const service = new Service();
+      await service.start(async (value) => {
+        await service.runtime.publisher(receipts).publish(value, { deliverAfterMs });
+        return success();
+      }, once);
+      await service.send(0);
+      service.rejections.set(full('receipts'), new TransportError(code, text, { retriable: false }));
+      await service.send(1);
 
-    expect(await service.stored('orders-s-DLQ')).toEqual([1]);
-  });
+      expect(await service.stored('orders-s-DLQ')).toEqual([1]);
+    },
+  );
 
   it("uses an attempt if the message's reply topic does not exist", async () => {
     const service = new Service();
@@ -377,7 +380,7 @@ describe('messages that choose a missing output topic', () => {
 it.each([
   ['orders-s-DLQ', poison('invalid')],
   ['orders-s-RETRY', retryAfter(hours(1))],
-])('healthy messages run while the producer of %s is still opening', async (name, failure) => {
+])('other messages are still handled while the producer for the topic %s is opening', async (name, failure) => {
   const service = new Service();
   await service.start((value) => (value < 100 ? failure : forward(value)), { retryTopic: true });
   service.hanging.add(full(name));

@@ -79,7 +79,7 @@ describe('runtime.publisher', () => {
     ['two delivery times', { id: 'a' }, { deliverAt: new Date(5), deliverAfterMs: 5 }, /not both/],
     ['a negative delay', { id: 'a' }, { deliverAfterMs: -1 }, /"deliverAfterMs" must be a duration/],
     ['a payload that is too large', { id: 'x'.repeat(6 * 1024 * 1024) }, {}, /was rejected/],
-  ])('rejects %s', async (_, payload, options, message) => {
+  ])('fails with PUBLISH_REFUSED and publishes nothing for %s', async (_, payload, options, message) => {
     const runtime = await world.start({ handlers: [idle()] });
     await expect(runtime.publisher(orders).publish(payload, options)).rejects.toMatchObject({
       code: 'PUBLISH_REFUSED',

@@ -141,7 +141,7 @@ describe('with an AttemptStore', () => {
     await deaths.world.end();
   });
 
-  it('no record remains for acknowledged or dead-lettered messages', async () => {
+  it('the store is empty once every message has been acknowledged or dead-lettered', async () => {
     const deaths = new Deaths();
     deaths.does = ({ payload, attempt }) => (payload === 'bad' || attempt === 1 ? retry() : success());
     for (const value of ['a', 'bad', 'b']) await deaths.world.publish('jobs', value);
@@ -154,7 +154,7 @@ describe('with an AttemptStore', () => {
     await store.close();
   });
 
-  it('a shutdown leaves messages in the backlog, without running them, if they wait to run alone after a crash', async () => {
+  it('a shutdown leaves messages in the backlog without running them if they are queued for one-at-a-time retries after a crash', async () => {
     const deaths = new Deaths();
     for (const value of ['killer', 'a']) await deaths.world.publish('jobs', value);
     deaths.does = ({ payload }) => (payload === 'killer' ? 'dies' : 'hangs');

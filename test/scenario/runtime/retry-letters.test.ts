@@ -38,7 +38,7 @@ function handler(handle: (delivery: Delivery) => Outcome, more: Partial<HandlerO
 }
 
 describe('a one-hour retry through the retry topic', () => {
-  it('acknowledges the original and runs when due, with its attempt number, origin and properties', async () => {
+  it('acknowledges the original message, and reruns the handler when due with the next attempt and the original topic and properties', async () => {
     const world = new World();
     const seen: Pick<Delivery, 'attempt' | 'properties' | 'topic' | 'originId' | 'redeliveryCount'>[] = [];
     const at: number[] = [];
@@ -64,7 +64,7 @@ describe('a one-hour retry through the retry topic', () => {
     await world.end();
   });
 
-  it('ends in one dead letter that names the origin when every attempt fails', async () => {
+  it('dead-letters the message once, with its original topic and message id, when every attempt fails', async () => {
     const world = new World();
     await world.start({ handlers: [handler(() => retry('never'))] });
     await world.publish('jobs', 'a', { properties: { tenant: 'acme' } });
@@ -204,7 +204,7 @@ describe('with a retry topic', () => {
       /its retry letter topic persistent:\/\/public\/default\/jobs is also a source topic; change "retryTopic"/,
     ],
     [{ retryTopic: 'x', deadLetterTopic: 'x' }, /is also its retry topic/],
-  ] as const)('%j is rejected at start', async (options, reason) => {
+  ] as const)('the handler options %j are rejected at start with a ConfigurationError', async (options, reason) => {
     const world = new World();
     const starting = world.start({ handlers: [handler(() => success(), options)] });
     await expect(starting).rejects.toThrow(reason);

@@ -94,7 +94,7 @@ describe('runtime.transaction', () => {
     await world.drain(runtime);
   });
 
-  it('aborts the transaction and its signal on timeout', async () => {
+  it('aborts the transaction, fires its AbortSignal and rejects with TRANSACTION_ENDED on timeout', async () => {
     const runtime = await start();
     let signal: AbortSignal | undefined;
     const hanging = runtime.transaction(

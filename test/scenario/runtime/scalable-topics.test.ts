@@ -84,7 +84,7 @@ describe.each(Object.entries(transports))('a scalable topic on %s', (_, connect)
   );
 });
 
-test('the test kit reads a scalable topic and its dead letters', async () => {
+test("the test kit's published() and deadLetters() return the output and the dead letters of a handler on a scalable topic", async () => {
   const handler = defineHandler({
     ...base,
     handle: ({ payload }) => (payload === 'bad' ? poison('bad') : success(invoices.message(payload))),
@@ -121,7 +121,7 @@ test.each([
   [{ pattern: /topic:\/\/public\/default\/.*/ }, 'cannot match scalable topics'],
   ['topic://orders', 'name a scalable topic as "topic://tenant/namespace/topic"'],
   ['topic://public/default/orders-partition-0', 'without a partition or segment'],
-])('the source %o fails at start', async (source, text) => {
+])('startup rejects %o as an invalid way to subscribe to scalable topics', async (source, text) => {
   await expect(
     Runtime.start({ transport: embedded(), handlers: [defineHandler({ ...base, source })], logger }),
   ).rejects.toThrow(text);

@@ -201,7 +201,7 @@ describe('the settlement window (maxPendingSettlements)', () => {
     expect(worker.ackCalls.map(({ length }) => length)).toEqual([2, 1, 1, 1]);
   });
 
-  it.each([-1, 1.5, Infinity])('rejects the size %d', async (maxPendingSettlements) => {
+  it.each([-1, 1.5, Infinity])('rejects the invalid value %d at start', async (maxPendingSettlements) => {
     await expect(new Worker().start(done, { maxPendingSettlements })).rejects.toThrow(
       '"maxPendingSettlements" must be',
     );
@@ -318,7 +318,7 @@ describe('outgoing messages in the settlement window', () => {
     expect(pauses).toMatchObject([{ fields: { reason: 'outage', dependenciesDown: ['output topic'] } }]);
   });
 
-  it('open no more transactions than the concurrency', async () => {
+  it('are published in at most `concurrency` transactions at a time', async () => {
     const worker = await new Worker().send(40);
     await worker.start(forward, { transactional: true, concurrency: 4 });
     await worker.clock.advanceBy(seconds(5));

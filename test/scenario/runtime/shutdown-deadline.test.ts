@@ -50,7 +50,7 @@ it.each([...PARTS.map((part) => [[part]]), [[...PARTS]]])(
   },
 );
 
-it('close ends a drain without a deadline and destroys an unresponsive transport', async () => {
+it('close() interrupts a graceful shutdown that has no deadline, and destroys an unresponsive transport', async () => {
   const { clock, runtime, destroy } = await busyWorker(PARTS);
   void runtime.drain({ deadlineMs: Infinity });
   await clock.advanceBy(10_000);

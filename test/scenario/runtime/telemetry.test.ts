@@ -135,7 +135,7 @@ describe('telemetry for a run', () => {
 });
 
 describe('telemetry for a batch', () => {
-  it('is reported once, with a run for each delivery', async () => {
+  it("reports the batch once, and each of its messages with that message's own outcome", async () => {
     const batch = { name: 'batch', source: topic('orders', { payload: z.string() }), subscription: 's' };
     const handle = (all: readonly Delivery[]): Outcome[] =>
       all.map(({ payload }) => (payload === 'b' ? poison('bad') : success()));
@@ -228,7 +228,7 @@ describe('telemetry', () => {
     }
   });
 
-  it('whose within() throws, changes the result, or calls the handler twice or never leaves the message handled exactly once', async () => {
+  it("cannot change a handler's outcome or call count, even if within() throws, alters the result, or calls it twice or never", async () => {
     const wrappers: readonly RunObserver['within'][] = [
       (run) => {
         run();

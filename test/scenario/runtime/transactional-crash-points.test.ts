@@ -83,18 +83,21 @@ const SHAPES: readonly { readonly title: string; readonly shape: Shape; readonly
 ];
 
 describe.each(SHAPES)('a transactional handler with $title', ({ shape, options }) => {
-  it('publishes each result once without faults', async () => {
+  it('publishes each outgoing message exactly once when no fault is injected', async () => {
     const { end } = await run(shape, options, { at: 0, fault: 'throws' });
     expect(sorted(end)).toEqual(sorted(WHOLE));
   });
 
-  it.each<Fault>(FAULTS)('publishes each result once when any one call has the fault %s', async (fault) => {
-    const { counted } = await run(shape, options, { at: 0, fault });
-    expect(counted).toBeGreaterThan(20);
-    // The first two are the question at start whether there are transactions: that fails the start, as it must.
-    for (let at = 3; at <= counted; at++) {
-      const { end, hit } = await run(shape, options, { at, fault });
-      expect(sorted(end), `call ${at} (${hit ?? 'not reached'})`).toEqual(sorted(WHOLE));
-    }
-  });
+  it.each<Fault>(FAULTS)(
+    'publishes each outgoing message exactly once when the fault "%s" is injected at any one transport call',
+    async (fault) => {
+      const { counted } = await run(shape, options, { at: 0, fault });
+      expect(counted).toBeGreaterThan(20);
+      // The first two are the question at start whether there are transactions: that fails the start, as it must.
+      for (let at = 3; at <= counted; at++) {
+        const { end, hit } = await run(shape, options, { at, fault });
+        expect(sorted(end), `call ${at} (${hit ?? 'not reached'})`).toEqual(sorted(WHOLE));
+      }
+    },
+  );
 });

@@ -130,7 +130,7 @@ describe('a grouped transaction', () => {
     expect(world.telemetry.runs.flatMap((run) => run.transactionCalls)).toEqual(['begin', 'commit']);
   });
 
-  it('commits a single outcome without waiting for more', async () => {
+  it('commits a single finished message at once, without waiting for more messages', async () => {
     await start();
     await world.publish('jobs', 1);
     await world.clock.advanceBy(0);
@@ -145,7 +145,7 @@ describe('a grouped transaction', () => {
     expect([Math.max(...groupSizes), world.backlog('jobs', 's')]).toEqual([125, 0]);
   });
 
-  it('holds at most 1 MiB, unless one outcome is larger', async () => {
+  it('contains at most 1 MiB of outgoing messages, unless one handler call alone returns more', async () => {
     await publish(5);
     await start(({ payload }) => success(out.message('x'.repeat(payload === 4 ? 2_000_000 : 400_000))));
     expect(groupSizes).toEqual([2, 2, 1]);
@@ -222,7 +222,7 @@ describe('a grouped transaction', () => {
 });
 
 describe('the other messages of a group', () => {
-  it('commit at once, without a second run, when an outgoing message is rejected', async () => {
+  it('commit at once, without running again, when the broker rejects the output of one message in the transaction', async () => {
     faults.publish = (value) => (value === BAD ? fail('MESSAGE_TOO_LARGE', false) : undefined);
     await publish(10);
     await start();
@@ -292,7 +292,7 @@ describe('the other messages of a group', () => {
 });
 
 it.each([true, { group: true }])(
-  'with transactional %j, an aborted input reruns before its successor, whenever its redelivery arrives',
+  "with transactional %j, a message whose transaction aborted reruns before its key's next message, however the redelivery is timed",
   async (transactional) => {
     await start(echo, { type: 'key-shared', ordering: 'key', transactional });
     // Each round reports the abort one microtask later, so that the redelivery meets every step of the settlement.

@@ -162,7 +162,7 @@ describe('a transactional ack that failed or may have failed', () => {
     expect(scripted.asked.slice(3)).toEqual(['t1 acknowledge 1:0:-1', 't1 abort', 'redeliver 1:0:-1', ...WHOLE('t2')]);
   });
 
-  it('with a conflict aborts without a dead letter or duplicate output', async () => {
+  it('with TRANSACTION_CONFLICT reruns the message as the same attempt, without a dead letter or duplicate output', async () => {
     scripted.script.acknowledge = [fails('TRANSACTION_CONFLICT', false)];
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1, 1] });
     expect(await world.deadLetters('jobs', 's')).toEqual([]);

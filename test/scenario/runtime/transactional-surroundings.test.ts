@@ -246,7 +246,7 @@ describe('a graceful shutdown with a transactional handler', () => {
     },
   );
 
-  it('completes and leaves a message in the backlog if it awaits redelivery after an abort', async () => {
+  it('does not wait for a message that is due for redelivery after an aborted transaction, and leaves that message in the backlog', async () => {
     scripted.script.acknowledge = [fails('TRANSACTION_CONFLICT', false)];
     const { runtime } = await start(echo);
     await world.publish('jobs', 1);

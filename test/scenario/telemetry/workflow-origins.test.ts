@@ -11,7 +11,7 @@ it.each([
   ['schedule', /^start job/],
   ['topic', /^process .*jobs/],
 ])(
-  "a %s that starts a concurrency-limited workflow is in the same trace as the step's span, which has the heartbeat event",
+  "a %s that starts a concurrency-limited workflow shares a trace with the workflow's step span, which records the heartbeat",
   async (origin, first) => {
     const sdk = new OtelSdk();
     sdk.register();

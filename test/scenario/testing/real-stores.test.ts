@@ -62,7 +62,7 @@ test.each([
   },
 );
 
-test('testRuntime accepts the memory stores of a config and replaces its real attempt store', async () => {
+test("testRuntime accepts a config's in-memory stores, and never opens the config's production attempt store", async () => {
   const attemptStore = real(memoryAttemptStore());
   const open = vi.spyOn(attemptStore, 'open');
   const outbox = memoryOutbox();

@@ -114,7 +114,7 @@ it("a workflow's encoded outgoing message is not published until a worker with t
   expect(await test.published('news')).toEqual(['hello']);
 });
 
-it('publish plugins, remote steps and children work under a codec', async () => {
+it('a workflow with a remote step, a child workflow and an aroundPublish plugin completes when workflowCodec is set', async () => {
   const inner = defineWorkflow({
     name: 'inner',
     version: 1,
@@ -140,7 +140,7 @@ it('publish plugins, remote steps and children work under a codec', async () => 
   expect(await test.result(outer, 'a')).toBe(42);
 });
 
-it("a step's reply is encoded in an outbox that another process relays", async () => {
+it("a remote step's reply is encoded with the workflow codec even when a process without the codec relays it from an outbox", async () => {
   const outbox = memoryOutbox();
   const inbox = effects<MemoryOutboxTransaction>({ store: outbox.effects(), ttlMs: minutes(60) });
   const handler = defineHandler({

@@ -11,7 +11,9 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
   },
 );
 
-it('schedules, triggers, limits and heartbeats work on a store from the first release', async ({ skip }) => {
+it("schedules, triggers, limits and heartbeats violate no invariant on the in-memory workflow store of Pulsework's first release", async ({
+  skip,
+}) => {
   skip(!hasRelease, 'this clone does not contain the released commit');
   const { memoryWorkflowStore } = await releasedPackage();
   expect(await runCoordination(9, memoryWorkflowStore())).toEqual([]);

@@ -72,7 +72,7 @@ async function endedRight({ effects }: World, run: CrashedRun, isPacked: boolean
 }
 
 it.each([true, false])(
-  'an order workflow ends correctly under every fault at every call (packed: %s)',
+  'an order workflow completes or is compensated, whichever store or broker call a fault hits ("packed" signal sent: %s)',
   { timeout: 120_000 },
   async (isPacked) => {
     const hits = new Set<string>();

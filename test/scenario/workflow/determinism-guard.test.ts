@@ -51,7 +51,7 @@ it.each(USES)(
   },
 );
 
-it('the determinism guard ignores steps, compensations, queries and handlers', async () => {
+it('the determinism guard allows Date.now() and Math.random() in steps, compensations and queries', async () => {
   const free = job(async (flow) => {
     flow.query('now', () => Date.now());
     await flow.step('charge', async () => (await Promise.resolve(), Date.now()), {

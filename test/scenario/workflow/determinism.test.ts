@@ -86,17 +86,20 @@ it.each(CHANGES)(
   },
 );
 
-it.each(CHANGES)('code with %s also fails replayHistory on an exported history', async (_what, run, says) => {
-  await using test = await testWorkflow(old);
-  await test.start(old, START);
-  const history: unknown = JSON.parse(JSON.stringify(await test.history(old, '1')));
+it.each(CHANGES)(
+  'replayHistory rejects an exported history with WORKFLOW_DIVERGED for changed code with %s',
+  async (_what, run, says) => {
+    await using test = await testWorkflow(old);
+    await test.start(old, START);
+    const history: unknown = JSON.parse(JSON.stringify(await test.history(old, '1')));
 
-  await expect(replayHistory(job(run), history)).rejects.toMatchObject({
-    code: 'WORKFLOW_DIVERGED',
-    message: expect.stringContaining(says) as string,
-  });
-  await expect(replayHistory(old, history)).resolves.toBeUndefined();
-});
+    await expect(replayHistory(job(run), history)).rejects.toMatchObject({
+      code: 'WORKFLOW_DIVERGED',
+      message: expect.stringContaining(says) as string,
+    });
+    await expect(replayHistory(old, history)).resolves.toBeUndefined();
+  },
+);
 
 it('replayHistory fails if the replayed code returns a different result than the recorded workflow', async () => {
   await using test = await testWorkflow(old);
@@ -116,7 +119,7 @@ it('replayHistory fails if the replayed code returns a different result than the
   );
 });
 
-it('flow.patched takes the old path for older journals and the new path otherwise', async () => {
+it('flow.patched takes the old path in a workflow that passed that point before the patch, and the new path otherwise', async () => {
   const patched = job(async (flow) => {
     await flow.step('charge', () => 1);
     if (flow.patched('check-address')) await flow.step('check', () => 'ok');

@@ -109,7 +109,7 @@ it.each<[string, (flow: Flow) => Promise<unknown>]>([
   expect(await test.result(Job, '1')).toEqual(['late', 7]);
 });
 
-it('a finished race can be awaited again in flow.all', async () => {
+it('awaiting a finished flow.race again inside flow.all returns the same winner', async () => {
   const Job = workflow(async (flow) => {
     const race = flow.race({ a: flow.signal('a'), b: flow.signal('b') });
     const first = await race;
@@ -139,7 +139,7 @@ it('passing a signal wait that lost one flow.race to a second flow.race blocks t
   });
 });
 
-it('flow times, random numbers and ids are stable on replay, and differ between workflows and calls', async () => {
+it('flow.now(), flow.random() and flow.uuid() return the same values on replay, and the random values differ between calls', async () => {
   const seen: unknown[][] = [];
   const Job = workflow(async (flow) => {
     const values: unknown[] = [flow.now(), flow.random(), flow.random(), flow.uuid()];
@@ -288,7 +288,7 @@ describe("payloads above the broker's size limit", () => {
     expect(await test.published('papers')).toEqual(['small']);
   });
 
-  it("fail in the parent if they are a child's input or result", async () => {
+  it("make flow.child() reject in the parent workflow if they are the child's input or result", async () => {
     const Child = defineWorkflow({ name: 'child', version: 1, input: z.string(), run: async () => LARGE });
     const Parent = defineWorkflow({
       name: 'parent',

@@ -36,7 +36,7 @@ it('each of many parallel steps gets the last heartbeat progress of its failed a
   expect(await test.result(copy, '1')).toEqual(dates);
 });
 
-it("a compensation's retry gets its own heartbeat progress", async () => {
+it('a retried compensation receives the heartbeat progress of its own failed attempt, not that of the step it undoes', async () => {
   let seen: unknown;
   const copy = define('copy', async (flow) => {
     await flow.step('rows', ({ heartbeat }) => heartbeat(1), {

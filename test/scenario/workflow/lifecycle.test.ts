@@ -72,7 +72,7 @@ describe('concurrent Workflows.start calls', () => {
     expect([await run(await slow, 'slow'), await run(await orders, 'orders')]).toEqual(['done', 'done']);
   });
 
-  it('close only their own subscriptions on failure', async () => {
+  it("are independent: a failed call closes only its own subscriptions, and the other call's workflows still run", async () => {
     const { clock, runtime, closed, start, run } = await setUp();
     const [failing, orders] = [start(['billing', 'denied']), start(['orders'])];
     await clock.advanceBy(1_000);
@@ -104,7 +104,7 @@ describe('concurrent Workflows.start calls', () => {
 });
 
 describe('a failed Workflows.start', () => {
-  it('leaves a shared resolver open until the runtime closes', async () => {
+  it('leaves a dependency resolver that it shares with the runtime open until the runtime closes', async () => {
     const resolve = newResolver();
     const { world, runtime, start } = await setUp({ resolve });
     await start(['orders'], { resolve });
@@ -132,29 +132,32 @@ describe('a failed Workflows.start', () => {
 });
 
 describe('a shutdown during Workflows.start', () => {
-  it.each(['drain', 'close', 'fatal'] as const)('%s cancels the current and the queued start', async (how) => {
-    const stopper = defineHandler({
-      name: 'stop',
-      source: topic('stop'),
-      subscription: 's',
-      handle: () => fatal(new Error('stop')),
-    });
-    const { world, clock, runtime, closed, start } = await setUp({ handlers: [stopper] });
-    const store = memoryWorkflowStore();
-    const starts = [start(['billing', 'hung'], { store }), start(['orders'], { store })];
-    await clock.advanceBy(1);
-    expect(runtime.health().map(({ handler }) => handler)).toEqual(['stop']);
+  it.each(['drain', 'close', 'fatal'] as const)(
+    'triggered by %s rejects both the running and the queued Workflows.start call with ILLEGAL_STATE',
+    async (how) => {
+      const stopper = defineHandler({
+        name: 'stop',
+        source: topic('stop'),
+        subscription: 's',
+        handle: () => fatal(new Error('stop')),
+      });
+      const { world, clock, runtime, closed, start } = await setUp({ handlers: [stopper] });
+      const store = memoryWorkflowStore();
+      const starts = [start(['billing', 'hung'], { store }), start(['orders'], { store })];
+      await clock.advanceBy(1);
+      expect(runtime.health().map(({ handler }) => handler)).toEqual(['stop']);
 
-    if (how === 'fatal') await world.publish('stop', 1);
-    else void runtime[how]();
-    await clock.advanceBy(1);
+      if (how === 'fatal') await world.publish('stop', 1);
+      else void runtime[how]();
+      await clock.advanceBy(1);
 
-    expect(runtime.state).toBe(how === 'fatal' ? 'failed' : 'closed');
-    for (const starting of starts) await expect(starting).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
-    expect(closed.toSorted()).toEqual(['billing', 'stop']);
-    await expect(store.get({ name: 'orders', id: '1' })).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
-    expect(clock.pendingTimers).toEqual([]);
-  });
+      expect(runtime.state).toBe(how === 'fatal' ? 'failed' : 'closed');
+      for (const starting of starts) await expect(starting).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
+      expect(closed.toSorted()).toEqual(['billing', 'stop']);
+      await expect(store.get({ name: 'orders', id: '1' })).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
+      expect(clock.pendingTimers).toEqual([]);
+    },
+  );
 
   it("finishes by its deadline even if the workflow store's close() hangs", async () => {
     const { clock, runtime, start } = await setUp();

@@ -44,7 +44,7 @@ it.each<[WorkflowLimits<string>, number[]]>([
   expect(records.map(({ createdMs, endedMs = 0 }) => (endedMs - createdMs) / 1_000 - 10)).toEqual(expected);
 });
 
-it('a concurrency limit keeps the order of a long queue across a crash', async () => {
+it('workflows queued by a concurrency limit start in their original order after a worker crash', async () => {
   await using test = await testWorkflow(job({ concurrency: 1 }));
   const ids = Array.from({ length: 230 }, (_, i) => i).join(' ');
   await startAll(test, ids);
@@ -95,7 +95,7 @@ it.each([[{ concurrency: 3 }], [undefined]])(
   },
 );
 
-it('the test kit reports a workflow that is queued behind one waiting for a signal', async () => {
+it("the test kit's result() names the concurrency limit when a workflow is queued behind another that waits for a signal", async () => {
   await using test = await testWorkflow(job({ concurrency: 1 }, { waits: true }));
   await startAll(test, 'a b');
   await expect(test.result('job', 'b')).rejects.toThrow('the limit of the workflow type');

@@ -120,7 +120,7 @@ describe('a parent is notified that its child could not start', () => {
     expect(await test.result(strict, 'taken')).toBe(5);
   });
 
-  it('because it would be its own grandparent', async () => {
+  it("because the child's name and id are those of the parent's own parent", async () => {
     const first = job((flow) => flow.child('second', null, { id: 's' }));
     const run = (flow: Flow): Promise<unknown> => flow.child('job', null, { id: '1' });
     const second = defineWorkflow({ name: 'second', version: 1, input: z.null(), run });

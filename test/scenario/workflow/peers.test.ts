@@ -182,7 +182,7 @@ it.each([
   { says: 'before the deadline', signalAfterMs: hours(1) - 1, end: 'yes' },
   { says: 'after the deadline', signalAfterMs: hours(1) + 1, end: undefined },
 ])(
-  'a signal sent $says of its wait is delivered only if it was in time, even after a crash',
+  'a signal sent $says of a flow.signal() wait is delivered only if it beat the timeout, even after a crash',
   async ({ signalAfterMs, end }) => {
     const Question = defineWorkflow({
       name: 'question',

@@ -51,7 +51,7 @@ function deployment() {
   };
 }
 
-it('a worker warns at most every 10 minutes about a client without the codec', async () => {
+it('a worker warns at most every 10 minutes about unencoded workflow data from a client without the codec', async () => {
   const { clock, lines, finish, warnings, startWorker, connect } = deployment();
   await startWorker();
   const client = await connect();
@@ -67,7 +67,7 @@ it('a worker warns at most every 10 minutes about a client without the codec', a
   expect(lines.join()).not.toContain('SECRET');
 });
 
-it('a worker warns about a plain signal, but not about a start that predates the worker', async () => {
+it('a worker with a codec warns about an unencoded signal, but not about an unencoded input stored before the worker started', async () => {
   const { finish, warnings, startWorker, connect } = deployment();
   const client = await connect();
   const handle = await finish(client.start(order, { id: 'a', input: 'old' }));
@@ -81,15 +81,18 @@ it('a worker warns about a plain signal, but not about a start that predates the
 it.each([
   { hasCodec: false, workflowCodec: undefined, expected: [{ id: 'a', event: 'step-done', foundIn: 'topic' }] },
   { hasCodec: true, workflowCodec: testCodec(), expected: [] },
-])('a worker warns about a step service only if it lacks the codec (has it: $hasCodec)', async (example) => {
-  const { finish, warnings, startProcess, startWorker, connect } = deployment();
-  await startProcess({ handlers: [charges], workflowCodec: example.workflowCodec });
-  await startWorker();
-  const client = await connect({ workflowCodec: testCodec() });
+])(
+  "a worker warns about a remote step's reply only if the replying service lacks the codec (service has codec: $hasCodec)",
+  async (example) => {
+    const { finish, warnings, startProcess, startWorker, connect } = deployment();
+    await startProcess({ handlers: [charges], workflowCodec: example.workflowCodec });
+    await startWorker();
+    const client = await connect({ workflowCodec: testCodec() });
 
-  const handle = await finish(client.start(order, { id: 'a', input: 'SECRET' }));
-  await finish(handle.signal('pay', 'SECRET'));
+    const handle = await finish(client.start(order, { id: 'a', input: 'SECRET' }));
+    await finish(handle.signal('pay', 'SECRET'));
 
-  expect(await finish(handle.result())).toBe('SECRET reply');
-  expect(warnings()).toMatchObject(example.expected);
-});
+    expect(await finish(handle.result())).toBe('SECRET reply');
+    expect(warnings()).toMatchObject(example.expected);
+  },
+);

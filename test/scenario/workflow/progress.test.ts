@@ -117,7 +117,7 @@ it('workflows.events reports all invalid options together', async () => {
   );
 });
 
-it('an event listener receives only events that the store has recorded', async () => {
+it('an event listener receives no event for workflow progress that could not be written to the store', async () => {
   let cut = (): void => undefined;
   const job = defineWorkflow({
     name: 'job',

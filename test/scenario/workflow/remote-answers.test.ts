@@ -86,7 +86,7 @@ describe("a remote step's reply reaches the request's reply topic despite the ha
   });
 });
 
-it('a reply to a topic that `publishes` does not list is rejected', async () => {
+it("a remote step's request is dead-lettered if its reply topic is not listed in the handler's `publishes`", async () => {
   const address = { v: 1, name: 'order', id: 'A-1', run: 1, at: 0, step: 'charge', attempt: 1, idempotencyKey: 'k' };
   const handler = charger((delivery) => stepResult(delivery, { id: 'ch-1' }));
   await using test = await testRuntime({ handlers: [handler] });

@@ -183,7 +183,7 @@ it('remote steps are compensated by handlers, with their results, in reverse ord
   expect(log).toEqual(['pack', 'unpack', `refund ch-1 1 order/A-1/1/3@${seed}`, `refund ch-1 2 order/A-1/1/3@${seed}`]);
 });
 
-it('a remote compensation whose input function throws leaves the workflow stuck until it is repaired', async () => {
+it('a workflow is "stuck" if a remote compensation\'s input function throws, and resume() compensates once the code is fixed', async () => {
   const version = (input: (done: { readonly id: string }) => { readonly id: string }) =>
     workflow(async (flow) => {
       const charge = { topic: charges, input: INPUT, result: Done };

@@ -18,7 +18,7 @@ function failingOn(...calls: number[]) {
   return () => (calls.includes(++call) ? poison('down') : call);
 }
 
-it('a retried workflow reuses its recorded values, sleeps, publishes and caught failures, but reruns its finally block', async () => {
+it('a retried workflow does not repeat earlier steps, sleeps or publishes, but reruns the failed step and its finally block', async () => {
   const ship = failingOn(1);
   const main = define(async (flow) => {
     const values = [flow.uuid(), flow.now()].join();
@@ -45,7 +45,7 @@ it('a retried workflow reuses its recorded values, sleeps, publishes and caught 
   await expect(test.fork(main, '1', { id: '2', from: 'shop' })).rejects.toThrow('recorded steps: save, primary');
 });
 
-it('a forked workflow waits again for a signal that timed out, and a retried one blocks if its code skips a completed step', async () => {
+it('a forked workflow waits again for a signal that timed out, and a retried workflow is blocked if a completed step was renamed', async () => {
   const version = (step: string) =>
     define(async (flow) => {
       await flow.step(step, () => 1);
@@ -64,7 +64,7 @@ it('a forked workflow waits again for a signal that timed out, and a retried one
   expect(test.steps).toEqual(['charge']);
 });
 
-it('a workflow retry resumes a failed child, and a reused parent id starts its child from the beginning', async () => {
+it('retrying a parent resumes its child at the failed step, but a new parent with the same id runs the child from the start', async () => {
   const ship = failingOn(1);
   const child = define(
     async (flow, input) => [await flow.step('charge', () => input), await flow.step('ship', ship)],
@@ -83,23 +83,28 @@ it('a workflow retry resumes a failed child, and a reused parent id starts its c
   expect(test.steps).toEqual(['charge', 'ship', 'ship', 'charge', 'ship']);
 });
 
-it.each(['cancel', 'terminate'] as const)('after %s, a workflow retry receives an unread signal', async (end) => {
-  const main = define(async (flow) => {
-    await flow.sleep('nap', days(1));
-    return (await flow.signal('ok', { timeoutMs: days(1) })) ?? 'timed out';
-  });
-  await using test = await testWorkflow(main);
-  for (const id of ['1', '2']) {
-    await test.start(main, { id, input: 0 });
-    await test.signal(main, id, 'ok', 'approved');
-    await test.workflows[end](main, id);
-    await expect(test.result(main, id)).rejects.toMatchObject({ code: expect.stringMatching(/CANCELLED|TERMINATED/) });
-  }
-  await test.retry(main, '1');
-  await test.retry(main, '2', { from: 'nap' });
+it.each(['cancel', 'terminate'] as const)(
+  'after %s(), a retried workflow receives the signal it had not yet read, unless the retry starts from an earlier point',
+  async (end) => {
+    const main = define(async (flow) => {
+      await flow.sleep('nap', days(1));
+      return (await flow.signal('ok', { timeoutMs: days(1) })) ?? 'timed out';
+    });
+    await using test = await testWorkflow(main);
+    for (const id of ['1', '2']) {
+      await test.start(main, { id, input: 0 });
+      await test.signal(main, id, 'ok', 'approved');
+      await test.workflows[end](main, id);
+      await expect(test.result(main, id)).rejects.toMatchObject({
+        code: expect.stringMatching(/CANCELLED|TERMINATED/),
+      });
+    }
+    await test.retry(main, '1');
+    await test.retry(main, '2', { from: 'nap' });
 
-  expect([await test.result(main, '1'), await test.result(main, '2')]).toEqual(['approved', 'timed out']);
-});
+    expect([await test.result(main, '1'), await test.result(main, '2')]).toEqual(['approved', 'timed out']);
+  },
+);
 
 /** The booking is made `depth` workflows below `main`. Undoing it takes `undoMs`. */
 function family(depth: number, undoMs: number) {
@@ -128,7 +133,7 @@ it.each([1, 2])('a workflow retry waits for the compensations of a cancelled chi
   expect(effects).toEqual(['book', 'unbook', 'book']);
 });
 
-it('a workflow retry is rejected while a child is running, and later reuses its result', async () => {
+it("retrying a parent workflow is rejected while its child runs, and reuses the child's result once the child has completed", async () => {
   const { effects, main, definitions } = family(1, 0);
   await using test = await testWorkflow(definitions);
   await test.start(main, START);
@@ -173,7 +178,7 @@ it('a workflow update returns its result across continueAsNew, and appears in tr
   expect(sdk.spans.map(({ name }) => name)).toEqual(expect.arrayContaining(['update main', 'retry main']));
 });
 
-it('a parent repeats the start of a child that the broker dropped', async () => {
+it("a parent workflow resends its child's start event if the event was lost with a deleted topic", async () => {
   const main = define((flow) => flow.child('child', 4));
   await using test = await testWorkflow(main);
   await test.start(main, START);

@@ -38,7 +38,7 @@ const double = defineWorkflow({
   run: (flow, value) => flow.step('double', () => 2n * value, { redelivery: { maxDeliveries: 2 } }),
 });
 
-it('step plugins nest in order, and an error from one fails the attempt', async () => {
+it('aroundStep plugins nest in their declared order, and a step is retried when a plugin throws', async () => {
   const calls: unknown[] = [];
   const inner: Plugin = {
     name: 'inner',

@@ -212,7 +212,7 @@ describe('a step that repeatedly crashes its process', () => {
       return [done, await flow.signal('more')];
     });
 
-  it('is retried with growing backoff, and pending signals wait with it', async () => {
+  it('is retried with growing backoff, and a signal sent during the backoff is delivered after the step succeeds', async () => {
     const warnings: string[] = [];
     const warn = (message: string): void => void warnings.push(message);
     const logger = Object.assign(consoleLogger({ level: 'silent' }), { warn });

@@ -90,7 +90,10 @@ it.each<[unknown, RegExp]>([
   [{ definitions: [booking()], events: [] }, /expected a function that returns the scenario, got an object/],
   [() => booking(), /"definitions" of the scenario must be an array, got undefined.*\n.*"events" of the scenario/s],
   [() => [booking()], /"scenario" must be an object/],
-])('workflowCrashes rejects an invalid scenario', async (given, message) => {
-  const runs = workflowCrashes(given as Parameters<typeof workflowCrashes>[0]);
-  await expect(runs.next()).rejects.toThrow(message);
-});
+])(
+  'workflowCrashes throws an explanatory error unless its argument is a function that returns definitions and events',
+  async (given, message) => {
+    const runs = workflowCrashes(given as Parameters<typeof workflowCrashes>[0]);
+    await expect(runs.next()).rejects.toThrow(message);
+  },
+);

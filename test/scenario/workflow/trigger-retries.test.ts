@@ -15,7 +15,7 @@ const order = defineWorkflow({
   run: async (flow) => (await flow.signal('paid', { timeoutMs: seconds(10) })) ?? 'refunded',
 });
 
-it("a signal from a topic trigger is delivered instead of a wait timeout while the trigger's message is being retried", async () => {
+it("a signal wait does not time out while the topic trigger's message with that signal is being retried after store failures", async () => {
   const inner = memoryWorkflowStore();
   const failuresLeft = new Map([
     ['ann', 8],

@@ -23,7 +23,7 @@ async function add(test: WorkflowTest, user: string | undefined, item: string, p
   await test.settled();
 }
 
-it('topic triggers start a workflow once and signal it once per message', async () => {
+it('a topic trigger starts one workflow per id and sends it one signal per message, ignoring duplicate messages', async () => {
   await using test = await testWorkflow(cart);
   await add(test, 'ann', 'tea', { 'pulsework-message-id': 'm' });
   await add(test, 'ann', 'tea', { 'pulsework-message-id': 'm' });
@@ -36,7 +36,7 @@ it('topic triggers start a workflow once and signal it once per message', async 
   );
 });
 
-it('topic triggers dead-letter invalid messages, but none because of a store outage', async () => {
+it('a topic trigger dead-letters invalid messages, and delivers valid messages in order after an hour-long store outage', async () => {
   await using test = await testWorkflow(cart);
   const restore = test.isolateStore();
   await add(test, '', 'no id');

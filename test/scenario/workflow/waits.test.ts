@@ -44,7 +44,7 @@ it('a sleep or signal wait whose deadline has passed ends at once', async () => 
 it.each([
   ['a callback beside a lost race receives the signal', 'wait', 'sent', false],
   ['the worker warns when a lost race keeps a signal from a callback', 'callback', 'nothing', true],
-] as const)('%s', async (_title, raced, result, warns) => {
+] as const)('Promise.race with a signal wait: %s', async (_title, raced, result, warns) => {
   const logger = newLogger();
   await using test = await testWorkflow(listener(raced), { logger });
   await test.start('job', first);

@@ -110,7 +110,7 @@ describe('invalid message ids', () => {
     await transport.close();
   });
 
-  it('reject the whole call, leaving the valid ids in the list untouched', async () => {
+  it('make acknowledge or redeliver fail with MESSAGE_ID_INVALID, without affecting the valid ids in the same call', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.publish('1');

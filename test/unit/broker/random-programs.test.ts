@@ -265,7 +265,7 @@ describe('the broker under random programs', () => {
     },
   );
 
-  it('key-shared keeps each key in order while consumers join without nacks or disconnects', async () => {
+  it("Key_Shared delivers each key's messages in order while consumers join, if there are no nacks or disconnects", async () => {
     const steps = onClient('ack', 'ack', 'ack', 'flow', 'flow', 'open', 'advance');
     const program = fc.array(fc.oneof(onKey, steps), { minLength: 20, maxLength: 90 });
     await fc.assert(

@@ -71,7 +71,7 @@ describe('--minutes', () => {
     [['wire-cuts', '--minutes', '3'], 'wire-cuts takes no --minutes'],
     [['kills', '--minutes', '0'], '--minutes needs a whole number of 1 or more, got "0"'],
     [['kills', '--minutes', 'half'], '--minutes needs a whole number of 1 or more, got "half"'],
-  ])('is rejected in %j', (args, problem) => {
+  ])('causes an error in the invalid command line %j', (args, problem) => {
     expect(() => parseArguments(args, KNOWN, TIMED)).toThrow(problem);
   });
 
@@ -96,7 +96,7 @@ describe('campaign-specific options', () => {
     [['kills', '--store'], '--store must be one of sqlite, postgres, got ""'],
     [['wire-cuts', '--store', 'sqlite'], 'wire-cuts takes no --store'],
     [['kills', '--shop', 'sqlite'], 'unknown option "--shop"'],
-  ])('are rejected in %j', (args, problem) => {
+  ])('cause an error in the invalid command line %j', (args, problem) => {
     expect(() => parseArguments(args, KNOWN, [], CHOICES)).toThrow(problem);
   });
 

@@ -118,7 +118,7 @@ describe("the cluster campaign's health check", () => {
     ]);
   });
 
-  it('reports a waiting message as stalled unless earlier messages of its key are being completed', () => {
+  it('reports a violation for a long wait with no stall report, unless an earlier message of the same key completed meanwhile', () => {
     const afterResultOf = (n: number) =>
       judgeHealth({
         faults: [],
@@ -139,7 +139,7 @@ describe("the cluster campaign's health check", () => {
     ]);
   });
 
-  it('detects a failed liveness check and a missing recovery', () => {
+  it('reports a worker that failed its liveness check, and workers that did not recover from a fault', () => {
     expect(judge(reporting(0, 16_000, 59_000, { live: false }), { ...kill, recoveredAtMs: undefined })).toEqual([
       'kill at 00:00:10: the workers did not recover',
       'worker 0 (public/dedup-on) failed its liveness check',

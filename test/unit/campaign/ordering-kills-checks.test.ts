@@ -108,7 +108,7 @@ it('the ordering-kills check prints the events of the affected key up to the ord
   ]);
 });
 
-it('ordering-kills plans are determined by their seed and cover every kind of job and step', () => {
+it('the ordering-kills campaign generates the same plan for the same seed, and its plans cover every kind of job and step', () => {
   expect(orderedPlan(7)).toEqual(orderedPlan(7));
   const plans = Array.from({ length: 5 }, (_, seed) => orderedPlan(seed + 1));
   expect(new Set(plans.flatMap(({ jobs }) => jobs.map(({ kind }) => kind)))).toEqual(new Set(JOB_KINDS));

@@ -73,7 +73,7 @@ describe('the observer of the ordering model', () => {
     expect(rules()).toEqual(['overlap']);
   });
 
-  it('detects an unhandled message that is acknowledged, and an unjustified dead letter', () => {
+  it('reports a loss when a message is acknowledged or dead-lettered without having been handled', () => {
     publish('A');
     publish('B');
     acknowledge(0);

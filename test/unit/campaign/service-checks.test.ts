@@ -43,6 +43,6 @@ it.each<[string, Partial<ServiceFacts>]>([
   ['follow-up 0 of plain is of no job', { follows: [...GOOD.follows, follow(0, 'c', 'plain')] }],
   ['copies of follow-up 0 of follow have different ids', { follows: [...GOOD.follows, follow(0, 'c')] }],
   ['2 follow-ups share 1 ids', { follows: [follow(0, 'a'), follow(1, 'a')] }],
-])('the service check reports "%s"', (violation, wrong) => {
+])('the service campaign\'s result check reports the violation "%s"', (violation, wrong) => {
   expect(serviceViolations(JOBS, { ...GOOD, ...wrong })).toEqual([violation]);
 });

@@ -25,7 +25,7 @@ const GOOD: CutFacts = {
 const violations = (facts: Partial<CutFacts>, plan: Partial<CutPlan> = {}) =>
   cutViolations({ ...PLAN, ...plan }, { ...GOOD, ...facts });
 
-it('the wire-cuts check accepts in-order arrivals with duplicates', () => {
+it('the wire-cuts check reports no violation when messages arrive in order and some are redelivered', () => {
   expect(violations({ arrivals: [arrival(0), arrival(1), arrival(0), arrival(1), arrival(2)] })).toEqual([]);
 });
 

@@ -58,7 +58,7 @@ function judged(
   return judgedKills(COUNT, [ended(journal, more)], { effects, receipts });
 }
 
-it('the workflow-kills check accepts a correct run with an interrupted and repeated attempt', () => {
+it('the workflow-kills check reports no violation when a step attempt is interrupted and then repeated', () => {
   expect(judged()).toEqual([]);
 });
 

@@ -66,7 +66,7 @@ it.each([
   expect((await runCli(['init'], { cwd })).stderr).toMatch(warning);
 });
 
-it('init warns about an unpacked Pulsework and a tsconfig.json without decorators', async () => {
+it('`init` warns if a Docker build cannot reach the Pulsework package, and if tsconfig.json lacks experimentalDecorators', async () => {
   const { stderr } = await runCli(['init'], { cwd: project({ 'tsconfig.json': '{}' }) });
 
   expect(stderr).toMatch(/a Docker build cannot reach.*experimentalDecorators/s);

@@ -39,7 +39,7 @@ it.each(
   });
 });
 
-it('JSON input yields the elements of any array and the records of any stream, in any layout', async () => {
+it('the JSON input reader returns every value of an array or of a newline-separated stream, for any indentation and chunk size', async () => {
   const records = fc.array(fc.jsonValue({ maxDepth: 3 }), { maxLength: 5 });
   const property = fc.asyncProperty(records, fc.nat(2), fc.integer({ min: 1, max: 99 }), async (rest, indent, size) => {
     const values = [{}, ...rest];

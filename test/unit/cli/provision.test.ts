@@ -80,7 +80,7 @@ it("`provision` creates a pattern handler's dead letter topic and grants access 
   ]);
 });
 
-it('provision rejects invalid options, a wrong "publishes" and a missing admin address', async () => {
+it('`provision` rejects invalid options, a "publishes" option that is not an array of topics, and a missing admin URL', async () => {
   const workflows = workflowsWith(['receipts'] as never);
 
   await expect(provisionCommands({}, { role: ' ', partitions: 0 })).rejects.toThrow(/"partitions".*"role"/s);

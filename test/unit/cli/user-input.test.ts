@@ -33,7 +33,7 @@ describe('a .env file', () => {
     ['export, a colon and a bare name', 'export A=1\nC\nB: é'],
     ['comments', '  # it\'s\nA=1 # one\nB="é" # "two"\n#B=3'],
     ['a Latin-1 comment', Buffer.concat([Buffer.from('# é\n', 'latin1'), Buffer.from('A=1\nB=é')])],
-  ])('keeps every setting with %s', (_, contents) => {
+  ])('is parsed into the expected variables when it uses %s', (_, contents) => {
     expect(readEnvFile(saved('.env', contents))).toEqual({ A: '1', B: 'é' });
   });
 

@@ -166,7 +166,7 @@ it.each(defined.map((definition, index) => ({ name: definition.name, definition,
   },
 );
 
-it('a compiled handler calls its method on the instance with the delivery', () => {
+it('a handler compiled from a decorated class calls the method on the class instance and passes it the message', () => {
   const [oneTopic] = compiled(Billing);
   const run = oneTopic?.handle as ((delivery: unknown) => Outcome) | undefined;
 

@@ -134,7 +134,7 @@ it('a message-scoped batch handler gets all messages of the batch through @injec
   expect(events).toEqual(['acme,globex']);
 });
 
-it('a failed disposal is logged, and affects neither other services nor the outcome', async () => {
+it('when disposing a message-scoped service fails, the error is logged, other services are disposed and the message succeeds', async () => {
   const lines: string[] = [];
   const outcomes = await run({
     handlers: [Counter],

@@ -124,7 +124,7 @@ describe('a slow audit writer', () => {
 });
 
 describe('closing the audit log', () => {
-  it('waits until everything is written', async () => {
+  it('waits until all queued audit records are written', async () => {
     const plugin = await control.start(auditLog({ write: slowly(10) }));
     for (let attempt = 1; attempt <= 20; attempt += 1) plugin.onSettled?.(report({ attempt }));
     const closing = plugin.onClose?.();

@@ -186,7 +186,7 @@ it('checkPlugin lets a plugin skip or delay handler runs if `replaces` or `holds
   expect(await problemsOf(oneByOne, { holdsBack: true })).toEqual([]);
 });
 
-it('checkPlugin prefixes each problem with its scenario', async () => {
+it('checkPlugin prefixes each reported problem with the name of the test scenario that found it', async () => {
   const swallowing: Partial<Plugin> = {
     aroundHandler: async (_, next) =>
       Promise.resolve()

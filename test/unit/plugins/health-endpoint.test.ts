@@ -34,7 +34,7 @@ describe('/livez', () => {
 });
 
 describe('the health endpoint under load', () => {
-  it('rejects connections beyond its limit and logs that every 10 s', async () => {
+  it('rejects connections beyond its limit, and logs a warning at most once every 10 s', async () => {
     const { address } = await start();
     const held: Socket[] = [];
     const refused = async (): Promise<void> => {

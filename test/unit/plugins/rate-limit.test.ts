@@ -22,7 +22,7 @@ function starts(
 }
 
 describe('rate-limited runs', () => {
-  it('start immediately up to the burst, then at the rate', async () => {
+  it('start the first `burst` handler calls immediately, and later calls at the perSecond rate', async () => {
     const at = starts(await control.start(rateLimit({ perSecond: 10, burst: 2 })), 5);
     await control.clock.advanceBy(1_000);
     expect(at).toEqual([0, 0, 100, 200, 300]);
@@ -114,7 +114,7 @@ describe('a rate limit', () => {
     expect(at).toEqual([0, 0]);
   });
 
-  it('on some handlers does not affect the others', async () => {
+  it('does not delay a handler that is not listed in its `handlers` option', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 1, handlers: ['billing'] }));
     expect(starts(plugin, 5, [], { handler: 'other' })).toEqual([0, 0, 0, 0, 0]);
   });
@@ -153,7 +153,7 @@ describe('a run that waits for the rate limit', () => {
     expect(control.clock.pendingTimers).toEqual([]);
   });
 
-  it('leaves no listener on its signal', async () => {
+  it('removes its abort listener from the signal once the handler call starts', async () => {
     let listeners = 0;
     const counting = { addEventListener: () => listeners++, removeEventListener: () => listeners-- };
     const counted = { aborted: false, ...counting } as unknown as AbortSignal;

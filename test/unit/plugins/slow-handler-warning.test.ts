@@ -78,7 +78,7 @@ it("slowHandlerWarning passes on the handler's result or error", async () => {
   expect(control.log).toEqual([]);
 });
 
-it('slowHandlerWarning uses one timer for all runs, and none once they have ended', async () => {
+it('slowHandlerWarning uses one timer for all handler calls, and none once they have finished', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   const ends: (() => void)[] = [];
   for (let i = 0; i < 100; i += 1)
@@ -89,14 +89,14 @@ it('slowHandlerWarning uses one timer for all runs, and none once they have ende
   expect(control.clock.pendingTimers).toEqual([]);
 });
 
-it('slowHandlerWarning leaves no timer after close, even for a hanging run', async () => {
+it('slowHandlerWarning leaves no timer after close, even if a handler call never finishes', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000, repeat: true }));
   void run(plugin, never);
   await plugin.onClose?.();
   expect(control.clock.pendingTimers).toEqual([]);
 });
 
-it('slowHandlerWarning summarises more than twenty simultaneous slow runs in one line', async () => {
+it('slowHandlerWarning logs twenty simultaneous slow handler calls individually, and the rest in one summary line', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   for (let i = 0; i < 25; i += 1) void run(plugin, never);
   await control.clock.advanceBy(1_000);
@@ -120,7 +120,7 @@ describe('slowHandlerWarning options', () => {
   });
 });
 
-it('slowHandlerWarning logs in the async context of the slow run', async () => {
+it('slowHandlerWarning logs each warning in the AsyncLocalStorage context of the slow handler call', async () => {
   const active = new AsyncLocalStorage<string>();
   const seen: (string | undefined)[] = [];
   const plugin = slowHandlerWarning({ afterMs: 1_000 });

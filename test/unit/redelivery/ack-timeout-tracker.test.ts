@@ -103,7 +103,7 @@ describe('the ack timeout', () => {
 });
 
 describe('the ack timeout backoff', () => {
-  it('is added to the timeout by redelivery count: 10+1, 10+2, 10+4 s (A-06)', async () => {
+  it('extends a 10 s timeout by 1, 2 and 4 s for redelivery counts 0, 1 and 2 (A-06)', async () => {
     const { clock, requests, tracker } = bench({ backoff: exponentialBackoff(), random });
     for (const redeliveryCount of [0, 1, 2]) {
       tracker.add({ id: idOf(redeliveryCount), redeliveryCount });
@@ -152,7 +152,7 @@ describe('a running ack timeout', () => {
     expect([afterOne, tracker.size]).toEqual([1, 0]);
   });
 
-  it('of a batch is cancelled by an id without a batch index', () => {
+  it("is cancelled for a whole batch when the batch's id is removed without a batch index", () => {
     const { tracker } = bench();
     for (const index of [0, 1]) tracker.add({ id: batch(1, index) });
     tracker.remove(idOf(1));

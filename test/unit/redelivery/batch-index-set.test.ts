@@ -18,7 +18,7 @@ it('a batch scope (a set of batch indexes) with one index is stored as a plain n
   expect(scope(3)).toBe(3);
 });
 
-it('a batch scope holds its indexes sorted and without duplicates', () => {
+it('a batch index set holds its indexes sorted and without duplicates', () => {
   expect(scope(5, 1, 3, 5, 1)).toEqual([1, 3, 5]);
 });
 
@@ -26,7 +26,7 @@ it('a batch scope (a set of batch indexes) covers the whole entry once an id wit
   expect(scope(5, 1, -1)).toBe(WHOLE_ENTRY);
 });
 
-it('a whole-entry batch scope is unchanged when an index is added', () => {
+it('a batch index set that covers the whole entry is unchanged when an index is added', () => {
   expect(scope(-1, 2)).toBe(WHOLE_ENTRY);
 });
 
@@ -36,7 +36,7 @@ it.each([
   [[1], 1, undefined],
   [[1], 2, 1],
   [[-1], 1, WHOLE_ENTRY],
-])('the batch scope %j without index %i is %j', (indexes, index, left) => {
+])('the batch index set %j without index %i is %j', (indexes, index, left) => {
   expect(withoutIndex(scope(...indexes), index)).toEqual(left);
 });
 
@@ -47,7 +47,7 @@ it.each([
   [[4], 4, undefined],
   [[4], 3, 4],
   [[-1], 9, WHOLE_ENTRY],
-])('the batch scope %j without the indexes up to %i is %j', (indexes, index, left) => {
+])('the batch index set %j without the indexes up to %i is %j', (indexes, index, left) => {
   expect(withoutIndexesUpTo(scope(...indexes), index)).toEqual(left);
 });
 
@@ -56,6 +56,6 @@ it.each([
   [[1, 3], 2, false],
   [[1], 1, true],
   [[-1], 7, true],
-])('the batch scope %j contains index %i: %s', (indexes, index, has) => {
+])('the batch index set %j contains index %i: %s', (indexes, index, has) => {
   expect(hasIndex(scope(...indexes), index)).toBe(has);
 });

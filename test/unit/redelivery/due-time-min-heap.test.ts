@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { DueTimeMinHeap } from '../../../src/redelivery/due-time-min-heap.js';
 
-it('DueHeap returns slots in due time order after random updates and removals', () => {
+it('DueTimeMinHeap returns its items in due time order after random updates and removals', () => {
   const changes = fc.array(
     fc.record({ slot: fc.nat(20), dueMs: fc.integer({ min: -50, max: 50 }), remove: fc.boolean() }),
     { maxLength: 100 },
@@ -28,7 +28,7 @@ it('DueHeap returns slots in due time order after random updates and removals', 
   );
 });
 
-it('DueHeap stays ordered when a removal moves an earlier slot under a later parent', () => {
+it('DueTimeMinHeap stays ordered when a removal moves an item below a parent that is due later', () => {
   const heap = new DueTimeMinHeap();
   heap.reserve(7);
   [0, 10, 1, 20, 21, 2, 3].forEach((dueMs, slot) => heap.add(slot, dueMs));
@@ -36,7 +36,7 @@ it('DueHeap stays ordered when a removal moves an earlier slot under a later par
   expect(drained(heap)).toEqual([0, 1, 2, 3, 10, 21]);
 });
 
-it('an empty DueHeap has no first slot', () => {
+it('an empty DueTimeMinHeap has size 0, and its earliestSlot and earliestDueMs are undefined', () => {
   const heap = new DueTimeMinHeap();
   expect([heap.earliestSlot, heap.earliestDueMs, heap.has(0), heap.size]).toEqual([undefined, undefined, false, 0]);
 });

@@ -48,7 +48,7 @@ describe('K-43: the key blocked by a nack', () => {
     expect(guards.turnsBack(message(3, { key: 'other', orderingKey: Buffer.from('x') }))).toBe(true);
   });
 
-  it('is the same for a string and its bytes', () => {
+  it('matches a later message that has the same key as UTF-8 bytes instead of a string', () => {
     guards.add(message(1, { key: 'привет' }), DELAY_MS);
     expect(guards.turnsBack(message(2, { key: Buffer.from('привет') }))).toBe(true);
   });
@@ -88,7 +88,7 @@ describe('K-44: a key blocked by a nack', () => {
     expect([0, 1, 2].map((batchIndex) => guards.turnsBack(message(5, { batchIndex })))).toEqual([false, false, false]);
   });
 
-  it('has only the messages after its earliest unacknowledged nacked message sent back to the broker', () => {
+  it('causes a message to be sent back to the broker only if an earlier nacked message of that key is still unacknowledged', () => {
     guards.add(message(7), DELAY_MS);
     guards.add(message(5), DELAY_MS);
     expect(guards.turnsBack(message(6))).toBe(true);
@@ -183,7 +183,7 @@ describe('K-46: a key blocked by a nack', () => {
     expect(guards.turnsBack(message(4))).toBe(true);
   });
 
-  it('never expires with an infinite delay', async () => {
+  it('stays blocked after 24 hours if the nack delay is infinite', async () => {
     guards.add(message(1), Infinity);
     await clock.advanceBy(86_400_000);
     expect(guards.turnsBack(message(2))).toBe(true);
@@ -210,7 +210,7 @@ it('a key stays blocked until its messages sent back to the broker are redeliver
 });
 
 describe('K-47: a redelivered batch', () => {
-  it('makes a nacked batch index that is missing from the redelivery stop blocking its key', () => {
+  it('releases the block that a nacked message put on its key if the broker omits that message from the batch', () => {
     guards.add(message(1, { batchIndex: 0 }), DELAY_MS);
     guards.add(message(1, { batchIndex: 2 }), DELAY_MS);
     guards.cameAgain(message(1).id, [1, 2]);

@@ -42,7 +42,7 @@ describe('the nack delay', () => {
     expect(bench.requests).toEqual([{ afterMs: 5_000, ids: ['1:1:-1'] }]);
   });
 
-  it('uses the backoff for messages and the fixed delay for ids when both are set (N-14)', async () => {
+  it('comes from the backoff for a nack by message, and from delayMs for a nack by id, when both options are set (N-14)', async () => {
     const bench = new TrackerBench({ backoff: fixedBackoff(2_000), random, delayMs: 5_000 });
     bench.tracker.negativeAcknowledgeId(idOf(1));
     bench.tracker.negativeAcknowledge({ id: idOf(2), redeliveryCount: 0 });
@@ -103,7 +103,7 @@ describe('the nack delay', () => {
     ['returns a negative delay (N-05)', () => -1],
     ['returns an excessive delay (N-24)', () => Number.MAX_SAFE_INTEGER],
     ['returns Infinity', () => Infinity],
-  ])('falls back to the fixed delay and reports it when the backoff %s', async (_, backoff) => {
+  ])('falls back to the fixed delay, and onBackoffFailed is called, when the backoff %s', async (_, backoff) => {
     const onBackoffFailed = vi.fn();
     const bench = new TrackerBench({ backoff, random, delayMs: 5_000, onBackoffFailed });
     bench.tracker.negativeAcknowledge({ id: idOf(1), redeliveryCount: 0 });

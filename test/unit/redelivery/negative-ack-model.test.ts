@@ -91,7 +91,7 @@ const steps: fc.Arbitrary<Step> = fc.oneof(
   { weight: 3, arbitrary: fc.record({ do: fc.constant('advance' as const), ms: fc.nat(60) }) },
 );
 
-it('the nack tracker requests the same entries at the same times as a plain list model', async () => {
+it('under random operations, the nack tracker requests the same redeliveries at the same times as a simple reference implementation', async () => {
   const programs = fc.array(steps, { maxLength: 60 });
   const property = fc.asyncProperty(programs, async (program) => {
     const bench = new TrackerBench();

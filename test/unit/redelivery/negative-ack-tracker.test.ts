@@ -36,7 +36,7 @@ describe("the nack tracker's timer", () => {
     expect(bench.requests.map((request) => request.afterMs)).toEqual([50, 700, 701]);
   });
 
-  it('is cancelled with the last entry', () => {
+  it('is cancelled when the last waiting entry is acknowledged', () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1));
     bench.tracker.acknowledge(idOf(1));
@@ -256,7 +256,7 @@ describe('the nack tracker', () => {
     expect(bench.requests.map(({ afterMs }) => afterMs)).toEqual([100, 3_000]);
   });
 
-  it('ignores the late response to an older request for the same entry', async () => {
+  it("retries an entry's failed redelivery request even if an older request for that entry succeeded in the meantime", async () => {
     const bench = new TrackerBench();
     const older = withResolvers();
     const newer = withResolvers();

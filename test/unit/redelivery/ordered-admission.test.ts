@@ -31,7 +31,7 @@ function arriveBatch(entryId: number, indexes: readonly number[], keys: readonly
 }
 
 describe('K-51: ordered admission', () => {
-  it("admits a key's messages one by one as they are acknowledged", () => {
+  it("lets a key's next message through to the application once the previous one is acknowledged", () => {
     const [first, second] = arrive(1, 2);
     expect(admission.acquire(first!)).toEqual(admitted);
     admission.acknowledged(first!.id);
@@ -130,7 +130,7 @@ describe('K-51: an unacknowledged message keeps blocking its key', () => {
 });
 
 describe('K-51: acquiring a message again', () => {
-  it('gives the same admitted or returned result as the first call, and requests redelivery of a returned message only once', () => {
+  it('gives the same answer as the first acquire(), and a blocked message is sent back to the broker only once', () => {
     const [first, second] = arrive(1, 2);
     expect([admission.acquire(first!), admission.acquire(first!)]).toEqual([admitted, admitted]);
     expect(admission.acquire(second!)).toEqual(returned('earlier-message-unresolved'));
@@ -264,7 +264,7 @@ it('ordered admission accepts a keyless message, without an ordering guarantee (
 });
 
 describe("K-51: a key's admission state", () => {
-  it("outlives a redelivery request until the key's later, already received message has been sent back too", () => {
+  it("is not freed by a redelivery request, but only once the key's next prefetched message is sent back to the broker too", () => {
     const [first, second] = arrive(1, 2);
     admission.askedBack(first!.id);
     expect(admission.size).toBe(2);
@@ -318,7 +318,7 @@ describe('K-46: a redelivered message behind a nacked one', () => {
     expect(admission.acquire(third!)).toEqual(returned('key-awaiting-retry'));
   });
 
-  it('is admitted if redelivery of the nacked message was requested before its own', () => {
+  it('is admitted if the consumer requested redelivery of the nacked message first and of the later message second', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.failed(first!.id, false);
     admission.askedBack(first!.id);

@@ -99,7 +99,7 @@ describe.each([
     expect(transfer({ a: value }, codecOf(single(written)), codecOf(single(read)))).toEqual({ a: expected });
   });
 
-  it('applies aliases and defaults', () => {
+  it('reads a renamed field through its alias, and fills a missing field with its default', () => {
     const reader = codecOf(
       record({ name: 'b', aliases: ['a'], type: 'int' }, { name: 'at', type: MILLIS, default: 7 }),
     );
@@ -120,7 +120,7 @@ describe.each([
     [{ type: 'int', logicalType: 'date' }, '2023-02-30', 'a must be a date'],
     [{ type: 'map', values: 'int' }, new Map([['x', 1]]), 'a must be a plain object'],
     [{ type: 'array', items: 'string' }, ['x', 1], 'a.1 must be a string'],
-  ])('names the field whose value does not fit %j', (type, a, message) => {
+  ])('throws an error that names the field when a value does not fit the type %j', (type, a, message) => {
     expect(() => codecOf(single(type)).encode({ a })).toThrow(message);
   });
 });
@@ -138,7 +138,7 @@ it('the Avro codec rejects a corrupt array length', () => {
   expect(() => codec.decode(Buffer.from('feffffff0f', 'hex'))).toThrow('more items than the payload can hold');
 });
 
-it('the Avro codec derives a stable definition with named types', () => {
+it('the Avro schema derived from Zod defines a repeated record type once by name, and omits a randomly generated default', () => {
   const Address = z.object({ zip: z.int32() }).meta({ title: 'Address' });
   const Order = z.object({ from: Address, to: Address, id: z.string().default(() => crypto.randomUUID()) });
 
@@ -175,7 +175,7 @@ it('primitive codecs reject values of the wrong size or range', () => {
   expect(() => int64Codec.decode(new Uint8Array(4))).toThrow('expected 8 bytes');
 });
 
-it('the automatic codec encodes JSON input for a registered schema', () => {
+it('autoCodec encodes parsed JSON with a given KeyValue Avro schema, and throws if avroFormat was not passed', () => {
   const typed = keyValueCodec(
     stringCodec,
     avroCodec(record({ name: 'id', type: 'long' }, { name: 'at', type: MILLIS })),

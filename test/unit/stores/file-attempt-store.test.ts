@@ -54,7 +54,7 @@ afterEach(async () => {
 });
 
 describe('the attempt file', () => {
-  it('has a version header and the unchanged version 1 line format', async () => {
+  it('starts with a version header, followed by one line per change in the version 1 format', async () => {
     const store = await openStore();
     await store.begin('a', { attempt: 3, alone: false });
     await store.begin('b"', { attempt: 1, alone: true });
@@ -148,7 +148,7 @@ describe('the file attempt store', () => {
     expect(await readFile(path, 'utf8')).toContain('open 0 0 - "a"\n');
   });
 
-  it('keeps its file small over many runs without losing records', async () => {
+  it("compacts its file to under 1 MiB over 32,000 attempts, without losing a pending message's attempt count", async () => {
     const store = await openStore();
     await store.end('waits', { attempts: 4 });
     for (let round = 0; round < 500; round++) {
@@ -201,7 +201,7 @@ describe('a disk failure in the file attempt store', () => {
     expect(await readFile(path, 'utf8')).toBe('pulsework-attempts 1\nclosed 1 0 - "a"\nclosed 9 0 - "c"\n');
   });
 
-  it('during a delete keeps the record, and the delete can be retried', async () => {
+  it('during a delete fails with STORE_FAILED and leaves the attempt count stored, and a second delete succeeds', async () => {
     const store = await openStore();
     await store.end('a', { attempts: 1 });
     vi.spyOn(await handlePrototype(), 'write').mockRejectedValueOnce(failure('EIO'));
@@ -277,7 +277,7 @@ describe("the attempt file's lock", () => {
     await expect(newStore().open()).resolves.toBeDefined();
   });
 
-  it('of a live process is respected, and the error names that process', async () => {
+  it("makes open() fail with STORE_LOCKED and the owner's pid while the owning process is alive", async () => {
     await writeFile(`${path}.lock-${hostname()}-${process.ppid}`, '');
 
     await expect(newStore().open()).rejects.toMatchObject({
@@ -287,7 +287,7 @@ describe("the attempt file's lock", () => {
     expect(await locks()).toEqual([`attempts.log.lock-${hostname()}-${process.ppid}`]);
   });
 
-  it('of another host is respected unless takeOverFromOtherHosts is set', async () => {
+  it('makes open() fail with STORE_LOCKED if another host holds it, unless takeOverFromOtherHosts is set', async () => {
     await writeFile(`${path}.lock-pod-a-1`, '');
 
     await expect(newStore().open()).rejects.toMatchObject({

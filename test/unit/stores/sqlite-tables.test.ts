@@ -78,7 +78,7 @@ describe.each(Object.entries(sqliteDrivers))(
       expect(sql().prepare('SELECT * FROM receipt').all()).toEqual([]);
     });
 
-    it("fail with STORE_LOCKED if the user's transaction outlasts busyTimeoutMs", async () => {
+    it("cannot be written while the user's transaction is open: the write fails with STORE_LOCKED after busyTimeoutMs", async () => {
       const keys = sqliteIdempotencyStore({ database, busyTimeoutMs: 20 });
       await keys.claim('before', 'one', LEASE);
       database.exec('BEGIN');
@@ -189,7 +189,7 @@ describe('idempotency keys in SQLite', () => {
     database.close();
   });
 
-  it('cannot be configured with invalid options: sqliteIdempotencyStore() throws, as does sqliteAttemptStore()', () => {
+  it('sqliteIdempotencyStore() and sqliteAttemptStore() each report all invalid options in one error', () => {
     expect(() => sqliteIdempotencyStore({ paths: 'x' } as never)).toThrow(
       expect.objectContaining({
         problems: [

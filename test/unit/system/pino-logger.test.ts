@@ -30,7 +30,7 @@ describe('pinoLogger', () => {
     expect(JSON.stringify(lines).split('TypeError: deep')).toHaveLength(2);
   });
 
-  it("follows pino's level in isEnabled and in its output", () => {
+  it("writes nothing below pino's level, and isEnabled() returns false for those levels", () => {
     const { logger, lines } = logged('warn');
     expect([logger.isEnabled?.('info'), logger.isEnabled?.('warn')]).toEqual([false, true]);
     logger.info('no');

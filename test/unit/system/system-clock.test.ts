@@ -8,7 +8,7 @@ describe('the system clock', () => {
     expect(Math.abs(systemClock.now() - Date.now())).toBeLessThan(60_000);
   });
 
-  it('does not follow a wall clock that is set back', () => {
+  it('never returns an earlier time when the wall clock is set back', () => {
     const before = systemClock.now();
     const wall = vi.spyOn(Date, 'now').mockReturnValue(0);
     expect(systemClock.now()).toBeGreaterThanOrEqual(before);
@@ -69,7 +69,7 @@ describe('the system clock', () => {
     expect(ran).toEqual([]);
   });
 
-  it("does not fire immediately for a delay above Node's limit", async () => {
+  it('does not fire a timer immediately when its delay exceeds the maximum of setTimeout', async () => {
     let fired = false;
     const timer = systemClock.setTimer(2 ** 40, () => (fired = true));
     await new Promise<void>((resolve) => systemClock.setTimer(3, resolve));

@@ -33,7 +33,7 @@ beforeAll(async () => {
 });
 
 describe('docs/grafana-dashboard.json', () => {
-  it('is tested with a runtime that exports every metric that Pulsework defines', () => {
+  it('the runtime that these dashboard tests use exports every metric that Pulsework defines', () => {
     const all = [COUNTERS, GAUGES, HISTOGRAMS, WORKFLOW_METRICS].flatMap((table) => Object.values(table));
 
     expect(instruments.toSorted()).toEqual(all.map(({ name }) => name).toSorted());

@@ -66,7 +66,7 @@ describe('run metrics', () => {
     expect((points?.[0]?.value as Histogram | undefined)?.buckets.boundaries.slice(0, 3)).toEqual([0.005, 0.01, 0.025]);
   });
 
-  it("record a handler call's duration once, up to the first failed ack, even if a later ack succeeds", async () => {
+  it('record messaging.process.duration once per attempt, ending at the first failed ack even if a later ack succeeds', async () => {
     const { sdk, runtime, telemetry } = started();
     const run = startRun(telemetry);
     await runtime.clock.advanceBy(10);
@@ -82,7 +82,7 @@ describe('run metrics', () => {
     });
   });
 
-  it('count attempts by number, and deliveries as messaging.client.consumed.messages', async () => {
+  it('count handler calls by attempt number in pulsework.attempts, and in total in messaging.client.consumed.messages', async () => {
     const { sdk, telemetry } = started();
     for (const attempt of [1, 1, 2, 4, 5, 6, 99]) startRun(telemetry, { attempt });
 
@@ -108,7 +108,7 @@ describe('run metrics', () => {
 });
 
 describe('settlement metrics', () => {
-  it('count handler outcomes, acks, redeliveries and dead letters by kind, even if no handler call was observed', async () => {
+  it('count handler outcomes by kind, acks and redeliveries by type, and dead letters by cause', async () => {
     const { sdk, telemetry } = started();
     const retry = { outcome: 'retry', settlement: 'redeliver' } as const;
     telemetry.onSettled?.(settled());
@@ -169,7 +169,7 @@ describe('settlement metrics', () => {
 });
 
 describe('publish metrics', () => {
-  it('count and time each attempt by topic', async () => {
+  it('record the count and duration of publish attempts, with the error type of a failed one', async () => {
     const { sdk, runtime, telemetry } = started();
     const message = { payload: null, properties: {} };
     const id = { ledgerId: 1, entryId: 1, partition: -1, batchIndex: -1, batchSize: 0, topic: 'a' };
@@ -248,7 +248,7 @@ describe('health gauges', () => {
     expect(await counts()).toMatchObject({ connection: 0, storage: 0 });
   });
 
-  it('omit an unknown backlog', async () => {
+  it('omit pulsework.subscription.backlog while the backlog size is unknown', async () => {
     const { sdk, runtime } = started();
     runtime.healths = [health()];
 

@@ -79,7 +79,7 @@ describe('a publish span', () => {
     expect(sdk.span(`send ${TO}`).parentSpanContext?.spanId).toBe(sdk.span('request').spanContext().spanId);
   });
 
-  it('has no parent if the handler run was started by another telemetry implementation', () => {
+  it('has no parent if the publishing handler is traced by a telemetry plugin other than openTelemetry()', () => {
     const { sdk, telemetry } = started();
     const run: RunObserver = {
       within: (call) => call(),
@@ -169,7 +169,7 @@ describe('a trace context already on an outgoing message', () => {
     },
   );
 
-  it('does not overwrite an earlier origin trace', () => {
+  it('does not overwrite an existing pulsework-origin-traceparent property when the message is dead-lettered', () => {
     const { sdk, telemetry } = started();
     const origin = '00-33333333333333333333333333333333-4444444444444444-01';
     const properties = { traceparent: TRACEPARENT, 'pulsework-origin-traceparent': origin };
@@ -202,7 +202,7 @@ describe('the trace context of a dead letter', () => {
     expect(letter.properties['baggage']).toBe(baggage);
   });
 
-  it('omits baggage that the original did not carry, unlike an ordinary message', () => {
+  it('omits the active baggage if the original message had none, although an ordinary outgoing message includes it', () => {
     const { telemetry } = started();
     const run = startRun(telemetry, { properties: copyProperties(carried) });
     const letter = startPublish(telemetry, { kind: 'dead-letter', run });

@@ -131,7 +131,7 @@ describe('the span of a run', () => {
     expect(Object.keys(attributes).filter((name) => attributes[name] === 'pulsar')).toEqual(expected);
   });
 
-  it('gives samplers the topic, subscription, handler and attempt', () => {
+  it('is created with the topic, subscription, handler and attempt attributes, so a sampler can read them', () => {
     const seen: unknown[] = [];
     const sampler: Sampler = {
       shouldSample: (_context, _trace, name, kind, attributes) => {
@@ -222,7 +222,7 @@ describe("a run's span status", () => {
     expect(attributes['error.type']).toBe(errorType);
   });
 
-  it('includes the redacted exception', () => {
+  it("has the handler's error message with secrets redacted, and the exception event is redacted too", () => {
     const { sdk, telemetry } = started({ redact: [/\d{16}/] });
     const error = new CardDeclined('card 4111111111111111 declined');
     const failure = { reason: error.message, error };

@@ -49,7 +49,7 @@ describe('openTelemetry without an SDK', () => {
     expect(observed(telemetry)).toEqual([false, false, false]);
   });
 
-  it('records nothing, and neither does telemetry with an SDK once the runtime has closed', () => {
+  it('records no spans or metrics after the runtime closes, even if an SDK had been registered', () => {
     new OtelSdk().register();
     const telemetry = openTelemetry();
     telemetry.onStart?.(new RuntimeStub());
@@ -60,7 +60,7 @@ describe('openTelemetry without an SDK', () => {
 });
 
 describe('openTelemetry with an SDK registered before the start', () => {
-  it('records everything without a warning, even if it was created before the SDK', async () => {
+  it('records spans and metrics without a warning, even if openTelemetry() was called before the SDK was created', async () => {
     const telemetry = openTelemetry();
     const sdk = new OtelSdk();
     sdk.register();

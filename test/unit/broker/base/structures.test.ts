@@ -172,7 +172,7 @@ describe('S-25: the cursor', () => {
     expect([cursor.markDelete, cursor.ackedAboveMarkDelete]).toEqual([2, 1]);
   });
 
-  it('drops individual acks below a cumulative ack and merges the adjacent ones above it', () => {
+  it('advances mark-delete past a cumulative ack and the individual acks that directly follow it', () => {
     const cursor = new Cursor(-1);
     for (const position of [1, 5, 6, 9]) cursor.acknowledge(position);
     cursor.acknowledgeUpTo(4);

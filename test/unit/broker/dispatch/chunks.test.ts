@@ -104,7 +104,7 @@ describe('chunk dispatch on Shared', () => {
     expect([a.take(), b.take(), test.stats().replay]).toEqual(['m0', 'next', 0]);
   });
 
-  it('an unload clears the assignment of chunks to consumers', async () => {
+  it('after a topic unload, a new consumer gets all chunks that were assigned to the previous consumer', async () => {
     const { test, chunks } = await two({}, 1);
     await chunks.send('m0', 'm1', 'm2');
     test.broker.unload('t');
@@ -114,7 +114,7 @@ describe('chunk dispatch on Shared', () => {
     expect([next.take(), test.stats().replay]).toEqual(['m0 m1 m2', 0]);
   });
 
-  it("a nacked chunk goes to any consumer and blocks no other message once its message's first chunk is acknowledged", async () => {
+  it("once a message's first chunk is acknowledged, a nacked later chunk is redelivered without blocking other messages", async () => {
     const { test, a, b, chunks } = await two();
     await chunks.send('m0', 'm1', 'm2');
     await a.ack('m0');

@@ -119,7 +119,7 @@ describe('S-02: the active Failover consumer', () => {
     expect([of(0), of(1), of(2)]).toEqual(['a', 'b', 'a']);
   });
 
-  it('has the lowest priority number', () => {
+  it('is the consumer with the lowest priority number', () => {
     const consumers = [
       { name: 'a', priority: 1 },
       { name: 'b', priority: 0 },

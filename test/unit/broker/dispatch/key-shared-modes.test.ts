@@ -38,7 +38,7 @@ describe('K-06: auto-split hash ranges', () => {
     expect(owners(ranges)).toEqual(['c', 'c', 'b', 'b', 'a', 'a']);
   });
 
-  it("a leaving consumer's range merges upwards, or downwards if it is the last", () => {
+  it("a removed consumer's range goes to the owner of the next higher range, or of the next lower range if there is none", () => {
     const ranges = new AutoSplitKeySelector<string>();
     for (const owner of ['a', 'b', 'c']) ranges.add(owner);
     ranges.remove('c');
@@ -49,7 +49,7 @@ describe('K-06: auto-split hash ranges', () => {
     expect(ranges.select(1)).toBeUndefined();
   });
 
-  it('the broker uses them when `keySharedConsistentHashing` is false', async () => {
+  it('decide which consumer gets each key when `keySharedConsistentHashing` is false', async () => {
     const test = new TestBroker({ keySharedConsistentHashing: false });
     const [upper, lower] = [await test.connect('key-shared', 'x'), await test.connect('key-shared', 'y')];
     await test.publish('1@A', '2@B', '3@key1', '4@C');
@@ -67,7 +67,7 @@ describe('G-09: sticky ranges', () => {
     expect([lower.take(), upper.take()]).toEqual(['', '2@A 4@A']);
   });
 
-  it('can be declared several at a time by one consumer', async () => {
+  it('deliver the keys of all its ranges to a consumer that declares several', async () => {
     const test = new TestBroker();
     const stickyRanges = [
       { start: 60_000, end: 64_000 },

@@ -80,7 +80,7 @@ describe('K-21: an ordered nack on a closed connection', () => {
 });
 
 describe('K-22: ordered nack validation', () => {
-  it('a request that nacks one message of a batch and returns another of the same batch is rejected without effect', async () => {
+  it('a request that lists one message of a batch as nacked and another as returned unprocessed fails with MESSAGE_ID_INVALID', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.batch('1@A', '2@A');
@@ -185,7 +185,7 @@ describe('K-25: ordered nacks with the replay queue and draining hashes', () => 
     expect(c3.take()).toBe('2@A');
   });
 
-  it('a hash stays blocked by the nack after it has drained', async () => {
+  it('after a hash moves to a new consumer, its later messages still wait until the nacked message is acknowledged', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A');
@@ -200,7 +200,7 @@ describe('K-25: ordered nacks with the replay queue and draining hashes', () => 
 });
 
 describe("K-26: an ordered nack applies only to the sender's pending messages", () => {
-  it('other ids in the request are skipped', async () => {
+  it("ids of acknowledged or unknown messages, or of another consumer's messages, block no key", async () => {
     const test = new TestBroker();
     const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
     await test.publish('1@A', '2@C', '3@C', '4@B');
@@ -216,7 +216,7 @@ describe("K-26: an ordered nack applies only to the sender's pending messages", 
     ]);
   });
 
-  it('a repeated nack, or a nack after a redelivery request, changes nothing', async () => {
+  it('a repeated ordered nack, or one sent after a redelivery request, does not raise retryingHashes or retryingPositions', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared', 'c1', { permits: 2 });
     await test.publish('1@A', '2@B');
@@ -308,7 +308,7 @@ describe('K-30: a redelivery request after an ordered nack', () => {
 
 describe('K-32: an ordered nack with two keys that share a hash', () => {
   // key-107 and key-411 share slot 52221, key-12 and key-540 slot 25709 (K-04).
-  it('blocks new messages of the other key, but not those already delivered', async () => {
+  it('blocks new messages of both keys until the nacked message is acknowledged, while keys with another hash are delivered', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
     await test.publish('1@key-107', '2@key-411');

@@ -50,7 +50,7 @@ describe('Key_Shared', () => {
     expect([c3.take(), test.stats().drainingHashes]).toEqual(['4@A', 0]);
   });
 
-  it('K-10: a nack by the old owner drains the hash, and the message goes first to the new owner', async () => {
+  it('K-10: after a key moves to a new consumer, a message nacked by the old consumer reaches the new one before later messages', async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A');
@@ -60,7 +60,7 @@ describe('Key_Shared', () => {
     expect(c3.take()).toBe('1@A* 2@A');
   });
 
-  it('K-10: a draining hash that returns to its old owner is unblocked immediately', async () => {
+  it("K-10: a key's waiting messages go to its old consumer immediately if the new consumer closes while the hash is draining", async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A');
@@ -70,7 +70,7 @@ describe('Key_Shared', () => {
     expect([c2.take(), test.stats().drainingHashes]).toEqual(['1@A 2@A', 0]);
   });
 
-  it('K-10: acknowledging part of a batch does not drain the hash', async () => {
+  it("K-10: a moved key's new consumer gets no messages while the old consumer has acknowledged only part of a batch", async () => {
     const test = new TestBroker();
     const c2 = await test.connect('key-shared', 'c2');
     await test.batch('1@A', '2@A');
@@ -120,7 +120,7 @@ describe('Key_Shared', () => {
     expect([c1.take(), c2.take()]).toEqual(['3@C', '1@A']);
   });
 
-  it('K-08: two keys in one slot are drained together', async () => {
+  it("K-08: a key's new consumer waits until the old consumer acknowledges a message of another key in the same hash slot", async () => {
     const test = new TestBroker();
     // key-107 and key-411 share slot 52221 (K-04).
     const c1 = await test.connect('key-shared', 'c1');

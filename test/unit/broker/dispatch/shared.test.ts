@@ -16,7 +16,7 @@ describe('Shared dispatch', () => {
     expect([a.take(), b.take()]).toEqual(['1 2 5 6', '3 4']);
   });
 
-  it('S-04: uses a lower priority only when no higher one has permits', async () => {
+  it('S-04: sends to a lower-priority consumer only when no higher-priority consumer has permits', async () => {
     const test = new TestBroker({ roundRobinChunk: 1 });
     const permits = { C1: 2, C2: 1, C3: 1, C4: 2, C5: 1 };
     const clients = [];

@@ -26,7 +26,7 @@ describe('S-45: a producer name', () => {
     expect(new Set([open(test).producerName, open(test).producerName]).size).toBe(2);
   });
 
-  it("appears in the topic's statistics, and with deduplication off its repeated sequence id is stored twice", async () => {
+  it("appears in the topic's statistics, and does not prevent duplicate messages while deduplication is off", async () => {
     const test = new TestBroker();
     const producer = open(test, 'shared', 'n');
     const ids = [await publish(producer), await publish(producer)];
@@ -37,7 +37,7 @@ describe('S-45: a producer name', () => {
 });
 
 describe('G-14: exclusive producer access', () => {
-  it('is rejected while other producers are connected, and rejects shared and exclusive producers once granted', () => {
+  it('is denied while other producers are connected, and once granted makes the broker reject new shared and exclusive producers', () => {
     const test = new TestBroker();
     const shared = open(test);
     expect(() => open(test, 'exclusive')).toThrow(fenced);

@@ -154,7 +154,7 @@ describe('partitions', () => {
     expect(ids.map(({ partition }) => partition)).toEqual([0, 1, 2, 0]);
   });
 
-  it('beyond the partition count fail with TOPIC_NOT_FOUND', async () => {
+  it('with an index beyond the partition count reject a publish with TOPIC_NOT_FOUND', async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     await expect(test.broker.publish('p-partition-2', message('x'))).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
@@ -173,7 +173,7 @@ describe('partitions', () => {
     );
   });
 
-  it("are summed in the topic's statistics", async () => {
+  it("have their backlog and unacknowledged counts summed in the partitioned topic's statistics", async () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 2);
     for (const topic of test.broker.partitionsOf('p')) await test.connect('shared', 'c', { topic, permits: 1 });

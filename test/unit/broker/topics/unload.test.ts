@@ -84,7 +84,7 @@ describe('a topic unload', () => {
     expect((await test.connect('shared', 'c2')).take()).toBe('1 2');
   });
 
-  it('A-11: forgets the batch index acks of partly acknowledged batches', async () => {
+  it('A-11: makes the broker redeliver all messages of a partly acknowledged batch', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
     await test.batch('1', '2', '3');
@@ -136,7 +136,7 @@ describe('a topic unload', () => {
     expect((await test.connect('shared', 'c3')).take()).toBe('3');
   });
 
-  it('S-25: delays trimming the old ledger, if acknowledged after the unload, until a message of the next ledger is acknowledged', async () => {
+  it('S-25: closes a ledger that, if acknowledged only later, is not trimmed until a message of the next ledger is acknowledged', async () => {
     const test = new TestBroker();
     await test.connect('shared');
     await test.publish('1', '2');

@@ -8,7 +8,7 @@ import { faultyStore, worldOf } from './transaction-kit.js';
 
 const OPEN: TxnHeader = { state: 'OPEN', timeoutMs: 60_000, createdAtMs: 1_000, finalizedAtMs: null, owner: null };
 
-it('T-06: a recount for the active transaction limit excludes ended transactions and includes one begun during the recount', async () => {
+it('T-06: ended transactions stop counting towards the active transaction limit, but one begun during the recount still counts', async () => {
   const memory = memoryMetadataStore();
   await memory.open();
   let goOn: () => void = () => undefined;

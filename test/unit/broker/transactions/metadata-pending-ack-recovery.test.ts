@@ -41,7 +41,7 @@ describe('pending ack recovery', () => {
     expect(await world.recorded()).toEqual(['1_3: 3']);
   });
 
-  it('restores an open cumulative ack that follows a committed one (T-41)', async () => {
+  it("applies a committed transaction's cumulative ack, and applies an open transaction's later cumulative ack on commit (T-41)", async () => {
     const world = await SegmentWorld.with(A, B);
     const before = await world.subscribed({}, untold(world.metadata));
     await before.acks.acknowledgeUpTo(B, places(2));

@@ -96,7 +96,7 @@ describe('pending acks without store notifications', () => {
     expect(subscription.take()).toEqual(['acknowledged 2']);
   });
 
-  it('do not conflict with the acks of a transaction that has ended', async () => {
+  it('do not stop a new transaction from acknowledging the same messages once their own transaction has aborted', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks, subscription } = await world.subscribed({}, untold(world.metadata));
     await acks.acknowledge(A, places(1));
@@ -150,7 +150,7 @@ describe('the metadata pending ack store', () => {
     expect(withheld(subscribed)).toEqual([]);
   });
 
-  it('removes an ack whose transaction ended during the write (T-42)', async () => {
+  it('rejects an ack with TRANSACTION_ENDED and deletes its records if the transaction ends while the ack is being written (T-42)', async () => {
     const world = await SegmentWorld.with(A);
     const append = world.metadata.append.bind(world.metadata);
     const metadata = changed(world.metadata, {
@@ -167,7 +167,7 @@ describe('the metadata pending ack store', () => {
     expect(subscribed.subscription.take()).toEqual([]);
   });
 
-  it('withholds all messages of an ack whose write failed partway until the transaction ends (T-13)', async () => {
+  it('withholds all messages of a partly written transactional ack from dispatch until the transaction ends (T-13)', async () => {
     const world = await SegmentWorld.with(A);
     let calls = 0;
     const append = world.metadata.append.bind(world.metadata);

@@ -32,7 +32,7 @@ describe('pending ack storage', () => {
     ['topic://public/default/orders', true],
     ['non-persistent://public/default/orders', false],
   ])(
-    'for %s writes acks either to the metadata store (%s) or to a pending ack log (T-43)',
+    'for the topic %s is the metadata store or a pending ack log, by topic type (metadata store: %s) (T-43)',
     async (topic, isInMetadata) => {
       const world = await SegmentWorld.with(A);
       const logs = memoryPendingAckLogs();

@@ -146,7 +146,7 @@ describe('recording a transactional ack', () => {
   });
 
   it.each(['acknowledge', 'acknowledgeUpTo'] as const)(
-    'leaves nothing pending when %s finds that the transaction has ended',
+    'leaves no ack pending if the store rejects %s() with TRANSACTION_ENDED',
     async (call) => {
       const ended = new TransportError('TRANSACTION_ENDED', 'late', { retriable: false });
       const append = (): Promise<void> => Promise.reject(ended);
@@ -176,7 +176,7 @@ describe('an acknowledgement without a transaction', () => {
     expect(acks.transactions).toEqual([]);
   });
 
-  it('that arrives while a transactional ack is being stored does not stop an abort from redelivering the other messages (T-14)', async () => {
+  it('of one message, while a transactional ack of several is being stored, still lets an abort redeliver the others (T-14)', async () => {
     const world = loggedWorld();
     await world.acks.open();
     const recording = world.acks.acknowledge(A, places(3, 4));
@@ -316,7 +316,7 @@ describe('pending acks before recovery completes', () => {
     for (const call of calls(world)) await expect(call()).rejects.toMatchObject(refused);
   });
 
-  it('reject queued calls and close their store when closed (T-20)', async () => {
+  it('fail queued and later calls with BROKER_ERROR if the pending ack handle is closed, which also closes its store (T-20)', async () => {
     let closed = 0;
     const world = loggedWorld({}, { replay: settlePromises, close: async () => void (closed += 1) });
     const refused = { code: 'BROKER_ERROR', retriable: true, message: 'PendingAckHandle have been closed!' };
@@ -329,7 +329,7 @@ describe('pending acks before recovery completes', () => {
   });
 });
 
-it('closing pending acks waits for a write in progress', async () => {
+it("closing a subscription's pending ack handle waits for an ack that is being written before it closes the store", async () => {
   const order: string[] = [];
   const appendIndividual = async (): Promise<void> => {
     await settlePromises();

@@ -37,7 +37,7 @@ async function topicWith(...transactions: readonly string[]) {
   return { world, records, op, opened };
 }
 
-it('transaction buffer recovery hides an entry of an aborted transaction that is still listed in metadata, even before the watermark', async () => {
+it("transaction buffer recovery hides an aborted transaction's entry that still has a write record, even before the watermark", async () => {
   const { world, records, op, opened } = await topicWith(A, B);
   await op(A);
   await records.writeWatermark(SEGMENT, { ledgerId: 1, entryId: 1 });

@@ -286,7 +286,7 @@ describe('transactions on a topic', () => {
     expect(again.take()).toBe('hidden');
   });
 
-  it('deleting a topic discards its transactional entries, and a new topic with the same name starts clean', async () => {
+  it('a topic that is deleted and recreated during a transaction delivers only the messages published after the deletion', async () => {
     const world = new World();
     const id = await world.begin();
     await world.publishIn(id, 'gone');

@@ -107,23 +107,26 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
   it.each([
     ['commit', 'COMMITTED'],
     ['abort', 'ABORTED'],
-  ] as const)('T-30, T-34: on %s sets the state to %s with the time, in one header write', async (action, state) => {
-    const puts: string[] = [];
-    const watched = worldOf(
-      faultyStore(store, (_call, name) => {
-        if (name === 'put') puts.push(name);
-        return undefined;
-      }),
-      world.clock,
-    ).coordinator();
-    const id = await coordinator.newTransaction(TIMEOUT);
-    await world.clock.advanceBy(250);
-    await watched.end(id, action);
-    await watched.close();
+  ] as const)(
+    'T-30, T-34: on %s stores the state %s and the end time in a single write of the transaction header',
+    async (action, state) => {
+      const puts: string[] = [];
+      const watched = worldOf(
+        faultyStore(store, (_call, name) => {
+          if (name === 'put') puts.push(name);
+          return undefined;
+        }),
+        world.clock,
+      ).coordinator();
+      const id = await coordinator.newTransaction(TIMEOUT);
+      await world.clock.advanceBy(250);
+      await watched.end(id, action);
+      await watched.close();
 
-    expect(puts).toHaveLength(1);
-    expect(await headerOf(id)).toMatchObject({ state, createdAtMs: 1_000_000, finalizedAtMs: 1_000_250 });
-  });
+      expect(puts).toHaveLength(1);
+      expect(await headerOf(id)).toMatchObject({ state, createdAtMs: 1_000_000, finalizedAtMs: 1_000_250 });
+    },
+  );
 
   it("T-01, T-30: never changes a transaction's outcome", async () => {
     const [first, second] = [await coordinator.newTransaction(TIMEOUT), await coordinator.newTransaction(TIMEOUT)];
@@ -177,7 +180,7 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
     }
   });
 
-  it('T-36: publishes one event per written segment and per subscription when a transaction ends', async () => {
+  it('T-36: when a transaction ends, sends one notification to each topic segment it wrote to and each subscription it acked on', async () => {
     const id = await coordinator.newTransaction(TIMEOUT);
     const other = 'segment://shop/eu/orders/8000-ffff-4';
     for (const op of [

@@ -112,7 +112,7 @@ describe('transaction garbage collection', () => {
     await expect(coordinator.end(committed, 'commit')).rejects.toThrow('Transaction not found: (0,1)');
   });
 
-  it("T-37: measures retention from the transaction's end, to the millisecond", async () => {
+  it("T-37: deletes a transaction's header exactly 15 minutes after the transaction ends, not 15 minutes after it begins", async () => {
     const id = await coordinator.newTransaction(HOUR);
     await world.clock.advanceBy(minutes(3));
     await coordinator.end(id, 'commit');
@@ -195,7 +195,7 @@ describe('transaction garbage collection', () => {
 });
 
 describe("the coordinator's sweep timer", () => {
-  it('runs only from the first transaction until a second after the last outcome is applied', async () => {
+  it("is not set before the first transaction begins, and stops a second after the last transaction's outcome is applied", async () => {
     await coordinator.start();
     expect(world.clock.pendingTimers).toEqual([]);
     const participant = await new Participant(world.records, 'billing').start();
@@ -223,7 +223,7 @@ describe("the coordinator's sweep timer", () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('runs an overdue garbage collection after the next transaction', async () => {
+  it("deletes an expired committed transaction's header once the next transaction restarts the idle timer", async () => {
     const first = await coordinator.newTransaction(HOUR);
     await coordinator.end(first, 'commit');
     await world.clock.advanceBy(minutes(60));

@@ -201,7 +201,7 @@ it('a broker without transactions rejects a transactional ack (T-19)', async () 
   await expect(refused).rejects.toMatchObject({ code: 'NOT_ALLOWED', message });
 });
 
-it("a restarted broker restores open transactions' acks and applies outcomes from the downtime (T-41)", async () => {
+it('a restarted broker restores pending acks, and redelivers the message of a transaction that aborted meanwhile (T-41)', async () => {
   const { broker, segment } = await worldWith();
   const before = await broker.connect('shared', 'c1');
   await broker.publish('a', 'b', 'c');

@@ -64,7 +64,7 @@ describe.each(SHARED_TYPES)('transactional batch index acks on %s', (type) => {
   });
 });
 
-it('a Key_Shared hash drains once every message of its batch has a pending transactional ack (K-09, T-19)', async () => {
+it("Key_Shared delivers a moved key to its new consumer once the old consumer's whole batch has pending transactional acks (K-09, T-19)", async () => {
   const { broker } = await worldWith();
   await broker.connect('key-shared', 'c1');
   const second = await broker.connect('key-shared', 'c2');

@@ -187,7 +187,7 @@ class Program {
 }
 
 it.each<SubscriptionType>(['shared', 'key-shared', 'failover'])(
-  'on %s every message is either acknowledged by a commit or delivered, under random programs',
+  'on %s, after random sequences of operations, every message is either acknowledged by a commit or delivered',
   async (type) => {
     const steps = fc.array(fc.record({ kind: fc.constantFrom(...KINDS), pick: fc.nat(100) }), {
       minLength: 20,

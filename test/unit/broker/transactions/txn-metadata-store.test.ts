@@ -55,7 +55,7 @@ describe('transaction metadata paths and keys', () => {
     expect(() => paths.segmentKey('half a pair: \ud800')).toThrow(/a segment must be/);
   });
 
-  it('T-32: numbers in keys have 20 digits', () => {
+  it('T-32: numbers in keys are zero-padded to 20 digits', () => {
     expect(paths.sortableNumberKey(61_000)).toBe('00000000000000061000');
     expect(paths.finalStateKey('COMMITTED', 5)).toBe('COMMITTED:00000000000000000005');
     expect(paths.abortedRecordIndexKey(SEGMENT, 4, 12)).toBe(`${ENCODED}:00000000000000000004:00000000000000000012`);

@@ -17,12 +17,12 @@ describe('unknown options', () => {
     ['redelivry', 'redelivery'],
     ['timeout', 'timeoutMs'],
     ['tpye', 'type'],
-  ])('%s gets the suggestion %s', (key, near) => {
+  ])('such as %s are reported with the suggestion %s', (key, near) => {
     const problems = problemsOf((check) => check.unknownOptions({ [key]: 1 }, KNOWN));
     expect(problems).toEqual([`unknown option "${key}", did you mean "${near}"?`]);
   });
 
-  it('get the list of known options when none is similar', () => {
+  it('are reported with the list of known options when no known name is similar', () => {
     const problems = problemsOf((check) => check.unknownOptions({ colour: 1 }, KNOWN));
     expect(problems).toEqual([`unknown option "colour", known options are ${KNOWN.join(', ')}`]);
   });

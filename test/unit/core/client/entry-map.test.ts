@@ -77,7 +77,7 @@ describe('EntryMap', () => {
     );
   });
 
-  it('holds fifty thousand entries of many ledgers', () => {
+  it('has the right size and values after 50,000 inserts across 500 ledgers and 25,000 deletes', () => {
     const map = new EntryMap<number>();
     for (let n = 0; n < 50_000; n++) map.set(at(n % 500, Math.floor(n / 500), n % 3), n);
     for (let n = 0; n < 50_000; n += 2) map.delete(at(n % 500, Math.floor(n / 500), n % 3));

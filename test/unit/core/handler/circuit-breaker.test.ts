@@ -97,7 +97,7 @@ describe('K-53: the circuit breaker', () => {
     expect(failure.timesOpened).toBe(5);
   });
 
-  it('closes after a trial window below the ratio, and resets its delay and window', () => {
+  it('closes when the failure ratio of the half-open trial messages is below the limit, and resets its delay and window', () => {
     const failure = machine({ initialDelayMs: 10 });
     add(failure, '----');
     failure.halfOpen();
@@ -109,7 +109,7 @@ describe('K-53: the circuit breaker', () => {
     expect([failure.state, failure.openDurationMs, failure.timesOpened]).toEqual(['open', 10, 3]);
   });
 
-  it('can decide on an incomplete set of trial messages only while half-open and with at least one result', () => {
+  it('changes state on a forced evaluation only if it is half-open and at least one trial message has a result', () => {
     const failure = machine();
     failure.evaluateHalfOpenResults();
     failure.halfOpen();
@@ -230,7 +230,7 @@ describe("K-53: the circuit breaker's view of a settlement", () => {
   });
 });
 
-it('all deliveryPause problems are reported together', () => {
+it('all invalid circuit breaker (deliveryPause) options are reported together', () => {
   const check = new OptionChecker();
   deliveryPauseOption.check(check, 'deliveryPause', {
     windowSize: 0,

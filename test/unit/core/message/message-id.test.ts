@@ -40,7 +40,7 @@ describe("a message id's string form", () => {
   });
 
   it.each(['', '1', '1:2', '1:2:3:4:5', 'a:b:c', '1:2:3:', ' 1:2:3', '1.5:2:3', '0x1:2:3', '1:2:3\n'])(
-    'cannot be %j',
+    'is rejected by parseMessageId if it is malformed: %j',
     (text) => {
       expect(() => parseMessageId(text)).toThrow(/message id must be ledger:entry:partition\[:batch\], got/);
     },
@@ -117,7 +117,7 @@ describe('message id order', () => {
     expect(compareMessageIds(second, first)).toBeGreaterThan(0);
   });
 
-  it('returns 0 only for equal ids', () => {
+  it('compares two ids as 0 only if they are equal', () => {
     fc.assert(
       fc.property(ids, ids, (a, b) => {
         expect(compareMessageIds(a, b) === 0).toBe(sameMessageId(a, b));

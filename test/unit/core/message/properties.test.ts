@@ -40,7 +40,7 @@ describe('copyProperties', () => {
     expect(source.a).toBe('1');
   });
 
-  it('is empty without a source', () => {
+  it('returns an empty object for undefined', () => {
     expect(Object.keys(copyProperties(undefined))).toEqual([]);
   });
 });
@@ -57,7 +57,7 @@ describe('propertyProblems', () => {
   });
 
   it.each([null, 'a', 5, ['a'], [], new Map([['a', '1']]), new Headers({ a: '1' })])(
-    'rejects %o as a whole',
+    'reports that "properties" must be an object with string values when given %o',
     (properties) => {
       expect(propertyProblems(properties)).toEqual([
         expect.stringMatching(/^"properties" must be an object with string values, got /),

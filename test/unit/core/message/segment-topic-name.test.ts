@@ -10,7 +10,7 @@ const NAME = 'segment://shop/eu/orders/0000-7fff-3';
 const PARTS = { tenant: 'shop', namespace: 'eu', topic: 'orders', hashStart: 0, hashEnd: 0x7fff, segmentId: 3 };
 
 describe('T-48: a segment topic name', () => {
-  it('is parsed and formatted with four-digit hashes', () => {
+  it('round-trips through parse and format, with its hash range written as four hex digits per bound', () => {
     expect(parseSegmentTopicName(NAME)).toEqual(PARTS);
     expect(formatSegmentTopicName(PARTS)).toBe(NAME);
     expect(formatSegmentTopicName({ ...PARTS, hashStart: 0xab, hashEnd: 0xffff, segmentId: 12345 })).toBe(
@@ -18,7 +18,7 @@ describe('T-48: a segment topic name', () => {
     );
   });
 
-  it('is normalised when formatted', () => {
+  it('is formatted with its hash range in zero-padded, lower-case hex', () => {
     const given = parseSegmentTopicName('segment://shop/eu/orders/0-FFFF-7');
 
     expect(formatSegmentTopicName(given)).toBe('segment://shop/eu/orders/0000-ffff-7');

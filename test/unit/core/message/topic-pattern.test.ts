@@ -32,7 +32,7 @@ describe('topic pattern matching', () => {
     [/^orders-(?!eu).*$/, full('orders-eu'), false],
     [/persistent:\/\/acme\/prod\/ORDERS/i, 'persistent://acme/prod/orders', true],
     [/orders/g, full('orders'), true],
-  ])('of %s against %s gives %s', (pattern, topic, expected) => {
+  ])('with the pattern %s and the topic %s returns %s', (pattern, topic, expected) => {
     const parsed = patternOf(pattern);
 
     expect([parsed.matches(topic), parsed.matches(topic)]).toEqual([expected, expected]);

@@ -130,7 +130,7 @@ describe('dead letter properties', () => {
     expect(Object.entries(properties)).toContainEqual([name, 'kept']);
   });
 
-  it('do not modify the original message', () => {
+  it("are added to a copy, so the original message's properties are unchanged", () => {
     const original = received();
     buildDeadLetterMessage(original, facts());
     expect(original.properties).toEqual({ tenant: 'acme' });
@@ -178,7 +178,7 @@ describe('dead letter size limits', () => {
     return Object.entries(set).reduce((sum, [name, value]) => sum + utf8Length(name) + utf8Length(value) + 8, 0);
   }
 
-  it('drop no property when all fit exactly', () => {
+  it("remove no property when the properties' total size equals the limit", () => {
     expect(namesWithin(sizeOf(propertiesOf()))).toEqual(Object.keys(propertiesOf()));
   });
 

@@ -98,13 +98,13 @@ describe('causeChain', () => {
     expect(formatCauseChain(hostileError())).toBe('');
   });
 
-  it('shows a cause whose properties throw', () => {
+  it('formats a cause whose property getters throw as "Error: "', () => {
     expect(formatCauseChain(new Error('outer', { cause: hostileError() }))).toBe('Error: ');
   });
 });
 
 describe("an error's text", () => {
-  it('has name, message and stack', () => {
+  it('is returned unchanged by errorName, errorMessage and errorStack', () => {
     const error = errorWithFrames('CardDeclined', 'no', 'f (/a.ts:1:1)');
     expect([errorName(error), errorMessage(error), errorStack(error)]).toEqual([
       'CardDeclined',
@@ -113,7 +113,7 @@ describe("an error's text", () => {
     ]);
   });
 
-  it('uses placeholders when its properties throw', () => {
+  it('falls back to the name "Error" and an empty message and stack when the error\'s property getters throw', () => {
     const error = hostileError();
     expect([errorName(error), errorMessage(error), errorStack(error)]).toEqual(['Error', '', '']);
   });

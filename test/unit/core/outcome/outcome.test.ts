@@ -91,11 +91,11 @@ describe('outcome contents', () => {
     expect(outcome).toMatchObject({ dependency: 'db', retryAfterMs: 50, failure: { reason: 'refused' } });
   });
 
-  it('an undecodable payload is poison with the cause undecodable', () => {
+  it('undecodableOutcome() returns a poison outcome with the cause "undecodable"', () => {
     expect(undecodableOutcome(new Error('bad json'))).toMatchObject({ kind: 'poison', cause: 'undecodable' });
   });
 
-  it('a rejected outgoing message is a retry with the cause publish-refused', () => {
+  it('publishRejectedOutcome() returns a retry outcome with the cause "publish-refused"', () => {
     expect(publishRejectedOutcome(new Error('too large'))).toMatchObject({ kind: 'retry', cause: 'publish-refused' });
   });
 });

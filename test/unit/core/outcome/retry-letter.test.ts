@@ -67,7 +67,7 @@ describe('a retry topic message', () => {
     });
   });
 
-  it('is read back as the original properties and the retry state', () => {
+  it("is parsed back into the original message's properties, origin, attempt count and due time", () => {
     const original = { tenant: 'acme', length: '3', REAL_TOPIC: 'persistent://x/y/z', RECONSUMETIMES: 'mine' };
     const back = comesBack(buildRetryLetterMessage(received(original), undefined, facts));
 

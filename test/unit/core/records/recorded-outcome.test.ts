@@ -91,7 +91,7 @@ describe('a recorded outcome', () => {
     expect(JSON.stringify(toRecordedOutcome(poison(error), [])).length).toBeLessThan(10_000);
   });
 
-  it('from a newer format version is rejected with the version', () => {
+  it('from a newer format version is rejected with STORE_FORMAT_UNKNOWN, and the error names that version', () => {
     expect(() => fromRecordedOutcome({ version: 2, kind: 'success', messages: [] } as never)).toThrow(
       expect.objectContaining({
         code: 'STORE_FORMAT_UNKNOWN',

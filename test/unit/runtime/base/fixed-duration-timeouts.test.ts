@@ -4,7 +4,7 @@ import { FakeClock } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import { FixedDurationTimeouts } from '../../../../src/runtime/base/fixed-duration-timeouts.js';
 
-it('deadlines expire on time in insertion order, except those that were removed', async () => {
+it('FixedDurationTimeouts fires each timeout on time and in the order added, and never fires a removed timeout', async () => {
   const time = new FakeClock();
   const deadlines = new FixedDurationTimeouts(time, seconds(60));
   const expired: string[] = [];

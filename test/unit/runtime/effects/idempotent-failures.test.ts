@@ -65,7 +65,7 @@ describe('an idempotent run that loses its lease', () => {
     expect((await first).kind).toBe('success');
   });
 
-  it('again after reclaiming the key fails with IDEMPOTENCY_LEASE_LOST', async () => {
+  it('fails with IDEMPOTENCY_LEASE_LOST if it reclaims the idempotency key and then loses the lease a second time', async () => {
     world.store.record = async () => false;
     world.store.claim = async () => ({ kind: 'claimed' });
 

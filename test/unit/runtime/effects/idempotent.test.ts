@@ -102,7 +102,7 @@ describe('a claimed idempotency key', () => {
     expect(outcomes.map(({ kind }) => kind).sort()).toEqual(['defer', 'success']);
   });
 
-  it('stays claimed during a run much longer than its lease', async () => {
+  it('stays claimed while the handler runs for much longer than the lease, so duplicates are still deferred', async () => {
     const slow = slowRun();
     const first = world.run(slow.next);
     for (let n = 0; n < 20; n++) {
@@ -218,7 +218,7 @@ describe('idempotent()', () => {
     ['returns undefined', () => undefined as never],
     ['returns an empty string', () => ''],
     ['returns more than 1,024 characters', () => 'x'.repeat(1_025)],
-  ])('fails the run before the handler if the key function %s', async (_title, key) => {
+  ])('throws IDEMPOTENCY_KEY_INVALID without calling the handler if the key function %s', async (_title, key) => {
     const idempotency = idempotent({ key, store: world.store, ttlMs: TTL_MS });
     const next = (): Outcome => expect.unreachable('it must not run');
 

@@ -227,7 +227,7 @@ describe('a retry delay in explain', () => {
     ]);
   });
 
-  it('falls back to the default only for the attempt whose backoff throws', () => {
+  it('is shown as the default delay only for the attempt at which the custom backoff function throws', () => {
     const backoff = (redeliveries: number): number => {
       if (redeliveries === 1) throw new Error('no such step');
       return 5_000;
@@ -304,7 +304,7 @@ describe('explain', () => {
     await world.end();
   });
 
-  it('rejects the same invalid handlers as a runtime, all together', () => {
+  it('throws one error that lists every invalid handler', () => {
     const wrong = [worker({ ordering: 'key' }), worker({ retryTopic: true, type: 'exclusive' }), class Plain {}];
 
     expect(() => explain(wrong)).toThrow(/class Plain(.|\n)*ordering: key(.|\n)*retryTopic/);

@@ -50,7 +50,7 @@ describe('repeated log lines', () => {
     expect(lines.messages).toEqual(['a', 'a', 'b', 'b']);
   });
 
-  it('are no longer limited after close, and leave no timer', () => {
+  it('are all written, without rate limiting or a pending timer, after the logger is closed', () => {
     const { log, lines, clock } = new Lines({ maxRepeats: 1 });
     for (let i = 0; i < 3; i++) log.warn('a');
     log.close();

@@ -128,7 +128,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: a b', '1: c']);
   });
 
-  it('only when a slot is free, with the deliveries that arrived meanwhile', async () => {
+  it('only when a concurrency slot is free, and includes the messages that arrived during the wait', async () => {
     const bench = new Bench({ maxMessages: 4, maxWaitMs: 10, takesMs: 100 });
     void bench.join('a');
     await bench.clock.advanceBy(20);
@@ -260,7 +260,7 @@ describe('a delivery that waits for its batch', () => {
     expect(bench.batches).toEqual([]);
   });
 
-  it('is not passed to the batch handler if its HandlerRun is ended before the batch starts', async () => {
+  it('is not passed to the batch handler if its attempt is ended with end() before the batch starts', async () => {
     const bench = new Bench({ maxWaitMs: 100 });
     void bench.joinAll('a b');
     bench.runs.get('a')?.end();
@@ -282,7 +282,7 @@ it('when two messages of one running batch are abandoned, only one concurrency s
   expect(bench.batches).toEqual(['0: a b', '0: c d', '1000: e f']);
 });
 
-it('under random arrivals each delivery joins one batch, in order and within all limits', async () => {
+it('under random arrivals, each message joins exactly one batch, in order, and maxMessages, maxBytes and concurrency are not exceeded', async () => {
   const joins = fc.array(fc.record({ afterMs: fc.nat(30), bytes: fc.nat(12) }), { minLength: 1, maxLength: 40 });
   const limits = fc.record({
     maxMessages: fc.integer({ min: 1, max: 5 }),

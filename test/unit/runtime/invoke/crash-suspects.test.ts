@@ -58,7 +58,7 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     expect(runs.gate.runningSuspectKey).toBeUndefined();
   });
 
-  it('makes a suspect wait until all other runs have ended', async () => {
+  it('starts a suspect only after all running deliveries have finished', async () => {
     runs.come('short', { forMs: 50 });
     runs.come('long', { forMs: 400 });
     runs.come('suspect', { suspect: true });
@@ -121,14 +121,14 @@ describe('scheduling of crash suspects (deliveries that were running during a cr
     expect(runs.log).toEqual(['a starts at 0', 'b starts at 0', 'suspect starts at 300']);
   });
 
-  it('no longer reports a suspect as running once its permit is released synchronously', () => {
+  it('leaves runningSuspectKey undefined if a suspect releases its permit inside its start callback', () => {
     const gate = new CrashIsolationGate();
     gate.requestPermit('suspect', true, (pass) => pass.release());
 
     expect(gate.runningSuspectKey).toBeUndefined();
   });
 
-  it('starts all 20,000 waiting runs without a stack overflow when each ends synchronously', () => {
+  it('starts all 20,000 waiting deliveries without a stack overflow when each finishes synchronously', () => {
     const gate = new CrashIsolationGate();
     const suspect = gate.requestPermit('suspect', true, () => undefined);
     let ended = 0;

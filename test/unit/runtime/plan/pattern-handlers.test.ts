@@ -17,7 +17,7 @@ function problemsOf(...handlers: Parameters<typeof explain>[0] & readonly unknow
 }
 
 describe('a pattern handler', () => {
-  it('is explained with its pattern and a dead letter topic per matched topic', () => {
+  it('is listed by explain() with its topic pattern and one dead letter topic per matched topic', () => {
     const { handlers } = explain([handler(/orders-.+/)], { namespace: 'acme/prod' });
     expect(handlers.map(({ from, deadLetters }) => [from, deadLetters])).toEqual([
       [['/acme\\/prod\\/orders-.+/'], ['<topic>-s-DLQ']],

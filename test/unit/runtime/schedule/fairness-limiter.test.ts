@@ -41,7 +41,7 @@ function record(name: string, key: string | undefined): DeliveryRecord {
 const nameOf = ({ message }: DeliveryRecord): string => Buffer.from(message.payload ?? []).toString();
 
 describe('fairness with maxConcurrent', () => {
-  it("queues a key's excess runs in order, while other keys continue", () => {
+  it("queues a key's messages beyond the limit and starts them in order, while messages of other keys start at once", () => {
     const shares = fairness({ maxConcurrent: 2 });
     const [a1, a2, a3, a4, b1] = ['a1', 'a2', 'a3', 'a4', 'b1'].map((name) => record(name, name[0]));
     for (const one of [a1, a2, a3, a4, b1, record('free', undefined)]) shares.enqueue(one as DeliveryRecord);
@@ -67,7 +67,7 @@ describe('fairness with maxConcurrent', () => {
     expect(shares.trackedKeyCount).toBe(0);
   });
 
-  it("does not start a key's next queued message when one that bypassed the queue ends, if the key is still at its limit", () => {
+  it('does not start a queued message when another message of its key finishes, if the key is still at its concurrency limit', () => {
     const shares = fairness({ maxConcurrent: 1 });
     const [a1, a2, a3] = ['a1', 'a2', 'a3'].map((name) => record(name, 'a')) as [
       DeliveryRecord,
@@ -132,7 +132,7 @@ describe('fairness with ratePerSecond', () => {
     expect(clock.pendingTimers).toEqual([1_000]);
   });
 
-  it('admits the first run immediately at rates below one per second', async () => {
+  it("lets a key's first message start immediately even if the rate is below one per second", async () => {
     const shares = fairness({ ratePerSecond: 0.5 });
     for (let i = 0; i < 3; i++) shares.enqueue(record(`a${i}`, 'a'));
     expect(turns).toEqual(['a0']);

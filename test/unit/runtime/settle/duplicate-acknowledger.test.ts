@@ -49,7 +49,7 @@ it("a duplicate's failed ack is not retried once the message is being handled ag
   expect(clock.pendingTimers).toEqual([]);
 });
 
-it("a second duplicate of a message replaces the first one's pending ack retry", async () => {
+it('only one ack retry is scheduled when the acks of two duplicates of the same message fail', async () => {
   copies.add(ID);
   await clock.advanceBy(0);
   copies.add(ID);

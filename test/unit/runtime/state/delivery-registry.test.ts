@@ -52,7 +52,7 @@ const fail = (record: DeliveryRecord): void =>
   record.scheduleRetry({ delayMs: 0, spendsAttempt: true, outage: undefined }, clock.now());
 
 describe('duplicates', () => {
-  it('of a waiting or running message replace the stored copy and do not run the handler again', () => {
+  it('of a queued or running message do not run the handler again, and the newest copy replaces the one in memory', () => {
     const record = admitNew(message(1));
     const copy = message(1, {}, 0, 2);
     expect(registry.admit(copy)).toEqual({ duplicateOf: 'in-progress', record });
@@ -69,7 +69,7 @@ describe('duplicates', () => {
     expect(registry.admit(message(1))).toBeInstanceOf(DeliveryRecord);
   });
 
-  it('of an acked message are detected without ack receipts only if the acked delivery had a redelivery count above 0', () => {
+  it('of an acked message are detected, when ack receipts are off, only if the message had been redelivered before its ack', () => {
     registry = new DeliveryRegistry({
       clock,
       duplicateWindowMs: WINDOW_MS,
@@ -97,7 +97,7 @@ describe('duplicates', () => {
     expect(admitNew(message(1, {}, 1)).attempt).toBe(2);
   });
 
-  it('that arrive during a redelivery request count as the redelivery, and the request is not repeated', async () => {
+  it('that arrive while a redelivery request is in flight are handled as the redelivery, and the request is not retried if it fails', async () => {
     let answer: () => void = () => undefined;
     registry = new DeliveryRegistry({
       clock,
@@ -225,7 +225,7 @@ describe('producer batches', () => {
     expect(admitNew(inBatch(1, 2)).attempt).toBe(2);
   });
 
-  it('a fully acknowledged entry is deduplicated like a single message', async () => {
+  it('a duplicate from a fully acknowledged batch is detected within the duplicate window, and treated as new afterwards', async () => {
     for (const index of [0, 1, 2]) registry.markAcknowledged(admitNew(inBatch(1, index)));
     expect(registry.admit(inBatch(1, 1))).toEqual({ duplicateOf: 'acknowledged' });
     await clock.advanceBy(WINDOW_MS + 1);
@@ -257,7 +257,7 @@ describe("a batch message that arrives during its entry's redelivery request", (
     answer = () => Promise.resolve();
   }
 
-  it('does not stop a failed request from being retried, if it is another message of the batch arriving for the first time', async () => {
+  it('does not cancel the retry of that request, if the message is a first delivery and not the nacked one', async () => {
     await askedBack();
     registry.markAcknowledged(admitNew(inBatch(1, 1)));
     await clock.advanceBy(5_000);
@@ -265,7 +265,7 @@ describe("a batch message that arrives during its entry's redelivery request", (
     expect(asked).toEqual(['1', '1']);
   });
 
-  it('stops a failed request from being retried, if it is the message whose redelivery was requested', async () => {
+  it('cancels the retry of that request, if the message is the nacked one', async () => {
     await askedBack();
     registry.markAcknowledged(admitNew(inBatch(1, 0)));
     await clock.advanceBy(5_000);

@@ -33,7 +33,7 @@ describe('failure histories', () => {
     expect(all.map((each) => histories.get(each).failures)).toEqual([1, 2, 3, 4, 5, 0, 7]);
   });
 
-  it('hold one entry per message, so forget() leaves no older failure count behind even after 50,000 other messages', () => {
+  it('are empty for a message after forget(), even if 50,000 other messages failed between its two failures', () => {
     const histories = new FailureHistories(() => false);
     histories.remember(id(0), failed(1));
     for (let entry = 1; entry <= 50_000; entry++) histories.remember(id(entry), failed(1));

@@ -37,7 +37,7 @@ describe('advanceUntil', () => {
     expect(clock.now()).toBe(START_MS);
   });
 
-  it('advances in steps and stops at the first in which the condition holds', async () => {
+  it('advances the clock by stepMs at a time, and stops after the first step that makes the condition true', async () => {
     const clock = new FakeClock(START_MS);
     let due = false;
     clock.setTimer(250, () => (due = true));
@@ -53,7 +53,7 @@ describe('advanceUntil', () => {
     expect(due).toBe(true);
   });
 
-  it('fails exactly at maxMs', async () => {
+  it('rejects after exactly maxMs of virtual time if the condition never becomes true', async () => {
     const clock = new FakeClock(START_MS);
     const waiting = clock.advanceUntil(() => false, { stepMs: 400, maxMs: 1_000 });
     await expect(waiting).rejects.toThrow('the condition did not hold within 1000 ms of virtual time');

@@ -42,7 +42,7 @@ function shortly(kit: TestRuntime): unknown[] {
 }
 
 describe('the test kit', () => {
-  it('runs a message through its attempts and records each outcome', async () => {
+  it('retries a failing message as the clock advances, and lists the outcome of each attempt', async () => {
     await using kit = await testRuntime([
       billing(({ attempt, payload }) => (attempt < 3 ? retry('no answer') : success(receipts.message(payload)))),
     ]);
@@ -113,7 +113,7 @@ describe('the test kit', () => {
     expect(kit.outcomes()).toMatchObject([{ key: 'k', properties: { tenant: 'acme' }, outcome: 'success' }]);
   });
 
-  it("validates payloads for a topic object, and uses the handler's codec for a topic name", async () => {
+  it("validates a payload published to a topic object, but only encodes it, with the handler's codec, when given a topic name", async () => {
     const seen: unknown[] = [];
     const notes = defineHandler({
       name: 'notes',
@@ -275,7 +275,7 @@ describe('testRuntime', () => {
     expect(kit.deadLetters(orders)).toEqual([]);
   });
 
-  it('rejects invalid options like Runtime.start, and a transport option', async () => {
+  it('rejects unknown and invalid options, and the transport option, which it sets itself', async () => {
     const handlers = [billing(() => success())];
     const transport = {} as never;
 
@@ -367,7 +367,7 @@ describe('testRuntime', () => {
     expect(kit.runtime.state).toBe('closed');
   });
 
-  it('closes with hanging handlers, when closed twice, and during a drain', async () => {
+  it('resolves close() even if a handler hangs, close() was already called, or a graceful shutdown is in progress', async () => {
     const kit = await testRuntime([billing(() => new Promise<never>(() => undefined))]);
     await kit.publish(orders, { id: 'A-1' });
     await kit.settled();

@@ -57,13 +57,13 @@ it('without the nack queue, the official client redelivers nothing while a nack 
   expect(backAtMs.size).toBe(0);
 });
 
-it("queued nacks are flushed less often than the official client's nack timer ticks, and its delay is a multiple of 3 and at least 100 ms", () => {
+it("the nack flush interval exceeds the official client's nack timer tick, and the client's nack delay is a multiple of 3, >= 100 ms", () => {
   expect(MIN_FLUSH_INTERVAL_MS).toBeGreaterThan(NEGATIVE_ACK_DELAY_MS / 3 + 10);
   expect(NEGATIVE_ACK_DELAY_MS % 3).toBe(0);
   expect(NEGATIVE_ACK_DELAY_MS).toBeGreaterThanOrEqual(100);
 });
 
-it('nacks in one event loop turn form one deduplicated burst, and resolve once passed to the client', async () => {
+it('nacks from one event loop turn reach the official client together, once per entry, and their promises then resolve', async () => {
   const { clock, queue, handedOver } = world();
   let handed = 0;
   for (const entry of ['1:0', '1:1', '1:0'])

@@ -71,7 +71,7 @@ it('the adapter calls receive only while a concurrency slot is free (R2)', async
   await runtime.drain();
 });
 
-it("the attempt number still rises after a reconnect resets the broker's redelivery count, and follows a higher count (R5)", async () => {
+it('the attempt number keeps rising when a reconnect resets the redelivery count, and is that count plus one if that is higher (R5)', async () => {
   const { client, clock, consumer, runs, runtime } = await running((_, attempt) => (attempt < 2 ? retry() : success()));
   await consumer.deliver(1, '1');
   consumer.connected = false;
@@ -149,7 +149,7 @@ it('a queued nack is dropped when its message is redelivered or the connection i
   expect(consumer.nacked).toEqual(['(1,3,-1,-1)']);
 });
 
-it('a nack is not sent for a message that was last delivered two connections ago', async () => {
+it('a nack is not sent if the consumer has reconnected twice since the message was delivered', async () => {
   const { consumer, clock, subscription } = await subscribed();
   const taking = subscription.receive(forever);
   await turn();
@@ -206,7 +206,7 @@ it('a message that is redelivered while its ack is in flight can still be nacked
   expect(consumer.nacked).toEqual(['(1,1,-1,-1)']);
 });
 
-it('a message that arrives during a seek is delivered on the connection after the seek', async () => {
+it('a message that arrives during a seek without a disconnect is received once the seek completes, with the new connection number', async () => {
   const { consumer, subscription, states, take } = await subscribed();
   const taking = take();
   const seeking = subscription.seek('earliest');
@@ -218,7 +218,7 @@ it('a message that arrives during a seek is delivered on the connection after th
   expect([await taking, states]).toEqual(['a 2', ['connected 1', 'a came', 'lost 1', 'connected 2']]);
 });
 
-it('receive does not return a message that arrives during a seek, before the broker disconnects the consumer', async () => {
+it('a message that arrives during a seek is discarded if the broker then disconnects the consumer', async () => {
   const { consumer, clock, subscription, take } = await subscribed();
   const taking = take();
   const seeking = subscription.seek('latest');

@@ -35,7 +35,7 @@ it.each([
   expect(toTransportError('the call', cause)).toMatchObject({ code, retriable, cause, message: `the call: ${text}` });
 });
 
-it('an addon result name is parsed with or without the prefix Result', () => {
+it('the result code in a native addon error message is parsed with or without its "Result" prefix', () => {
   expect(resultCodeNameOf(new Error('Failed to x: ResultInterrupted'))).toBe('Interrupted');
   expect(resultCodeNameOf(new Error('Failed to x: TimeOut'))).toBe('TimeOut');
   expect(resultCodeNameOf('no error: TimeOut')).toBeUndefined();
@@ -46,7 +46,7 @@ it('a send timeout maps to a retriable CALL_TIMED_OUT', () => {
   expect(error).toMatchObject({ code: 'CALL_TIMED_OUT', retriable: true });
 });
 
-it('a TransportError passes through unchanged', () => {
+it('toTransportError returns an existing TransportError unchanged', () => {
   const error = new TransportError('NOT_SUPPORTED', 'x', { retriable: false });
   expect(toTransportError('the call', error)).toBe(error);
 });

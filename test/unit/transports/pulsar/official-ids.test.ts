@@ -11,7 +11,7 @@ const topicOf = () => 't';
 
 const module = { MessageId: ScriptedId } as unknown as OfficialModule;
 
-it('all fields of an official message id are read, up to 2^53-1', () => {
+it("toMessageId preserves every field of an official client's message id, including values up to 2^53-1", () => {
   for (const id of [
     plain,
     { ...plain, ledgerId: 2 ** 53 - 1, entryId: 2 ** 40, partition: 11 },
@@ -27,7 +27,7 @@ it('a batch id without a size gets UNKNOWN_BATCH_SIZE', () => {
   expect(toMessageId(official, topicOf)).toEqual({ ...plain, batchIndex: 4, batchSize: UNKNOWN_BATCH_SIZE });
 });
 
-it('the id -1:-1 of a deduplicated message is read', () => {
+it('toMessageId accepts the id -1:-1 that the broker returns for a deduplicated message', () => {
   const official = new ScriptedId({ ...plain, ledgerId: -1, entryId: -1 });
   expect(toMessageId(official, topicOf)).toEqual({ ...plain, ledgerId: -1, entryId: -1 });
 });
@@ -45,7 +45,7 @@ it.each([
   expect(() => toMessageId(bytesOf(...bytes), topicOf)).toThrow(PulseworkError);
 });
 
-it('officialIdOf builds a readable id of the whole entry (R8)', () => {
+it("toOfficialEntryId converts a batch message's id to the id of its whole entry, without batch index or size (R8)", () => {
   const known = (id: MessageId) => toMessageId(toOfficialEntryId(module, id), topicOf);
   expect(known({ ...plain, partition: 2, batchIndex: 5, batchSize: 9 })).toEqual({ ...plain, partition: 2 });
 });

@@ -77,7 +77,7 @@ it.each([
   expect(problemsOf(options).length).toBeGreaterThan(0);
 });
 
-it('connection options are rejected alongside an existing client', () => {
+it('pulsar() rejects serviceUrl and ioThreads when an existing client is passed too', () => {
   const client = { subscribe() {}, createProducer() {}, getPartitionsForTopic() {}, close() {} };
   expect(problemsOf({ client })).toEqual([]);
   expect(problemsOf({ client, serviceUrl, ioThreads: 2 })).toHaveLength(2);

@@ -22,7 +22,7 @@ async function subscribed() {
   return { client, consumer: client.consumers[0]!, clock, subscription, stalls };
 }
 
-it('the adapter reports a silent broker as a stall within the detection time', async () => {
+it('the adapter reports a connection problem within 10 s when the broker stops answering', async () => {
   const { client, clock, stalls } = await subscribed();
   await clock.advanceBy(DETECTION_MS);
   expect(stalls('connection')).toBe('');
@@ -31,7 +31,7 @@ it('the adapter reports a silent broker as a stall within the detection time', a
   expect(stalls('connection')).toContain('does not answer');
 });
 
-it('the adapter reports a lost connection as a stall until the subscription closes', async () => {
+it('the adapter reports a disconnected consumer as a connection problem, and clears the report when the subscription closes', async () => {
   const { consumer, clock, subscription, stalls } = await subscribed();
   consumer.connected = false;
   await clock.advanceBy(DETECTION_MS);
@@ -40,7 +40,7 @@ it('the adapter reports a lost connection as a stall until the subscription clos
   expect(stalls('connection')).toBe('');
 });
 
-it("the adapter reports a stall at the broker's default limit of unacknowledged messages", async () => {
+it('the adapter reports an unacked-limit problem at 50,000 unacknowledged messages, and clears the report after an ack', async () => {
   const { consumer, clock, subscription, stalls } = await subscribed();
   let entryId = 0;
   consumer.receive = async () => arrival(entryId++, '');

@@ -36,7 +36,7 @@ it("UnsettledIds returns an unacknowledged message for a batch's entry id, and n
   expect(ids.findUnsettledIdInEntry(idOf(1))).toBeUndefined();
 });
 
-it('UnsettledIds still finds the id of a batch message after that message is acknowledged and its entry is nacked', () => {
+it("UnsettledIds still returns the official client's id object for an acknowledged batch message after its entry is nacked", () => {
   const ids = withBatch();
   ids.markAcknowledged(idOf(1, 0));
   ids.markNacked('1:1');

@@ -117,7 +117,7 @@ it('a publisher fetches the segment layout again if a segment is sealed and no l
   expect((await receipt).topic).toBe(`${TOPIC}/8000-ffff-2`);
 });
 
-it('a publish times out with the cause if a sealed segment gets no successor', async () => {
+it('a publish to a sealed segment that gets no successor fails with CALL_TIMED_OUT, and the error says that the segment is sealed', async () => {
   const { server, clock, client, terminate, roundTrip } = await start([segment(0, 0, 0xffff)]);
   const publisher = await client.publisher(TOPIC, { batching: false, sendTimeoutMs: 2_000 });
   const failure = publisher.publish(message(LOW)).catch((error: unknown) => error);
@@ -184,7 +184,7 @@ describe('chunks of an incomplete message in a sealed segment', () => {
   }
 
   it.each([{}, { deliverUnreadable: true }, { expireIncompleteChunksMs: 1 }])(
-    'are acknowledged if the seal cut the message short, and the successor is read, with %o',
+    'are acknowledged if the segment was sealed before the last chunk, so the consumer moves on to the next segment (options %o)',
     async (options) => {
       expect(await receiveChunks([0, 1], {}, options)).toMatchObject({ acked: [0, 1], readSegments: 2 });
     },
@@ -193,7 +193,7 @@ describe('chunks of an incomplete message in a sealed segment', () => {
   it.each([
     ['the last chunk is still in the backlog', { backlog: 3 }],
     ['a cumulative acknowledgement covers them, but not the last chunk', { backlog: 1, markDeleteEntryId: 1 }],
-  ])('are kept while %s', async (_, cursor) => {
+  ])('stay unacknowledged and can still be reassembled while %s', async (_, cursor) => {
     const { subscription, deliverChunk, ...state } = await receiveChunks([0, 1], cursor);
     deliverChunk(2);
 
@@ -201,7 +201,7 @@ describe('chunks of an incomplete message in a sealed segment', () => {
     expect(await receiveTexts(subscription, 1)).toEqual(['012']);
   });
 
-  it('are kept if the first chunk is missing', async () => {
+  it('stay unacknowledged, and the next segment is not read, if the first chunk is missing', async () => {
     expect(await receiveChunks([1, 2], {})).toMatchObject({ acked: [], readSegments: 1 });
   });
 });

@@ -57,7 +57,7 @@ describe('connection', () => {
     await expect(server.command('PONG')).resolves.toEqual({});
   });
 
-  it('a server that never sends CONNECTED fails after the connect timeout', async () => {
+  it('opening a publisher fails with CONNECTION_LOST at the connect timeout if the server never sends CONNECTED', async () => {
     const clock = new SocketClock();
     const { server, client } = await start({ CONNECT: () => undefined }, { clock, operationTimeoutMs: 0 });
     const failure = client.publisher(TOPIC).catch((error: unknown) => error);

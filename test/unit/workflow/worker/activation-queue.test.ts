@@ -8,7 +8,7 @@ it.each([
   { history: [50], kept: 100 },
   { history: [50, 30_000, 50], kept: 10 },
 ])(
-  'a worker counts as busy once $kept workflows are queued, if recent executions took $history ms',
+  'a worker offers workflows to other workers once $kept are queued, if its recent executions took $history ms',
   ({ history, kept }) => {
     const queue = new ActivationQueue(100);
     const add = (id: string): void => queue.add(id, { name: 'job', id }, false);

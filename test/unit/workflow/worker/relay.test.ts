@@ -132,7 +132,7 @@ it('an outgoing message that the broker rejects permanently blocks only later me
   expect(byWorkflow().get('bad7')).toEqual(['bad7/0', 'bad7/1', 'bad7/2']);
 });
 
-it('a long backlog behind a rejected message does not starve other workflows', async () => {
+it("1,500 outgoing messages queued behind one workflow's rejected message do not delay another workflow's messages", async () => {
   failing.set('bad/0', 'message-rejected');
   await write('bad', 1_500);
   await write('good', 2);
@@ -151,7 +151,7 @@ it('an unavailable topic does not block the relay for other topics', async () =>
   expect(tries).toHaveLength(101);
 });
 
-it('the workflow relay reports one stall while a topic rejects publishes, and clears it when another worker takes over the messages', async () => {
+it('the workflow outbox relay reports stalled progress once while a topic rejects publishes, until another worker takes over the messages', async () => {
   failing.set('a', 'topic-rejected');
   await write('v', 1);
   await write('w', 1);

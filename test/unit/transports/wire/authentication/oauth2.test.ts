@@ -73,7 +73,7 @@ describe('an OAuth2 token', () => {
     expect([server.discoveries, server.forms.length]).toEqual([1, 2]);
   });
 
-  it('without an expiry is requested each time', async () => {
+  it('without an expiry is not cached, so each authentication requests a new one', async () => {
     const { server, authentication } = await start({}, (n) => ({ body: { access_token: `issued-token-${n}` } }));
     await authentication.data();
     await authentication.data();
@@ -89,7 +89,7 @@ describe('an OAuth2 token', () => {
     expect([server.discoveries, server.forms.length]).toEqual([1, 1]);
   });
 
-  it('is reused until it expires while the server is down', async () => {
+  it('stays in use until its expiry if the OAuth2 server is down and cannot refresh it', async () => {
     const { server, clock, authentication, failure } = await start();
     await authentication.data();
     server.answer = () => ({ status: 503, body: 'later' });

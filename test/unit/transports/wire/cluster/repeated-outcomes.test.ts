@@ -49,7 +49,7 @@ it.each([
   ['commit', COMMIT],
   ['abort', ABORT],
 ] as const)(
-  "the client resends the %s to the transaction's partitions and subscriptions, with a low watermark of -1",
+  "after the coordinator confirms a transaction's %s, the client also sends it to partitions and subscriptions (low watermark -1)",
   async (end, txnAction) => {
     const { server, transaction } = await begun();
 
@@ -183,7 +183,7 @@ it('the client resends a failed abort to participants once the coordinator is ba
   expect(repeats()).toEqual({ partition: [ABORT], subscription: [ABORT] });
 });
 
-it('the client warns once and opens no more low watermark guard transactions if only super users may resend a commit', async () => {
+it('if only super users may send a commit to a partition, the client warns once and stops opening its empty helper transactions', async () => {
   const { client, server, transaction, answers, logger } = await begun();
   answers.partition = { error: NOT_FOUND.transaction, message: 'TC client (worker) is not a super user' };
 

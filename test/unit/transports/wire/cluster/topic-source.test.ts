@@ -4,7 +4,7 @@ import { expandPartitions, countListedPartitions } from '../../../../../src/tran
 
 const full = (local: string): string => `persistent://public/default/${local}`;
 
-it('partitions listed individually expand to all partitions of their topic, without duplicates', () => {
+it('a topic list that names only some partitions of a topic is expanded to all its partitions, without duplicates', () => {
   const listed = [full('a'), full('b-partition-0'), full('b-partition-2'), full('b'), full('c-partition-0')];
 
   expect(countListedPartitions(listed)).toEqual(

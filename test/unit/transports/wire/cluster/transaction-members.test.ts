@@ -71,7 +71,7 @@ describe('messages of a transaction', () => {
     expect(entries(server).map(({ txnidLeastBits }) => txnidLeastBits)).toEqual([7n, 7n, 7n]);
   });
 
-  it('are not sent if the coordinator rejects the partition, and later messages continue', async () => {
+  it('are not sent if ADD_PARTITION_TO_TXN fails, but a later message outside the transaction is sent', async () => {
     const { client, server } = await start({
       ADD_PARTITION_TO_TXN: ({ requestId }, peer) =>
         peer.send('ADD_PARTITION_TO_TXN_RESPONSE', { requestId, error: NOT_FOUND.status, message: 'no' }),
@@ -140,7 +140,7 @@ describe('acknowledgements in a transaction', () => {
     expect(second?.messageId).toMatchObject([{ entryId: 2, ackSet: [0b011n], batchSize: 3 }]);
   });
 
-  it('are followed by a plain ack of the whole entry when the commit completes a batch', async () => {
+  it('are followed by a plain ack of the whole entry if the commit leaves no message of the batch unacknowledged', async () => {
     const { subscription, client, server, deliver } = await subscribed({ type: 'shared' });
     deliver(2, batchSection(['a', 'b']));
     const [a, b] = await receiveMany(subscription, 2);
@@ -156,7 +156,7 @@ describe('acknowledgements in a transaction', () => {
     expect(whole.txnidLeastBits).toBeUndefined();
   });
 
-  it('of part of a batch leave the other messages deliverable, and the last ack covers the whole entry', async () => {
+  it("do not stop the redelivery of a batch's other message, and acknowledging that message acks the whole entry", async () => {
     const { subscription, client, server, deliver } = await subscribed({ type: 'shared' });
     deliver(2, batchSection(['a', 'b', 'c']), { ackSet: [0b101n] });
     const [a, c] = await receiveMany(subscription, 2);

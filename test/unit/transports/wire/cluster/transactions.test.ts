@@ -19,7 +19,7 @@ import {
 const SERVICE_NOT_READY = 6;
 
 describe('transaction coordinators', () => {
-  it('are each looked up once and used in round robin order, with the timeout in milliseconds', async () => {
+  it('are each looked up once and get NEW_TXN requests in round robin order, with the transaction timeout in milliseconds', async () => {
     const { client, server } = await start();
 
     const ids = [];
@@ -168,17 +168,22 @@ describe('ending a transaction', () => {
     ['COMMITTED', 'committed', undefined],
     ['ABORTING', 'timed-out', 'TRANSACTION_ENDED'],
     ['ABORTED', 'timed-out', 'TRANSACTION_ENDED'],
-  ])('a commit rejected because the status is %s ends as %s', async (status, state, code) => {
-    const text = `Expect Txn \`(0,7)\` to be in COMMITTING status but it is in ${status} status`;
-    const { client } = await start({
-      END_TXN: ({ requestId }, peer) =>
-        peer.send('END_TXN_RESPONSE', { requestId, error: NOT_FOUND.status, message: text }),
-    });
-    const transaction = await client.newTransaction();
+  ])(
+    'if the coordinator rejects a commit because the transaction is already %s, transaction.state becomes %s',
+    async (status, state, code) => {
+      const text = `Expect Txn \`(0,7)\` to be in COMMITTING status but it is in ${status} status`;
+      const { client } = await start({
+        END_TXN: ({ requestId }, peer) =>
+          peer.send('END_TXN_RESPONSE', { requestId, error: NOT_FOUND.status, message: text }),
+      });
+      const transaction = await client.newTransaction();
 
-    await expect(transaction.commit().catch((error: unknown) => (error as { code: string }).code)).resolves.toBe(code);
-    expect(transaction.state).toBe(state);
-  });
+      await expect(transaction.commit().catch((error: unknown) => (error as { code: string }).code)).resolves.toBe(
+        code,
+      );
+      expect(transaction.state).toBe(state);
+    },
+  );
 
   it('a commit fails with TRANSACTION_OUTCOME_UNKNOWN if the coordinator does not know the transaction', async () => {
     const { client } = await start({

@@ -165,7 +165,7 @@ describe('lookups', () => {
   );
 });
 
-it('destroy() ends pending calls and retries, and leaves no timer', async () => {
+it('client.destroy() rejects pending publishes, lookups and commits, and leaves no timer running', async () => {
   const script: Script = cluster({ SEND: ignore, CLOSE_CONSUMER: ignore, END_TXN: ignore });
   const server = await broker(script);
   const { client, clock } = clientOf(server);
@@ -189,7 +189,7 @@ it('destroy() ends pending calls and retries, and leaves no timer', async () => 
   expect(clock.pendingTimers).toEqual([]);
 });
 
-it('a plain connection to a TLS port suggests pulsar+ssl://', async () => {
+it('connecting to a TLS port without TLS fails with an error that suggests pulsar+ssl://', async () => {
   const authority = new TestAuthority();
   onTestFinished(() => authority.remove());
   const server = closedAfterTest(await WireServer.start({}, authority.issue()));

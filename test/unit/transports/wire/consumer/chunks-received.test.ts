@@ -180,7 +180,7 @@ describe('a chunked message', () => {
 });
 
 describe('duplicate chunks', () => {
-  it('that arrive before the message is complete are acknowledged with it', async () => {
+  it('that arrive before the last chunk are acknowledged together with the reassembled message', async () => {
     const { deliver, subscription, all } = await startSubscription();
     deliver(0, abc(0));
     deliver(1, abc(1));
@@ -208,7 +208,7 @@ describe('duplicate chunks', () => {
     expect(entries(all('ACK')[0]?.messageId)).toEqual([0, 1, 2, 3, 4]);
   });
 
-  it('are acknowledged together with their message, or immediately if it is already acknowledged', async () => {
+  it('that arrive after reassembly are acknowledged with their message, or immediately if that message is already acknowledged', async () => {
     const { deliver, subscription, all, server } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
     const { id } = (await subscription.receive(never))!;
@@ -238,7 +238,7 @@ describe('duplicate chunks', () => {
 describe('an incomplete chunked message', () => {
   const options = { maxIncompleteChunkedMessages: 2, expireIncompleteChunksMs: 1_000 };
 
-  it('is dropped with an error log and no ack when too many are incomplete', async () => {
+  it('is evicted with an error log and stays unacknowledged when the limit on incomplete messages is exceeded', async () => {
     const { deliver, settled, all, lines } = await start(options);
     ['a', 'b', 'c'].forEach((uuid, entry) => deliver(entry, abc(0, {}, uuid)));
     await settled();

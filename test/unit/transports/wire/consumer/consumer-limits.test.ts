@@ -113,7 +113,7 @@ it.each([
   ['batches at a limit of 200', { entries: 2, size: 100, every: 1, newer: 30, backlog: 32 }, true],
   ['batches at the default limit', { entries: 4, size: 500, every: 100, newer: 10, backlog: 410 }, true],
 ])(
-  'without adminUrl, a maxUnackedMessagesPerSubscription warning is logged only if the stats suggest it: %s',
+  'without adminUrl, a consumer warns about maxUnackedMessagesPerSubscription only if broker stats suggest the limit is reached: %s',
   async (_what, topic, isSuspected) => {
     const { entries, size, every, newer, backlog: msgBacklog } = { size: 1, ...topic };
     const lastMessageId = { ledgerId: 1, entryId: (entries - 1) * every + newer };

@@ -216,7 +216,7 @@ describe('batch acknowledgements', () => {
     expect(await receiveTexts(subscription, 2)).toEqual(['b', 'c']);
   });
 
-  it('of a batch that this consumer never received become an ack of the whole entry at the last message', async () => {
+  it('cover the whole entry once every batch index is acknowledged, even if this consumer never received the batch', async () => {
     const { subscription, all } = await startSubscription();
     const id = { ledgerId: 9, entryId: 9, partition: -1, batchSize: 2, topic: TOPIC };
 
@@ -229,7 +229,7 @@ describe('batch acknowledgements', () => {
     ]);
   });
 
-  it('reject a batch id without a batch size, which would acknowledge its neighbours', async () => {
+  it('fail with MESSAGE_ID_INVALID and send nothing if an id has a batch index but no batch size', async () => {
     const { subscription, all } = await startSubscription();
     const id = { ledgerId: 9, entryId: 9, partition: -1, batchIndex: 1, batchSize: 0, topic: TOPIC };
     const whole = { ...id, batchIndex: -1 };

@@ -62,7 +62,7 @@ it('replaceConsumer closes the old consumer to release its prefetched messages, 
   expect(all('ACK')).toMatchObject([{ consumerId, messageId: [{ entryId: 1 }] }]);
 });
 
-it('replaceConsumer keeps the old consumer and its queue if the worker has started a message meanwhile', async () => {
+it('replaceConsumer is cancelled if the worker starts handling a message meanwhile, and the prefetched messages are still delivered', async () => {
   const { subscription, server, replace } = await pausedWithSurplus();
   expect(await replace(false)).toBe(false);
   const { consumerId } = await server.command('SUBSCRIBE', 2);
@@ -100,7 +100,7 @@ it.each([
   },
 );
 
-it('a default prefetch starts small, and grows once the messages are known to be small', async () => {
+it('a consumer with adaptive prefetch grants 32 permits at first, and the full prefetch after it receives a small message', async () => {
   const { subscription, deliver, granted, after } = await start({ prefetch: 1_600, adaptivePrefetch: true });
   await after(0);
   expect(granted()).toBe(32);

@@ -79,7 +79,7 @@ describe('orderedNegativeAck: required', () => {
     expect(named(otherServer, 'SUBSCRIBE')).toBe(0);
   });
 
-  it('suspends only the partition that moves to an unsupporting broker, until it moves again', async () => {
+  it('suspends only the partition that moves to a broker without ordered nacks, and resumes it on a broker that has them', async () => {
     const { client, server, otherServer, other, passing, lines } = await start();
     const subscription = await client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' });
     const told: string[] = [];
@@ -135,7 +135,7 @@ describe('orderedNegativeAck: required', () => {
     expect([inTheFirstMinute, errors()]).toEqual([1, 2]);
   });
 
-  it('suspends a new partition on an unsupporting broker, and reads the others', async () => {
+  it('suspends a newly added partition whose broker lacks ordered nacks, while the other partition stays connected', async () => {
     const { client, cluster, passing, otherServer } = await start({ second: cannot, partitions: 1 });
     const subscription = await client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' });
     cluster.partitions = 2;

@@ -284,7 +284,7 @@ describe('K-40: ordered nack negotiation', () => {
   );
 
   it.each<OrderedNegativeAckMode>(['best-effort', 'required'])(
-    'in mode %s the subscription state reports broker support',
+    'in mode %s, subscription.states() shows that the broker supports ordered nacks',
     async (mode) => {
       const { subscription } = await start({ orderedNegativeAck: mode });
 

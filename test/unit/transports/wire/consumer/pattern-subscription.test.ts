@@ -181,7 +181,7 @@ describe('a pattern subscription with a topic watcher', () => {
     await until(['orders-a', 'orders-b']);
   });
 
-  it('closes the watcher when it closes', async () => {
+  it('sends WATCH_TOPIC_LIST_CLOSE when the subscription is closed', async () => {
     const { subscription, server } = await start(namespaceOf(['orders-a']));
 
     await subscription.close();

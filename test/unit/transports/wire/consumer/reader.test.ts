@@ -190,7 +190,7 @@ describe('a reader', () => {
     expect(await reader.hasMessageAvailable()).toBe(false);
   });
 
-  it('ends a pending read when it is closed', async () => {
+  it('resolves a pending read() with undefined when close() is called', async () => {
     const { reader, server } = await open(topicWith(-1));
     const waiting = reader.read(never);
 

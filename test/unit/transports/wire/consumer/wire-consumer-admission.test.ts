@@ -26,7 +26,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(await told()).toEqual([]);
   });
 
-  it('returns messages behind a nacked one to the broker once, and admits them after the retry', async () => {
+  it("hands a nacked key's later messages back to the broker once, and allows processing them after the retry is acknowledged", async () => {
     const { arrived, subscription, told, askedBack, after, granted } = await startAdmitting();
     await arrived(['a1', 'a2', 'a3']);
     const [a1, a2, a3] = await takeAll(subscription);
@@ -92,7 +92,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(subscription.acquireForOrderedProcessing(last!)).toEqual(admitted);
   });
 
-  it('does not return an entry to the broker twice if the nack of an earlier message of its key has already returned it', async () => {
+  it('does not hand an entry back to the broker again if a nack of an earlier message with the same key already did', async () => {
     const { deliver, settled, arrived, subscription, told } = await startAdmitting();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
@@ -135,7 +135,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
     expect(subscription.acquireForOrderedProcessing(await take(subscription))).toEqual(admitted);
   });
 
-  it('admits a prefetched message that a nack sent back to the broker, once it is redelivered and the nacked one is acknowledged', async () => {
+  it("allows processing a key's next message when the broker redelivers it after the key's nacked message was acknowledged", async () => {
     const { arrived, subscription } = await startAdmitting();
     await arrived(['a1', 'a2', 'a3']);
     const a1 = await take(subscription);
@@ -194,7 +194,7 @@ describe('K-52: orderedProcessingAdmission', () => {
     },
   );
 
-  it('with required ordered nacks fails on an unsupporting broker', async () => {
+  it('fails to subscribe with NOT_SUPPORTED if ordered nacks are required and the broker lacks them', async () => {
     const opening = startAdmitting({ orderedNegativeAck: 'required' }, { CONNECT: cannotKeepOrder });
     await expect(opening).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   });

@@ -30,7 +30,7 @@ describe('a lost connection', () => {
     expect(await after(60_000)).toEqual([[1]]);
   });
 
-  it('silently ignores nacks until the reconnect (N-32)', async () => {
+  it('makes the consumer ignore nacks while disconnected: they do not throw, and no redelivery request follows (N-32)', async () => {
     const lost = vi.fn();
     const { subscription, next, after, server, clock } = await start();
     const message = await next(1);
@@ -71,7 +71,7 @@ describe('a lost connection', () => {
 });
 
 describe('nacks on a partitioned topic', () => {
-  it("go through the partition's own consumer, even when ids are equal", async () => {
+  it('are tracked per partition: an ack does not cancel the nack of the same ledger and entry id in another partition', async () => {
     const { subscription, deliver, after, all, consumerIds } = await start(
       {},
       {

@@ -56,7 +56,7 @@ describe('K-46: a key blocked by a nack on the consumer', () => {
     expect(await received()).toEqual(['a2', 'a3', 'a4']);
   });
 
-  it('is released by a committed ack even if no later message was returned to the broker', async () => {
+  it('is released when a transaction that acks the nacked message commits, even if no later message of the key had arrived', async () => {
     const { arrived, subscription, received, client } = await start({}, cluster());
     await arrived(['a1']);
     const failed = await take(subscription);
@@ -117,7 +117,7 @@ describe('K-46: a key blocked by a nack on the consumer', () => {
 });
 
 describe('a partly nacked batch (K-47)', () => {
-  it("unblocks its key without a local ack for a nacked message that the broker's ack set shows as acknowledged", async () => {
+  it("does not keep its key blocked for a nacked message that the redelivered batch's ack set shows as acknowledged", async () => {
     const { deliver, arrived, subscription, received, settled } = await start();
     deliver(1, keyedBatch('a', ['x', 'y', 'z']));
     await settled();

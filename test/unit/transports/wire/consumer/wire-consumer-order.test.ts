@@ -143,7 +143,7 @@ describe('K-43: the key of an ordered nack', () => {
     expect(await told()).toEqual([[[1], [3]]]);
   });
 
-  it('may be empty, and a binary key equals its string form', async () => {
+  it('may be the empty string, and a base64-encoded key counts as the same key as its decoded text', async () => {
     const { deliver, subscription, told, received, settled } = await start();
     deliver(1, section('empty', { partitionKey: '' }));
     deliver(2, section('bytes', { partitionKey: Buffer.from('k').toString('base64'), partitionKeyB64Encoded: true }));
@@ -197,7 +197,7 @@ describe('K-44: the receiver queue after an ordered nack', () => {
     expect(await told()).toEqual([[[1], [2]]]);
   });
 
-  it('withholds the later of two nacked entries until the earlier is acked, and no NEGATIVE_ACK lists it as both nacked and returned (K-22)', async () => {
+  it("withholds the later of a key's two nacked entries until the earlier entry is acknowledged (K-22)", async () => {
     const { deliver, arrived, subscription, told, received, settled, all } = await start();
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));

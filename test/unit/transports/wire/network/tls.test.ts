@@ -131,7 +131,7 @@ describe("the client's certificate", () => {
     expect([authMethodName, authData.length]).toEqual(['tls', 0]);
   });
 
-  it('fails permanently with AUTHENTICATION_FAILED when it is missing', async () => {
+  it('is missing although the broker requires it: subscribing fails permanently with AUTHENTICATION_FAILED', async () => {
     const { subscribed } = await connect(wanting(), { ca });
 
     await expect(subscribed).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED', retriable: false });
@@ -154,7 +154,7 @@ describe("the client's certificate", () => {
   });
 });
 
-it('a connection error lists every address that refused', () => {
+it('a connection error lists every IP address of the host that refused the connection', () => {
   const inner = ['connect ECONNREFUSED ::1:6650', 'connect ECONNREFUSED 127.0.0.1:6650'].map((text) => new Error(text));
   const error = Object.assign(new AggregateError(inner, ''), { code: 'ECONNREFUSED' });
 

@@ -139,7 +139,7 @@ describe('a producer', () => {
 describe('a migrated topic', () => {
   const urlsOf = (other: WireServer) => ({ brokerServiceUrl: other.url });
 
-  it('receives unconfirmed messages on the new cluster', async () => {
+  it('makes the producer resend its unconfirmed messages to the new cluster', async () => {
     const other = await WireServer.start();
     const { client, server } = await startClient({ SEND: () => undefined });
     const publisher = await client.publisher(TOPIC);
@@ -168,7 +168,7 @@ describe('a migrated topic', () => {
     await other.close();
   });
 
-  it('redirects a producer whose registration is still unanswered', async () => {
+  it('makes a producer register on the new cluster, even if the old cluster never answered its PRODUCER command', async () => {
     const other = await WireServer.start();
     const { client, server } = await startClient({
       PRODUCER: ({ producerId }, peer) => {

@@ -253,7 +253,7 @@ describe('a failed chunk', () => {
     expect([(await next)?.entryId, (await last)?.entryId]).toEqual([9, 10]);
   });
 
-  it('that times out fails its message, and late receipts are not matched to the retry', async () => {
+  it('rejects the publish with CALL_TIMED_OUT at the send timeout, and late chunk receipts do not resolve a retry of that publish', async () => {
     const sends: Send[] = [];
     const clock = new SocketClock();
     const script: Script = { SEND: (send) => void sends.push(send) };

@@ -108,7 +108,7 @@ describe('a message is sent unbatched, after the current batch,', () => {
     expect(sent).toEqual([[0], [1]]);
   });
 
-  it('if its sequence id may be a duplicate (G-01)', () => {
+  it('if its sequence id is not higher than all earlier ones, so it may be a duplicate (G-01)', () => {
     const { batches, sent } = batcher();
     batches.setLastSequenceId(10);
 
@@ -249,7 +249,7 @@ describe('an encoded entry', () => {
     );
   });
 
-  it('of a batch omits a message that cannot be encoded, which fails alone', () => {
+  it('of a batch omits a message that throws during encoding, and still contains the other messages', () => {
     const { batches, sent } = batcher();
     void batches.add(pending(0));
 
@@ -351,7 +351,7 @@ describe('publish capacity', () => {
     expect(admitted).toEqual([1, 2]);
   });
 
-  it('admits a message above the byte limit when nothing else is pending', () => {
+  it('lets a message larger than the pending byte limit be sent when nothing else is pending', () => {
     const admitted: number[] = [];
     const room = roomFor(10, new PendingPublishByteBudget(100), ({ sequenceId }) => void admitted.push(sequenceId));
 
@@ -373,7 +373,7 @@ describe('publish capacity', () => {
     expect(failing).toBe(19_999);
   });
 
-  it('admits messages in order, even a small one behind a large one', () => {
+  it('is granted in publish order: a small message that would fit waits behind a large one that does not', () => {
     const admitted: number[] = [];
     const room = roomFor(10, new PendingPublishByteBudget(100), ({ sequenceId }) => void admitted.push(sequenceId));
     const first = { ...pending(1), bytes: 60 };

@@ -319,7 +319,7 @@ describe('maxPendingMessages', () => {
     await expect(Promise.all(receipts)).resolves.toHaveLength(3);
   });
 
-  it('counts the wait for capacity towards the send timeout', async () => {
+  it('does not extend the send timeout: the time that a message waits for a free slot is included', async () => {
     const clock = new SocketClock();
     const { client, server } = await start({ SEND: () => undefined }, { clock });
     const publisher = await client.publisher(TOPIC, { ...UNBATCHED, maxPendingMessages: 1, sendTimeoutMs: 1_000 });
@@ -337,7 +337,7 @@ describe('maxPendingMessages', () => {
     expect(errors).toMatchObject([{ code: 'CALL_TIMED_OUT' }]);
   });
 
-  it('fails waiting messages on close, while sent messages complete', async () => {
+  it('close() rejects publishes that still wait for a free slot, while those already sent resolve', async () => {
     let answer = (): void => undefined;
     const { client, server } = await start({ SEND: (send, peer) => void (answer = () => stored(peer, send)) });
     const publisher = await client.publisher(TOPIC, { ...UNBATCHED, maxPendingMessages: 1 });

@@ -41,7 +41,7 @@ describe.each(Object.entries(CODECS))('%s compression', (_name, number) => {
     }
   });
 
-  it('rejects a damaged block, or decodes it to the same bytes whichever message was decompressed before', async () => {
+  it('leaks no bytes of the previously decompressed message when it decodes a damaged block', async () => {
     const codec = await loadCodec(number);
     const size = 500;
     const earlier = ['A', 'B'].map((fill) => codec.compress(Buffer.alloc(size, fill)));
@@ -82,7 +82,7 @@ it.each([
   ['lz4', 'a match before the start', '10410200504242424242', /invalid offset 2/],
   ['snappy', 'a negative offset', '0a004123ffffffff', /invalid offset/],
   ['snappy', 'too few elements', '0a0041', /does not hold 10 bytes/],
-] as const)('%s rejects %s', async (name, _what, hex, reason) => {
+] as const)('%s decompression rejects %s', async (name, _what, hex, reason) => {
   const codec = await loadCodec(CODECS[name]);
 
   expect(() => decompress(codec, Buffer.from(hex, 'hex'), 10)).toThrow(reason);
