@@ -52,10 +52,10 @@ function embeddedWith(change: (inner: Transport) => Partial<Transport>): Transpo
 }
 
 describe('a graceful shutdown', () => {
-  it("completes even if a plugin's onDrain hook never resolves", async () => {
+  it("ends by its deadline even if a plugin's onDrain hook never resolves", async () => {
     // The deadline is the drain's, hooks included: the longest a drain takes is known.
     const runtime = await start(() => success(), {}, { plugins: [{ name: 'p', onDrain: never }] });
-    expect(await ends(runtime.drain({ deadlineMs: seconds(5) }), seconds(300))).toBe(true);
+    expect(await ends(runtime.drain({ deadlineMs: seconds(5) }), seconds(6))).toBe(true);
   });
 
   it("completes even if a plugin's onClose hook never resolves", async () => {

@@ -185,6 +185,7 @@ describe('key ordering', () => {
       });
     // Which of the names is chosen is the broker's: the one that is not active first starts second.
     let failing = true;
+    let takeovers = 0;
     for (const [first, second] of [
       ['zz', 'aa'],
       ['aa', 'zz'],
@@ -201,9 +202,11 @@ describe('key ordering', () => {
       failing = false;
       await runtimeOf(second, () => success());
       await world.clock.advanceBy(seconds(120));
-      const byOther = runs.some((run) => run.startsWith(`${second}:`));
-      if (byOther) expect(runs.filter((run) => run.endsWith(':1'))).toEqual([`${first}:1`, `${second}:1`]);
+      const active = runs.some((run) => run.startsWith(`${second}:`)) ? second : first;
+      if (active === second) takeovers += 1;
+      expect(runs).toEqual([`${first}:1`, `${active}:1`, `${active}:2`, `${active}:3`]);
     }
+    expect(takeovers).toBeGreaterThan(0);
   });
 });
 

@@ -273,10 +273,12 @@ describe('an invalid outcome', () => {
     defer(Infinity),
     defer(new Date(NaN)),
     dependencyDown('x', { retryAfterMs: -5 }),
-  ])('such as %o, whose delay is invalid, does not leave its message stuck in the backlog', async (outcome) => {
-    await startHandler((order) => (order.attempt === 1 ? outcome : success()));
+  ])('such as %o, whose delay is invalid, counts as a failed attempt and is retried', async (outcome) => {
+    const attempts: number[] = [];
+    await startHandler((order) => (attempts.push(order.attempt), order.attempt === 1 ? outcome : success()));
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(seconds(2));
+    expect(attempts).toEqual([1, 2]);
     expect(world.backlog('orders', 'billing')).toBe(0);
   });
 });

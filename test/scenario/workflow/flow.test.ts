@@ -162,6 +162,18 @@ it('flow.now(), flow.random() and flow.uuid() return the same values on replay, 
   expect(first[3]).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
 });
 
+it('two workflows get different random numbers and ids', async () => {
+  const Job = workflow(async (flow) => [flow.random(), flow.uuid()]);
+  await using test = await testWorkflow(Job);
+  const values: unknown[] = [];
+  for (const id of ['1', '2']) {
+    await test.start(Job, { ...START, id });
+    values.push(...((await test.result(Job, id)) as unknown[]));
+  }
+
+  expect(new Set(values).size).toBe(4);
+});
+
 it('two parent workflows with different names and the same id get different default child ids', async () => {
   const Child = workflow(async (_flow, n) => n, 'child');
   const parents = ['order', 'invoice'].map((name, n) => workflow((flow) => flow.child(Child, n), name));

@@ -188,7 +188,7 @@ it('a workflow is "stuck" if a remote compensation\'s input function throws, and
     workflow(async (flow) => {
       const charge = { topic: charges, input: INPUT, result: Done };
       await flow.step('charge', charge, { compensate: { topic: refunds, input } });
-      throw flow.failure('no');
+      throw flow.failure('out of stock');
     });
   const broken = version(() => {
     throw new Error('no such field');
@@ -207,7 +207,7 @@ it('a workflow is "stuck" if a remote compensation\'s input function throws, and
   await test.restart(mended);
   void test.workflows.resume(mended, 'A-1');
 
-  await expect(test.result(mended, 'A-1')).rejects.toThrow(/no/);
+  await expect(test.result(mended, 'A-1')).rejects.toThrow(/out of stock/);
   expect(await test.published('refunds')).toEqual([{ id: 'ch-1' }]);
 });
 

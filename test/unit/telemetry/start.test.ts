@@ -48,8 +48,10 @@ describe('openTelemetry without an SDK', () => {
 
     expect(observed(telemetry)).toEqual([false, false, false]);
   });
+});
 
-  it('records no spans or metrics after the runtime closes, even if an SDK had been registered', () => {
+describe('openTelemetry with an SDK registered before the start', () => {
+  it('records no spans or metrics after the runtime closes', () => {
     new OtelSdk().register();
     const telemetry = openTelemetry();
     telemetry.onStart?.(new RuntimeStub());
@@ -57,9 +59,7 @@ describe('openTelemetry without an SDK', () => {
 
     expect(observed(telemetry)).toEqual([false, false, false]);
   });
-});
 
-describe('openTelemetry with an SDK registered before the start', () => {
   it('records spans and metrics without a warning, even if openTelemetry() was called before the SDK was created', async () => {
     const telemetry = openTelemetry();
     const sdk = new OtelSdk();
