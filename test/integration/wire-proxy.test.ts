@@ -57,9 +57,18 @@ const test = base.extend<{ tlsProxy: Awaited<ReturnType<typeof startTlsProxy>> }
   },
 });
 
-// The shared broker has no transactions. The `deployments` campaign runs those cases through the proxy.
+const DESCRIPTIONS = new Set(conformanceCases.map(({ description }) => description));
+
+/** Whether the same case exists for Shared or Failover. A proxy forwards commands without regard to the type. */
+function repeatsAnotherType(description = ''): boolean {
+  const twin = description.replace('key-shared:', 'shared:').replace('exclusive:', 'failover:');
+  return twin !== description && DESCRIPTIONS.has(twin);
+}
+
+// The shared broker has no transactions. The `deployments` campaign runs the whole suite through the proxy.
 const CASES = conformanceCases.filter(
-  ({ needs = [], realTime = 'gate' }) => realTime === 'gate' && !needs.includes('transactions'),
+  ({ description, needs = [], realTime = 'gate' }) =>
+    realTime === 'gate' && !needs.includes('transactions') && !repeatsAnotherType(description),
 );
 
 describe.concurrent('through Pulsar Proxy', () => {
