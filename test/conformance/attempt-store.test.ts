@@ -96,7 +96,7 @@ const machines: Readonly<Record<string, () => AttemptMachine>> = {
   ),
 };
 
-describe.each(Object.entries(machines))('an attempt store (%s)', (_name, newMachine) => {
+describe.each(Object.entries(machines))('a store of delivery attempt counts (%s)', (_name, newMachine) => {
   it.each([...attemptStoreCases, ...exclusiveAttemptStoreCases])('$title', (attemptStoreCase) =>
     runAttemptStoreCase(newMachine, attemptStoreCase),
   );

@@ -26,7 +26,7 @@ function harnessOf({ broker, serviceUrl }: DevBroker): ConformanceHarness {
   };
 }
 
-describe.concurrent('the wire transport on the development server', () => {
+describe.concurrent('the built-in wire client against the development broker', () => {
   for (const conformanceCase of CASES) {
     test(conformanceCase.description, async ({ skip }) => {
       const dev = await startDevBroker({ deduplication: conformanceCase.needs?.includes('deduplicate') });

@@ -48,7 +48,7 @@ const places: Readonly<Record<string, () => Promise<EffectPlace>>> = {
   ),
 };
 
-describe.each(Object.entries(places))('an effect store (%s)', (name, newPlace) => {
+describe.each(Object.entries(places))('a transactional inbox store (%s)', (name, newPlace) => {
   it.each(EFFECT_STORE_CASES)('$name', async ({ run }) => run(await newPlace()));
 
   it('fails the commit if the handler has run ROLLBACK itself', async ({ skip }) => {

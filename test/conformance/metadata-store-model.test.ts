@@ -110,19 +110,22 @@ async function compare(store: MetadataStore, model: ReadonlyMap<string, ModelEnt
   }
 }
 
-describe.each(Object.entries(metadataPlaces))('random programs on a metadata store (%s)', (_name, newPlace) => {
-  it('give the same results as a Map', async () => {
-    const property = fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (program) => {
-      const place = newPlace();
-      const store = place.newStore();
-      try {
-        await store.open();
-        await compare(store, await play(store, program));
-      } finally {
-        await store.close();
-        place.end();
-      }
+describe.each(Object.entries(metadataPlaces))(
+  'random sequences of operations on a broker metadata store (%s)',
+  (_name, newPlace) => {
+    it('give the same results as the same operations on an in-memory Map', async () => {
+      const property = fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (program) => {
+        const place = newPlace();
+        const store = place.newStore();
+        try {
+          await store.open();
+          await compare(store, await play(store, program));
+        } finally {
+          await store.close();
+          place.end();
+        }
+      });
+      await fc.assert(property, { numRuns: RUNS, seed: SEED });
     });
-    await fc.assert(property, { numRuns: RUNS, seed: SEED });
-  });
-});
+  },
+);

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { metadataPlaces, type MetadataPlace } from '../support/fixtures/metadata-places.js';
 import { metadataStoreCases } from './metadata-store-cases.js';
 
-describe.each(Object.entries(metadataPlaces))('a metadata store (%s)', (_name, newPlace) => {
+describe.each(Object.entries(metadataPlaces))("the embedded broker's metadata store (%s)", (_name, newPlace) => {
   let place: MetadataPlace;
   let store: MetadataStore;
 

@@ -76,7 +76,7 @@ async function run(
   await runOnRealBroker(conformanceCase, realBrokerHarness(pulsar, newTransport, java), skip);
 }
 
-describe.concurrent('the pulsar transport on the real addon', () => {
+describe.concurrent('the pulsar-client transport against a real broker', () => {
   for (const conformanceCase of conformanceCases) {
     const { description, needs = [], realTime = 'gate' } = conformanceCase;
     const reason = UNSUPPORTED[description];

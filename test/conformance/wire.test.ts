@@ -4,7 +4,7 @@ import { describe } from 'vitest';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 import { runOnRealBroker, wireHarness } from './real-broker-harness.js';
 
-describe.concurrent('the wire transport', () => {
+describe.concurrent('the built-in wire client against a real broker', () => {
   for (const conformanceCase of conformanceCases) {
     const { description, needs = [], realTime = 'gate' } = conformanceCase;
     if (realTime !== 'gate') test(description, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));

@@ -58,7 +58,7 @@ async function worker(transport: Transport, name: string, options: HandlerOption
 describe.each([
   { client: 'wire', test: onWire },
   { client: 'pulsar-client', test: onAddon },
-])('$client', ({ test }) => {
+])('producer and consumer options with the $client transport', ({ test }) => {
   test('a producer sends one entry per message unless batching is set', async ({ pulsar, connect }) => {
     const entries = async (producer?: ProducerOptions): Promise<number> => {
       const jobs = await publisher(connect(), pulsar.newTopic(), producer);
@@ -193,7 +193,7 @@ describe.each([
   });
 });
 
-describe('wire only', () => {
+describe('options that only the built-in wire client supports', () => {
   const test = onWire;
 
   test('on Failover, priorityLevel outranks the consumer name in choosing the active consumer, and subscriptionProperties reach the broker', async ({

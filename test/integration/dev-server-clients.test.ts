@@ -26,7 +26,7 @@ const expectBacklog = async (topic: string, entries: number): Promise<void> => {
   await expect.poll(() => dev.broker.stats(topic).subscriptions.get('s')?.backlog, { timeout: WAIT_MS }).toBe(entries);
 };
 
-describe.each(CLIENTS)('the $client client', ({ test }) => {
+describe.each(CLIENTS)('on the development broker, the $client client', ({ test }) => {
   test.for(TYPES)('produces, consumes, nacks and acknowledges on $type', async ({ type }, { peer }) => {
     const topic = newTopic();
     const consumer = await peer.subscribe(dev.serviceUrl, topic, { subscription: 's', type, negativeAckDelayMs: 100 });

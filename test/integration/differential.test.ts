@@ -17,9 +17,9 @@ async function expectNoDifference(program: Program, pulsar: SharedPulsar, replay
   expect(difference === undefined ? [] : [...differenceText(program, difference), replay]).toEqual([]);
 }
 
-describe.concurrent('the embedded broker and a real one', () => {
+describe.concurrent('the embedded broker and a real Pulsar broker', () => {
   for (const seed of SEEDS) {
-    test(`behave the same for the random program with seed ${seed}`, ({ pulsar }) =>
+    test(`behave the same for a random sequence of client operations (seed ${seed})`, ({ pulsar }) =>
       expectNoDifference(programFrom(seed), pulsar, replayCommand({ name: 'differential' }, seed)));
   }
 

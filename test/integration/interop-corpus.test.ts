@@ -92,7 +92,7 @@ function storedForm(payload: unknown): unknown {
   return text.startsWith('{') ? parseLossless(Buffer.from(text, 'latin1').toString(), true) : text;
 }
 
-describe.concurrent('a message of the corpus', () => {
+describe.concurrent('a sample message with a schema', () => {
   test.for(SAMPLES)(
     'written by %s as %s decodes to the same values in a handler, in tail and as a dead letter, and can be edited and redriven',
     async ([writer, sample], { pulsar, clients, transport }) => {

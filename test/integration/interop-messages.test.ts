@@ -296,7 +296,7 @@ async function partitionedTopic(pulsar: SharedPulsar): Promise<string> {
   return topic;
 }
 
-describe('partitions', () => {
+describe('partition routing by key in the wire client', () => {
   test('a key goes to the partition that Java chooses', async ({ pulsar, java }) => {
     const [topic, other] = [await partitionedTopic(pulsar), await partitionedTopic(pulsar)];
     const keys = ['', ...KEYS];

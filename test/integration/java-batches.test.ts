@@ -82,7 +82,7 @@ const onAddon = addonTest.extend<Fixtures>({
 describe.each([
   { transport: 'wire', test: onWire },
   { transport: 'pulsar-client', test: onAddon },
-])('Java batches on $transport', ({ test }) => {
+])('batches from a Java producer, consumed through the $transport transport', ({ test }) => {
   test('a failing message runs maxDeliveries times across four workers, and the rest of its batch runs once', async ({
     jobs,
   }) => {

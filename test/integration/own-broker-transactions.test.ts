@@ -45,7 +45,7 @@ async function coordinatorsOf(broker: RealPulsar) {
   return { coordinators, begin, [Symbol.asyncDispose]: () => pool.close() };
 }
 
-describe('transactions', PATIENT, () => {
+describe('Pulsar transactions on a real broker', PATIENT, () => {
   test('published messages are visible to the wire and Java clients after a commit, and never after an abort', async ({
     broker,
     java,
@@ -230,7 +230,7 @@ describe('transactions', PATIENT, () => {
   });
 });
 
-describe.concurrent('transaction cases', PATIENT, () => {
+describe.concurrent('transaction conformance of the wire client on a real broker', PATIENT, () => {
   for (const conformanceCase of conformanceCases.filter(({ needs = [] }) => needs.includes('transactions'))) {
     const { description, realTime = 'gate' } = conformanceCase;
     if (realTime !== 'gate') test(description, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));
@@ -250,7 +250,7 @@ function asShared({ serviceUrl, adminUrl, proxies }: RealPulsar): SharedPulsar {
   return new SharedPulsar({ serviceUrl, adminUrl, proxies });
 }
 
-describe('a transactional handler in the middle of a Java batch', PATIENT, () => {
+describe("a transactional handler interrupted partway through a Java producer's batch", PATIENT, () => {
   test.for(['shutdown', 'unload'])(
     'commits each message once and empties the backlog after %s',
     async (event, { broker, java }) => {

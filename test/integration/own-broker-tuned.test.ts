@@ -20,7 +20,7 @@ const settings = {
 };
 const test = testWithBroker({ proxies: 0, transactions: true, settings });
 
-describe('with batch index acknowledgement', PATIENT, () => {
+describe('on a broker with batch index acknowledgement enabled', PATIENT, () => {
   for (const { title, run } of partialBatchCases) {
     test(title('Java'), ({ broker, java }) => run(new SharedPulsar(broker), java));
     test(title('Python'), ({ broker, python }) => run(new SharedPulsar(broker), python));
@@ -39,7 +39,7 @@ describe('with batch index acknowledgement', PATIENT, () => {
   });
 });
 
-describe.concurrent('conformance with batch index acknowledgement and strict delays', PATIENT, () => {
+describe.concurrent('the wire client on a broker with batch index acks and strict delayed delivery', PATIENT, () => {
   for (const conformanceCase of conformanceCases) {
     const { description, needs = [], realTime = 'gate' } = conformanceCase;
     if (realTime !== 'gate' || !(needs.includes('producer-batches') || needs.includes('delayed-delivery'))) continue;

@@ -296,7 +296,7 @@ describe('authentication', PATIENT, () => {
   });
 });
 
-describe('the harness', PATIENT, () => {
+describe('the test harness that starts and stops real brokers', PATIENT, () => {
   test('a frozen broker answers only after it resumes', async ({ broker, java }) => {
     broker.freeze();
     const sending = java.produce(broker.serviceUrl, 'frozen-briefly', [{ value: 'a' }]);

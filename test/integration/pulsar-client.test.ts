@@ -8,7 +8,7 @@ import { SILENT, leftOn, message, numbers, publishAll, specOf, take } from '../s
 import { eventually, textOf } from '../support/received.js';
 import { test } from '../support/pulsar-client/addon-test.js';
 
-describe.concurrent('the adapter on the real addon', () => {
+describe.concurrent('the transport adapter for the official pulsar-client package', () => {
   test('messages arrive in order when many are available at once (R2)', async ({ module, pulsar }) => {
     const transport = pulsarTransport({ module, serviceUrl: pulsar.serviceUrl });
     const topic = pulsar.newTopic();

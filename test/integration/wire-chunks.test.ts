@@ -87,7 +87,7 @@ describe('a message in three chunks', () => {
   });
 });
 
-describe('a chunked message in the runtime', () => {
+describe('a chunked message consumed by a handler', () => {
   async function handle(pulsar: SharedPulsar, name: string, run: (delivery: Delivery<Uint8Array>) => Outcome) {
     const handler = defineHandler({
       name: 'kitchen',

@@ -93,7 +93,7 @@ describe('redelivery', () => {
   });
 });
 
-describe('limits', () => {
+describe('consumer flow control', () => {
   test('a consumer at its unacknowledged message limit resumes when it acknowledges', async ({ pulsar, java }) => {
     const topic = await pulsar.admin.newTopicWithPolicy('maxUnackedMessagesPerConsumer', 10);
     await java.produce(pulsar.serviceUrl, topic, numbered(40));

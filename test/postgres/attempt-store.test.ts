@@ -32,7 +32,7 @@ function machineOn(place: PostgresPlace): AttemptMachine {
   };
 }
 
-describe('an attempt store (postgres)', () => {
+describe('a store of delivery attempt counts (postgres)', () => {
   for (const each of attemptStoreCases)
     base(each.title, async ({ postgres }) => runAttemptStoreCase(() => machineOn(postgres), each));
 });
@@ -60,7 +60,7 @@ const test = base.extend<{ readonly live: (name: string) => Promise<Living> }>({
   },
 });
 
-describe('an attempt store shared by several processes', () => {
+describe('a store of delivery attempt counts shared by several processes', () => {
   test('other processes read the attempt count of a message that a live process is handling, and do not suspect it of a crash', async ({
     live,
   }) => {

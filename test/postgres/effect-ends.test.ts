@@ -29,7 +29,7 @@ async function proxied(postgres: PostgresPlace) {
   return { proxy, pool, clock, store };
 }
 
-describe('with an unresponsive server', () => {
+describe('a transactional inbox on an unresponsive PostgreSQL server', () => {
   test('rollback() times out and removes the connection from the pool', async ({ postgres }) => {
     const { proxy, pool, clock, store } = await proxied(postgres);
     const transaction = await beginIn(store);

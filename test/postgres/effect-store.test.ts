@@ -29,7 +29,7 @@ async function beginIn(place: EffectPlace, key = 'k') {
   return answer.transaction;
 }
 
-describe('an effect store (postgres)', () => {
+describe('a transactional inbox store (postgres)', () => {
   for (const { name, run } of EFFECT_STORE_CASES) test(name, async ({ postgres }) => run(await placeIn(postgres)));
 });
 

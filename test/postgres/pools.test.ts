@@ -99,7 +99,7 @@ describe('behind PgBouncer', () => {
   });
 });
 
-describe('a pool that is too small', () => {
+describe('a PostgreSQL connection pool that is too small', () => {
   test('makes the runtime fail to start if the attempt store leaves no connection for the outbox relay', async ({
     postgres,
   }) => {

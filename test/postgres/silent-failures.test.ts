@@ -79,7 +79,7 @@ async function advanceToCheck(proxy: SilentProxy, clock: FakeClock, ms: number):
   await checked.promise;
 }
 
-describe('a worker whose connection goes silent', () => {
+describe('a worker whose PostgreSQL connection goes silent without closing', () => {
   const OPERATIONS: Readonly<Record<string, (options: PostgresStoreOptions) => Promise<unknown>>> = {
     'migrating the schema': (options) => postgresEffects(options).open(),
     'an effects transaction': async (options) => (await begin(postgresEffects(options))).commit(DONE),
@@ -223,7 +223,7 @@ describe('a worker whose connection goes silent', () => {
   });
 });
 
-describe('a live worker', () => {
+describe('a worker with healthy PostgreSQL connections', () => {
   test('sends heartbeat queries on its idle transactional inbox and attempt store connections', async ({
     postgres,
   }) => {
@@ -276,7 +276,7 @@ describe('a live worker', () => {
   });
 });
 
-describe('after a silent failover', () => {
+describe('after a PostgreSQL failover that leaves connections open but unresponsive', () => {
   test('one timed-out call makes the store discard all pooled connections, and the next call succeeds', async ({
     postgres,
   }) => {
@@ -352,7 +352,7 @@ test('a read-only error makes the store discard all pooled connections, and the 
   expect(pool.totalCount).toBe(1);
 });
 
-describe('timed-out calls do not pile up', () => {
+describe('cleanup of timed-out PostgreSQL calls', () => {
   test.for(['a direct connection', 'PgBouncer'])(
     'a statement that times out waiting for a lock is cancelled on the server, through %s',
     async (route, { postgres, skip }) => {

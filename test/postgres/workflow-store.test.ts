@@ -183,65 +183,68 @@ test('completing a workflow deletes an incoming signal that was stored while the
 });
 
 /** Whatever the server's or the user's settings say of transactions. */
-describe.each(['read committed', 'repeatable read', 'serializable'])('two concurrent processes (%s)', (isolation) => {
-  const options = { options: `-c default_transaction_isolation=${isolation.replace(' ', '\\ ')}`, max: 4 };
-  const keys = Array.from({ length: 12 }, (_, n) => ({ name: 'fulfil', id: String(n) }));
+describe.each(['read committed', 'repeatable read', 'serializable'])(
+  'two processes sharing a workflow store at isolation level %s',
+  (isolation) => {
+    const options = { options: `-c default_transaction_isolation=${isolation.replace(' ', '\\ ')}`, max: 4 };
+    const keys = Array.from({ length: 12 }, (_, n) => ({ name: 'fulfil', id: String(n) }));
 
-  test('each workflow lease goes to one process, with a new epoch', async ({ postgres }) => {
-    const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
-    await Promise.all(keys.map((key) => stores[0].start(key, NEW, 0)));
-    const first = await Promise.all(keys.map((key) => stores[0].acquire(key, { owner: 'p', nowMs: 0, leaseMs: 1 })));
-    for (let round = 1; round <= 3; round++) {
-      const lease = { nowMs: round * 1_000, leaseMs: 1_000 };
-      const taken = await Promise.all(
-        keys.flatMap((key) => stores.map((store, n) => store.acquire(key, { owner: `p${n}`, ...lease }))),
+    test('each workflow lease goes to one process, with a new epoch', async ({ postgres }) => {
+      const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
+      await Promise.all(keys.map((key) => stores[0].start(key, NEW, 0)));
+      const first = await Promise.all(keys.map((key) => stores[0].acquire(key, { owner: 'p', nowMs: 0, leaseMs: 1 })));
+      for (let round = 1; round <= 3; round++) {
+        const lease = { nowMs: round * 1_000, leaseMs: 1_000 };
+        const taken = await Promise.all(
+          keys.flatMap((key) => stores.map((store, n) => store.acquire(key, { owner: `p${n}`, ...lease }))),
+        );
+        const epochs = taken.flatMap((held) => (held === undefined ? [] : `${held.record.id} ${held.epoch}`));
+        expect(epochs.sort()).toEqual(keys.map(({ id }, n) => `${id} ${first[n]!.epoch + round}`).sort());
+      }
+    });
+
+    test("a signal that races with the workflow's start is stored exactly once", async ({ postgres }) => {
+      const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
+      const answers = await Promise.all(
+        keys.flatMap((key) => [
+          stores[0].append(key, signal('e'), TIMES),
+          stores[1].start(key, NEW, 0),
+          stores[1].append(key, signal('e'), TIMES),
+          stores[0].start(key, NEW, 0),
+        ]),
       );
-      const epochs = taken.flatMap((held) => (held === undefined ? [] : `${held.record.id} ${held.epoch}`));
-      expect(epochs.sort()).toEqual(keys.map(({ id }, n) => `${id} ${first[n]!.epoch + round}`).sort());
-    }
-  });
+      const inboxes = await Promise.all(keys.map(async (key) => (await stores[0].acquire(key, LEASE))?.inbox));
 
-  test("a signal that races with the workflow's start is stored exactly once", async ({ postgres }) => {
-    const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
-    const answers = await Promise.all(
-      keys.flatMap((key) => [
-        stores[0].append(key, signal('e'), TIMES),
-        stores[1].start(key, NEW, 0),
-        stores[1].append(key, signal('e'), TIMES),
-        stores[0].start(key, NEW, 0),
-      ]),
-    );
-    const inboxes = await Promise.all(keys.map(async (key) => (await stores[0].acquire(key, LEASE))?.inbox));
+      expect(inboxes.map((inbox) => inbox?.map(({ eventId }) => eventId))).toEqual(keys.map(() => ['e']));
+      for (const answer of ['added', 'known', true, false])
+        expect(answers.filter((each) => each === answer)).toHaveLength(keys.length);
+    });
 
-    expect(inboxes.map((inbox) => inbox?.map(({ eventId }) => eventId))).toEqual(keys.map(() => ['e']));
-    for (const answer of ['added', 'known', true, false])
-      expect(answers.filter((each) => each === answer)).toHaveLength(keys.length);
-  });
+    test("concurrent relays keep the order of each workflow's outgoing messages", async ({ postgres }) => {
+      const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
+      for (const key of keys.slice(0, 6)) {
+        const held = await begunIn(stores[0], key);
+        const outgoing = [1, 2, 3].map((n) => ({ messageId: `${key.id}/${n}`, message: MESSAGE }));
+        await stores[0].write(key, writeOf(held, { outgoing }));
+      }
+      const sent: string[] = [];
+      for (let round = 0; round < 18 && sent.length < 18; round++) {
+        const taken = await Promise.all(
+          stores.flatMap((store, n) =>
+            [1, 2].map((more) => store.takeOutgoing({ owner: `p${n}-${more}`, nowMs: round, leaseMs: 1, limit: 2 })),
+          ),
+        );
+        for (const own of taken) for (const { messageId } of own.slice(0, 1)) sent.push(messageId);
+        const owners = taken.map((own) => new Set(own.map(({ key }) => key.id)));
+        for (const { id } of keys) expect(owners.filter((own) => own.has(id)).length).toBeLessThanOrEqual(1);
+        await stores[0].sent(sent);
+      }
 
-  test("concurrent relays keep the order of each workflow's outgoing messages", async ({ postgres }) => {
-    const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
-    for (const key of keys.slice(0, 6)) {
-      const held = await begunIn(stores[0], key);
-      const outgoing = [1, 2, 3].map((n) => ({ messageId: `${key.id}/${n}`, message: MESSAGE }));
-      await stores[0].write(key, writeOf(held, { outgoing }));
-    }
-    const sent: string[] = [];
-    for (let round = 0; round < 18 && sent.length < 18; round++) {
-      const taken = await Promise.all(
-        stores.flatMap((store, n) =>
-          [1, 2].map((more) => store.takeOutgoing({ owner: `p${n}-${more}`, nowMs: round, leaseMs: 1, limit: 2 })),
-        ),
-      );
-      for (const own of taken) for (const { messageId } of own.slice(0, 1)) sent.push(messageId);
-      const owners = taken.map((own) => new Set(own.map(({ key }) => key.id)));
-      for (const { id } of keys) expect(owners.filter((own) => own.has(id)).length).toBeLessThanOrEqual(1);
-      await stores[0].sent(sent);
-    }
-
-    for (const { id } of keys.slice(0, 6))
-      expect(sent.filter((each) => each.startsWith(`${id}/`))).toEqual([`${id}/1`, `${id}/2`, `${id}/3`]);
-  });
-});
+      for (const { id } of keys.slice(0, 6))
+        expect(sent.filter((each) => each.startsWith(`${id}/`))).toEqual([`${id}/1`, `${id}/2`, `${id}/3`]);
+    });
+  },
+);
 
 test('the store accepts 9,000-character ids and attributes', async ({ postgres }) => {
   const store = await storeOf(postgres);

@@ -66,7 +66,7 @@ async function upgradeAndRollBack(fleet: Fleet, oldStore: () => WorkflowStore): 
   expect(fleet.broker.topics().filter((name) => name.endsWith('-DLQ'))).toEqual([]);
 }
 
-describe('upgrade, rollback and mixed fleet', () => {
+describe('across a Pulsework upgrade, a rollback, and old and new workers side by side', () => {
   beforeAll(async () => {
     if (hasRelease) released = await releasedPackage();
   }, 180_000);

@@ -49,7 +49,7 @@ describe.each([
   ['embedded, with partitions', overEmbeddedPartitions],
   ['wire', overWire],
   ['pulsar', overPulsar],
-])('an invalid message on the transport %s', (name, open) => {
+])('an invalid message published through the transport %s', (name, open) => {
   it('is rejected with the reason and does not block later messages', async () => {
     const publisher = await open();
     for (const [wrong, rule] of WRONG_MESSAGES) {

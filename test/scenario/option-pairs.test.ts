@@ -51,7 +51,7 @@ it('every option declared in the source has sample values for the option combina
 describe.each([
   ['function', 1],
   ['decorator', 2],
-] as const)('applications in the %s style', (style, seed) => {
+] as const)('test applications that combine options pairwise (%s style)', (style, seed) => {
   let generated: Application[] | undefined;
   const applications = (): Application[] => (generated ??= generateApplications(style, seed));
 

@@ -25,7 +25,7 @@ const facts = ({ connection, ...rest }: ReceivedMessage): unknown => ({
   isOverAConnection: connection > 0,
 });
 
-describe.each(['closed', 'killed'] as const)('after the process of a durable broker was %s', (how) => {
+describe.each(['closed', 'killed'] as const)('after a disk-backed embedded broker was %s and restarted', (how) => {
   it('a message keeps its id, payload and metadata', async () => {
     const here = world();
     const publisher = await here.transport.publisher('orders', { initialSubscription: 's', producerName: 'shop' });
@@ -136,7 +136,7 @@ describe.each(['closed', 'killed'] as const)('after the process of a durable bro
   });
 });
 
-describe('after a disk error', () => {
+describe('after a disk error in the embedded broker', () => {
   it('every call fails until a restart, and confirmed writes survive', async () => {
     const here = world();
     const subscription = await here.subscribe();
@@ -157,7 +157,7 @@ describe('after a disk error', () => {
   });
 });
 
-describe('when the disk is full', () => {
+describe("when the embedded broker's disk is full", () => {
   it('a publish and those queued behind it fail with a retriable error and are not delivered', async () => {
     const here = world({ deduplication: true });
     const subscription = await here.subscribe();

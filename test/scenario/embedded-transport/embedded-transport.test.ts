@@ -241,7 +241,7 @@ describe('redeliver', () => {
   });
 });
 
-describe('subscribe', () => {
+describe('subscribe() on the embedded transport', () => {
   it('reads all partitions of a partitioned topic', async () => {
     const test = new TestTransport();
     test.broker.createPartitionedTopic('p', 3);
@@ -261,13 +261,13 @@ describe('subscribe', () => {
     expect(test.stats().consumers).toEqual([]);
   });
 
-  it('reports all invalid fields together', async () => {
+  it('reports all invalid subscription options in one error', async () => {
     const wrong = { topics: [], subscription: '', type: 'queue' as never, prefetch: -1 };
     const subscribed = new TestTransport().subscribe(wrong);
     await expect(subscribed).rejects.toThrow(/topics[^]*subscription[^]*type[^]*prefetch/);
   });
 
-  it('reports an unknown field with a suggestion', async () => {
+  it('rejects an unknown subscription option and suggests a valid name', async () => {
     const subscribed = new TestTransport().subscribe({ prefech: 5 } as object);
     await expect(subscribed).rejects.toThrow('unknown option "prefech", did you mean "prefetch"?');
   });

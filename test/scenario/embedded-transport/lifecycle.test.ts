@@ -6,7 +6,7 @@ import { NEVER, TOPIC, TestTransport, drain, next, text } from './transport-kit.
 
 const LINES = 'persistent://public/default/lines';
 
-describe('state and seek', () => {
+describe('subscription connection state and seek', () => {
   it('a new subscription reports connected immediately', async () => {
     const subscription = await new TestTransport().subscribe();
     const states: SubscriptionState[] = [];
@@ -74,8 +74,8 @@ describe('state and seek', () => {
   });
 });
 
-describe('close', () => {
-  it('returns unacknowledged messages without raising their redelivery count, and keeps the subscription', async () => {
+describe('close()', () => {
+  it('on a consumer returns its unacknowledged messages without raising their redelivery count, and keeps the subscription', async () => {
     const test = new TestTransport();
     const subscription = await test.subscribe();
     await test.publish(['1', '2']);

@@ -27,7 +27,7 @@ function idsOf(messages: readonly ReceivedMessage[], ...texts: string[]): Messag
   return messages.filter((message) => texts.includes(text(message))).map(({ id }) => id);
 }
 
-describe('K-27: ordered nacks on the embedded transport', () => {
+describe('K-27: ordered nacks (a nack blocks its key) on the embedded transport', () => {
   it('later same-key messages handed back with a nack free their permits, and are redelivered in order once the nacked one is acked', async () => {
     const test = new TestTransport();
     const subscription = await subscribed(test, { prefetch: 4 });
@@ -54,7 +54,7 @@ describe('K-27: ordered nacks on the embedded transport', () => {
   });
 });
 
-describe('K-40: ordered nack negotiation', () => {
+describe('K-40: negotiating ordered nacks (a nack blocks its key) with the broker', () => {
   const statesOf = (subscription: EmbeddedSubscription): SubscriptionState[] => {
     const states: SubscriptionState[] = [];
     subscription.onState((state) => states.push(state));
@@ -100,7 +100,7 @@ describe('K-40: ordered nack negotiation', () => {
   });
 });
 
-describe('K-50: a subscription that requires ordered nacks', () => {
+describe('K-50: a subscription that requires ordered (key-blocking) nacks', () => {
   it('fails to open on a broker without them, and creates no topic', async () => {
     const test = new TestTransport({ keySharedNegativeAckOrdering: false });
     await expect(subscribed(test, { orderedNegativeAck: 'required' })).rejects.toMatchObject({

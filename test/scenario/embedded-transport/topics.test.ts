@@ -25,7 +25,7 @@ function states(subscription: EmbeddedSubscription): string[] {
   return told;
 }
 
-describe('S-43: added partitions', () => {
+describe('S-43: partitions added to a topic that is in use', () => {
   it('are consumed within 60 s, from their first message', async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders', 1);

@@ -64,7 +64,7 @@ async function passes(here: DurableWorld, ms = 1_000): Promise<void> {
   }
 }
 
-describe('after the process was killed', () => {
+describe('after the embedded broker was killed and restarted', () => {
   it("a committed transaction's messages are delivered and its acknowledgements still hold", async () => {
     const here = world();
     const transaction = await halfDone(here, 'other');

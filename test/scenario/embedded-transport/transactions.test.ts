@@ -188,7 +188,7 @@ describe('a transaction', () => {
   });
 });
 
-describe('a segment topic', () => {
+describe('a segment:// topic (one segment of a scalable topic)', () => {
   const SEGMENT = 'segment://shop/eu/orders/0000-7fff-3';
 
   it('supports transactions, and its name is normalised (T-48)', async () => {

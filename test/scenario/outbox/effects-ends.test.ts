@@ -126,9 +126,9 @@ const lostAnswers: readonly (readonly [string, (transaction: Transaction) => Pro
   ],
 ];
 
-describe('an effect store commit whose response', () => {
+describe('a transactional inbox commit', () => {
   it.each(lostAnswers)(
-    '%s is applied once, and the retried message is acknowledged without a second handler call',
+    'whose response %s is applied once, and the retried message is acknowledged without a second handler call',
     async (_name, commit) => {
       const { world, facts } = await ordered({ store: firstCommitBy(commit) });
       await world.clock.advanceBy(120_000);
@@ -146,13 +146,13 @@ describe('an effect store commit whose response', () => {
     },
   );
 
-  it('is lost while nothing was committed makes the handler run again without counting an attempt', async () => {
+  it('that gets no response and was not applied makes the handler run again without counting an attempt', async () => {
     const { world, facts } = await ordered({ store: firstCommitBy(() => Promise.reject(unknownCommit())) });
     await world.clock.advanceBy(10_000);
     expect(await facts()).toEqual({ written: [1], runs: 2, deadLetters: 0, backlog: 0 });
   });
 
-  it('reports a definite failure counts as a failed attempt', async () => {
+  it('that fails with a definite error counts as a failed delivery attempt', async () => {
     const full = new PulseworkError('STORE_FULL', 'store "memory": no room, played');
     const { world, facts } = await ordered({ store: firstCommitBy(() => Promise.reject(full)) });
     await world.clock.advanceBy(10_000);
@@ -169,7 +169,7 @@ function reachable(down: { is: boolean }): (inner: Store) => Store {
   });
 }
 
-describe("an effect store's database", () => {
+describe('a transactional inbox database', () => {
   it('that is down pauses the subscription until the database recovers, and the wait does not count as a delivery attempt', async () => {
     const down = { is: true };
     const { world, runtime, facts } = await ordered({ store: reachable(down) });
@@ -224,7 +224,7 @@ describe("an effect store's database", () => {
   );
 });
 
-describe('a handler with effects and a timeout', () => {
+describe('a handler with a transactional inbox (`effects`) and a timeout', () => {
   const after = (clock: FakeClock, ms: number): Promise<void> =>
     new Promise((resolve) => void clock.setTimer(ms, resolve));
 

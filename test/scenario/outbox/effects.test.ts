@@ -54,7 +54,7 @@ function worldWithEffects() {
   return { world, outbox, billing, written, handler, sent: async () => (await world.read('receipts')).map(payloadOf) };
 }
 
-describe('a handler with effects', () => {
+describe('a handler with a transactional inbox (`effects`)', () => {
   it.each([
     ['success', success()],
     ['skip', skip('not for me')],
@@ -220,18 +220,21 @@ async function charged(fault: Fault, at: number) {
   return { world, calls, written, sent: (await world.read('receipts')).map(payloadOf) };
 }
 
-describe("a message's database effect", () => {
-  it.each(FAULTS)('is applied exactly once when any one call has the fault %s', async (fault) => {
-    const { calls } = await charged(fault, 0);
-    const hits = new Set<string>();
-    for (let at = 1; at <= calls; at++) {
-      const { world, written, sent } = await charged(fault, at);
-      if (world.hit !== undefined) hits.add(world.hit);
-      const where = `${fault} at call ${at} (${String(world.hit)})`;
-      expect([where, written.toSorted()]).toEqual([where, [1, 2, 3]]);
-      expect([where, [...new Set(sent)].toSorted()]).toEqual([where, [1, 2, 3]]);
-      expect([where, world.backlog('orders', 'billing')]).toEqual([where, 0]);
-    }
-    expect([...hits].sort()).toEqual(['acknowledge', 'publish', 'publisher', 'store']);
-  });
+describe("a handler's database write through the transactional inbox", () => {
+  it.each(FAULTS)(
+    'is applied exactly once when any one broker or store call has the injected fault %s',
+    async (fault) => {
+      const { calls } = await charged(fault, 0);
+      const hits = new Set<string>();
+      for (let at = 1; at <= calls; at++) {
+        const { world, written, sent } = await charged(fault, at);
+        if (world.hit !== undefined) hits.add(world.hit);
+        const where = `${fault} at call ${at} (${String(world.hit)})`;
+        expect([where, written.toSorted()]).toEqual([where, [1, 2, 3]]);
+        expect([where, [...new Set(sent)].toSorted()]).toEqual([where, [1, 2, 3]]);
+        expect([where, world.backlog('orders', 'billing')]).toEqual([where, 0]);
+      }
+      expect([...hits].sort()).toEqual(['acknowledge', 'publish', 'publisher', 'store']);
+    },
+  );
 });

@@ -49,7 +49,7 @@ async function drained(world: BatchWorld, runtime: Runtime): Promise<number | un
   return endedMs === undefined ? undefined : endedMs - startMs;
 }
 
-describe('a plugin around each delivery of a batch', () => {
+describe("a plugin's aroundHandler hook on a batch handler", () => {
   it.each<[string, number, NonNullable<Plugin['aroundHandler']>]>([
     ['never calls next()', 0, () => retry()],
     [
@@ -77,7 +77,7 @@ describe('a plugin around each delivery of a batch', () => {
           .then(next),
     ],
   ])(
-    'that %s ends with every message dead-lettered and no backlog or timer left',
+    'that %s causes every message to be dead-lettered, and leaves no backlog or timer',
     async (_, batches, aroundHandler) => {
       const { world, ...left } = await through(aroundHandler);
       expect(left).toEqual({ deadLetters: ['a', 'b', 'c', 'd'], drainedMs: 0, unhandled: [], backlog: 0 });
@@ -159,8 +159,8 @@ describe('an ordered batch with a message that blocks its key', () => {
   });
 });
 
-describe('a batch under load', () => {
-  it('runs each of 1,000 messages once per attempt and empties the backlog, with maxHeld reached and a retry topic', async () => {
+describe('a batch handler with a retry topic, at the maxHeld limit on waiting retries', () => {
+  it('runs each of 1,000 messages once per attempt and empties the backlog', async () => {
     const world = new BatchWorld();
     const messages = 1_000;
     let runs = 0;

@@ -46,7 +46,7 @@ async function start(handle: (d: Delivery) => Outcome | Promise<Outcome>, option
   return { runtime, runs, link: cut.links[0] as CutSubscription };
 }
 
-describe('a lost connection', () => {
+describe('a lost broker connection', () => {
   it('during a dependency outage does not pause the subscription permanently', async () => {
     // Section 3: the probe runs again, then it resumes. Its copy must be let in, or another delivery become the probe.
     let down = true;
@@ -63,7 +63,7 @@ describe('a lost connection', () => {
     expect(world.backlog('orders', 's')).toBe(0);
   });
 
-  it('at the maxHeld limit does not pause the subscription permanently', async () => {
+  it('at the maxHeld limit on messages waiting for a retry does not pause the subscription permanently', async () => {
     // Sleepers are not waiting for a due time here: they must not count against maxHeld until their copies have come.
     let fail = true;
     const { link } = await start(() => (fail ? defer(seconds(10)) : success()), { maxHeld: 2, concurrency: 1 });
@@ -294,8 +294,8 @@ describe('a lost connection on one of two topics', () => {
   });
 });
 
-describe('a settlement that resumes after a reconnect', () => {
-  it("reports a durationMs no longer than the elapsed time when the handler's outgoing message is then rejected", async () => {
+describe('a delivery whose outgoing message is published again after a reconnect', () => {
+  it('reports a durationMs no longer than the elapsed time when the broker rejects that outgoing message', async () => {
     let failure = new TransportError('CONNECTION_LOST', 'away', { retriable: true });
     const refusing = transportWith(cut.transport, {
       publisher: async (name, options) => {

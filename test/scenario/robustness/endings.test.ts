@@ -6,7 +6,7 @@ import { World } from '../../support/fixtures/runtime-world.js';
 let world: World;
 beforeEach(() => void (world = new World()));
 
-describe('a fatal outcome', () => {
+describe('returning fatal() to stop the worker', () => {
   it('from two handlers at once causes one shutdown and loses neither message', async () => {
     const handlers = ['a', 'b'].map((name) =>
       defineHandler({ name, source: topic('orders'), subscription: name, handle: () => fatal(`${name} is broken`) }),

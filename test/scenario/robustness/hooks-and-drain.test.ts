@@ -297,8 +297,8 @@ describe('an aroundHandler hook', () => {
   });
 });
 
-describe('a timeout', () => {
-  it('set by timeoutMs frees the concurrency slot of a message whose payload validation hangs', async () => {
+describe("a handler's timeoutMs", () => {
+  it('frees the concurrency slot of a message whose payload validation hangs', async () => {
     const validate = (): Promise<never> => never();
     const runtime = await world.start({
       handlers: [
@@ -335,7 +335,7 @@ describe('a timeout', () => {
 });
 
 describe('closing the transport under a running runtime', () => {
-  it('shows in health or the log', async () => {
+  it("changes the subscription's health state or logs a warning or error", async () => {
     // Nothing silent: no message will ever come again.
     const transport = embedded({ broker: world.broker });
     const runtime = await start(() => success(), {}, { transport });

@@ -169,7 +169,7 @@ describe('a handler', () => {
   });
 });
 
-describe('an observer', () => {
+describe('a plugin, telemetry or logger callback', () => {
   // "Observers are contained and reported": an async one compiles, so its rejection must be contained too.
   it('that rejects in onSettled does not crash the process', async () => {
     const plugin = { name: 'p', onSettled: async () => Promise.reject(new Error('p')) };

@@ -37,9 +37,9 @@ async function start(
 
 const wait = (ms: number): Promise<void> => new Promise((resolve) => world.clock.setTimer(ms, resolve));
 
-describe('an attempt', () => {
+describe("a message's delivery attempt number", () => {
   it.each(['answer-lost', 'hangs-done', 'rejects-late', 'throws', 'hangs'] as const)(
-    'gets the next number, with none skipped or repeated, when a redelivery request has the fault %s',
+    'rises by exactly one per retry when a redelivery request has the injected fault %s',
     async (fault) => {
       // "One delivery more, never one fewer": a request asked twice must not eat a delivery.
       const transport = new FaultyTransport(embedded({ broker: world.broker }), { at: 1, fault, clock: world.clock });
@@ -89,7 +89,7 @@ describe('an attempt', () => {
   });
 });
 
-describe('runtime limits', () => {
+describe("a worker's limits on buffered messages, concurrency and retry rate", () => {
   it('count messages in per-key queues towards maxHeldBytes', async () => {
     // Section 3: lane messages behind their head have maxLaneMessages and maxHeldBytes.
     await start(() => retry(), {
@@ -210,8 +210,8 @@ describe('key ordering', () => {
   });
 });
 
-describe("a partition's name", () => {
-  it("can be a handler's source", async () => {
+describe('a single partition of a partitioned topic', () => {
+  it('can be consumed by a handler that names it as its source topic', async () => {
     world.broker.createPartitionedTopic('parts', 2);
     const runs: unknown[] = [];
     await world.start({
@@ -269,7 +269,7 @@ describe('a dead letter', () => {
   });
 });
 
-describe('a delivery', () => {
+describe('a retried message', () => {
   it('is redelivered with its original ordering key after the handler mutated the bytes', async () => {
     const seen: string[] = [];
     await start(

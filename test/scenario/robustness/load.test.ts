@@ -28,13 +28,13 @@ function randomOutcome(random: () => number): Outcome {
   throw new Error('thrown');
 }
 
-describe('a load', () => {
+describe('a worker under load', () => {
   it.each([
     ['shared', 'none'],
     ['key-shared', 'key'],
     ['exclusive', 'partition'],
   ] as const)(
-    'of 20,000 messages with random outcomes on %s, ordering %s, is fully consumed, with no delivery settled twice',
+    'consumes 20,000 messages with random outcomes on %s, ordering %s, and settles no delivery twice',
     async (type, ordering) => {
       const world = new World();
       const random = seeded(7);
@@ -88,7 +88,7 @@ describe('a load', () => {
     },
   );
 
-  it('of 500 handlers in one runtime handles one message per handler and leaves no timer after shutdown', async () => {
+  it('with 500 handlers handles one message per handler and leaves no timer after shutdown', async () => {
     const world = new World();
     let runs = 0;
     const handlers = Array.from({ length: 500 }, (_, i) =>
@@ -102,7 +102,7 @@ describe('a load', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('of 2,000 ordered keys that all wait for a retry is fully processed once the retries succeed', async () => {
+  it('with 2,000 ordered keys that all wait for a retry processes every message once the retries succeed', async () => {
     const world = new World();
     const quiet = { isEnabled: () => false, debug() {}, info() {}, warn() {}, error() {} };
     let failing = true;

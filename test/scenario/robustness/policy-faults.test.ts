@@ -27,7 +27,7 @@ function revoked(): object {
   return proxy;
 }
 
-describe('a backoff that', () => {
+describe('a custom retry backoff function', () => {
   it.each<[string, () => unknown]>([
     ['throws', throws],
     ['returns NaN', () => NaN],
@@ -39,44 +39,47 @@ describe('a backoff that', () => {
     ['returns a promise that rejects', () => Promise.reject(new Error('broken'))],
     ['returns an array', () => [5]],
     ['returns a revoked proxy', revoked],
-  ])('%s falls back to the default delay, whether a policy or an outcome sets it', async (_, broken) => {
-    const world = new World();
-    const backoff = broken as () => number;
-    const startMs = world.clock.now();
-    const seen = { policy: [] as number[], outcome: [] as number[] };
-    const redelivery = { maxDeliveries: 3, backoff };
-    const unhandled = await unhandledDuring(async () => {
-      const byPolicy = defineHandler({
-        name: 'policy',
-        source: topic('orders'),
-        subscription: 'policy',
-        redelivery,
-        handle: () => (seen.policy.push(world.clock.now() - startMs), retry()),
+  ])(
+    'that %s falls back to the default delay, whether it is set in the redelivery policy or returned by the handler',
+    async (_, broken) => {
+      const world = new World();
+      const backoff = broken as () => number;
+      const startMs = world.clock.now();
+      const seen = { policy: [] as number[], outcome: [] as number[] };
+      const redelivery = { maxDeliveries: 3, backoff };
+      const unhandled = await unhandledDuring(async () => {
+        const byPolicy = defineHandler({
+          name: 'policy',
+          source: topic('orders'),
+          subscription: 'policy',
+          redelivery,
+          handle: () => (seen.policy.push(world.clock.now() - startMs), retry()),
+        });
+        const byOutcome = defineHandler({
+          name: 'outcome',
+          source: topic('orders'),
+          subscription: 'outcome',
+          redelivery: { maxDeliveries: 3 },
+          handle: () => (seen.outcome.push(world.clock.now() - startMs), retry('x', { backoff })),
+        });
+        await world.start({ handlers: [byPolicy, byOutcome] });
+        await world.publish('orders', 1);
+        await world.clock.advanceBy(minutes(1));
+        expect(
+          explain([byPolicy]).handlers[0]?.waits.map(({ minMs, policyFailure }) => [minMs, typeof policyFailure]),
+        ).toEqual([
+          [1_000, 'string'],
+          [2_000, 'string'],
+        ]);
       });
-      const byOutcome = defineHandler({
-        name: 'outcome',
-        source: topic('orders'),
-        subscription: 'outcome',
-        redelivery: { maxDeliveries: 3 },
-        handle: () => (seen.outcome.push(world.clock.now() - startMs), retry('x', { backoff })),
-      });
-      await world.start({ handlers: [byPolicy, byOutcome] });
-      await world.publish('orders', 1);
-      await world.clock.advanceBy(minutes(1));
-      expect(
-        explain([byPolicy]).handlers[0]?.waits.map(({ minMs, policyFailure }) => [minMs, typeof policyFailure]),
-      ).toEqual([
-        [1_000, 'string'],
-        [2_000, 'string'],
-      ]);
-    });
-    expect(unhandled).toEqual([]);
-    expect(seen).toEqual({ policy: [0, 1_000, 3_000], outcome: [0, 1_000, 3_000] });
-    expect([world.backlog('orders', 'policy'), world.backlog('orders', 'outcome')]).toEqual([0, 0]);
-  });
+      expect(unhandled).toEqual([]);
+      expect(seen).toEqual({ policy: [0, 1_000, 3_000], outcome: [0, 1_000, 3_000] });
+      expect([world.backlog('orders', 'policy'), world.backlog('orders', 'outcome')]).toEqual([0, 0]);
+    },
+  );
 });
 
-describe('an onDeadLetterRefused function that', () => {
+describe('an onDeadLetterRefused callback for dead letters that the broker rejects', () => {
   /** A broker that refuses every dead letter, and how often it was asked. */
   function refusing(world: World): { readonly transport: Transport; readonly tries: () => number } {
     let tries = 0;
@@ -106,35 +109,38 @@ describe('an onDeadLetterRefused function that', () => {
     ['returns an invalid topic name', () => ({ fallbackTopic: '://' })],
     ['returns a topic that is not a string', () => ({ fallbackTopic: 5 })],
     ['returns a revoked proxy', revoked],
-  ])('%s leaves the message unacknowledged, without blocking other messages or shutdown', async (_, rule) => {
-    const world = new World();
-    const { transport, tries } = refusing(world);
-    const done: unknown[] = [];
-    let drainedMs = Infinity;
-    const unhandled = await unhandledDuring(async () => {
-      const handler = defineHandler({
-        name: 'h',
-        source: topic('orders'),
-        subscription: 's',
-        concurrency: 1,
-        onDeadLetterRefused: rule as HandlerOptions['onDeadLetterRefused'],
-        handle: ({ payload }) => (payload === 'bad' ? poison('x') : (done.push(payload), success())),
+  ])(
+    'leaves the message unacknowledged if the callback %s, without blocking other messages or shutdown',
+    async (_, rule) => {
+      const world = new World();
+      const { transport, tries } = refusing(world);
+      const done: unknown[] = [];
+      let drainedMs = Infinity;
+      const unhandled = await unhandledDuring(async () => {
+        const handler = defineHandler({
+          name: 'h',
+          source: topic('orders'),
+          subscription: 's',
+          concurrency: 1,
+          onDeadLetterRefused: rule as HandlerOptions['onDeadLetterRefused'],
+          handle: ({ payload }) => (payload === 'bad' ? poison('x') : (done.push(payload), success())),
+        });
+        const runtime = await world.start({ transport, handlers: [handler] });
+        await world.publish('orders', 'bad');
+        await world.publish('orders', 'good');
+        await world.clock.advanceBy(minutes(60));
+        expect(runtime.health()[0]?.state).toBe('degraded');
+        const startMs = world.clock.now();
+        void runtime.drain({ deadlineMs: seconds(5) }).then(() => (drainedMs = world.clock.now() - startMs));
+        await world.clock.advanceBy(minutes(3));
       });
-      const runtime = await world.start({ transport, handlers: [handler] });
-      await world.publish('orders', 'bad');
-      await world.publish('orders', 'good');
-      await world.clock.advanceBy(minutes(60));
-      expect(runtime.health()[0]?.state).toBe('degraded');
-      const startMs = world.clock.now();
-      void runtime.drain({ deadlineMs: seconds(5) }).then(() => (drainedMs = world.clock.now() - startMs));
-      await world.clock.advanceBy(minutes(3));
-    });
-    expect(unhandled).toEqual([]);
-    expect(done).toEqual(['good']);
-    expect(world.backlog('orders', 's')).toBe(1);
-    // After 10 s, then doubling up to 10 min.
-    expect(tries()).toBeLessThanOrEqual(13);
-    expect(drainedMs).toBeLessThanOrEqual(6_000);
-    expect(world.clock.pendingTimers).toEqual([]);
-  });
+      expect(unhandled).toEqual([]);
+      expect(done).toEqual(['good']);
+      expect(world.backlog('orders', 's')).toBe(1);
+      // After 10 s, then doubling up to 10 min.
+      expect(tries()).toBeLessThanOrEqual(13);
+      expect(drainedMs).toBeLessThanOrEqual(6_000);
+      expect(world.clock.pendingTimers).toEqual([]);
+    },
+  );
 });

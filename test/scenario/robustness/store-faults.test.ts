@@ -90,43 +90,49 @@ async function play(
   return { world, runs, whileBroken, drainedMs, unhandled };
 }
 
-describe.each(WAYS)('an AttemptStore that %s', (way) => {
-  it.each(['find', 'begin', 'end', 'delete'] as const)('in `%s` loses no messages', async (method) => {
-    const faulty = new Faulty<AttemptStore>(memoryAttemptStore(), method, way);
-    const result = await play(faulty, { runtime: { attemptStore: faulty.store } });
-    const { world, runs } = result;
+describe.each(WAYS)('with a store of delivery attempt counts that %s', (way) => {
+  it.each(['find', 'begin', 'end', 'delete'] as const)(
+    'in its `%s` method, the worker loses no messages',
+    async (method) => {
+      const faulty = new Faulty<AttemptStore>(memoryAttemptStore(), method, way);
+      const result = await play(faulty, { runtime: { attemptStore: faulty.store } });
+      const { world, runs } = result;
 
-    expect(result.unhandled).toEqual([]);
-    expect(world.backlog('orders', 's')).toBe(0);
-    expect(await world.deadLetters('orders', 's')).toEqual([]);
-    expect([...runs].sort()).toEqual([1, 1, 1, 2, 2, 2]);
-    const readsOrStarts = method === 'find' || method === 'begin';
-    if (readsOrStarts && way !== 'answers nonsense') expect(result.whileBroken).toBe(0);
-    expect(faulty.calls).toBeLessThan(200);
-    expect(result.drainedMs).toBeLessThanOrEqual(100);
-    expect(world.clock.pendingTimers).toEqual([]);
-  });
+      expect(result.unhandled).toEqual([]);
+      expect(world.backlog('orders', 's')).toBe(0);
+      expect(await world.deadLetters('orders', 's')).toEqual([]);
+      expect([...runs].sort()).toEqual([1, 1, 1, 2, 2, 2]);
+      const readsOrStarts = method === 'find' || method === 'begin';
+      if (readsOrStarts && way !== 'answers nonsense') expect(result.whileBroken).toBe(0);
+      expect(faulty.calls).toBeLessThan(200);
+      expect(result.drainedMs).toBeLessThanOrEqual(100);
+      expect(world.clock.pendingTimers).toEqual([]);
+    },
+  );
 });
 
-describe.each(WAYS)('an IdempotencyStore that %s', (way) => {
-  it.each(['claim', 'renew', 'record', 'release'] as const)('in `%s` loses no messages', async (method) => {
-    const faulty = new Faulty(memoryIdempotencyStore(), method, way);
-    const once = idempotent({
-      key: ({ payload }) => String(payload),
-      store: faulty.store,
-      ttlMs: hours(1),
-      leaseMs: 900,
-    });
-    const result = await play(faulty, { options: { idempotent: once } });
-    const { world } = result;
+describe.each(WAYS)('with an idempotency store that %s', (way) => {
+  it.each(['claim', 'renew', 'record', 'release'] as const)(
+    'in its `%s` method, the worker loses no messages',
+    async (method) => {
+      const faulty = new Faulty(memoryIdempotencyStore(), method, way);
+      const once = idempotent({
+        key: ({ payload }) => String(payload),
+        store: faulty.store,
+        ttlMs: hours(1),
+        leaseMs: 900,
+      });
+      const result = await play(faulty, { options: { idempotent: once } });
+      const { world } = result;
 
-    expect(result.unhandled).toEqual([]);
-    expect(world.backlog('orders', 's')).toBe(0);
-    expect(await world.deadLetters('orders', 's')).toEqual([]);
-    if (method === 'claim') expect(result.whileBroken).toBe(0);
-    expect(faulty.store.size).toBe(3);
-    expect(faulty.calls).toBeLessThan(4_000);
-    expect(result.drainedMs).toBeLessThanOrEqual(100);
-    expect(world.clock.pendingTimers).toEqual([]);
-  });
+      expect(result.unhandled).toEqual([]);
+      expect(world.backlog('orders', 's')).toBe(0);
+      expect(await world.deadLetters('orders', 's')).toEqual([]);
+      if (method === 'claim') expect(result.whileBroken).toBe(0);
+      expect(faulty.store.size).toBe(3);
+      expect(faulty.calls).toBeLessThan(4_000);
+      expect(result.drainedMs).toBeLessThanOrEqual(100);
+      expect(world.clock.pendingTimers).toEqual([]);
+    },
+  );
 });

@@ -62,7 +62,7 @@ const RULES: readonly [string, ErrorRule][] = [
   ['success', on(Error, () => success())],
 ];
 
-describe('onError rules do not apply to a run interrupted', () => {
+describe('onError rules do not apply when the handling of a message is interrupted', () => {
   const remembered = () => ({
     idempotent: idempotent({ key: ({ originId }) => originId, store: memoryIdempotencyStore(), ttlMs: hours(24) }),
   });
@@ -197,8 +197,8 @@ describe('an ack timeout', () => {
 class BankDown extends Error {}
 const bank = { outage: [{ dependency: 'bank', errors: [BankDown], retryAfterMs: seconds(1) }] };
 
-describe('an outage', () => {
-  it('of a dependency also pauses a second subscription as soon as its handler reports the same dependency as down', async () => {
+describe('an outage of a shared dependency, such as a database', () => {
+  it('also pauses a second subscription as soon as its handler reports the same dependency as down', async () => {
     let runs = 0;
     const first = define('first', () => dependencyDown('bank'));
     const second = define('second', () => (runs++, dependencyDown('bank')), { concurrency: 1 });
@@ -211,7 +211,7 @@ describe('an outage', () => {
     expect(runs).toBe(1);
   });
 
-  it('of a dependency stops pausing other subscriptions after recovery, even if an operator paused the subscription that probes it', async () => {
+  it('stops pausing other subscriptions after recovery, even if an operator paused the subscription that probes the dependency', async () => {
     let down = true;
     const ask = (): Outcome => {
       if (down) throw new BankDown('x');
@@ -228,7 +228,7 @@ describe('an outage', () => {
   });
 });
 
-describe('a deferral to a past time', () => {
+describe('returning defer() with a time in the past', () => {
   it('does not rerun the handler in a tight loop', async () => {
     let runs = 0;
     await start(() => (runs++ < 2_000 ? defer(new Date(world.clock.now() - 1_000)) : success()));
@@ -328,7 +328,7 @@ describe('an aroundHandler hook', () => {
   });
 });
 
-describe('health', () => {
+describe("a subscription's health status", () => {
   it.each([[() => 'acknowledge' as const], [{ fallbackTopic: 'other' }]])(
     'is not degraded by a rejected dead letter that onDeadLetterRefused handles',
     async (onDeadLetterRefused) => {
@@ -346,7 +346,7 @@ describe('health', () => {
   );
 });
 
-describe('explain', () => {
+describe("the explain() summary of a handler's configuration", () => {
   const linesOf = (options: HandlerOptions): string => explain([define('o', () => success(), options)]).text;
 
   it('does not claim that the broker delays messages on Exclusive and Failover', () => {

@@ -251,7 +251,7 @@ it('/runningz returns 200 while a dependency outage makes /readyz return 503, an
   drained.resolve();
 });
 
-describe('a redrive', () => {
+describe('a dead letter redrive', () => {
   it("from the CLI runs the config's onStart and onStop, and its handler can start a workflow", async () => {
     const { serviceUrl } = closedAfterTest(await startDevBroker());
     const env = { PULSAR_URL: serviceUrl, PULSEWORK_LOG_LEVEL: 'warn' };

@@ -117,7 +117,7 @@ describe('a batch handler', () => {
   });
 });
 
-describe('each delivery of a batch', () => {
+describe("each message in a batch handler's batch", () => {
   it('is settled by its own outcome and counts its own attempts', async () => {
     await world.startBatches((all) =>
       all.map(({ payload }) => (payload === 'b' ? retry() : payload === 'c' ? poison('bad') : success())),
@@ -256,7 +256,7 @@ it('a decorated batch method is called on its class instance', async () => {
 });
 
 describe('batch option validation', () => {
-  it('rejects `batch` on a class', async () => {
+  it('rejects `batch` on the class decorator @Handler and says to move it to @Subscribe', async () => {
     @Handler({ subscription: 's', batch: {} } as never)
     class Billing {
       @Subscribe(orders)

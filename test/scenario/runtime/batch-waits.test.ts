@@ -10,7 +10,7 @@ let world: BatchWorld;
 beforeEach(() => void (world = new BatchWorld()));
 afterEach(() => world.end());
 
-describe('a delivery that waits for its batch', () => {
+describe("a message that waits for a batch handler's batch to fill", () => {
   it('does not start while the subscription is paused, and runs after resume', async () => {
     const runtime = await world.startBatches(() => success(), { batch: { maxWaitMs: 500 } });
     await world.publishAll('a b');
@@ -80,7 +80,7 @@ describe('a delivery that waits for its batch', () => {
   });
 });
 
-describe('a disconnect while a batch is being collected', () => {
+describe('a broker disconnect while messages are being collected for a batch handler', () => {
   let cut: CutTransport;
   beforeEach(() => void (cut = new CutTransport(embedded({ broker: world.broker }))));
   const link = (): CutSubscription => cut.links[0] as CutSubscription;

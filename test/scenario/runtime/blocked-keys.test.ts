@@ -73,7 +73,7 @@ it('with onDeadLetter: "block-key", a failing message without a key is dead-lett
 });
 
 describe.each(['disabled', 'best-effort'] as const)(
-  'a key blocked by block-key (ordered nacks %s)',
+  'a key blocked by a failed message (onDeadLetter: block-key, ordered nacks %s)',
   (orderedNegativeAck) => {
     it('is listed with its reason, while other keys continue', async () => {
       const { runtime, subscription } = await blocked({ orderedNegativeAck });
@@ -252,8 +252,8 @@ describe.each(['disabled', 'best-effort'] as const)(
   },
 );
 
-describe('a key whose queue reaches maxLaneMessages', () => {
-  it('is named in health', async () => {
+describe('a blocked key whose per-key queue reaches the maxLaneMessages limit', () => {
+  it('pauses the subscription and is reported as fullKey in health(), until its failed message is skipped', async () => {
     const { runtime } = await blocked({ maxLaneMessages: 2, orderedNegativeAck: 'disabled' });
     expect(runtime.health()[0]).toMatchObject({ pausedBy: ['lane-full'], fullKey: 'a' });
     runtime.subscription('s', 'accounts').skip('a');
@@ -262,7 +262,7 @@ describe('a key whose queue reaches maxLaneMessages', () => {
   });
 });
 
-describe('a blocked key with ordered nacks', () => {
+describe('a key blocked by a failed message, on a broker with ordered nacks', () => {
   it('queues no messages in the worker, even after a disconnect, so other keys continue', async () => {
     const seen: string[] = [];
     const runtime = await world.start({
@@ -299,7 +299,7 @@ describe('a blocked key with ordered nacks', () => {
   });
 });
 
-describe('invalid block-key options', () => {
+describe('invalid options for blocking a key after a failed message', () => {
   it.each([
     [{ ordering: 'none' }, /"onDeadLetter: block-key" requires "ordering"/],
     [{ deadLetter: 'block' }, /"deadLetter: block" cannot be used with "ordering"; use "onDeadLetter: block-key"/],

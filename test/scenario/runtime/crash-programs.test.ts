@@ -13,17 +13,21 @@ import {
 const NO_CUT: Cut = { at: 0, fault: 'throws' };
 const RUNS = 100;
 
-describe('random programs', () => {
-  it.each([0, 1, 2, 3])('lose no messages when a random call fails, part %i', { timeout: 120_000 }, async (quarter) => {
-    for (let seed = 1 + quarter; seed <= RUNS; seed += 4) {
-      const program = crashProgram(seed);
-      const whole = await runCrashProgram(program, NO_CUT);
-      expect(whole.violations, `seed ${seed} without a cut`).toEqual([]);
-      const cut = randomCut(seed, whole.calls);
-      const { violations } = await runCrashProgram(program, cut);
-      expect(violations, `seed ${seed}, ${cut.fault} at call ${cut.at}`).toEqual([]);
-    }
-  });
+describe('randomly generated handler workloads', () => {
+  it.each([0, 1, 2, 3])(
+    'lose no messages when a random broker or store call fails, part %i',
+    { timeout: 120_000 },
+    async (quarter) => {
+      for (let seed = 1 + quarter; seed <= RUNS; seed += 4) {
+        const program = crashProgram(seed);
+        const whole = await runCrashProgram(program, NO_CUT);
+        expect(whole.violations, `seed ${seed} without a cut`).toEqual([]);
+        const cut = randomCut(seed, whole.calls);
+        const { violations } = await runCrashProgram(program, cut);
+        expect(violations, `seed ${seed}, ${cut.fault} at call ${cut.at}`).toEqual([]);
+      }
+    },
+  );
 });
 
 it('the runtime recovers when the process crashes during a graceful shutdown', async () => {
@@ -45,23 +49,20 @@ const EVERYTHING: CrashProgram = {
   drainAfterMs: undefined,
 };
 
-describe.each([false, true])(
-  'every kind of outcome with attempt and idempotency stores (batch handler: %s)',
-  (takesMany) => {
-    const program = { ...EVERYTHING, takesMany };
+describe.each([false, true])('a worker with attempt and idempotency stores (batch handler: %s)', (takesMany) => {
+  const program = { ...EVERYTHING, takesMany };
 
-    it.each(FAULTS)(
-      'loses no messages when any one broker or store call has the fault %s',
-      { timeout: 120_000 },
-      async (fault) => {
-        const { calls, violations } = await runCrashProgram(program, NO_CUT);
-        expect(violations).toEqual([]);
-        expect(calls).toBeGreaterThan(40);
-        for (let at = 1; at <= calls; at += 1) {
-          const cut = await runCrashProgram(program, { at, fault });
-          expect(cut.violations, `call ${at}`).toEqual([]);
-        }
-      },
-    );
-  },
-);
+  it.each(FAULTS)(
+    "loses no messages, whatever the handler's outcome, when any one broker or store call has the injected fault %s",
+    { timeout: 120_000 },
+    async (fault) => {
+      const { calls, violations } = await runCrashProgram(program, NO_CUT);
+      expect(violations).toEqual([]);
+      expect(calls).toBeGreaterThan(40);
+      for (let at = 1; at <= calls; at += 1) {
+        const cut = await runCrashProgram(program, { at, fault });
+        expect(cut.violations, `call ${at}`).toEqual([]);
+      }
+    },
+  );
+});

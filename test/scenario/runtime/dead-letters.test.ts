@@ -149,7 +149,7 @@ describe('a dead letter that the broker rejects permanently', () => {
   });
 });
 
-describe('a handler without dead letters', () => {
+describe('a handler with non-default dead letter options', () => {
   it('acknowledges a failed message and logs an error with deadLetter: skip', async () => {
     const world = new World();
     await world.start({ handlers: [handler(() => poison('bad'), { deadLetter: 'skip' })] });

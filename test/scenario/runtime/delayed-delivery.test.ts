@@ -129,7 +129,7 @@ describe('client-side delayed delivery', () => {
     await world.end();
   });
 
-  it('is bounded by maxHeld, without running a message early or losing one', async () => {
+  it('is bounded by the maxHeld limit on waiting messages, without running a message early or losing one', async () => {
     const { world, seen, handler } = setUp({ maxHeld: 2, concurrency: 1 });
     const runtime = await world.start({ handlers: [handler], transport: withoutDelays(world) });
     const at = String(world.clock.now() + seconds(30));

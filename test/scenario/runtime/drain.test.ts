@@ -240,7 +240,7 @@ describe('close() during a graceful shutdown', () => {
   });
 });
 
-describe('drain() from an onDrain hook', () => {
+describe("calling drain() from a plugin's onDrain hook", () => {
   it('resolves with the report of the shutdown in progress', async () => {
     const seen: unknown[] = [];
     let drain = (): Promise<unknown> => Promise.reject(new Error('not started'));

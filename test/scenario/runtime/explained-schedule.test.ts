@@ -20,7 +20,7 @@ import { World } from '../../support/fixtures/runtime-world.js';
 
 const jobs = { name: 'worker', source: topic('jobs'), subscription: 'workers' };
 
-describe('explain predicts the schedule of a message that always fails', () => {
+describe('explain() predicts the retry schedule of a message that always fails', () => {
   it.each([
     ['hold', {}],
     ['local', { type: 'exclusive' }],
@@ -90,7 +90,7 @@ describe('explain predicts the schedule of a message that always fails', () => {
   });
 });
 
-describe('explain predicts the attempt number and delay after a crash during a retry wait', () => {
+describe('explain() predicts the attempt number and delay after a crash during a retry wait', () => {
   it.each([
     ['a delayed nack with no other consumer', {}, { attempt: 1, waitsMs: 0 }],
     ['an in-memory retry', { type: 'exclusive' }, { attempt: 1, waitsMs: 0 }],

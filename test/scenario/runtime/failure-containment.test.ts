@@ -189,7 +189,7 @@ it.each(['retry topic', 'attempt store'])(
   },
 );
 
-describe('a timed-out run that ignores its signal', () => {
+describe('a timed-out handler call that ignores its AbortSignal', () => {
   it.each([
     ['it ends', 2, ['other', 'first', 'first', 'second']],
     ['it ends', 1, ['other', 'first', 'second']],
@@ -219,7 +219,7 @@ describe('a timed-out run that ignores its signal', () => {
   });
 });
 
-describe('pattern handlers that reject every message', () => {
+describe('topic pattern handlers that dead-letter every message', () => {
   it.each([
     [/orders-.+/, 'orders-eu', ['-a-DLQ', '-b-DLQ']],
     [/dead-.+/, 'dead-orders-DLQ', ['-a-DLQ', '-b-DLQ']],

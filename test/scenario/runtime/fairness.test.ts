@@ -104,7 +104,7 @@ describe('one tenant with 10,000 messages ahead of 9 tenants with 10 each', () =
   });
 });
 
-describe('messages over a fairness quota', () => {
+describe("messages over their tenant's fairness quota", () => {
   it('queue up to maxLaneMessages per tenant, then pause the subscription until some have run', async () => {
     await start(slowly, { concurrency: 4, maxLaneMessages: 10, fairness: { by: tenantOf, maxConcurrent: 1 } });
     await publish(...numbered('noisy/k', 20), 'calm/k#1');
@@ -163,7 +163,7 @@ describe('messages over a fairness quota', () => {
   });
 });
 
-describe('fairness quotas', () => {
+describe('per-tenant fairness quotas', () => {
   it('apply per message key by default, and not to messages without a key', async () => {
     await start(slowly, { fairness: { maxConcurrent: 2 } });
     await publish(...numbered('a/k', 4), ...numbered('b/k', 2));

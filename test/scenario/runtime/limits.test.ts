@@ -39,8 +39,8 @@ async function startHandler(handle: (delivery: Delivery) => Outcome | Promise<Ou
   return { runs, runtime };
 }
 
-describe('concurrency', () => {
-  it.each([1, 4, 16])('runs up to %i handlers at once, and no more', async (concurrency) => {
+describe("a handler's concurrency option", () => {
+  it.each([1, 4, 16])('allows up to %i handler calls at once, and no more', async (concurrency) => {
     let running = 0;
     let most = 0;
     await startHandler(
@@ -75,7 +75,7 @@ describe('concurrency', () => {
   });
 });
 
-describe('timeoutMs', () => {
+describe("a handler's timeoutMs option", () => {
   it("aborts the handler's signal when it expires, and retries the message only after the handler has returned", async () => {
     const abortedAt: number[] = [];
     const startMs = world.clock.now();
@@ -161,8 +161,8 @@ describe('timeoutMs', () => {
   });
 });
 
-describe('maxHeld', () => {
-  it('pauses the subscription at the limit and resumes below it', async () => {
+describe('the maxHeld limit on messages waiting for a retry', () => {
+  it('pauses the subscription when it is reached, until fewer messages are waiting', async () => {
     const { runtime, runs } = await startHandler(({ attempt }) => (attempt === 1 ? retry() : success()), {
       maxHeld: 10,
       concurrency: 1,
@@ -177,7 +177,7 @@ describe('maxHeld', () => {
     expect(runs).toHaveLength(60);
   });
 
-  it('uses one timer for all waiting messages', async () => {
+  it('lets 200 messages wait with at most one timer between them', async () => {
     await startHandler(({ attempt }) => (attempt === 1 ? retry() : success()), {
       maxHeld: 500,
       redelivery: { backoff: (_, random) => seconds(60) + random() * 1_000 },
@@ -190,7 +190,7 @@ describe('maxHeld', () => {
   });
 });
 
-describe('pause and resume', () => {
+describe("a subscription's pause() and resume()", () => {
   it('stop handler calls while the subscription is paused, and handle its backlog afterwards', async () => {
     const { runtime, runs } = await startHandler(() => success(), {});
     const handle = runtime.subscription('s', 'orders');

@@ -27,7 +27,7 @@ const common = { name: 'billing', source: orders, subscription: 's' };
 
 const told = (): string[] => world.telemetry.runs.map(({ start, end }) => `#${start.attempt} ${end}`);
 
-describe('a run whose settlement is unfinished', () => {
+describe('a finished handler call whose outgoing message is not yet published', () => {
   const confirming = defineHandler({ ...common, handle: () => success(receipts.message(1)) });
 
   async function unsettled() {
@@ -40,7 +40,7 @@ describe('a run whose settlement is unfinished', () => {
     return { cut, runtime };
   }
 
-  it('is reported to telemetry as dropped when the shutdown deadline passes before its outgoing message is published', async () => {
+  it('is reported to telemetry as dropped when the shutdown deadline passes', async () => {
     const { runtime } = await unsettled();
     await world.drain(runtime, 0);
     expect(told()).toEqual(['#1 dropped']);
@@ -62,8 +62,8 @@ describe('a run whose settlement is unfinished', () => {
   });
 });
 
-describe('a delivery that gets its outcome before its batch runs', () => {
-  it('is reported to telemetry as settled, whether a plugin rejected it or its payload was invalid', async () => {
+describe('a message for a batch handler', () => {
+  it('is reported to telemetry as settled if a plugin rejects it or its payload is invalid before the batch runs', async () => {
     const gate = {
       name: 'gate',
       aroundHandler: (delivery: Delivery, next: () => Outcome | Promise<Outcome>) =>
@@ -96,7 +96,7 @@ describe('a delivery that gets its outcome before its batch runs', () => {
   });
 });
 
-describe('oldestFailureMs', () => {
+describe('the age of the oldest failed message (oldestFailureMs in health)', () => {
   const twoProcesses = async () => {
     const failing = new Set<string>();
     const runs: string[] = [];
@@ -115,7 +115,7 @@ describe('oldestFailureMs', () => {
     return { failing, runs, of: { first, second } };
   };
 
-  it("in a worker's health becomes undefined once another worker has acknowledged the failed message", async () => {
+  it('becomes undefined once another worker has acknowledged the failed message', async () => {
     const { failing, runs, of } = await twoProcesses();
     failing.add('first').add('second');
     await world.publish('orders', 'a');
@@ -147,8 +147,8 @@ describe('oldestFailureMs', () => {
   });
 });
 
-describe('oldestRunMs', () => {
-  it('in health includes the time that a message waits for the attempt store', async () => {
+describe('the age of the oldest message in progress (oldestRunMs in health)', () => {
+  it('includes the time that a message waits for the attempt store', async () => {
     const inner = memoryAttemptStore();
     const slow: AttemptStore = {
       name: 'slow',
@@ -175,7 +175,7 @@ describe('oldestRunMs', () => {
     await world.drain(runtime);
   });
 
-  it('in health is measured from the reconnect when a failed publish is retried on a new connection', async () => {
+  it('is measured from the reconnect when a failed publish is retried on a new connection', async () => {
     const cut = new CutTransport(embedded({ broker: world.broker }));
     const handler = defineHandler({ ...common, handle: () => success(receipts.message(1)) });
     const runtime = await world.start({ transport: cut.transport, handlers: [handler] });

@@ -124,7 +124,7 @@ function slowly(handle: (delivery: Delivery) => Outcome): (delivery: Delivery) =
   };
 }
 
-describe('with ordered nacks, a failed message', () => {
+describe('with nacks that preserve key order (ordered nacks), a failed message', () => {
   it('returns to the broker with the later messages of its key, and all are redelivered in order (K-55)', async () => {
     const { runs } = await start(failsOnce('A1'));
     await publish('A1', 'B1', 'A2', 'B2', 'A3', 'B3');
@@ -243,7 +243,7 @@ it('an ordered nack does not return or block a message with the same key from an
   expect(runs).toEqual(['A1#1', 'rate#1', 'A1#2', 'A2#1']);
 });
 
-describe('ordered nacks', () => {
+describe('nacks that preserve key order (ordered nacks)', () => {
   it.each([
     ['they are disabled', { orderedNegativeAck: 'disabled' }],
     ['ordering is off', { ordering: 'none' }],

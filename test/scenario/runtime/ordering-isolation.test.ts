@@ -95,7 +95,7 @@ const shown = (runs: readonly Run[]): readonly string[] =>
 describe.each([
   ['messages arrive one by one', ARRIVING],
   ['a backlog fills all slots', ALL_AT_ONCE],
-] as const)('one key of 1,000 fails for 60 s: %s', (_, load) => {
+] as const)('when one of 1,000 ordered keys fails for 60 s and %s', (_, load) => {
   it.each(['disabled', 'best-effort'] as const)(
     'the other keys run at the same times as without the failure (ordered nacks %s)',
     async (mode) => {

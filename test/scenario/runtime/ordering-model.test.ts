@@ -13,7 +13,7 @@ async function violationsOf(program: Program): Promise<readonly string[]> {
   return explained(program, (await runModel(program)).violations);
 }
 
-describe.each(MODES)('random key ordering programs in mode %s', (mode) => {
+describe.each(MODES)('random failure scenarios with key ordering (ordered nack mode: %s)', (mode) => {
   it.each(SEEDS)(
     'keep each key in order and leave no message lost or stuck (ten seeds starting at %i)',
     async (first) => {
@@ -23,7 +23,7 @@ describe.each(MODES)('random key ordering programs in mode %s', (mode) => {
   );
 });
 
-describe('key ordering regression programs', () => {
+describe('in a scenario that once exposed a key ordering bug', () => {
   it.each(REGRESSIONS)('$title', async ({ program }) => {
     expect(await violationsOf(program)).toEqual([]);
   });

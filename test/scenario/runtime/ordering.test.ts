@@ -138,7 +138,7 @@ describe.each(['disabled', 'best-effort'] as const)('key ordering (ordered nacks
   });
 });
 
-describe('an ordered in-memory retry', () => {
+describe('an in-memory retry of a message with key ordering', () => {
   const startInPlace = (handle: Parameters<typeof startOrdered>[0], options: HandlerOptions = {}) =>
     startOrdered(handle, { orderedNegativeAck: 'disabled', ...options });
 

@@ -48,7 +48,7 @@ async function startHandler(handle: (order: Order) => Outcome | Promise<Outcome>
   return { runtime, runs };
 }
 
-describe('success', () => {
+describe('the handler outcome success()', () => {
   it('acknowledges the delivery', async () => {
     const { runs } = await startHandler(() => success());
     await world.publish('orders', { id: 'a' });
@@ -83,7 +83,7 @@ describe('success', () => {
   });
 });
 
-describe('skip', () => {
+describe('the handler outcome skip()', () => {
   it('acknowledges the message and reports the outcome as skip', async () => {
     await startHandler(() => skip('not ours'));
     await world.publish('orders', { id: 'a' });
@@ -95,7 +95,7 @@ describe('skip', () => {
   });
 });
 
-describe('retry', () => {
+describe('the handler outcome retry()', () => {
   it('reruns the message after exactly the backoff delays, then dead-letters it', async () => {
     const { runs } = await startHandler(() => retry('busy'), { redelivery: { maxDeliveries: 4 } });
     await world.publish('orders', { id: 'a' });
@@ -160,8 +160,8 @@ describe('retry', () => {
   });
 });
 
-describe('retryAfter', () => {
-  it('waits exactly the given delay', async () => {
+describe('the handler outcome retryAfter()', () => {
+  it('reruns the message after exactly the given delay', async () => {
     const { runs } = await startHandler((order) => (order.attempt === 1 ? retryAfter(12_345) : success()));
     await world.publish('orders', { id: 'a' });
     await world.clock.advanceBy(12_344);
@@ -171,7 +171,7 @@ describe('retryAfter', () => {
   });
 });
 
-describe('defer', () => {
+describe('the handler outcome defer()', () => {
   it('reruns the message without counting an attempt', async () => {
     let left = 5;
     const { runs } = await startHandler(() => (left-- > 0 ? defer(seconds(1)) : success()), {
@@ -192,7 +192,7 @@ describe('defer', () => {
   });
 });
 
-describe('poison', () => {
+describe('the handler outcome poison()', () => {
   it('dead-letters the original message immediately, with the reason', async () => {
     await startHandler(() => poison(new RangeError('amount is negative')));
     await world.publish('orders', { id: 'a' }, { key: 'k', eventTimeMs: 5, properties: { tenant: 'x' } });
@@ -214,7 +214,7 @@ describe('poison', () => {
   });
 });
 
-describe('dependencyDown', () => {
+describe('the handler outcome dependencyDown()', () => {
   it('pauses the subscription, probes the dependency, and resumes when a probe succeeds', async () => {
     let down = true;
     const { runtime, runs } = await startHandler(
@@ -238,7 +238,7 @@ describe('dependencyDown', () => {
   });
 });
 
-describe('fatal', () => {
+describe('the handler outcome fatal()', () => {
   it('shuts the runtime down, rejects the runtime.closed promise, and leaves the message in the backlog', async () => {
     const { runtime } = await startHandler(() => fatal('licence expired'));
     await world.publish('orders', { id: 'a' });
@@ -252,7 +252,7 @@ describe('fatal', () => {
   });
 });
 
-describe('an invalid outcome', () => {
+describe('an invalid handler return value', () => {
   it.each([undefined, null, true, { kind: 'success', messages: [] }])(
     '%o counts as a failed run and is logged as an error',
     async (value) => {
@@ -283,7 +283,7 @@ describe('an invalid outcome', () => {
   });
 });
 
-describe('onError', () => {
+describe("a handler's onError option", () => {
   class CardDeclined extends Error {}
   class GatewayBusy extends Error {
     readonly retryAfterMs = 5_000;
@@ -328,7 +328,7 @@ describe('onError', () => {
   });
 });
 
-describe('a backoff that fails', () => {
+describe('a backoff function that throws or returns an invalid delay', () => {
   it.each([
     () => NaN,
     () => -1,

@@ -43,14 +43,14 @@ async function publish(count: number): Promise<void> {
   await world.clock.advanceBy(0);
 }
 
-describe('drainOnSignals', () => {
+describe('the drainOnSignals plugin', () => {
   const listeners: (() => void)[] = [];
   const processSignals: ProcessSignals = {
     names: ['SIGTERM', 'SIGINT'],
     on: (_, run) => (listeners.push(run), () => void listeners.splice(listeners.indexOf(run), 1)),
   };
 
-  it('shuts down gracefully on the first signal', async () => {
+  it('shuts the runtime down gracefully on the first process signal', async () => {
     const runtime = await start(() => after(seconds(5)), [drainOnSignals({ processSignals })]);
     await publish(1);
     listeners[0]?.();
@@ -59,7 +59,7 @@ describe('drainOnSignals', () => {
     expect([runtime.state, world.backlog('orders', 's'), listeners]).toEqual(['closed', 0, []]);
   });
 
-  it('closes on the second signal, returning running messages to the broker', async () => {
+  it('closes the runtime on the second process signal, returning running messages to the broker', async () => {
     world.endsEarly = true;
     const runtime = await start(() => after(seconds(20)), [drainOnSignals({ processSignals })]);
     await publish(1);
@@ -106,7 +106,7 @@ describe('a plugin that hangs', () => {
   });
 });
 
-describe('rateLimit', () => {
+describe('the rateLimit plugin', () => {
   it('starts handler calls at the configured rate, and messages that wait for it occupy concurrency slots', async () => {
     const at: number[] = [];
     const begunMs = world.clock.now();

@@ -84,7 +84,7 @@ const failing = (what: string) => (): never => {
   throw new Error(what);
 };
 
-describe('starting with plugins', () => {
+describe('starting a runtime with plugins', () => {
   it('closes the started plugins in reverse order if one fails, and starts no more', async () => {
     const plugins = [
       traced('a'),
@@ -140,7 +140,7 @@ describe('starting with plugins', () => {
   });
 });
 
-describe('a run with plugins', () => {
+describe('processing a message with plugins', () => {
   it('nests the aroundHandler and aroundPublish hooks in list order, with the first plugin outermost', async () => {
     expect(
       await traceOf(() => (trace.push('handler'), success(receipts.message(1))), [traced('a'), traced('b')]),
@@ -227,8 +227,8 @@ describe('a run with plugins', () => {
   });
 });
 
-describe('observer hooks', () => {
-  it('that throw or reject are logged by name and do not affect later plugins', async () => {
+describe('plugin hooks that only observe events', () => {
+  it('are logged by name if they throw or reject, and do not affect later plugins', async () => {
     const bad = traced('bad', {
       onSettled: failing('x'),
       onDeadLettered: () => Promise.reject(new Error('y')) as never,

@@ -50,7 +50,7 @@ async function publishJobs(first: number, count: number, ms: number): Promise<vo
 
 const jobsOf = (name: string): number[] => runs.filter(({ worker }) => worker === name).map(({ job }) => job);
 
-describe.each<HandlerOptions>([{}, { retryTopic: true }])('with %j', (options) => {
+describe.each<HandlerOptions>([{}, { retryTopic: true }])('with the handler options %j', (options) => {
   it('a worker whose jobs become slow returns prefetched messages to the broker, and another worker runs them as attempt 1', async () => {
     await startWorker('a', options);
     await publishJobs(100, 10, 0);

@@ -170,7 +170,7 @@ describe.each<[ErrorCode, boolean]>([
   ['NOT_ALLOWED', false],
   ['AUTHENTICATION_FAILED', false],
   ['CONNECTION_LOST', true],
-])('a destination that fails with %s', (code, retriable) => {
+])('an output topic that rejects publishes with %s', (code, retriable) => {
   it.each([false, true])('pauses the handler and uses no attempts (transactional: %s)', async (transactional) => {
     const service = new Service();
     await service.start(forward, { transactional, concurrency: 2 });
@@ -253,7 +253,7 @@ describe.each<[ErrorCode, boolean]>([
   });
 });
 
-describe('a failure caused by the message', () => {
+describe('a publish failure that is specific to one message', () => {
   const once = { redelivery: { maxDeliveries: 1 } };
 
   it.each<[ErrorCode, number | undefined, string]>([
@@ -330,7 +330,7 @@ it('the runtime starts even if the check for missing topics hangs', async () => 
   expect(await service.stored()).toEqual([1]);
 });
 
-describe('messages that choose a missing output topic', () => {
+describe('input messages whose handler publishes to a missing topic', () => {
   const route = (value: number) => (value < 100 ? topic<number>('missing') : receipts);
   const healthy = range(50).map((value) => value + 100);
 

@@ -110,7 +110,7 @@ describe('runtime.publisher', () => {
   });
 });
 
-describe('outgoing messages of a retried run', () => {
+describe('outgoing messages of a retried handler call', () => {
   it('keep the same message id, so that consumers can deduplicate them', async () => {
     let crashes = 2;
     const plugin: Plugin = {
@@ -268,7 +268,7 @@ describe('plugins', () => {
   });
 });
 
-describe('logging', () => {
+describe("the runtime's logging", () => {
   it('writes one line per settlement, with a level by outcome and fields that identify the message', async () => {
     await world.start({
       handlers: [

@@ -190,7 +190,7 @@ const RUNS = 60;
 const SEED = 20_261_129;
 
 describe.each(['exclusive', 'failover', 'shared', 'key-shared'] as const)(
-  'random crash and restart programs on %s',
+  'workers that crash and restart at random on a %s subscription',
   (type) => {
     it('handle or dead-letter every message and settle none twice', async () => {
       await fc.assert(
@@ -205,7 +205,7 @@ describe.each(['exclusive', 'failover', 'shared', 'key-shared'] as const)(
   },
 );
 
-describe('random crash and restart programs with key ordering', () => {
+describe('workers with key ordering that crash and restart at random', () => {
   it('handle or dead-letter every message and settle none twice', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 25 }), async (steps) => {
@@ -230,7 +230,7 @@ describe('random crash and restart programs with key ordering', () => {
   });
 });
 
-describe('random crash and restart programs with batch handlers', () => {
+describe('workers with batch handlers that crash and restart at random', () => {
   it.each([
     ['shared', false],
     ['exclusive', false],

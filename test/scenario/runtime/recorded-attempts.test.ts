@@ -68,7 +68,7 @@ class Deaths {
   }
 }
 
-describe('with an AttemptStore', () => {
+describe('with attempt counts persisted in an AttemptStore', () => {
   it('a message that crashes its process is dead-lettered after maxDeliveries + 1 crashes, and other messages are handled', async () => {
     const deaths = new Deaths();
     deaths.world.endsEarly = true;

@@ -119,7 +119,7 @@ class Worker {
   }
 }
 
-describe('the settlement window (maxPendingSettlements)', () => {
+describe('the maxPendingSettlements limit on handled messages awaiting broker confirmation', () => {
   it.each<[HandlerOptions, number]>([
     [{}, 1_016],
     [{ type: 'exclusive' }, 1_001],
@@ -252,7 +252,7 @@ describe('grouped acknowledgements', () => {
   });
 });
 
-describe('outgoing messages in the settlement window', () => {
+describe("a handler's outgoing messages that await the broker's confirmation", () => {
   it('are limited to about 500 pending publishes, and each is stored before its input is acknowledged', async () => {
     const worker = await new Worker().send(1_600);
     await worker.start(forward);
@@ -308,7 +308,7 @@ describe('outgoing messages in the settlement window', () => {
     expect([worker.runs, worker.backlog()]).toEqual([range(300), 0]);
   });
 
-  it('that cannot be published log "subscription paused" with the output topic as the failed dependency', async () => {
+  it('cause a "subscription paused" log line that names the output topic as the failed dependency if publishing fails', async () => {
     const worker = await new Worker().send(100);
     worker.failsPublish = () => true;
     await worker.start(forward);

@@ -205,7 +205,7 @@ describe('a failing store', () => {
   );
 });
 
-describe('a pause', () => {
+describe('a subscription pause', () => {
   it('caused by a dependency outage is reported as a stall until the dependency recovers', async () => {
     class BankDown extends Error {}
     const world = new World();

@@ -50,7 +50,7 @@ const told = (): string[] =>
     [`#${start.attempt}`, end, report?.outcome, report?.settlement].filter((word) => word !== undefined).join(' '),
   );
 
-describe('telemetry for a run', () => {
+describe('telemetry for one handler call', () => {
   it("reports the message's origin and its settlement", async () => {
     await world.start({ handlers: [handler(() => success())] });
     await world.publish('orders', 'a', { key: 'k' });
@@ -134,7 +134,7 @@ describe('telemetry for a run', () => {
   });
 });
 
-describe('telemetry for a batch', () => {
+describe('telemetry for a batch handler call', () => {
   it("reports the batch once, and each of its messages with that message's own outcome", async () => {
     const batch = { name: 'batch', source: topic('orders', { payload: z.string() }), subscription: 's' };
     const handle = (all: readonly Delivery[]): Outcome[] =>
@@ -164,7 +164,7 @@ describe('telemetry for a batch', () => {
   });
 });
 
-describe('telemetry', () => {
+describe('a telemetry implementation', () => {
   it('can add its context to every published message', async () => {
     const telemetry = new RecordingTelemetry({ marksMessages: true });
     const handle = ({ payload }: Delivery): Outcome =>

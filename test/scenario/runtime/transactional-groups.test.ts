@@ -122,7 +122,7 @@ async function start(handle = echo, options: HandlerOptions = {}): Promise<Runti
   return runtime;
 }
 
-describe('a grouped transaction', () => {
+describe('a transaction shared by several input messages', () => {
   it('commits ten messages that finish at the same time with one begin and one commit', async () => {
     await publish(10);
     await start();
@@ -221,7 +221,7 @@ describe('a grouped transaction', () => {
   });
 });
 
-describe('the other messages of a group', () => {
+describe('the healthy messages in a transaction shared by several input messages', () => {
   it('commit at once, without running again, when the broker rejects the output of one message in the transaction', async () => {
     faults.publish = (value) => (value === BAD ? fail('MESSAGE_TOO_LARGE', false) : undefined);
     await publish(10);
@@ -314,7 +314,7 @@ it.each([true, { group: true }])(
 describe.each<readonly [string, HandlerOptions]>([
   ['Key_Shared', { type: 'key-shared', ordering: 'key' }],
   ['Failover', { type: 'failover', ordering: 'key', concurrency: 16 }],
-])('two workers with grouped transactions and key ordering on %s', (_, options) => {
+])('two workers with multi-message transactions and key ordering on %s', (_, options) => {
   it('commit each result once and in key order through failed publishes, acknowledgements and commits', async () => {
     let calls = 0;
     faults.publish = () => (++calls % 41 === 0 ? fail('CONNECTION_LOST', true) : delay(1));

@@ -55,7 +55,7 @@ const WHOLE = (t: string) => [
   ...[`${t} acknowledge 1:0:-1`, `${t} commit`],
 ];
 
-describe('a transactional success with outgoing messages', () => {
+describe('a transactional handler that returns success() with outgoing messages', () => {
   it('begins a 10 s transaction, publishes, acknowledges and commits', async () => {
     expect(await run([answers])).toEqual({ ...DONE, attempts: [1] });
     expect(scripted.asked).toEqual(WHOLE('t1'));
@@ -80,7 +80,7 @@ describe('a transactional handler opens no transaction', () => {
   });
 });
 
-describe('a transactional call that fails before the ack is sent', () => {
+describe("a transaction that fails before the input message's ack is sent", () => {
   it.each(['begin', 'publish'] as const)(
     'at the %s step is retried in a new transaction, without rerunning the handler',
     async (step) => {
@@ -100,7 +100,7 @@ describe('a transactional call that fails before the ack is sent', () => {
     expect(await world.deadLetters('jobs', 's')).toEqual([]);
   });
 
-  it('because the broker permanently rejects a publish aborts the transaction and counts as a failed attempt', async () => {
+  it('because the broker permanently rejects a publish is aborted and counts as a failed attempt', async () => {
     scripted.script.publish = [fails('MESSAGE_TOO_LARGE', false), undefined, fails('MESSAGE_TOO_LARGE', false)];
     expect(await run([answers])).toEqual({ attempts: [1, 2], published: 0, backlog: 0, open: [] });
     expect(scripted.asked.filter((asked) => asked.endsWith('abort'))).toEqual(['t1 abort', 't2 abort']);

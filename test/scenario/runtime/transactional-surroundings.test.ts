@@ -156,7 +156,7 @@ describe('a transactional handler with ordering', () => {
   });
 });
 
-describe('transactional handlers and batches', () => {
+describe('with transactional handlers and batches', () => {
   it.each(['shared', 'exclusive'] as const)(
     'on %s each message of a producer batch has its own transaction, and an abort redelivers only that message',
     async (type) => {
@@ -275,7 +275,7 @@ describe('an idempotent transactional handler', () => {
   });
 });
 
-describe('plugins', () => {
+describe('plugins of a transactional handler', () => {
   it('wrap publishes in a transaction, and a plugin error aborts it', async () => {
     let throws = true;
     const plugin = {
@@ -316,7 +316,7 @@ it('two handlers in one runtime use separate transactions', async () => {
   await world.drain(runtime);
 });
 
-describe('telemetry', () => {
+describe('telemetry for a transactional handler', () => {
   it('reports each begin and commit call of a transaction, and only one run when the commit is retried', async () => {
     scripted.script.commit = [fails()];
     const { runtime } = await start(echo);

@@ -42,7 +42,7 @@ async function start(transport: Transport, options: HandlerOptions) {
   return { runtime: await world.start({ handlers: [handler], transport }), runs };
 }
 
-describe('after a commit with an unknown outcome, a duplicate that is already queued', () => {
+describe('after a commit with an unknown outcome, a prefetched duplicate of the message', () => {
   /** While the first commit is asked for, the connection is lost and brings the message once more. */
   async function run(
     type: SubscriptionType,

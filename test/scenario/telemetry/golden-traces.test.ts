@@ -24,7 +24,7 @@ function embeddedPlace(world: World): TracedPlace {
   };
 }
 
-describe('golden traces on the embedded broker', () => {
+describe('in OpenTelemetry trace snapshot tests on the embedded broker', () => {
   it.each(traceScenarios)('the spans of $name match the snapshot', async (scenario) => {
     const sdk = new OtelSdk();
     sdk.register();
@@ -37,7 +37,7 @@ describe('golden traces on the embedded broker', () => {
     await expect(traceTree(sdk.spans, sdk)).toMatchFileSnapshot(`./expected/${scenario.name}.txt`);
   });
 
-  it('log lines about a run carry its trace and span ids', async () => {
+  it('log lines about a handler call carry its trace and span ids', async () => {
     const sdk = new OtelSdk();
     sdk.register();
     const world = new World();

@@ -55,7 +55,7 @@ describe('workflow code that never waits', () => {
   });
 });
 
-describe('a completed step does not run again', () => {
+describe('a completed workflow step does not run again', () => {
   const broken = topic('out', {
     payload: z.object({ n: z.number() }).refine(() => {
       throw new TypeError('the schema is broken');

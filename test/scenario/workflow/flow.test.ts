@@ -276,7 +276,7 @@ it('flow.publish rejects an invalid payload inside the workflow', async () => {
   expect(await test.result(Job, '1')).toBe('PUBLISH_REFUSED');
 });
 
-describe("payloads above the broker's size limit", () => {
+describe("workflow payloads above the broker's message size limit", () => {
   const LARGE = 'x'.repeat(6 * 1024 * 1024);
   const code = (error: unknown): string => (error as { code: string }).code;
   const causeOf = (error: unknown): string => (error as { cause: Error }).cause.message;

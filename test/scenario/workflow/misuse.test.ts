@@ -98,7 +98,7 @@ it.each(CHANGED)('%s is rejected as a step result and as a workflow input', asyn
   });
 });
 
-describe('a parent is notified that its child could not start', () => {
+describe('a parent workflow is notified that its child workflow could not start', () => {
   it('because the input is invalid', async () => {
     const parent = loose((flow) => flow['child']!('strict', 'no number'));
     await using test = await testWorkflow([parent, strict]);
@@ -131,7 +131,7 @@ describe('a parent is notified that its child could not start', () => {
   });
 });
 
-describe('queries', () => {
+describe('workflow query handlers', () => {
   it('fail if they return non-serialisable data or request a step', async () => {
     const asked = job(async (flow) => {
       flow.query('pattern', () => /a/);

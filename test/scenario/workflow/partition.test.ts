@@ -7,9 +7,9 @@ import { memoryWorkflowStore } from 'pulsework/workflow';
 import { describe, it } from 'vitest';
 import { PARTITIONS, expectNoOlderWrites } from '../../support/workflow/partition-cases.js';
 
-describe('two workers on a store in memory', () => {
+describe('an in-memory workflow store shared by two workers', () => {
   it.each(PARTITIONS)(
-    'accept no write with an older lease epoch after a partition (%s, reconnected %s)',
+    'accepts no write with an older lease epoch after a network partition (%s, reconnected %s)',
     async (partition, comesBack) => {
       const store = memoryWorkflowStore();
       await expectNoOlderWrites(partition, comesBack, () => store);
@@ -17,9 +17,9 @@ describe('two workers on a store in memory', () => {
   );
 });
 
-describe('two workers on a store in SQLite', () => {
+describe('a SQLite workflow store shared by two workers', () => {
   it.each(PARTITIONS)(
-    'accept no write with an older lease epoch after a partition (%s, reconnected %s)',
+    'accepts no write with an older lease epoch after a network partition (%s, reconnected %s)',
     async (partition, comesBack) => {
       const folder = mkdtempSync(join(tmpdir(), 'pulsework-partition-'));
       try {

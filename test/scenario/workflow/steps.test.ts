@@ -202,7 +202,7 @@ async function killAgainAndAgain(test: WorkflowTest, beganMs: readonly number[])
   }
 }
 
-describe('a step that repeatedly crashes its process', () => {
+describe('a workflow step that repeatedly crashes its process', () => {
   let beganMs: number[] = [];
   let kills = true;
   beforeEach(() => ([beganMs, kills] = [[], true]));

@@ -21,7 +21,7 @@ function booking(result: z.ZodType = z.unknown(), version = 1) {
   });
 }
 
-describe('step stubs', () => {
+describe('step stubs passed to testWorkflow', () => {
   async function warningsWith(steps: Readonly<Record<string, () => unknown>>) {
     const warnings: unknown[] = [];
     const warn = (message: string, fields: unknown): void => void warnings.push(message, fields);

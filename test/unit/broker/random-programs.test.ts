@@ -250,9 +250,9 @@ async function violationsOf(type: SubscriptionType, steps: readonly Step[]): Pro
   return program.ledger.violations;
 }
 
-describe('the broker under random programs', () => {
+describe('under random sequences of client operations', () => {
   it.each(['shared', 'key-shared', 'exclusive', 'failover'] as const)(
-    '%s redelivers messages until they are acknowledged, never afterwards, and keeps permits consistent',
+    'a subscription of type %s redelivers messages until they are acknowledged, never afterwards, and keeps permits consistent',
     async (type) => {
       const steps = onClient('ack', 'ack', 'ack', 'nack', 'flow', 'flow', 'open', 'close', 'advance');
       const program = fc.array(fc.oneof(onKey, steps), { minLength: 20, maxLength: 90 });

@@ -8,7 +8,7 @@ async function restart(test: TestBroker): Promise<void> {
   await settlePromises();
 }
 
-describe.each(SUBSCRIPTION_TYPES)('a restart of the broker, %s', (type) => {
+describe.each(SUBSCRIPTION_TYPES)('a broker restart with a subscription of type %s', (type) => {
   it('disconnects all consumers and keeps messages and acknowledgements', async () => {
     const test = new TestBroker({ activeConsumerFailoverDelayMs: 0 });
     const other = 'persistent://public/default/other';

@@ -35,7 +35,7 @@ describe('the embedded broker with many messages', () => {
   );
 });
 
-describe('the scale check', () => {
+describe('the check of how broker work grows with the backlog', () => {
   const grown = (...steps: number[]): string[] =>
     fasterThanLog({ name: 'x', per: 'call', sizes: [1_000, 10_000, 100_000], steps });
 

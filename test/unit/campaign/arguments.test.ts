@@ -59,10 +59,10 @@ it('the campaign command reports all invalid arguments together', () => {
   );
 });
 
-describe('--minutes', () => {
+describe("the stress test runner's --minutes option", () => {
   const TIMED = ['kills'];
 
-  it('is accepted by timed campaigns', () => {
+  it('is accepted by stress tests that run for a set time', () => {
     expect(parseArguments(['kills', '--minutes', '3'], KNOWN, TIMED)).toMatchObject({ name: 'kills', minutes: 3 });
     expect(parseArguments(['kills'], KNOWN, TIMED)).toMatchObject({ minutes: undefined });
   });
@@ -75,14 +75,14 @@ describe('--minutes', () => {
     expect(() => parseArguments(args, KNOWN, TIMED)).toThrow(problem);
   });
 
-  it('appears in the help of timed campaigns', () => {
+  it('appears in the help of stress tests that run for a set time', () => {
     const campaign = { name: 'kills', says: 'kills', defaultRuns: 1, defaultMinutes: 30 };
 
     expect(helpText([campaign])).toContain('  kills  kills (1 x 30 minutes, --minutes M)\n');
   });
 });
 
-describe('campaign-specific options', () => {
+describe('command-line options of a single stress test, such as --store,', () => {
   const CHOICES = { kills: { store: ['sqlite', 'postgres'], broker: ['embedded', 'pulsar'] } };
 
   it('default to their first choice', () => {

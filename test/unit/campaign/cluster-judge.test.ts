@@ -8,7 +8,7 @@ import { judgeMessages } from '../../campaign/cluster/judge-messages.js';
 const ON = 'persistent://public/dedup-on';
 const OFF = 'persistent://public/dedup-off';
 
-describe("the cluster campaign's message check", () => {
+describe("the cluster fault test's check for lost, duplicated and reordered messages", () => {
   const all = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
   const correct = {
     inputs: all,
@@ -67,7 +67,7 @@ describe("the cluster campaign's message check", () => {
   });
 });
 
-describe("the cluster campaign's health check", () => {
+describe("the cluster fault test's check of worker health reports during broker faults", () => {
   const kill: FaultRecord = { kind: 'kill', broker: 0, startedAtMs: 10_000, endedAtMs: 50_000, recoveredAtMs: 61_000 };
   const sightings = { [`${ON}/inputs`]: { 7: 11_000 }, [`${ON}/ordered`]: { 7: 60_000 } };
 

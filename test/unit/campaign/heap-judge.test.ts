@@ -14,7 +14,7 @@ function noise(n: number): number {
   return Math.sin(n * 12.9898) * Math.cos(n * 78.233);
 }
 
-describe('judgeHeap', () => {
+describe("the soak test's memory leak check (judgeHeap)", () => {
   it('treats a constant heap as flat', () => {
     const verdict = judgeHeap(
       samplesOf(100, () => 20_000_000),

@@ -12,7 +12,7 @@ function ledgerOf(...jobs: Job[]): JobLedger {
   return ledger;
 }
 
-describe('JobLedger', () => {
+describe("the soak test's tracker of lost and reordered jobs (JobLedger)", () => {
   it.each([
     ['plain', 'handled'],
     ['flaky', 'handled'],

@@ -42,7 +42,7 @@ function rules(): readonly string[] {
   return observer.violations.map(({ rule }) => rule);
 }
 
-describe('the observer of the ordering model', () => {
+describe('the invariant checker of the randomized per-key ordering test', () => {
   it("reports no violation when a key's messages are handled one after another", () => {
     publish('A', 2);
     run(0, SUCCESS);
@@ -99,7 +99,7 @@ describe('the observer of the ordering model', () => {
   });
 });
 
-describe('a random ordering program', () => {
+describe('a randomly generated scenario for the per-key ordering test', () => {
   it('is determined by its seed, and the seeds cover every kind of step', () => {
     expect(programOf(7, 'broker')).toEqual(programOf(7, 'broker'));
     const programs = Array.from({ length: 300 }, (_, seed) => programOf(seed, MODES[seed % MODES.length]!));

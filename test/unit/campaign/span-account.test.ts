@@ -8,7 +8,7 @@ function span(id: string, attributes: Attributes = {}, name = 'process orders') 
   return { name, attributes, spanContext: () => ({ traceId: 'a', spanId: id, traceFlags: 1 }) };
 }
 
-describe('SpanAccount', () => {
+describe("the soak test's check for unended tracing spans (SpanAccount)", () => {
   it('reports nothing when every span has ended', () => {
     const account = new SpanAccount();
     account.onStart(span('1'));

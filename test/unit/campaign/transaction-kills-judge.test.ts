@@ -12,7 +12,7 @@ const LAST = [...SEEN, 'closed'];
 const violations = (first: readonly string[], last: readonly string[]) => judged([first, last]).violations;
 const without = (lines: readonly string[], ...gone: readonly string[]) => lines.filter((line) => !gone.includes(line));
 
-describe('the transaction-kills check', () => {
+describe('the atomicity check of the test that kills processes during transactions', () => {
   it('reports no violation if each job commits in one transaction, and counts the transactions that a kill interrupted', () => {
     expect(judged([FIRST, LAST])).toEqual({ committed: 1, aborted: 0, cut: 1, violations: [] });
   });

@@ -22,13 +22,13 @@ async function runsUntilFound({ make, rules, from }: Breakage): Promise<number |
   }
 }
 
-describe('the transaction model detects the injected bug', () => {
+describe('the randomized transaction test detects an injected broker bug in which', () => {
   it.each(BREAKAGES.map((breakage) => [breakage.what, breakage] as const))('%s', async (_, breakage) => {
     expect(await runsUntilFound(breakage)).toBeDefined();
   });
 });
 
-describe('a random transaction program', () => {
+describe('a randomly generated scenario for the transaction test', () => {
   it('is determined by its seed, and the seeds cover every kind of step', async () => {
     expect(programOf(7)).toEqual(programOf(7));
     const programs = Array.from({ length: 300 }, (_, seed) => programOf(seed));

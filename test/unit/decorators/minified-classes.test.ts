@@ -16,7 +16,7 @@ import { sqliteEffects } from 'pulsework/sqlite';
 import { testRuntime } from 'pulsework/testing';
 import { describe, expect, it, onTestFinished } from 'vitest';
 
-describe.each(['idempotent', 'effects'])('a handler class with %s', (kind) => {
+describe.each(['idempotent', 'effects'])('a handler class that deduplicates messages with the %s option', (kind) => {
   /** Each release handles the same order, and returns how often its handler ran. */
   function releases() {
     const database = new Database(':memory:');

@@ -65,7 +65,7 @@ describe('an audit record', () => {
   });
 });
 
-describe('an audit writer', () => {
+describe("the audit log's write callback", () => {
   it.each<[string, () => void | Promise<void>]>([
     ['rejects', () => Promise.reject(new Error('disk full'))],
     [
@@ -105,7 +105,7 @@ describe('an audit writer', () => {
   });
 });
 
-describe('a slow audit writer', () => {
+describe('a slow audit log write callback', () => {
   it('causes audit records beyond maxQueued to be discarded with an error log, and later records are still written', async () => {
     const plugin = await control.start(auditLog({ write: slowly(10), maxQueued: 2 }));
     for (let attempt = 1; attempt <= 5; attempt += 1) plugin.onSettled?.(report({ attempt }));

@@ -21,8 +21,8 @@ function starts(
   return at;
 }
 
-describe('rate-limited runs', () => {
-  it('start the first `burst` handler calls immediately, and later calls at the perSecond rate', async () => {
+describe('rate-limited handler calls', () => {
+  it('start immediately up to the `burst` size, and then at the perSecond rate', async () => {
     const at = starts(await control.start(rateLimit({ perSecond: 10, burst: 2 })), 5);
     await control.clock.advanceBy(1_000);
     expect(at).toEqual([0, 0, 100, 200, 300]);
@@ -34,7 +34,7 @@ describe('rate-limited runs', () => {
     expect(at).toEqual([0, 2_000, 4_000]);
   });
 
-  it('start at most `burst` handler calls at once, even after a long idle period', async () => {
+  it('start at most `burst` at a time, even after a long idle period', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 2 }));
     starts(plugin, 2);
     await control.clock.advanceBy(60_000);
@@ -131,7 +131,7 @@ describe('a rate limit', () => {
   });
 });
 
-describe('a run that waits for the rate limit', () => {
+describe('a handler call that waits for the rate limit', () => {
   it('rejects when its signal aborts, without running the handler or using a token', async () => {
     const plugin = await control.start(rateLimit({ perSecond: 10, burst: 1 }));
     starts(plugin, 1);
@@ -153,7 +153,7 @@ describe('a run that waits for the rate limit', () => {
     expect(control.clock.pendingTimers).toEqual([]);
   });
 
-  it('removes its abort listener from the signal once the handler call starts', async () => {
+  it('removes its abort listener from the signal once the handler starts', async () => {
     let listeners = 0;
     const counting = { addEventListener: () => listeners++, removeEventListener: () => listeners-- };
     const counted = { aborted: false, ...counting } as unknown as AbortSignal;

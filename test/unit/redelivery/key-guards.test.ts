@@ -41,7 +41,7 @@ interface BatchPlace {
   readonly topic?: string;
 }
 
-describe('K-43: the key blocked by a nack', () => {
+describe('K-43: the message key that a nack blocks to preserve order', () => {
   it('is the ordering key when there is one', () => {
     guards.add(message(1, { key: 'same', orderingKey: Buffer.from('x') }), DELAY_MS);
     expect(guards.turnsBack(message(2, { key: 'same', orderingKey: Buffer.from('y') }))).toBe(false);
@@ -75,7 +75,7 @@ describe('K-43: the key blocked by a nack', () => {
   });
 });
 
-describe('K-44: a key blocked by a nack', () => {
+describe('K-44: a message key that is blocked after a nack to preserve order', () => {
   it('has its later entries sent back to the broker, while earlier entries and other keys are delivered', () => {
     guards.add(message(5), DELAY_MS);
     expect(guards.turnsBack(message(6))).toBe(true);
@@ -109,7 +109,7 @@ describe('K-44: a key blocked by a nack', () => {
   });
 });
 
-describe('K-46: a key blocked by a nack', () => {
+describe('K-46: a message key that is blocked after a nack to preserve order', () => {
   it('is released only when all its nacked messages are acknowledged', () => {
     guards.add(message(1), DELAY_MS);
     guards.add(message(2), DELAY_MS);

@@ -110,10 +110,10 @@ describe('the nack tracker', () => {
   });
 });
 
-describe('a pending redelivery', () => {
+describe('the scheduled redelivery after a nack', () => {
   const batch = (entryId: number, batchIndex: number) => idOf(entryId, { batchIndex, batchSize: 4 });
 
-  it('is cancelled by an ack of its unbatched message (N-27)', async () => {
+  it('is cancelled by an ack of the nacked, unbatched message (N-27)', async () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, idOf(1));
     bench.tracker.acknowledge(idOf(1));
@@ -128,21 +128,21 @@ describe('a pending redelivery', () => {
     expect([0, 1, 2].map((index) => bench.tracker.has(batch(1, index)))).toEqual([true, false, true]);
   });
 
-  it('of a batch is removed when its last waiting message is acknowledged (N-27)', () => {
+  it('is cancelled for a batch when its last nacked message is acknowledged (N-27)', () => {
     const bench = new TrackerBench();
     for (const index of [0, 1]) bench.holdUntil(100, batch(1, index));
     for (const index of [0, 1]) bench.tracker.acknowledge(batch(1, index));
     expect([bench.tracker.size, bench.clock.pendingTimers]).toEqual([0, []]);
   });
 
-  it('of a batch is cancelled by an ack without a batch index (N-27)', () => {
+  it('is cancelled for a batch by an ack without a batch index (N-27)', () => {
     const bench = new TrackerBench();
     for (const index of [0, 1]) bench.holdUntil(100, batch(1, index));
     bench.tracker.acknowledge(idOf(1));
     expect(bench.tracker.size).toBe(0);
   });
 
-  it("of a whole entry is not cancelled when one of the entry's messages is acknowledged (N-27)", () => {
+  it("is not cancelled for a whole nacked entry when one of the entry's messages is acknowledged (N-27)", () => {
     const bench = new TrackerBench();
     bench.holdUntil(100, batch(1, 1));
     bench.holdUntil(100, idOf(1));
@@ -173,7 +173,7 @@ describe('a pending redelivery', () => {
     expect([0, 1, 2, 3].map((index) => bench.tracker.has(batch(1, index)))).toEqual([false, false, false, true]);
   });
 
-  it('of a batch is cancelled by a cumulative ack without a batch index (N-28)', () => {
+  it('is cancelled for a batch by a cumulative ack without a batch index (N-28)', () => {
     const bench = new TrackerBench();
     for (const index of [0, 3]) bench.holdUntil(100, batch(1, index));
     bench.tracker.acknowledgeCumulative(idOf(1));

@@ -30,7 +30,7 @@ function arriveBatch(entryId: number, indexes: readonly number[], keys: readonly
   return messages;
 }
 
-describe('K-51: ordered admission', () => {
+describe('K-51: the per-key ordering check before a message is handled', () => {
   it("lets a key's next message through to the application once the previous one is acknowledged", () => {
     const [first, second] = arrive(1, 2);
     expect(admission.acquire(first!)).toEqual(admitted);
@@ -129,7 +129,7 @@ describe('K-51: an unacknowledged message keeps blocking its key', () => {
   });
 });
 
-describe('K-51: acquiring a message again', () => {
+describe('K-51: a repeated call to the per-key ordering check acquire()', () => {
   it('gives the same answer as the first acquire(), and a blocked message is sent back to the broker only once', () => {
     const [first, second] = arrive(1, 2);
     expect([admission.acquire(first!), admission.acquire(first!)]).toEqual([admitted, admitted]);
@@ -186,8 +186,8 @@ describe('K-51: acquiring a message again', () => {
   });
 });
 
-describe('returning a batch entry', () => {
-  it("to the broker also withholds the entry's other messages that are not yet admitted, whatever their key", () => {
+describe('sending a batch entry back to the broker to preserve key order', () => {
+  it("also withholds the entry's other messages that are not yet admitted for handling, whatever their key", () => {
     arrive(1);
     const [handled, second, other] = arriveBatch(2, [0, 1, 2], ['b', 'a', 'c']);
     expect(admission.acquire(handled!)).toEqual(admitted);
@@ -212,7 +212,7 @@ describe('returning a batch entry', () => {
   });
 });
 
-describe('ordered admission across connections', () => {
+describe('the per-key ordering check before a message is handled', () => {
   it('does not admit messages that arrived before a reconnect, but admits their redeliveries (K-52)', () => {
     const [first, second] = arrive(1, 2);
     admission.acquire(first!);
@@ -263,7 +263,7 @@ it('ordered admission accepts a keyless message, without an ordering guarantee (
   expect(admission.isEmpty).toBe(true);
 });
 
-describe("K-51: a key's admission state", () => {
+describe("K-51: the memory that tracks a key's unacknowledged messages for ordering", () => {
   it("is not freed by a redelivery request, but only once the key's next prefetched message is sent back to the broker too", () => {
     const [first, second] = arrive(1, 2);
     admission.askedBack(first!.id);
@@ -289,8 +289,8 @@ describe("K-51: a key's admission state", () => {
   });
 });
 
-describe('K-46: a redelivered message behind a nacked one', () => {
-  it('is admitted, because another consumer must have acknowledged the nacked one', () => {
+describe('K-46: a redelivered message that follows a nacked message of the same key', () => {
+  it('is admitted for handling, because another consumer must have acknowledged the nacked one', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.failed(first!.id, true);
     admission.acquire(second!);
@@ -299,7 +299,7 @@ describe('K-46: a redelivered message behind a nacked one', () => {
     expect(admission.acquire(third!)).toEqual(returned('earlier-message-unresolved'));
   });
 
-  it('is not admitted if its redelivery was requested before the earlier message was nacked', () => {
+  it('is not admitted for handling if its redelivery was requested before the earlier message was nacked', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.acquire(first!);
     admission.acquire(second!);
@@ -309,7 +309,7 @@ describe('K-46: a redelivered message behind a nacked one', () => {
     expect(admission.acquire(third!)).toEqual(returned('key-awaiting-retry'));
   });
 
-  it('is not admitted if the broker has not been told about the nack', () => {
+  it('is not admitted for handling if the broker has not been told about the nack', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.failed(first!.id, false);
     admission.acquire(second!);
@@ -318,7 +318,7 @@ describe('K-46: a redelivered message behind a nacked one', () => {
     expect(admission.acquire(third!)).toEqual(returned('key-awaiting-retry'));
   });
 
-  it('is admitted if the consumer requested redelivery of the nacked message first and of the later message second', () => {
+  it('is admitted for handling if the consumer requested redelivery of the nacked message first and of the later message second', () => {
     const [first, second, third] = arrive(1, 2, 3);
     admission.failed(first!.id, false);
     admission.askedBack(first!.id);
@@ -328,7 +328,7 @@ describe('K-46: a redelivered message behind a nacked one', () => {
     expect(admission.acquire(third!)).toEqual(returned('earlier-message-unresolved'));
   });
 
-  it('is not admitted while an earlier message of its key that was sent back to the broker has not been redelivered', () => {
+  it('is not admitted for handling while an earlier message of its key that was sent back to the broker has not been redelivered', () => {
     const [first, second, third, fourth] = arrive(1, 2, 3, 4);
     admission.acquire(first!);
     admission.acquire(third!);

@@ -81,7 +81,7 @@ it.each(['1e16', '1e+22', '6.02e23', '1.50'])('editing an Avro payload can set a
   expect(codec.decode(payload)).toEqual({ a: Number(text) });
 });
 
-describe('an edit of JSON', () => {
+describe('an edit of a JSON message payload', () => {
   const edit = (type: unknown, stored: string, json: string): string =>
     edited(jsonFormatWithoutDefaults(jsonSchema(type))!, Buffer.from(`{"a":${stored}}`), () =>
       parseLossless(`{"a":${json}}`, true),
@@ -121,7 +121,7 @@ describe('an edit of JSON', () => {
   });
 });
 
-describe('an edit of Avro', () => {
+describe('an edit of an Avro message payload', () => {
   const events = [record('Created', { id: 'int' }), record('Deleted', { id: 'int' })];
   const codec = avroCodec(record('R', { events: { type: 'array', items: events }, raw: ['null', 'bytes'] }));
   /** Created 1, Deleted 2, Deleted 3, and null. */

@@ -8,12 +8,12 @@ let processes: StoreProcesses;
 beforeEach(() => void (processes = new StoreProcesses()));
 afterEach(() => processes.end());
 
-describe.each(['file', 'sqlite'] as const)('the %s attempt store', (kind) => {
+describe.each(['file', 'sqlite'] as const)('the %s store of delivery attempt counts', (kind) => {
   const place = (): StorePlace => ({ kind, path: join(processes.folder, 'attempts') });
 
   // Different lengths, so that the death comes at different places, also after the file was written anew.
   it.each([20, kind === 'file' ? 30_000 : 3_000])(
-    'marks running messages as crash suspects after a SIGKILL at step %i',
+    'marks messages that were being handled as possible causes of the crash after a SIGKILL at step %i',
     async (steps) => {
       await processes.kill(await processes.churning(place(), steps));
 

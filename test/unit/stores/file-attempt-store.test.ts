@@ -53,7 +53,7 @@ afterEach(async () => {
   await rm(folder, { recursive: true });
 });
 
-describe('the attempt file', () => {
+describe('the file that stores delivery attempt counts', () => {
   it('starts with a version header, followed by one line per change in the version 1 format', async () => {
     const store = await openStore();
     await store.begin('a', { attempt: 3, alone: false });
@@ -116,7 +116,7 @@ describe('the attempt file', () => {
   });
 });
 
-describe('the file attempt store', () => {
+describe('the file store for delivery attempt counts', () => {
   it('groups concurrent calls into one write, and later calls into the next', async () => {
     const store = await openStore();
     const write = vi.spyOn(await handlePrototype(), 'write');
@@ -259,7 +259,7 @@ describe('a disk failure in the file attempt store', () => {
   });
 });
 
-describe("the attempt file's lock", () => {
+describe('the lock on a fileAttemptStore() file', () => {
   /** The id of a process that lived a moment ago. */
   const deadProcess = (): number => spawnSync(process.execPath, ['-e', '']).pid;
   const locks = async (): Promise<string[]> => (await readdir(folder)).filter((name) => name.includes('.lock-'));

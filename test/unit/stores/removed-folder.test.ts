@@ -76,7 +76,7 @@ const STORES: Readonly<Record<string, (dir: string) => Promise<Write>>> = {
   },
 };
 
-describe.each(Object.entries(STORES))('the store for %s', (_name, open) => {
+describe.each(Object.entries(STORES))('the on-disk store (%s)', (_name, open) => {
   it('rejects writes after its folder was removed, even if new files take its place', async () => {
     const dir = newFolder();
     const write = await open(dir);

@@ -71,7 +71,7 @@ function change(act: (database: SqliteDatabase) => void): void {
   database.close();
 }
 
-describe("the broker's data folder", () => {
+describe("the embedded broker's data folder", () => {
   it('is created with owner-only permissions, and open fails with STORE_NOT_WRITABLE if its parent folder is missing', async () => {
     await newStore().open();
     expect(statSync(dir).mode & 0o777).toBe(0o700);
@@ -141,7 +141,7 @@ it('two brokers cannot open the same SQLite store object', async () => {
   await one.close();
 });
 
-describe("the broker's database file", () => {
+describe("the embedded broker's database file", () => {
   it('from an older, metadata-only version is migrated with its data', async () => {
     mkdirSync(dir);
     const old = sqliteMetadataStore({ path, driver });
@@ -195,7 +195,7 @@ describe("the broker's database file", () => {
   });
 });
 
-describe('a broker on a SQLite store', () => {
+describe('an embedded broker on a SQLite store', () => {
   const newBroker = (): EmbeddedBroker => new EmbeddedBroker({ clock: systemClock, store: newStore() });
 
   it('rejects calls before open and after close', async () => {

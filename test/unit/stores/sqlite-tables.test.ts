@@ -202,7 +202,7 @@ describe('idempotency keys in SQLite', () => {
   });
 });
 
-describe('the SQLite attempt store', () => {
+describe('the SQLite store for delivery attempt counts', () => {
   function storeOf(host: string, processId: number, takeOverFromOtherHosts = false): SqliteAttemptStore {
     const processes = { host, processId, isAlive: () => false };
     return new SqliteAttemptStore(

@@ -42,7 +42,7 @@ function planOf(filter: Partial<WorkflowFilter>): string {
 describe.each([
   ['newest', 'created_ms<?'],
   ['oldest', 'created_ms>?'],
-] as const)('a SQLite workflow list with %s first', (order, beyond) => {
+] as const)('a SQLite query that lists workflows %s first', (order, beyond) => {
   it.each([
     [{}, 'created ('],
     [{ name: 'order' }, 'name (name=? AND '],

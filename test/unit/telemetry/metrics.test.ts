@@ -38,7 +38,7 @@ afterEach(() => {
   OtelSdk.unregister();
 });
 
-describe('run metrics', () => {
+describe('the metrics of handler attempts', () => {
   it('record the duration in seconds, with the error type of a failure', async () => {
     const { sdk, runtime, telemetry } = started();
     for (const [ms, report] of [
@@ -107,7 +107,7 @@ describe('run metrics', () => {
   });
 });
 
-describe('settlement metrics', () => {
+describe('the metrics of acks, redeliveries and dead letters', () => {
   it('count handler outcomes by kind, acks and redeliveries by type, and dead letters by cause', async () => {
     const { sdk, telemetry } = started();
     const retry = { outcome: 'retry', settlement: 'redeliver' } as const;

@@ -211,7 +211,7 @@ describe('the trace context of a dead letter', () => {
   });
 });
 
-describe('traced message properties', () => {
+describe('the properties of a message published with tracing', () => {
   it('still include properties named __proto__, constructor and toString', () => {
     const { telemetry } = started();
     const properties = copyProperties(JSON.parse('{"__proto__":"a","constructor":"b","toString":"c"}') as never);
@@ -254,7 +254,7 @@ describe('acknowledgement spans', () => {
     },
   );
 
-  it("are children of the run's span", () => {
+  it("are children of the handler attempt's span", () => {
     const { sdk, telemetry } = started({ settleSpans: 'all' });
     const run = startRun(telemetry, { id: runStart().id });
     run.startAcknowledge?.()?.done();

@@ -23,7 +23,7 @@ afterEach(() => {
   OtelSdk.unregister();
 });
 
-describe('the span of a run', () => {
+describe('the span of a handler attempt', () => {
   it('is a child of the span that published the message, and linked to it', () => {
     const { sdk, telemetry } = started();
     startRun(telemetry).settled(settled());
@@ -180,7 +180,7 @@ describe('the span of a run', () => {
   });
 });
 
-describe("a run's span status", () => {
+describe('the span status of a handler attempt', () => {
   class CardDeclined extends Error {}
   const withError = { reason: 'declined', error: new CardDeclined('declined') };
 
@@ -253,7 +253,7 @@ describe("a run's span status", () => {
   });
 });
 
-describe("a run's span ends", () => {
+describe('the span of a handler attempt ends', () => {
   it('at the first failed ack, with one pulsework.settlement_failed event even if the ack fails again', () => {
     const { sdk, telemetry } = started();
     const run = startRun(telemetry);
@@ -290,7 +290,7 @@ describe("a run's span ends", () => {
   });
 });
 
-describe('malformed trace properties', () => {
+describe('malformed trace context or unusual names on a received message', () => {
   it.each([
     ['an invalid traceparent', { traceparent: 'x'.repeat(10_000) }],
     [
@@ -319,7 +319,7 @@ describe('malformed trace properties', () => {
   });
 });
 
-describe("a batch's span", () => {
+describe('the span of a batch handler call', () => {
   const deliveries = [0, 1, 2].map((batchIndex) =>
     runStart({
       id: { ...runStart().id, batchIndex },

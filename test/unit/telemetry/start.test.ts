@@ -125,7 +125,7 @@ describe('openTelemetry with an SDK registered before the start', () => {
   });
 });
 
-describe('one telemetry object shared by two runtimes', () => {
+describe('one openTelemetry() plugin shared by two runtimes', () => {
   it('logs an error, and keeps working until both have closed', () => {
     new OtelSdk().register();
     const telemetry = openTelemetry();

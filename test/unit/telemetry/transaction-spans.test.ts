@@ -9,7 +9,7 @@ afterEach(() => {
   OtelSdk.unregister();
 });
 
-describe('the span of a run', () => {
+describe("the span of a transactional handler's attempt", () => {
   it('has a child span for each transaction coordinator call, with its result', () => {
     const sdk = new OtelSdk();
     sdk.register();

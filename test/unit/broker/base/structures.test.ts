@@ -161,7 +161,7 @@ describe('A-11: the ack set of a batch', () => {
   });
 });
 
-describe('S-25: the cursor', () => {
+describe("S-25: a subscription's cursor", () => {
   it('moves mark-delete to the end of the first contiguous acknowledged range', () => {
     const cursor = new Cursor(-1);
     cursor.acknowledge(1);
@@ -192,7 +192,7 @@ describe('S-25: the cursor', () => {
     expect(cursor.unackedOf(5)).toBeUndefined();
   });
 
-  it('agrees with a plain model under random programs', () => {
+  it('agrees with a reference model under random operations', () => {
     const SIZE = 60;
     const step = fc.record({
       kind: fc.constantFrom('one', 'one', 'one', 'index', 'index', 'upTo', 'reset'),
@@ -240,7 +240,7 @@ describe('S-25: the cursor', () => {
   });
 });
 
-describe('delayed positions', () => {
+describe("delayed messages in the broker's delay tracker", () => {
   it('are released for delivery when due, never before, and together if they have the same due time', async () => {
     const clock = new FakeClock(0);
     const released: number[][] = [];

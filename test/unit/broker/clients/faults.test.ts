@@ -8,7 +8,7 @@ import { TOPIC, TestBroker, message } from '../broker-kit.js';
 
 const NOTHING = { drop: 0, delay: 0, duplicate: 0, disconnect: 0, failPublish: 0, slowAcknowledge: 0 };
 
-describe('the drop fault', () => {
+describe('the injected broker fault "drop"', () => {
   it('loses all deliveries until the connection closes, and the broker then redelivers them with an unchanged redelivery count', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
@@ -48,7 +48,7 @@ describe('the drop fault', () => {
   });
 });
 
-describe('the delay fault', () => {
+describe('the injected broker fault "delay"', () => {
   it('delays a delivery and preserves order', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
@@ -88,7 +88,7 @@ describe('the delay fault', () => {
   });
 });
 
-describe('the duplicate fault', () => {
+describe('the injected broker fault "duplicate"', () => {
   it('delivers a message twice with the same redelivery count, even after its ack', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
@@ -124,7 +124,7 @@ it('the disconnect fault closes the connection after a delivery, and the message
   expect(next.take()).toBe('1 2');
 });
 
-describe('the slowAcknowledge fault', () => {
+describe('the injected broker fault "slowAcknowledge"', () => {
   it('delays the receipt but applies the acknowledgement immediately', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
@@ -151,7 +151,7 @@ describe('the slowAcknowledge fault', () => {
   });
 });
 
-describe('the failPublish fault', () => {
+describe('the injected broker fault "failPublish"', () => {
   it.each([
     { stored: false, backlog: 0 },
     { stored: true, backlog: 1 },

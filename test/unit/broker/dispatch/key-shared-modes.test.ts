@@ -7,7 +7,7 @@ import { TestBroker } from '../broker-kit.js';
 
 const LOWER: readonly HashSlotRange[] = [{ start: 0, end: 40_000 }];
 
-describe('K-03, K-04: slots of the range-based key selectors', () => {
+describe('K-03, K-04: in Key_Shared hash range modes', () => {
   it.each([
     ['A', 63438],
     ['B', 27274],
@@ -19,12 +19,12 @@ describe('K-03, K-04: slots of the range-based key selectors', () => {
     ['key-358', 25429],
     ['key-522', 25429],
     ['key-30884', 1],
-  ])('the key %s maps to slot %d', (key, slot) => {
+  ])('the key %s maps to hash slot %d', (key, slot) => {
     expect(hashRangeSlotOf(murmur3(key))).toBe(slot);
   });
 });
 
-describe('K-06: auto-split hash ranges', () => {
+describe('K-06: with auto-split Key_Shared hash ranges', () => {
   const owners = (ranges: AutoSplitKeySelector<string>): (string | undefined)[] =>
     [1, 16_384, 16_385, 32_768, 32_769, 65_535].map((slot) => ranges.select(slot));
 
@@ -49,7 +49,7 @@ describe('K-06: auto-split hash ranges', () => {
     expect(ranges.select(1)).toBeUndefined();
   });
 
-  it('decide which consumer gets each key when `keySharedConsistentHashing` is false', async () => {
+  it('the ranges decide which consumer gets each key when `keySharedConsistentHashing` is false', async () => {
     const test = new TestBroker({ keySharedConsistentHashing: false });
     const [upper, lower] = [await test.connect('key-shared', 'x'), await test.connect('key-shared', 'y')];
     await test.publish('1@A', '2@B', '3@key1', '4@C');
@@ -57,7 +57,7 @@ describe('K-06: auto-split hash ranges', () => {
   });
 });
 
-describe('G-09: sticky ranges', () => {
+describe('G-09: sticky Key_Shared hash ranges', () => {
   it('route each key to the consumer that declared its slot, and unclaimed keys wait', async () => {
     const test = new TestBroker();
     const lower = await test.connect('key-shared', 'x', { stickyRanges: LOWER });

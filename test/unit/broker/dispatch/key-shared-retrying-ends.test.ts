@@ -148,7 +148,7 @@ describe('K-29: a key blocked by an ordered nack stays blocked', () => {
   });
 });
 
-describe('K-29: ordered nack state is cleared', () => {
+describe('K-29: a key blocked by an ordered nack is unblocked', () => {
   const dropped = { retryingHashes: 0, retryingPositions: 0 };
 
   it('when the last consumer leaves', async () => {

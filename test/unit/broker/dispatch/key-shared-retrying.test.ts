@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { TestBroker } from '../broker-kit.js';
 
-describe('K-55: a nacked message and the returned messages of its key', () => {
+describe('K-55: after an ordered nack, the failed message and later messages of its key', () => {
   it('are redelivered in order while other keys continue', async () => {
     const test = new TestBroker();
     const client = await test.connect('key-shared');
@@ -21,7 +21,7 @@ describe('K-55: a nacked message and the returned messages of its key', () => {
   });
 });
 
-describe('K-20: an ordered nack', () => {
+describe('K-20: a nack that preserves key order (an ordered nack)', () => {
   it.each([
     ['with consistent hashing', {}, {}],
     ['with auto-split ranges', { keySharedConsistentHashing: false }, {}],
@@ -145,7 +145,7 @@ describe("K-24: an ordered nack blocks only entries after the key's earliest nac
   });
 });
 
-describe('K-25: ordered nacks with the replay queue and draining hashes', () => {
+describe('K-25: while an ordered nack blocks a key', () => {
   it('a message in the replay queue stays blocked when its consumer gets permits', async () => {
     const test = new TestBroker();
     const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2', { permits: 1 })];
@@ -247,7 +247,7 @@ describe("K-26: an ordered nack applies only to the sender's pending messages", 
   });
 });
 
-describe('K-27: messages returned with an ordered nack', () => {
+describe('K-27: unprocessed messages that a consumer hands back with an ordered nack', () => {
   it.each(['shared', 'key-shared'] as const)(
     "keep their redelivery count on %s, but count in the consumer's redelivery statistics",
     async (type) => {
@@ -336,7 +336,7 @@ describe('K-32: an ordered nack with two keys that share a hash', () => {
   });
 });
 
-describe('K-31: the keySharedMaxRetryingPositions limit', () => {
+describe('K-31: the keySharedMaxRetryingPositions limit on entries with an ordered nack', () => {
   it('once reached, stops all deliveries except redeliveries of nacked messages, and further nacks are still accepted', async () => {
     const test = new TestBroker({ keySharedMaxRetryingPositions: 2 });
     const client = await test.connect('key-shared');
@@ -381,7 +381,7 @@ describe('K-31: the keySharedMaxRetryingPositions limit', () => {
   });
 
   it.each([{ keySharedMaxRetryingPositions: 0 }, { keySharedNegativeAckOrdering: 'no' as never }])(
-    'rejects the options %j',
+    'is validated, as is keySharedNegativeAckOrdering: the broker rejects %j',
     (options) => {
       expect(() => new TestBroker(options)).toThrow(Object.keys(options)[0]);
     },

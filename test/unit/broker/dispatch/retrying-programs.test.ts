@@ -28,7 +28,7 @@ async function ran(steps: readonly Step[], options: ProgramOptions): Promise<Ret
   return run;
 }
 
-describe('ordered nacks under random programs', () => {
+describe('ordered nacks under random sequences of broker operations', () => {
   it.each<[string, ProgramOptions]>([
     ['with default limits', {}],
     ['with a limit of two nacked entries', { keySharedMaxRetryingPositions: 2 }],

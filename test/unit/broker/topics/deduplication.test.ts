@@ -15,7 +15,7 @@ const open = ({ broker }: TestBroker, producerName = 'n'): ProducerHandle =>
 const publish = async (producer: ProducerHandle, sequenceId: number): Promise<string> =>
   place(await producer.publish(message(`${sequenceId}`), sequenceId));
 
-describe('S-44: deduplication', () => {
+describe("S-44: the broker's message deduplication", () => {
   it('is off by default, so a repeated sequence id is stored twice (S-45)', async () => {
     const test = new TestBroker();
     const producer = open(test);
@@ -127,7 +127,7 @@ describe('S-44: deduplication', () => {
   });
 });
 
-describe('S-44: deduplication on a slow store', () => {
+describe('S-44: message deduplication on a slow broker store', () => {
   function slow() {
     const appends: { resolve: () => void; reject: (error: Error) => void }[] = [];
     const store: BrokerStore = {

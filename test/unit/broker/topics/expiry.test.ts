@@ -112,7 +112,7 @@ describe.each(SUBSCRIPTION_TYPES)('a message that expires while a %s consumer ho
   });
 });
 
-describe('Y-08: the delivery delay', () => {
+describe('Y-08: the delay of a message published with deliverAtMs', () => {
   const at = (test: TestBroker, ms: number) =>
     test.broker.publish(TOPIC, message('x', { deliverAtMs: test.clock.now() + ms }));
 

@@ -3,7 +3,7 @@ import { seconds } from '../../../../src/core/base/options.js';
 import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { TOPIC, TestBroker, message } from '../broker-kit.js';
 
-describe('redelivery statistics', () => {
+describe("a subscription's redelivery statistics", () => {
   it('count the messages that each consumer nacked', async () => {
     const test = new TestBroker({ roundRobinChunk: 2 });
     const [a, b] = [await test.connect('shared', 'a'), await test.connect('shared', 'b')];
@@ -47,22 +47,25 @@ describe('redelivery statistics', () => {
   });
 });
 
-describe('expiry that moves the mark-delete position', () => {
-  it.each(['shared', 'key-shared'] as const)('S-26: clears the replay queue and pending acks on %s', async (type) => {
-    const test = new TestBroker({ messageTtlMs: seconds(60) });
-    const client = await test.connect(type, 'c', { permits: 3 });
-    await test.publish('1@A', '2@A', '3@A', '4@A');
-    await client.nack('1@A', '2@A');
-    expect(test.stats()).toMatchObject({ replay: 2, unacked: 1, redeliveries: 2 });
-    await test.clock.advanceBy(seconds(360));
-    expect(test.stats()).toMatchObject({ replay: 0, unacked: 0, redeliveries: 0, backlog: 0, drainingHashes: 0 });
-    await client.flow(5);
-    await test.publish('5@A');
-    expect(client.take()).toBe('1@A 2@A 3@A 5@A');
-  });
+describe('message expiry that moves the mark-delete position', () => {
+  it.each(['shared', 'key-shared'] as const)(
+    'S-26: clears the replay queue and pending acks of a %s subscription',
+    async (type) => {
+      const test = new TestBroker({ messageTtlMs: seconds(60) });
+      const client = await test.connect(type, 'c', { permits: 3 });
+      await test.publish('1@A', '2@A', '3@A', '4@A');
+      await client.nack('1@A', '2@A');
+      expect(test.stats()).toMatchObject({ replay: 2, unacked: 1, redeliveries: 2 });
+      await test.clock.advanceBy(seconds(360));
+      expect(test.stats()).toMatchObject({ replay: 0, unacked: 0, redeliveries: 0, backlog: 0, drainingHashes: 0 });
+      await client.flow(5);
+      await test.publish('5@A');
+      expect(client.take()).toBe('1@A 2@A 3@A 5@A');
+    },
+  );
 });
 
-describe('seek', () => {
+describe('a seek on a subscription', () => {
   it('G-07: clears delayed, replay and pending messages and their redelivery counts', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared', 'c', { permits: 2 });

@@ -92,7 +92,7 @@ describe('S-28: seek', () => {
   });
 });
 
-describe('ledgers', () => {
+describe("a topic's ledgers", () => {
   it('have ids that are unique across topics, and roll over at maxLedgerEntries', async () => {
     const test = new TestBroker({ maxLedgerEntries: 2 });
     const ids = await test.publish('1', '2', '3');
@@ -309,7 +309,7 @@ describe('broker options', () => {
   });
 });
 
-describe('broker calls', () => {
+describe('calls to the embedded broker', () => {
   it('never invoke a consumer synchronously', async () => {
     const test = new TestBroker();
     const client = await test.connect('shared');
@@ -341,7 +341,7 @@ describe('broker calls', () => {
   });
 });
 
-describe('message ids', () => {
+describe("the embedded broker's message ids", () => {
   it('are not reused by a later broker instance', async () => {
     const clock = new FakeClock();
     const first = await new EmbeddedBroker({ clock }).publish('t', message('1'));

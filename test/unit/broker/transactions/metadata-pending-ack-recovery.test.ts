@@ -7,7 +7,7 @@ import { changed, SegmentWorld, untold } from './segment-world.js';
 
 const FAILED = new PulseworkError('STORE_FAILED', 'no answer');
 
-describe('pending ack recovery', () => {
+describe("recovery of a subscription's pending transactional acks", () => {
   it("restores an open transaction's acks, including batch indexes, and applies its commit (T-41, T-42)", async () => {
     const world = await SegmentWorld.with(A, B);
     const before = await world.subscribed({ batches: { 2: 3 } });

@@ -8,7 +8,7 @@ import { changed, SegmentWorld, untold } from './segment-world.js';
 
 const FAILED = new PulseworkError('STORE_FAILED', 'no answer');
 
-describe("a transaction's outcome for pending acks", () => {
+describe("the commit or abort outcome for a subscription's pending transactional acks", () => {
   it('is read from the transaction header and applied when the metadata store notifies the subscription (T-38)', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks, subscription } = await world.subscribed();
@@ -77,7 +77,7 @@ it('a message is not left pending if its transaction aborts just after the trans
   expect(await world.recorded()).toEqual([]);
 });
 
-describe('pending acks without store notifications', () => {
+describe('pending transactional acks on a metadata store that sends no notifications', () => {
   it('are applied after a commit by polling the store, at most once a second', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks, subscription, clock } = await world.subscribed({}, untold(world.metadata));
@@ -108,7 +108,7 @@ describe('pending acks without store notifications', () => {
   });
 });
 
-describe('the metadata pending ack store', () => {
+describe('the pending ack store backed by the metadata store', () => {
   it('writes one ack record per position, with batch indexes and a cumulative flag (T-39, T-42)', async () => {
     const world = await SegmentWorld.with(A, B);
     const { acks } = await world.subscribed({ batches: { 2: 3, 5: 3 } });
@@ -184,7 +184,7 @@ describe('the metadata pending ack store', () => {
   });
 });
 
-describe("a transaction's outcome on a subscription", () => {
+describe("a transaction's commit or abort on a subscription", () => {
   it("is stored in the cursor before that subscription's ack records are deleted (T-40)", async () => {
     const world = await SegmentWorld.with(A);
     const { acks, subscription } = await world.subscribed();

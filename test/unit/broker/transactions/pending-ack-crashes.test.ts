@@ -149,7 +149,7 @@ describe.each<[string, () => Promise<Home>]>([
   ['in a metadata store with notifications', () => segmentHome(true)],
   ['in a metadata store without notifications', () => segmentHome(false)],
   ['in a pending ack log', () => loggedHome()],
-])('pending acknowledgements %s', (_, home) => {
+])('pending transactional acks stored %s', (_, home) => {
   it('are atomic after a crash at any store call', async () => {
     const calls = await eachCrash(1, async (crash) => {
       const run = new Run(await home());

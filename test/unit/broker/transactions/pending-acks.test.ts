@@ -293,7 +293,7 @@ describe('ending a transaction with pending acks', () => {
   });
 });
 
-describe('pending acks before recovery completes', () => {
+describe('pending transactional acks that are not yet recovered from their store', () => {
   it('start recovery at the first call, and run the queued acks, commits and aborts in order afterwards (T-20)', async () => {
     const { acks, subscription } = loggedWorld();
     expect(acks.state).toBe('none');

@@ -172,7 +172,7 @@ describe("a topic's transaction buffer", () => {
   });
 });
 
-describe('a reloaded topic with transactions', () => {
+describe('a topic that is reloaded after transactional publishes', () => {
   it('delivers only committed entries, even after the headers of ended transactions are deleted (T-45, T-46)', async () => {
     const world = new World();
     const first = await reader(world);
@@ -237,7 +237,7 @@ describe('a reloaded topic with transactions', () => {
   });
 });
 
-describe('transactions on a topic', () => {
+describe('on a topic with an open transaction', () => {
   it("message expiry stops at an open transaction's first entry (S-29)", async () => {
     const world = new World();
     await reader(world);
@@ -253,7 +253,7 @@ describe('transactions on a topic', () => {
     expect(world.broker.stats().backlog).toBe(0);
   });
 
-  it('a terminated topic signals its end once the open transaction aborts (G-13)', async () => {
+  it('termination signals the end of the topic once the transaction aborts (G-13)', async () => {
     const world = new World();
     const client = await reader(world);
     const endOfTopic = vi.fn();
@@ -271,7 +271,7 @@ describe('transactions on a topic', () => {
     expect(endOfTopic).toHaveBeenCalledOnce();
   });
 
-  it("a seek does not expose an open transaction's messages", async () => {
+  it("a seek does not expose the transaction's messages", async () => {
     const world = new World();
     const client = await reader(world);
     const id = await world.begin();
@@ -286,7 +286,7 @@ describe('transactions on a topic', () => {
     expect(again.take()).toBe('hidden');
   });
 
-  it('a topic that is deleted and recreated during a transaction delivers only the messages published after the deletion', async () => {
+  it("deleting and recreating the topic discards the transaction's earlier messages, and its later ones are delivered on commit", async () => {
     const world = new World();
     const id = await world.begin();
     await world.publishIn(id, 'gone');

@@ -140,7 +140,7 @@ async function runWith(kind: Kind, faultyCall: number, repeats: boolean): Promis
 }
 
 describe.each(['refuse', 'lose-answer', 'die-before', 'die-after'] as const)(
-  'a coordinator with a %s fault at each store call in turn',
+  'a transaction coordinator with a %s fault injected at each store call in turn',
   (kind) => {
     it.each([true, false])(
       'ends every transaction consistently and leaves nothing in the metadata store (clients retry: %s)',

@@ -21,7 +21,7 @@ it.each(SEEDS)(
   },
 );
 
-describe('transaction regression programs', () => {
+describe('in a replayed transaction scenario that once exposed a bug', () => {
   it.each(REGRESSIONS)('$title', async ({ program }) => {
     expect(await violationsOf(program)).toEqual([]);
   });

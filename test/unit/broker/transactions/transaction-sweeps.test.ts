@@ -37,7 +37,7 @@ async function recordPaths(): Promise<readonly string[]> {
   return (await store.scan({})).map(({ path }) => path).filter((path) => !path.startsWith('/txn/tc-seq/'));
 }
 
-describe('the timeout sweep', () => {
+describe("the coordinator's periodic sweep for timed-out transactions", () => {
   it('T-37: aborts overdue transactions every minute and notifies their participants', async () => {
     const [early, exact, late] = [
       await coordinator.newTransaction({ timeoutMs: 1 }),
@@ -194,7 +194,7 @@ describe('transaction garbage collection', () => {
   });
 });
 
-describe("the coordinator's sweep timer", () => {
+describe("the coordinator's timer for transaction timeout and garbage collection sweeps", () => {
   it("is not set before the first transaction begins, and stops a second after the last transaction's outcome is applied", async () => {
     await coordinator.start();
     expect(world.clock.pendingTimers).toEqual([]);

@@ -15,7 +15,7 @@ import { ackIn, worldWith } from './transactional-acks-kit.js';
 const SHARED_TYPES: readonly SubscriptionType[] = ['shared', 'key-shared'];
 const SINGLE_TYPES: readonly SubscriptionType[] = ['exclusive', 'failover'];
 
-describe.each(SHARED_TYPES)('transactional acks on %s', (type) => {
+describe.each(SHARED_TYPES)('transactional acks on a %s subscription', (type) => {
   it('take effect on commit, and not before (T-16)', async () => {
     const { broker, end } = await worldWith();
     const client = await broker.connect(type);
@@ -113,7 +113,7 @@ it('a key blocked by an ordered nack is released by the commit, not by the trans
   expect(client.take()).toBe('b@k c@k');
 });
 
-describe.each(SINGLE_TYPES)('transactional acks on %s', (type) => {
+describe.each(SINGLE_TYPES)('with transactional acks on the subscription type %s', (type) => {
   const connect = async (broker: TestBroker, name = 'c1'): Promise<TestClient> => {
     const client = await broker.connect(type, name);
     await broker.clock.advanceBy(1_000);

@@ -10,7 +10,7 @@ import { ackIn, worldWith } from './transactional-acks-kit.js';
 const SHARED_TYPES: readonly SubscriptionType[] = ['shared', 'key-shared'];
 const SINGLE_TYPES: readonly SubscriptionType[] = ['exclusive', 'failover'];
 
-describe.each(SHARED_TYPES)('transactional batch index acks on %s', (type) => {
+describe.each(SHARED_TYPES)('with transactional batch index acks on a %s subscription', (type) => {
   it('a batch is delivered without its pending indexes, and an abort redelivers all unacknowledged ones (T-15, T-17)', async () => {
     const { broker, end } = await worldWith();
     const first = await broker.connect(type, 'c1');
@@ -25,7 +25,7 @@ describe.each(SHARED_TYPES)('transactional batch index acks on %s', (type) => {
     expect(second.take()).toBe('b@k* c@k*');
   });
 
-  it('lower the unacknowledged count immediately (T-19)', async () => {
+  it('the unacknowledged count drops immediately, before the commit (T-19)', async () => {
     const { broker } = await worldWith({ maxUnackedPerConsumer: 2 });
     const client = await broker.connect(type);
     await broker.batch('a@k', 'b@k');
@@ -35,7 +35,7 @@ describe.each(SHARED_TYPES)('transactional batch index acks on %s', (type) => {
     expect(client.take()).toBe('c@k');
   });
 
-  it('do not lower the unacknowledged count again on commit (T-16, T-19)', async () => {
+  it('a commit does not lower the unacknowledged count a second time (T-16, T-19)', async () => {
     const { broker, end } = await worldWith({ maxUnackedPerConsumer: 2 });
     const client = await broker.connect(type);
     await broker.batch('a@k', 'b@k', 'c@k');
@@ -78,14 +78,14 @@ it("Key_Shared delivers a moved key to its new consumer once the old consumer's 
   expect([third.take(), broker.stats().drainingHashes]).toEqual(['c@A', 0]);
 });
 
-describe.each(SINGLE_TYPES)('transactional batch index acks on %s', (type) => {
+describe.each(SINGLE_TYPES)('with transactional batch index acks on the subscription type %s', (type) => {
   const connect = async (broker: TestBroker, name = 'c1'): Promise<TestClient> => {
     const client = await broker.connect(type, name);
     await broker.clock.advanceBy(1_000);
     return client;
   };
 
-  it('lower the unacknowledged count once, not again on commit (T-16, T-19)', async () => {
+  it('the unacknowledged count drops once, and not again on commit (T-16, T-19)', async () => {
     const { broker, end } = await worldWith();
     const client = await connect(broker);
     await broker.batch('a', 'b', 'c');

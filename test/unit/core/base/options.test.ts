@@ -10,7 +10,7 @@ function problemsOf(run: (check: OptionChecker) => void, subject?: string): read
   return check.problems;
 }
 
-describe('unknown options', () => {
+describe('unknown option names', () => {
   it.each([
     ['conccurency', 'concurrency'],
     ['Concurrency', 'concurrency'],
@@ -40,7 +40,7 @@ describe('unknown options', () => {
     ]);
   });
 
-  it('are not reported for known names', () => {
+  it('are not reported when every option name is known', () => {
     expect(problemsOf((check) => check.unknownOptions({ type: 1, timeoutMs: undefined }, KNOWN))).toEqual([]);
   });
 });
@@ -105,7 +105,7 @@ describe('option value checks', () => {
   });
 });
 
-describe('required fields', () => {
+describe('required option fields', () => {
   const fields = { path: 'the path of a file', ttlMs: 'a duration' };
 
   it('are reported as missing when absent or undefined', () => {

@@ -5,7 +5,7 @@ import type { EntryPosition } from '../../../../src/core/message/message-id.js';
 
 const at = (ledgerId: number, entryId: number, partition = -1): EntryPosition => ({ ledgerId, entryId, partition });
 
-describe('EntryMap', () => {
+describe('a map keyed by message position (EntryMap)', () => {
   it('finds a value by ledger, entry and partition, ignoring other fields', () => {
     const map = new EntryMap<string>().set(at(1, 2, 3), 'a');
     const id = { ...at(1, 2, 3), batchIndex: 7, batchSize: 9, topic: 't' };

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { StateListener } from '../../../../src/core/client/state-listener.js';
 
-describe("a subscription's state listener", () => {
+describe("a subscription's connection state listener (onState)", () => {
   it('receives the current states and later changes, and a replaced listener receives nothing more', () => {
     const listener = new StateListener<string>();
     const told: string[] = [];

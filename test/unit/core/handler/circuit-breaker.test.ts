@@ -206,7 +206,7 @@ class Model {
   }
 }
 
-describe("K-53: the circuit breaker's view of a settlement", () => {
+describe("K-53: the circuit breaker's failure counting", () => {
   it.each<[string, Outcome, number, boolean | undefined]>([
     ['success', success(), 1, false],
     ['skip', skip('not mine'), 1, false],
@@ -217,9 +217,12 @@ describe("K-53: the circuit breaker's view of a settlement", () => {
     ['defer', defer(1), 1, undefined],
     ['dependencyDown', dependencyDown('bank'), 1, undefined],
     ['fatal', fatal('stop'), 1, undefined],
-  ])('classifies %s as a failure or a non-failure (case %#)', (_, outcome, attempt, failed) => {
-    expect(countsAsFailure(settlementFor(outcome, settlementFacts({ attempt })))).toBe(failed);
-  });
+  ])(
+    'classifies the handler outcome %s as a failure, a non-failure or ignored (case %#)',
+    (_, outcome, attempt, failed) => {
+      expect(countsAsFailure(settlementFor(outcome, settlementFacts({ attempt })))).toBe(failed);
+    },
+  );
 
   it('counts a poison message as a failure, whether it is skipped, blocks later messages or is dead-lettered', () => {
     for (const deadLetter of ['skip', 'block', 'publish'] as const)

@@ -68,7 +68,7 @@ describe('checkMessageId', () => {
   });
 });
 
-describe('id equality', () => {
+describe('message id equality', () => {
   it.each(['ledgerId', 'entryId', 'partition', 'batchIndex'] as const)(
     'is false for two message ids that differ only in %s (S-46)',
     (field) => {

@@ -45,13 +45,13 @@ describe('copyProperties', () => {
   });
 });
 
-describe('NO_PROPERTIES', () => {
+describe('the shared empty message properties object (NO_PROPERTIES)', () => {
   it('cannot be changed', () => {
     expect(() => ((NO_PROPERTIES as Record<string, string>)['a'] = '1')).toThrow(TypeError);
   });
 });
 
-describe('propertyProblems', () => {
+describe('message property validation (propertyProblems)', () => {
   it.each([undefined, {}, hostile])('accepts %j', (properties) => {
     expect(propertyProblems(properties)).toEqual([]);
   });

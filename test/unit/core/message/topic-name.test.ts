@@ -92,7 +92,7 @@ describe('partition names', () => {
   });
 });
 
-describe('derived topic names', () => {
+describe("topic names derived from another topic's name", () => {
   it('end in -<subscription>-DLQ or -RETRY as in the Java client, without the partition suffix (D-08)', () => {
     expect(deadLetterTopicName('persistent://a/b/t-partition-4', 'billing')).toBe('persistent://a/b/t-billing-DLQ');
     expect([deadLetterTopicName(topic('t'), 'billing'), retryTopicName(topic('t'), 'billing')]).toEqual([
@@ -101,7 +101,7 @@ describe('derived topic names', () => {
     ]);
   });
 
-  it('localName returns the last part of a topic name', () => {
+  it('include localName(), the last part of the full topic name', () => {
     expect([localName('persistent://a/b/orders'), localName('orders')]).toEqual(['orders', 'orders']);
   });
 });

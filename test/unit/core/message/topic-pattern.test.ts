@@ -70,7 +70,7 @@ describe('a topic pattern excludes', () => {
   });
 });
 
-describe('the pattern sent to the broker', () => {
+describe('the topic pattern sent to the broker', () => {
   const all = full('.*');
 
   it.each([

@@ -124,7 +124,7 @@ describe('the exponential backoff', () => {
   });
 });
 
-describe("the exponential backoff and other clients' formulas", () => {
+describe('exponential backoff delays', () => {
   interface Limits {
     readonly minMs: number;
     readonly maxMs: number;

@@ -63,7 +63,7 @@ function propertiesOf(
   return buildDeadLetterMessage(received(message), facts(more)).properties;
 }
 
-describe('a dead letter', () => {
+describe('a dead letter message', () => {
   it("has the original message's payload, key, ordering key and event time", () => {
     const original = received();
     const { payload, key, orderingKey, eventTimeMs } = original;
@@ -79,7 +79,7 @@ describe('a dead letter', () => {
   });
 });
 
-describe('dead letter properties', () => {
+describe("a dead letter message's properties", () => {
   it('include the origin, the failure and the process details', () => {
     expect({ ...propertiesOf() }).toEqual({
       tenant: 'acme',
@@ -149,7 +149,7 @@ describe('a dead letter is still built', () => {
   });
 });
 
-describe('dead letter size limits', () => {
+describe("the size limits on a dead letter message's properties", () => {
   const long = errorWithFrames('Long'.repeat(2_000), '€'.repeat(9_000), 'f (/a.ts:1:1)');
   long.cause = new Error('c'.repeat(9_000));
   const properties = propertiesOf({}, { failure: { reason: 'r'.repeat(9_000), error: long } });
@@ -237,7 +237,7 @@ describe('dead letter size limits', () => {
   });
 });
 
-describe('dead letter redaction', () => {
+describe('secret redaction in dead letter properties', () => {
   const textNames = ['reason', 'error-message', 'stack'].map((name) => `pulsework-${name}`);
 
   it.each([

@@ -13,7 +13,7 @@ function fingerprint(...frames: readonly string[]): string {
   return failureFingerprint({ reason: error.message, error });
 }
 
-describe('a failure fingerprint', () => {
+describe('the fingerprint that groups similar handler failures', () => {
   const usual = 'CardDeclined at Billing.charge (billing.ts)';
 
   it.each([
@@ -79,7 +79,7 @@ describe('a failure fingerprint', () => {
   });
 });
 
-describe('causeChain', () => {
+describe("an error's formatted cause chain", () => {
   it('is empty without a cause', () => {
     expect(formatCauseChain(new Error('alone'))).toBe('');
   });
@@ -103,8 +103,8 @@ describe('causeChain', () => {
   });
 });
 
-describe("an error's text", () => {
-  it('is returned unchanged by errorName, errorMessage and errorStack', () => {
+describe("an error's name, message and stack", () => {
+  it('are returned unchanged by errorName, errorMessage and errorStack', () => {
     const error = errorWithFrames('CardDeclined', 'no', 'f (/a.ts:1:1)');
     expect([errorName(error), errorMessage(error), errorStack(error)]).toEqual([
       'CardDeclined',
@@ -113,12 +113,12 @@ describe("an error's text", () => {
     ]);
   });
 
-  it('falls back to the name "Error" and an empty message and stack when the error\'s property getters throw', () => {
+  it('fall back to "Error" and empty strings when the error\'s property getters throw', () => {
     const error = hostileError();
     expect([errorName(error), errorMessage(error), errorStack(error)]).toEqual(['Error', '', '']);
   });
 
-  it('uses placeholders when its properties are not strings', () => {
+  it('fall back to "Error" and empty strings when they are not strings', () => {
     const error = Object.assign(new Error(), { name: 5, message: {}, stack: null });
     expect([errorName(error), errorMessage(error), errorStack(error)]).toEqual(['Error', '', '']);
   });

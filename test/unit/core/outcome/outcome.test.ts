@@ -56,7 +56,7 @@ describe('isOutcome', () => {
   });
 });
 
-describe('outcome contents', () => {
+describe('among the handler outcome constructors', () => {
   const receipts = topic('receipts');
 
   it('success() holds its outgoing messages in argument order', () => {
@@ -100,12 +100,12 @@ describe('outcome contents', () => {
   });
 });
 
-describe('failureOf', () => {
+describe('building a failure from a thrown value (failureOf)', () => {
   it('uses a string as the reason', () => {
     expect(failureOf('no stock')).toEqual({ reason: 'no stock' });
   });
 
-  it('returns the given Error, with its message as the reason', () => {
+  it('includes the given Error, with its message as the reason', () => {
     const error = new RangeError('too far');
     expect(failureOf(error)).toEqual({ reason: 'too far', error });
   });

@@ -48,7 +48,7 @@ describe('redactText', () => {
   });
 });
 
-describe('checkRedact', () => {
+describe('validation of the redact option (checkRedact)', () => {
   it.each([undefined, [], [/a/], (text: string) => text])('accepts %s', (redact) => {
     const check = new OptionChecker();
     checkRedact(redact, check);

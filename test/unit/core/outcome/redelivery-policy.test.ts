@@ -13,7 +13,7 @@ const half = (): number => 0.5;
 const delayOf = (backoff: () => unknown): number =>
   redeliveryDelayMs({ maxDeliveries: 3, backoff: backoff as () => number }, 1, half);
 
-describe('a resolved redelivery policy', () => {
+describe('a redelivery policy built from partial options', () => {
   it('defaults to 10 deliveries and a backoff from 1 s to 10 min', () => {
     const policy = resolveRedeliveryPolicy(undefined);
     expect(policy.maxDeliveries).toBe(10);

@@ -86,7 +86,7 @@ function same(settlement: string): [string, string, string] {
   return [settlement, settlement, settlement];
 }
 
-describe('settlementFor', () => {
+describe('the choice of ack, redelivery or dead letter (settlementFor)', () => {
   const cases = TABLE.flatMap(([name, outcome, ...settlements]) =>
     SUBSCRIPTION_TYPES.flatMap((type) => ORDERINGS.map((ordering) => ({ name, outcome, type, ordering, settlements }))),
   );
@@ -101,7 +101,7 @@ describe('settlementFor', () => {
   );
 });
 
-describe('failed runs', () => {
+describe('messages whose handler asks for a retry', () => {
   it('are dead-lettered when the attempt number exceeds maxDeliveries', () => {
     expect(shown(settlementFor(retry(), facts({ attempt: 9 })))).toBe('dead-letter redeliveries-exhausted');
   });
@@ -111,13 +111,13 @@ describe('failed runs', () => {
     expect(settlementFor(retry(), facts({ policy })).kind).toBe('dead-letter');
   });
 
-  it('pass their reason and error to the settlement, whether the message is retried or dead-lettered', () => {
+  it("carry the failure's reason and error, whether they are retried or dead-lettered", () => {
     for (const attempt of [1, MAX_DELIVERIES]) {
       expect(settlementFor(retry(bad), facts({ attempt }))).toMatchObject({ failure: { reason: 'bad', error: bad } });
     }
   });
 
-  it('call the backoff once for a retry, and never on the last attempt or for retryAfter', () => {
+  it('cause one backoff call per retry, and none on the last attempt or for retryAfter', () => {
     const backoff = vi.fn(() => 5);
     const policy = { maxDeliveries: 2, backoff };
     settlementFor(retry(), facts({ policy, attempt: 1 }));
@@ -126,13 +126,13 @@ describe('failed runs', () => {
     expect(backoff).toHaveBeenCalledOnce();
   });
 
-  it('throw POLICY_FAILED if the backoff returns NaN', () => {
+  it('make settlementFor throw POLICY_FAILED if the backoff returns NaN', () => {
     const policy = { maxDeliveries: 2, backoff: () => NaN };
     expect(() => settlementFor(retry(), facts({ policy }))).toThrow(expect.objectContaining({ code: 'POLICY_FAILED' }));
   });
 });
 
-describe('a retry with its own backoff', () => {
+describe('a retry() outcome with its own backoff', () => {
   it("uses that backoff instead of the policy's", () => {
     const outcome = retry('busy', { backoff: (redeliveries) => 7 * (redeliveries + 1) });
     expect(shown(settlementFor(outcome, facts({ attempt: 2 })))).toBe('redeliver hold 14 ms spends');
@@ -186,7 +186,7 @@ describe('the redelivery strategy', () => {
   });
 });
 
-describe('outage probes', () => {
+describe("while a handler's dependency is down", () => {
   it.each([
     [1_000, 0, 1_000],
     [1_000, 1, 2_000],
@@ -197,15 +197,12 @@ describe('outage probes', () => {
     [0, 5, 32],
     [0, 2_000, 60_000],
     [90_000, 3, 90_000],
-  ])(
-    'after dependencyDown with retryAfterMs %i and %i earlier probes, the next retry is delayed by %i ms',
-    (delayMs, probes, waits) => {
-      expect(outageProbeDelayMs(delayMs, probes)).toBe(waits);
-    },
-  );
+  ])('with retryAfterMs %i and %i earlier retries, the next retry is delayed by %i ms', (delayMs, probes, waits) => {
+    expect(outageProbeDelayMs(delayMs, probes)).toBe(waits);
+  });
 });
 
-describe('outcomeProblem', () => {
+describe("validation of a handler's return value (outcomeProblem)", () => {
   it.each(TABLE.map(([name, outcome]) => [name, outcome] as const))('accepts %s', (_, outcome) => {
     expect(outcomeProblem(outcome)).toBeUndefined();
   });

@@ -20,7 +20,7 @@ function prepared(outcome: FinalOutcome): readonly PreEncodedMessage[] {
   return messages.map((each) => (each instanceof PreEncodedMessage ? each : expect.unreachable('not encoded')));
 }
 
-describe('a recorded outcome', () => {
+describe('a handler outcome stored for deduplication', () => {
   it('restores each outgoing message byte for byte', () => {
     const properties = Object.assign(Object.create(null) as Record<string, string>, { a: 'b' });
     Object.defineProperty(properties, '__proto__', { value: 'a property', enumerable: true });

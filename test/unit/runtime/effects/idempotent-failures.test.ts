@@ -13,7 +13,7 @@ beforeEach(() => {
 
 const down = (): Promise<never> => Promise.reject(new Error('the database is down'));
 
-describe('an idempotent run that loses its lease', () => {
+describe('an idempotent handler call that loses the lease on its idempotency key', () => {
   /** Runs while another takes the key over, then ends with `outcome`. */
   async function outlived(other: (claimKey: string) => Promise<void>, outcome: Outcome = success()): Promise<Outcome> {
     const slow = slowRun();

@@ -27,7 +27,7 @@ beforeEach(() => {
   world = new IdempotencyWorld();
 });
 
-describe('an idempotency key with a recorded outcome', () => {
+describe('an idempotency key with a stored handler outcome', () => {
   it('returns that outcome with identical outgoing messages and ids', async () => {
     const first = await world.run(() => success(receipts.message({ n: 1 }), receipts.message({ n: 2 })));
     // The process dies between the record and the settlement; the message comes again to another one.
@@ -77,7 +77,7 @@ describe('an idempotency key with a recorded outcome', () => {
   });
 });
 
-describe('a claimed idempotency key', () => {
+describe('an idempotency key claimed by a running handler', () => {
   it('defers duplicates until its lease expires', async () => {
     const slow = slowRun();
     const first = world.run(slow.next);
@@ -128,7 +128,7 @@ describe('a claimed idempotency key', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('of a crashed process is freed when the lease expires', async () => {
+  it("is freed when the lease expires if the handler's process crashed", async () => {
     await world.store.claim('billing/Billing.charge\torder-1', 'dead', { nowMs: world.clock.now(), leaseMs: LEASE_MS });
     expect(await world.run(() => success())).toMatchObject({ kind: 'defer', until: LEASE_MS });
     await world.clock.advanceBy(LEASE_MS);
@@ -137,7 +137,7 @@ describe('a claimed idempotency key', () => {
   });
 });
 
-describe('an idempotent run that fails', () => {
+describe('an idempotent handler call that fails', () => {
   it.each([
     ['retry', retry('later')],
     ['retry-after', retryAfter(5)],

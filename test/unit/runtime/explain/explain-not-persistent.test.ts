@@ -35,7 +35,7 @@ function line(name: string, { text }: HandlerExplanation): string | undefined {
 const consequences = ({ crashes }: HandlerExplanation): readonly string[] =>
   crashes.map(({ consequence }) => consequence);
 
-describe('explain for non-persistent topics', () => {
+describe('the explain() report for a handler on non-persistent topics', () => {
   it('says that delays wait in memory and that a crash loses the message', () => {
     const worker = explained(fleeting);
     expect(worker).toMatchObject({ keptByBroker: 'none', waits: [{ strategies: ['local'] }] });

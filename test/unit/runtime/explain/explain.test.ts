@@ -40,7 +40,7 @@ function section(name: string, options: Partial<HandlerOptions> = {}): readonly 
   return [lines[start]?.slice(name.length + 2) ?? '', ...rest.slice(0, more)].map((line) => line.trim());
 }
 
-describe('the text of explain', () => {
+describe('the explain() report on handler configuration', () => {
   it('describes a handler with default options', () => {
     expect(explain([worker()]).text).toMatchInlineSnapshot(`
       "worker
@@ -198,7 +198,7 @@ describe('the text of explain', () => {
   });
 });
 
-describe('a retry delay in explain', () => {
+describe('a retry delay in the explain() report', () => {
   it('with jitter shows its minimum and maximum', () => {
     const backoff = exponentialBackoff({ minMs: 1_000, maxMs: 4_000, jitter: 'equal' });
     const { waits, worstCaseMs } = explained({ redelivery: { maxDeliveries: 4, backoff } });
@@ -249,7 +249,7 @@ describe('a retry delay in explain', () => {
   });
 });
 
-describe('explain', () => {
+describe('the explain() report of handler configuration', () => {
   it("applies the runtime's namespace, topic mapping and redelivery policy", () => {
     const options = {
       namespace: 'acme/prod',
@@ -295,7 +295,7 @@ describe('explain', () => {
     `);
   });
 
-  it('gives the same result for a runtime as for its handlers', async () => {
+  it('is the same for a runtime as for its handlers', async () => {
     const world = new World();
     const handlers = [worker({ retryTopic: true })];
     const runtime = await world.start({ handlers });
@@ -304,7 +304,7 @@ describe('explain', () => {
     await world.end();
   });
 
-  it('throws one error that lists every invalid handler', () => {
+  it('fails with one error that lists every invalid handler', () => {
     const wrong = [worker({ ordering: 'key' }), worker({ retryTopic: true, type: 'exclusive' }), class Plain {}];
 
     expect(() => explain(wrong)).toThrow(/class Plain(.|\n)*ordering: key(.|\n)*retryTopic/);
@@ -315,17 +315,17 @@ describe('explain', () => {
     [[], { namespaces: 'a/b' }, /unknown option "namespaces", did you mean "namespace"\?/],
     [[], { namespace: 'acme', topics: 'x' }, /"namespace" must be(.|\n)*"topics" must be a function/],
     [[], null, /"options" must be an object/],
-  ])('rejects %j with the options %j', (handlers, options, reason) => {
+  ])('is rejected for the invalid arguments %j and %j', (handlers, options, reason) => {
     const explaining = (): unknown => explain(handlers as never, options as never);
     expect(explaining).toThrow(ConfigurationError);
     expect(explaining).toThrow(reason);
   });
 });
 
-describe('explain for a batch handler', () => {
+describe('the explain() report for a batch handler', () => {
   const batch = { maxMessages: 5, maxWaitMs: 200 };
 
-  it('describes how batches are collected', () => {
+  it('states the batch size, the maximum wait and the number of concurrent batches', () => {
     const handler = defineHandler({ ...jobs, batch, handle: (deliveries) => deliveries.map(() => success()) });
 
     expect(explain([handler]).text).toContain(

@@ -65,8 +65,8 @@ class Bench {
   }
 }
 
-describe('a batch starts', () => {
-  it('immediately when it is full', async () => {
+describe('a call of a batch handler starts', () => {
+  it('immediately when the batch is full', async () => {
     const bench = new Bench({ maxMessages: 3, maxWaitMs: 1_000 });
     void bench.joinAll('a b c');
     await bench.clock.advanceBy(0);
@@ -74,7 +74,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: a b c']);
   });
 
-  it('maxWaitMs after its first delivery, not its last', async () => {
+  it("maxWaitMs after the batch's first message, not its last", async () => {
     const bench = new Bench({ maxWaitMs: 100 });
     void bench.join('a');
     await bench.clock.advanceBy(60);
@@ -95,7 +95,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: a b']);
   });
 
-  it('before it would exceed maxBytes', async () => {
+  it('before the batch would exceed maxBytes', async () => {
     const bench = new Bench({ maxBytes: 10, maxWaitMs: 100 });
     for (const [name, bytes] of [
       ['a', 4],
@@ -117,7 +117,7 @@ describe('a batch starts', () => {
     expect(bench.batches).toEqual(['0: small', '0: large']);
   });
 
-  it('without waiting for maxWaitMs once flush() was called, and so do later batches', async () => {
+  it('without waiting for maxWaitMs once flush() was called, and so do later calls', async () => {
     const bench = new Bench({ maxWaitMs: 1_000 });
     void bench.joinAll('a b');
     bench.collector.flush();
@@ -161,7 +161,7 @@ describe('a batch starts', () => {
   });
 });
 
-describe('each delivery of a batch gets', () => {
+describe('each message passed to a batch handler gets', () => {
   const outcomesOf = async (answer: Answer): Promise<[string[], Bench]> => {
     const bench = new Bench({ maxMessages: 3, answer });
     return [await bench.joinAll('a b c'), bench];
@@ -238,7 +238,7 @@ describe('each delivery of a batch gets', () => {
   });
 });
 
-describe('a delivery that waits for its batch', () => {
+describe('a message waiting to be passed to a batch handler', () => {
   it('is rejected without reaching the handler when the batch collector is interrupted, and no timer remains', async () => {
     const bench = new Bench({ takesMs: 100, maxMessages: 1 });
     const outcomes = bench.joinAll('a b');

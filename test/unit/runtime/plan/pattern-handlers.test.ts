@@ -16,7 +16,7 @@ function problemsOf(...handlers: Parameters<typeof explain>[0] & readonly unknow
   }
 }
 
-describe('a pattern handler', () => {
+describe('a handler that subscribes to a topic pattern', () => {
   it('is listed by explain() with its topic pattern and one dead letter topic per matched topic', () => {
     const { handlers } = explain([handler(/orders-.+/)], { namespace: 'acme/prod' });
     expect(handlers.map(({ from, deadLetters }) => [from, deadLetters])).toEqual([

@@ -40,7 +40,7 @@ function record(name: string, key: string | undefined): DeliveryRecord {
 }
 const nameOf = ({ message }: DeliveryRecord): string => Buffer.from(message.payload ?? []).toString();
 
-describe('fairness with maxConcurrent', () => {
+describe('the per-key concurrency limit (fairness.maxConcurrent)', () => {
   it("queues a key's messages beyond the limit and starts them in order, while messages of other keys start at once", () => {
     const shares = fairness({ maxConcurrent: 2 });
     const [a1, a2, a3, a4, b1] = ['a1', 'a2', 'a3', 'a4', 'b1'].map((name) => record(name, name[0]));
@@ -103,7 +103,7 @@ describe('fairness with maxConcurrent', () => {
   });
 });
 
-describe('fairness with ratePerSecond', () => {
+describe('the per-key rate limit (fairness.ratePerSecond)', () => {
   it('allows a one-second burst, then paces runs with one timer that exists only while needed', async () => {
     const shares = fairness({ ratePerSecond: 4 });
     const all = Array.from({ length: 7 }, (_, i) => record(`a${i}`, 'a'));
@@ -190,7 +190,7 @@ describe('fairness with ratePerSecond', () => {
   });
 });
 
-describe('the fairness.by function', () => {
+describe('a fairness.by function (picks the key for per-key limits)', () => {
   it('gets the topic, key and properties, and returning undefined means no limit', () => {
     const seen: unknown[] = [];
     const shares = fairness({ maxConcurrent: 1, by: (message) => (seen.push(message), message.properties['tenant']) });

@@ -51,7 +51,7 @@ function admitNew(arrived: ReceivedMessage): DeliveryRecord {
 const fail = (record: DeliveryRecord): void =>
   record.scheduleRetry({ delayMs: 0, spendsAttempt: true, outage: undefined }, clock.now());
 
-describe('duplicates', () => {
+describe('duplicate deliveries', () => {
   it('of a queued or running message do not run the handler again, and the newest copy replaces the one in memory', () => {
     const record = admitNew(message(1));
     const copy = message(1, {}, 0, 2);
@@ -119,7 +119,7 @@ describe('duplicates', () => {
   });
 });
 
-describe('attempt numbers', () => {
+describe("a message's delivery attempt numbers", () => {
   it("keep rising even if the broker's redelivery count resets", async () => {
     const record = admitNew(message(1));
     fail(record);
@@ -146,7 +146,7 @@ describe('attempt numbers', () => {
   });
 });
 
-describe('a lost connection', () => {
+describe('a lost broker connection', () => {
   it('discards queued messages, still tracks running ones, and suspends delayed nacks until their messages are redelivered', async () => {
     const waiting = admitNew(message(1));
     const running = admitNew(message(2));
@@ -182,7 +182,7 @@ describe('a lost connection', () => {
   });
 });
 
-describe('producer batches', () => {
+describe('nacks and duplicate detection for batched entries', () => {
   it('an entry is nacked only when none of its messages is waiting or running', async () => {
     const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
     a.beginRun(0);

@@ -14,7 +14,7 @@ const id = (entryId: number, more: Partial<MessageId> = {}): MessageId => ({
 });
 const failed = (times: number) => withFailedAttempt(NO_FAILURES, times, 1_000);
 
-describe('failure histories', () => {
+describe("the in-memory records of each message's failed attempts", () => {
   it('are separate per entry, partition and batch index', () => {
     const histories = new FailureHistories(() => false);
     const all = [

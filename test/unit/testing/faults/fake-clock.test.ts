@@ -8,7 +8,7 @@ import { describe, expect, it } from 'vitest';
 
 const START_MS = Date.UTC(2026, 0, 1);
 
-describe('advanceBy', () => {
+describe('FakeClock.advanceBy()', () => {
   it('runs timers in due order, each at its own time', async () => {
     const clock = new FakeClock(START_MS);
     const ran: number[] = [];
@@ -28,7 +28,7 @@ describe('advanceBy', () => {
   });
 });
 
-describe('advanceUntil', () => {
+describe('FakeClock.advanceUntil()', () => {
   it('does not advance time if the condition holds once promises have settled', async () => {
     const clock = new FakeClock(START_MS);
     let settled = false;

@@ -41,7 +41,7 @@ function shortly(kit: TestRuntime): unknown[] {
     .map(({ handler, payload, attempt, outcome, settlement }) => [handler, payload, attempt, outcome, settlement]);
 }
 
-describe('the test kit', () => {
+describe('the testRuntime() kit', () => {
   it('retries a failing message as the clock advances, and lists the outcome of each attempt', async () => {
     await using kit = await testRuntime([
       billing(({ attempt, payload }) => (attempt < 3 ? retry('no answer') : success(receipts.message(payload)))),
@@ -147,7 +147,7 @@ describe('the test kit', () => {
   });
 });
 
-describe("the test kit's outcomes", () => {
+describe("the handler results listed by the test kit's outcomes()", () => {
   it('include undecodable payloads and duplicates skipped by an idempotent handler', async () => {
     const once = idempotent(orders, {
       key: ({ payload }) => payload.id,
@@ -192,8 +192,8 @@ describe("the test kit's outcomes", () => {
   });
 });
 
-describe("the test kit's deadLetters", () => {
-  it('include the reason, the attempt count and the original message', async () => {
+describe("calls of the test kit's deadLetters()", () => {
+  it("return each dead letter's reason, attempt count and original message", async () => {
     await using kit = await testRuntime([
       billing(({ payload }) => (payload.id === 'bad' ? poison('card stolen') : retry(new Error('no answer')))),
       defineHandler({ name: 'audit', source: orders, subscription: 'audit', handle: () => poison('never') }),
@@ -212,7 +212,7 @@ describe("the test kit's deadLetters", () => {
     expect(letters.filter(({ handler }) => handler === 'audit')).toHaveLength(2);
   });
 
-  it('are separated by source topic when topics share a dead letter topic', async () => {
+  it("return only the given source topic's messages when topics share a dead letter topic", async () => {
     const refunds = topic('refunds');
     const both = defineHandler({
       name: 'both',

@@ -53,7 +53,7 @@ async function busyHandler() {
   return { client, deliver, setConnected, finish };
 }
 
-describe('an ordered handler on the official client', () => {
+describe('a key-ordered handler on the official pulsar-client package', () => {
   it('keeps order when a message of the lost connection arrives after the reconnect', async () => {
     const { deliver, setConnected, finish } = await busyHandler();
     await deliver(2);

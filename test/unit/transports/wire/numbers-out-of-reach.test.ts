@@ -14,7 +14,7 @@ const BEYOND = 2 ** 60;
 const OTHER = 'persistent://public/default/other';
 const hello = { payload: Buffer.from('hello'), properties: {} };
 
-describe('a message id above 2^53-1', () => {
+describe('a message whose ledger or entry id exceeds 2^53-1', () => {
   it('is logged, stays unacknowledged and returns its permits', async () => {
     const { server, consumerId, deliver, subscription, all, granted, lines, settled } = await startSubscription({
       prefetch: 2,
@@ -71,7 +71,7 @@ describe('a message id above 2^53-1', () => {
     });
   });
 
-  it('in a receipt fails that publish, and the publisher continues', async () => {
+  it('fails its publish when the send receipt carries that id, and the publisher continues', async () => {
     const { client, server } = await startClient({
       SEND: ({ producerId, sequenceId }, peer) =>
         peer.send('SEND_RECEIPT', {

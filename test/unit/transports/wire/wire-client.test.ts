@@ -24,7 +24,7 @@ function section(text: string): Buffer {
   return sectionOf(encodeSend({ producerId: 1, sequenceId: 0 }, metadata, Buffer.from(text)));
 }
 
-describe('connection', () => {
+describe("the client's broker connection", () => {
   it("a rejected authentication fails permanently with the broker's message", async () => {
     const { client } = await start({
       CONNECT: (_, peer) => peer.send('ERROR', { requestId: -1, error: 3, message: 'bad token' }),
@@ -102,7 +102,7 @@ describe('connection', () => {
   });
 });
 
-describe('lookup', () => {
+describe('topic lookup', () => {
   it('a redirect loop fails after twenty redirects', async () => {
     const { server, client } = await start(
       {

@@ -36,7 +36,7 @@ async function start(script: Script = {}, options: Partial<WireOptions> = {}) {
   };
 }
 
-describe('a subscription', () => {
+describe('a subscription to a topic that gains partitions', () => {
   it('reads new partitions from the earliest message, whatever its initial position', async () => {
     const { client, grow, passing, server } = await start();
     const subscription = await client.subscribe({ topics: [TOPIC], subscription: 's', initialPosition: 'latest' });
@@ -68,7 +68,7 @@ describe('a subscription', () => {
   });
 });
 
-describe('a publisher', () => {
+describe('a publisher on a topic that gains partitions', () => {
   const message = { payload: Buffer.from('one'), properties: {} };
 
   it('publishes to new partitions once their producers are open', async () => {

@@ -6,7 +6,7 @@ import type { WireSchema } from '../../../../../src/wire.js';
 const RECORD =
   '"schema.schema" must be an Avro record definition, { type: \'record\', name, fields } as an object or its JSON';
 
-describe('a schema', () => {
+describe('a topic schema', () => {
   it.each([
     [{ type: 'avro' }, '"schema.type" must be one of bytes, string, json, got "avro"'],
     [{}, '"schema.type" is missing; it must be one of bytes, string, json'],
@@ -18,7 +18,7 @@ describe('a schema', () => {
     [{ type: 'json', schema: '"record"' }, `${RECORD}, got ${JSON.stringify('"record"')}`],
     [{ type: 'string', schema: {} }, '"schema.schema" is only allowed with the type "json"'],
     [{ type: 'string', shema: 1 }, 'unknown option "schema.shema", did you mean "schema"?'],
-  ])('%j is rejected by producers and consumers', async (given, problem) => {
+  ])('with the invalid definition %j is rejected by producers and consumers', async (given, problem) => {
     const { client } = await startClient();
     const schema = given as WireSchema;
 
@@ -50,7 +50,7 @@ describe('a schema', () => {
     ]);
   });
 
-  it('lookup is retried after a transient broker error', async () => {
+  it('is requested again (GET_SCHEMA) after a transient broker error', async () => {
     let asked = 0;
     const { client } = await startClient({
       GET_SCHEMA: ({ requestId }, peer) =>

@@ -113,7 +113,7 @@ describe('unreadable entries', () => {
   });
 });
 
-describe('permits', () => {
+describe("a consumer's flow permits", () => {
   it("are returned only for the messages that a redelivered batch's ack set leaves unacknowledged", async () => {
     const { deliver, subscription, granted, settled } = await startSubscription({ prefetch: 4 });
     deliver(0, batchSection(['a', 'b', 'c', 'd']), { ackSet: [0b1010n] });
@@ -167,7 +167,7 @@ describe('permits', () => {
   });
 });
 
-describe('batch acknowledgements', () => {
+describe('acknowledgements of messages in a batched entry', () => {
   it('of all messages in one event loop turn are sent as one ack of the whole entry', async () => {
     const { deliver, subscription, all } = await startSubscription();
     deliver(0, batchSection(['a', 'b', 'c']));

@@ -66,8 +66,8 @@ const named = (server: WireServer, name: CommandName): number =>
   server.received.filter((command) => command.name === name).length;
 const stateOf = (states: readonly SubscriptionState[], topic: string) => states.find((state) => state.topic === topic);
 
-describe('orderedNegativeAck: required', () => {
-  it("fails the whole subscription if one partition's broker lacks support, and names that partition", async () => {
+describe('requiring nacks that keep key order (orderedNegativeAck: required)', () => {
+  it("fails the whole subscription if one partition's broker lacks support, and the error names that partition", async () => {
     const { client, server, otherServer } = await start({ second: cannot });
 
     await expect(client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' })).rejects.toMatchObject({
@@ -149,7 +149,7 @@ describe('orderedNegativeAck: required', () => {
   });
 });
 
-describe('orderedNegativeAck: best-effort', () => {
+describe('a consumer with optional key-ordered nacks (orderedNegativeAck: best-effort)', () => {
   it('reads all partitions and reports which connections support ordered nacks', async () => {
     const { client, otherServer } = await start({ second: cannot });
 

@@ -38,7 +38,7 @@ async function start(spec: Wanted = {}, script: Script = { CONNECT: keepsOrder }
 
 const idOf = (entryId: number) => ({ ledgerId: 1, entryId });
 
-describe('the ordered nack protocol', () => {
+describe('the protocol extension for nacks that keep key order', () => {
   it('encodes NEGATIVE_ACK as command 82 with the consumer id and the nacked and returned ids (K-21)', () => {
     const frame = encodeCommand('NEGATIVE_ACK', {
       consumerId: 7,
@@ -74,7 +74,7 @@ describe('the ordered nack protocol', () => {
   });
 });
 
-describe('experimentalOrderedNegativeAck', () => {
+describe('the client option experimentalOrderedNegativeAck', () => {
   const serviceUrl = 'pulsar://localhost:1';
 
   it('adds ordered-negative-ack to the capabilities that the transport reports', () => {
@@ -99,8 +99,8 @@ describe('experimentalOrderedNegativeAck', () => {
   });
 });
 
-describe('the orderedNegativeAck option', () => {
-  it('can be required only on Key_Shared', async () => {
+describe('the orderedNegativeAck option (nacks that keep key order)', () => {
+  it('can be set to "required" only on Key_Shared', async () => {
     const { client } = await startClient();
 
     await expect(client.openSubscription({ ...SPEC, type: 'shared', orderedNegativeAck: 'required' })).rejects.toThrow(
@@ -109,7 +109,7 @@ describe('the orderedNegativeAck option', () => {
   });
 });
 
-describe('negativeAcknowledgeOrdered', () => {
+describe('negativeAcknowledgeOrdered(), the nack that keeps key order,', () => {
   it('sends one NEGATIVE_ACK with the nacked ids and the ids handed back unprocessed, after any pending ACK (K-42)', async () => {
     const { deliver, subscription, server, consumerId } = await start();
     for (const entryId of [0, 1, 2]) deliver(entryId, section('x'));
@@ -250,7 +250,7 @@ describe('negativeAcknowledgeOrdered', () => {
   });
 });
 
-describe('K-40: ordered nack negotiation', () => {
+describe('K-40: negotiating broker support for nacks that keep key order', () => {
   const withoutFeature = connectedWith({ supportsTopicWatchers: true });
   it.each<[string, Wanted, Partial<WireOptions>, NonNullable<Script['CONNECT']>]>([
     ['a broker without the feature', {}, {}, withoutFeature],

@@ -12,7 +12,7 @@ const startAdmitting = (options: Partial<WireConsumerOptions> = {}, script: Scri
 const admitted = { outcome: 'admitted' };
 const returned = (reason: string) => ({ outcome: 'returned', reason });
 
-describe('acquireForOrderedProcessing (K-51)', () => {
+describe('the key order check before processing (acquireForOrderedProcessing, K-51)', () => {
   it('admits the earliest unacknowledged message of each key', async () => {
     const { arrived, subscription, told } = await startAdmitting();
     await arrived(['a1', 'b2', 'a3']);
@@ -151,7 +151,7 @@ describe('acquireForOrderedProcessing (K-51)', () => {
 
 const ID = { ledgerId: 1, entryId: 1, partition: -1, batchIndex: -1, batchSize: 0, topic: TOPIC };
 
-describe('K-52: orderedProcessingAdmission', () => {
+describe('K-52: the key order check before processing (orderedProcessingAdmission)', () => {
   const withOption: Partial<WireOptions> = { experimentalOrderedNegativeAck: true };
   it.each<[string, Partial<WireConsumerOptions>, Partial<WireOptions>, RegExp]>([
     [
@@ -179,7 +179,7 @@ describe('K-52: orderedProcessingAdmission', () => {
   });
 
   it.each(['best-effort', 'required', 'disabled'] as const)(
-    'must be set in mode %s, or acquiring a message throws ILLEGAL_STATE',
+    'must be enabled, or acquireForOrderedProcessing() throws ILLEGAL_STATE (orderedNegativeAck: %s)',
     async (mode) => {
       const { arrived, subscription } = await start({ orderedNegativeAck: mode });
       await arrived(['a1']);
@@ -194,7 +194,7 @@ describe('K-52: orderedProcessingAdmission', () => {
     },
   );
 
-  it('fails to subscribe with NOT_SUPPORTED if ordered nacks are required and the broker lacks them', async () => {
+  it('makes subscribe() fail with NOT_SUPPORTED if ordered nacks are required and the broker lacks them', async () => {
     const opening = startAdmitting({ orderedNegativeAck: 'required' }, { CONNECT: cannotKeepOrder });
     await expect(opening).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   });

@@ -5,7 +5,7 @@ import { cluster } from '../cluster/transaction-kit.js';
 import { reconnected } from './wire-consumer-kit.js';
 import { keyedBatch, start, take, takeAll } from './wire-consumer-order-kit.js';
 
-describe('K-46: a key blocked by a nack on the consumer', () => {
+describe('K-46: a key whose later messages the consumer withholds after a nack', () => {
   it("is released as soon as the nacked message's ack is sent, before the broker confirms it", async () => {
     const { arrived, subscription, received, told, settled } = await start({}, { ACK: () => undefined });
     await arrived(['a1']);

@@ -6,7 +6,7 @@ import { TOPIC, section, startClient, textOf } from '../../../../support/fakes/s
 import type { Script } from '../../../../support/fakes/wire-server.js';
 import { cannotKeepOrder, keepsOrder, keyedBatch, start, take, takeAll } from './wire-consumer-order-kit.js';
 
-describe('an ordered nack on the wire consumer', () => {
+describe("a consumer's nack that keeps key order", () => {
   it("lets other keys continue, keeps its key in order, and raises only the nacked message's redelivery count (K-55)", async () => {
     const { arrived, subscription, told, received, after, askedBack, deliverNamed } = await start();
     await arrived(['a1', 'b2', 'a3', 'b4', 'a5', 'b6']);
@@ -126,7 +126,7 @@ describe('K-40: a nack is unordered and does not block its key', () => {
   });
 });
 
-describe('K-43: the key of an ordered nack', () => {
+describe('K-43: the message key that an ordered nack blocks', () => {
   it('is the ordering key when there is one', async () => {
     const { deliver, subscription, told, received, settled } = await start();
     const keyed = (orderingKey: string, partitionKey: string) => ({
@@ -258,8 +258,8 @@ describe('K-44: the receiver queue after an ordered nack', () => {
   });
 });
 
-describe('K-45: a message returned by an ordered nack', () => {
-  it('returns its permit exactly once', async () => {
+describe('K-45: a prefetched message handed back to the broker after a nack of its key', () => {
+  it('frees its flow permit exactly once', async () => {
     const { arrived, subscription, granted, received, settled } = await start({ prefetch: 4 });
     await arrived(['a1', 'a2', 'a3', 'b4']);
     subscription.negativeAcknowledge(await take(subscription));
@@ -289,8 +289,8 @@ describe('K-45: a message returned by an ordered nack', () => {
   });
 });
 
-describe('the orderedNegativeAck mode', () => {
-  it('"required" fails on a broker without support and names the topic, and invalid modes are rejected (K-50)', async () => {
+describe('the orderedNegativeAck option (nacks that keep key order)', () => {
+  it('set to "required" fails on a broker without support with an error that names the topic, and rejects invalid modes (K-50)', async () => {
     const { client } = await startClient({ CONNECT: cannotKeepOrder }, { experimentalOrderedNegativeAck: true });
     const asked = { topics: [TOPIC], subscription: 's', type: 'key-shared', orderedNegativeAck: 'required' } as const;
 
@@ -305,7 +305,7 @@ describe('the orderedNegativeAck mode', () => {
     );
   });
 
-  it('defaults to best-effort when the client option is set', async () => {
+  it('defaults to best-effort when the client has experimentalOrderedNegativeAck set', async () => {
     const { client, subscription } = await start();
     const states: unknown[] = [];
     subscription.onState(({ orderedNegativeAck }) => states.push(orderedNegativeAck));

@@ -134,7 +134,7 @@ describe('consumer options', () => {
   });
 });
 
-describe('onState', () => {
+describe("a consumer's onState()", () => {
   it('calls its listener with the current subscription state and each later change, and throws if the listener is not a function', async () => {
     const { subscription, say, consumerId, settled } = await start({ type: 'failover' });
     say('ACTIVE_CONSUMER_CHANGE', { consumerId, isActive: true });

@@ -59,7 +59,7 @@ describe('credentials', () => {
   });
 });
 
-describe('a silent broker', () => {
+describe('a broker that stops sending data', () => {
   const KEEP_ALIVE = { keepAliveMs: 1_000, connectTimeoutMs: 60_000 };
 
   it('is disconnected after the keep-alive interval and grace period, and the consumer resubscribes', async () => {

@@ -136,7 +136,7 @@ describe('a producer', () => {
   });
 });
 
-describe('a migrated topic', () => {
+describe('a topic migrated to another cluster', () => {
   const urlsOf = (other: WireServer) => ({ brokerServiceUrl: other.url });
 
   it('makes the producer resend its unconfirmed messages to the new cluster', async () => {

@@ -230,7 +230,7 @@ describe('a chunked publish', () => {
   });
 });
 
-describe('a failed chunk', () => {
+describe('a chunk that fails to publish', () => {
   it("fails its message and frees the message's pending slot", async () => {
     const sends: Send[] = [];
     const { client, server } = await start({

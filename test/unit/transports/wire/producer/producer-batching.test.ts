@@ -327,7 +327,7 @@ describe('partition routing', () => {
   });
 });
 
-describe('publish capacity', () => {
+describe('capacity under the limits on pending publishes', () => {
   /** Nothing gets its receipt. */
   const receipt = new Promise<MessageId>(() => undefined);
   const roomFor = (messages: number, bytes: PendingPublishByteBudget, admit: (message: PendingMessage) => void) =>

@@ -120,7 +120,7 @@ describe('publish receipts', () => {
   });
 });
 
-describe('receipts for duplicates', () => {
+describe('send receipts for messages that the broker deduplicated', () => {
   it('may arrive before the receipts of earlier messages without making the producer reconnect and resend', async () => {
     const { client, server } = await start({
       SEND: (send, peer) => {

@@ -22,7 +22,7 @@ async function publisherOf(script: Script, options: WirePublisherOptions = {}) {
   return client.publisher('persistent://public/default/t', options);
 }
 
-describe('the receipts of one entry', () => {
+describe('the publish results of the messages in one entry', () => {
   it('give each message its batch index in publish order', async () => {
     const receipts = new PendingReceipts(0);
     const promises = [0, 1, 2].map(() => receipts.add(10, undefined));
@@ -78,7 +78,7 @@ describe('the receipts of one entry', () => {
   });
 });
 
-describe('a frame buffer', () => {
+describe('a pooled buffer for outgoing frames', () => {
   beforeEach(() => {
     for (let i = 0; i < MANY; i++) allocateFrame(LARGE);
   });

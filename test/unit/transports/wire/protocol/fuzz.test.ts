@@ -122,7 +122,7 @@ describe('a stream of frames', () => {
   });
 });
 
-describe('an entry', () => {
+describe('a received message entry', () => {
   const CODECS = { lz4: 1, zlib: 2, zstd: 3, snappy: 4 } as const;
   beforeAll(async () => {
     for (const number of Object.values(CODECS)) await loadCodec(number);
