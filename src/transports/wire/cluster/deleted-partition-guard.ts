@@ -38,7 +38,7 @@ export class DeletedPartitionGuard {
     const text =
       partition < count
         ? `${this.#partitionTopic} was deleted; it is created again in a few seconds, unless its topic is deleted too`
-        : `${topic} was deleted or no longer has partition ${partition}; create it with its former partitions, or restart the worker`;
+        : `${topic} was deleted or no longer has partition ${partition}; create it again with its former partitions, or create its replacement and then restart all workers`;
     throw new TransportError('TOPIC_NOT_FOUND', text, { retriable: true });
   }
 
