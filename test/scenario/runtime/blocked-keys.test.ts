@@ -107,7 +107,7 @@ describe.each(['disabled', 'best-effort'] as const)(
       expect(world.backlog('accounts', 's')).toBe(0);
     });
 
-    it('is blocked again after maxDeliveries if the released message keeps failing', async () => {
+    it('is blocked again after maxDeliveries if its message keeps failing after an operator releases the key', async () => {
       const { subscription } = await blocked({ orderedNegativeAck });
       runs.length = 0;
       subscription.release('a');

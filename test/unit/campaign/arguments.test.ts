@@ -96,7 +96,7 @@ describe('command-line options of a single stress test, such as --store,', () =>
     [['kills', '--store'], '--store must be one of sqlite, postgres, got ""'],
     [['wire-cuts', '--store', 'sqlite'], 'wire-cuts takes no --store'],
     [['kills', '--shop', 'sqlite'], 'unknown option "--shop"'],
-  ])('cause an error in the invalid command line %j', (args, problem) => {
+  ])('are rejected if they are unknown, have a wrong value or belong to another test: %j', (args, problem) => {
     expect(() => parseArguments(args, KNOWN, [], CHOICES)).toThrow(problem);
   });
 

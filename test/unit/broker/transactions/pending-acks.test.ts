@@ -176,7 +176,7 @@ describe('an acknowledgement without a transaction', () => {
     expect(acks.transactions).toEqual([]);
   });
 
-  it('of one message, while a transactional ack of several is being stored, still lets an abort redeliver the others (T-14)', async () => {
+  it('can take one message out of a pending transactional ack, and an abort still redelivers the rest (T-14)', async () => {
     const world = loggedWorld();
     await world.acks.open();
     const recording = world.acks.acknowledge(A, places(3, 4));

@@ -49,7 +49,7 @@ describe('the explain() report for a handler on non-persistent topics', () => {
     expect(consequences(worker)).toEqual(['the message is lost because the broker does not store it']);
   });
 
-  it('lists both delayed nacks and in-memory waits when only some topics are non-persistent', () => {
+  it('says that a retry waits as a delayed nack or in memory if only some topics are non-persistent', () => {
     const worker = explained([topic('jobs'), topic(fleeting)]);
     expect(worker.keptByBroker).toBe('some');
     expect(line('waits', worker)).toBe('after delivery 1: 1 s, delayed nack or kept in memory');

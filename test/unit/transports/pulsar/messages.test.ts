@@ -87,7 +87,7 @@ function arrayOf(properties: Readonly<Record<string, string>>): unknown {
   return Object.assign([], properties);
 }
 
-it('empty strings and zero times from the addon become undefined', () => {
+it('empty strings and timestamps of 0 from pulsar-client become undefined', () => {
   expect(arrival([])).toMatchObject({
     id,
     connection: 3,

@@ -71,7 +71,7 @@ it('the adapter calls receive only while a concurrency slot is free (R2)', async
   await runtime.drain();
 });
 
-it('the attempt number keeps rising when a reconnect resets the redelivery count, and is that count plus one if that is higher (R5)', async () => {
+it('the attempt number keeps rising when a reconnect resets the redelivery count, and is never below the redelivery count plus one (R5)', async () => {
   const { client, clock, consumer, runs, runtime } = await running((_, attempt) => (attempt < 2 ? retry() : success()));
   await consumer.deliver(1, '1');
   consumer.connected = false;

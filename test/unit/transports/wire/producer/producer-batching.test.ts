@@ -185,7 +185,7 @@ describe('an encoded entry', () => {
     expect(metadata).toMatchObject({ sequenceId: 3, highestSequenceId: 7, numMessagesInBatch: 2 });
   });
 
-  it('of a key-based batch has only its highest sequence id, and its key (G-02)', () => {
+  it('of a key-based batch carries its key, and its highest sequence id in the sequenceId field (G-02)', () => {
     const messages = [pending(3, { key: 'k' }), pending(7, { key: 'k' })];
     const { send, metadata } = entryOf(encodeBatch(batchOf(messages), true, origin));
 
