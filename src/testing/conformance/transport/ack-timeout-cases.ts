@@ -55,6 +55,7 @@ async function awaitRedelivery(
   await handler.waitForRuns('slow1');
   // The other consumer must not take all fillers while the handler's request for its next message is in transit.
   await world.eventually(async () => {
+    if (!world.hasStatistics) return true;
     const { unacknowledged } = await world.figures(topic, TEST_SUBSCRIPTION_NAME);
     return unacknowledged > 1 || world.clock.now() - handler.runStartMsOf('slow1') >= ACK_TIMEOUT_MS;
   }, 'the client has prefetched a filler');
@@ -83,7 +84,7 @@ const redeliveredCases: readonly TransportCase[] = [
       'A-02: the ack timeout never fires early',
       'A-05: an expired ack timeout requests redelivery and stops tracking the message',
     ],
-    needs: ['redelivery-count', 'statistics'],
+    needs: ['redelivery-count'],
     async run(world) {
       const { receivedMessages, redeliveredAfterMs } = await awaitRedelivery(
         world,
@@ -101,7 +102,7 @@ const redeliveredCases: readonly TransportCase[] = [
     description: 'runtime, shared: ackTimeoutBackoff extends the ack timeout',
     releasedTitle: 'runtime, shared: the backoff of the ack timeout is added to it',
     rules: ['A-06: the ack timeout backoff is computed from the redelivery count and added to the timeout'],
-    needs: ['redelivery-count', 'statistics'],
+    needs: ['redelivery-count'],
     async run(world) {
       const options = { ackTimeoutMs: ACK_TIMEOUT_MS, ackTimeoutBackoff: fixedBackoff(700) };
       const { redeliveredAfterMs } = await awaitRedelivery(world, options, (topic) =>

@@ -118,7 +118,6 @@ const sharedSubscriptionCases: readonly TransportCase[] = forSubscriptionTypes(
     description: `${type}: a consumer may acknowledge another consumer's messages`,
     releasedTitle: `${type}: a consumer may acknowledge what another one holds`,
     rules: ['A-14: a consumer may acknowledge a message that was delivered to another consumer'],
-    needs: ['statistics'],
     run: withNewTopic(async (world, topic) => {
       const one = await world.subscribe(topic, { type });
       const two = await world.subscribe(topic, { type, transport: await world.newTransport() });
@@ -127,7 +126,7 @@ const sharedSubscriptionCases: readonly TransportCase[] = forSubscriptionTypes(
       await one.acknowledge(...ofTwo);
       await two.acknowledge(...ofOne);
       // A close before the acknowledgements arrive starts a redelivery, which could reach the next consumer.
-      await world.backlogIs(topic, 0);
+      if (world.hasStatistics) await world.backlogIs(topic, 0);
       await one.close();
       await two.close();
       await expectNewConsumerReceives(world, topic, [], { type });

@@ -55,6 +55,11 @@ export class ConformanceWorld {
     return this.#harness.timeoutMs ?? DEFAULT_TIMEOUT_MS;
   }
 
+  /** Whether `figures` is available, for a case that uses it only to avoid a race. @internal */
+  get hasStatistics(): boolean {
+    return this.#harness.statistics !== undefined;
+  }
+
   /** Returns the default transport. */
   transport(): Promise<Transport> {
     return (this.#defaultTransport ??= this.newTransport());
