@@ -3,6 +3,7 @@ import { expect } from 'vitest';
 import { systemClock } from '../../src/index.js';
 import { WireClient } from '../../src/wire.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
+import { problemLog } from '../support/problem-log.js';
 import { receive, texts } from '../support/received.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
@@ -42,20 +43,14 @@ test.for(['producer', 'consumer'])(
       ((await pulsar.admin.call('GET', `/${name.replace('://', '/').replace(/\/[^/]+$/, '')}`)) as string[]).includes(
         partition,
       );
-    let nowMs = Date.now();
-    const failures: string[] = [];
-    const ignore = () => undefined;
+    let elapsedMs = 0;
+    const { logger, problems } = problemLog();
     const client = closedAfterTest(
       new WireClient({
         serviceUrl: pulsar.serviceUrl,
-        clock: { ...systemClock, now: () => nowMs },
+        clock: { ...systemClock, elapsedMs: () => elapsedMs },
         reconnectMaxMs: 200,
-        logger: {
-          debug: ignore,
-          info: ignore,
-          error: ignore,
-          warn: (_, fields) => void failures.push(String(fields?.['error'])),
-        },
+        logger,
       }),
     );
     const subscribe = () => client.subscribe({ topics: [name], subscription: 's', initialPosition: 'earliest' });
@@ -63,10 +58,10 @@ test.for(['producer', 'consumer'])(
     const consumer = role === 'consumer' ? await subscribe() : undefined;
 
     await pulsar.admin.deleteTopic(partition);
-    await expect.poll(() => failures.join()).toContain('unless its topic is deleted too');
+    await expect.poll(problems).toContain('unless its topic is deleted too');
     expect(await partitionExists()).toBe(false);
 
-    nowMs += 5_000;
+    elapsedMs += 5_000;
     await expect.poll(partitionExists).toBe(true);
     await (publisher ?? (await client.publisher(name))).publish(message);
     expect(texts(await receive(consumer ?? (await subscribe()), 1))).toEqual(['1']);

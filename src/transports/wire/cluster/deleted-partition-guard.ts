@@ -26,7 +26,7 @@ export class DeletedPartitionGuard {
     const { lookup, options } = this.#context;
     const partition = partitionOf(this.#partitionTopic);
     const topic = withoutPartition(this.#partitionTopic);
-    const nowMs = options.clock.now();
+    const nowMs = options.clock.elapsedMs();
     const missingForMs = nowMs - (this.#missingSinceMs ??= nowMs);
     const count = await lookup.partitionsNow(topic).catch((error: unknown) => {
       if (error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND') return 0;
