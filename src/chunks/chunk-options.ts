@@ -1,5 +1,6 @@
 // Publisher chunking options, shared by all transports that support chunking.
 import type { OptionChecker } from '../core/base/options.js';
+import { isNonPersistentTopic } from '../core/message/topic-name.js';
 
 export interface ChunkingOptions {
   readonly chunking?: boolean | undefined;
@@ -18,7 +19,7 @@ export function checkChunking(topic: string, options: ChunkingOptions, check: Op
     check.problem(`"maxChunkBytes" must be at least ${MIN_CHUNK_BYTES}, got ${maxChunkBytes}`);
   }
   if (maxChunkBytes !== undefined && chunking !== true) check.problem('"maxChunkBytes" needs "chunking: true"');
-  if (chunking === true && topic.startsWith('non-persistent:')) {
+  if (chunking === true && isNonPersistentTopic(topic)) {
     check.problem('"chunking" needs a persistent topic, because a non-persistent topic can drop chunks');
   }
 }

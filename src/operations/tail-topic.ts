@@ -4,7 +4,7 @@ import { TransportError, toError } from '../core/base/errors.js';
 import { decodeMessage, textCodec, type Codec } from '../core/message/codec.js';
 import { formatMessageId } from '../core/message/message-id.js';
 import type { MessageKey, ReceivedMessage } from '../core/message/message.js';
-import { fullTopicName } from '../core/message/topic-name.js';
+import { isNonPersistentTopic, fullTopicName } from '../core/message/topic-name.js';
 import { WriterSchemas } from '../core/client/writer-schemas.js';
 import { systemClock } from '../system/system-clock.js';
 import type { WireReader } from '../transports/wire/consumer/wire-reader.js';
@@ -50,7 +50,7 @@ const IDLE_BEFORE_END_CHECK_MS = 100;
 export async function* tailTopic(options: TailOptions): AsyncGenerator<TailedMessage> {
   const { transport, from = 'latest', follow = true, signal = new AbortController().signal } = options;
   const topic = fullTopicName(options.topic);
-  if (!topic.startsWith('non-persistent:') && (await transport.client.inspector.topicExists(topic)) === false)
+  if (!isNonPersistentTopic(topic) && (await transport.client.inspector.topicExists(topic)) === false)
     throw new TransportError('TOPIC_NOT_FOUND', `${topic} does not exist; check the name and the namespace`, {
       retriable: false,
     });

@@ -5,7 +5,7 @@ import { Readable, addAbortSignal } from 'node:stream';
 import { Option, type Command } from 'commander';
 import { TransportError } from '../../core/base/errors.js';
 import { closestOptionName } from '../../core/base/options.js';
-import { localName, withoutPartition } from '../../core/message/topic-name.js';
+import { isNonPersistentTopic, localName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { findDeclaredTopic, planApplication, type ApplicationPlan } from '../../operations/application-plan.js';
 import {
@@ -95,11 +95,7 @@ async function warnIfTopicUnknown(
   const isConsumed = plans.some(({ spec, retry }) =>
     [spec, retry?.spec ?? spec].some((each) => subscribesTo(each, topic)),
   );
-  if (
-    isConsumed ||
-    topic.startsWith('non-persistent:') ||
-    (await transport.client.inspector.topicExists(topic)) !== false
-  )
+  if (isConsumed || isNonPersistentTopic(topic) || (await transport.client.inspector.topicExists(topic)) !== false)
     return;
   // The role may be allowed to publish but not to list.
   const existing = await transport.listTopics(topic.split('/').slice(2, 4).join('/')).catch(() => []);

@@ -70,6 +70,10 @@ export function withDomain(domain: 'persistent' | 'topic', topic: string): strin
 }
 
 /** The name of partition `index`; a name that already ends in a partition stays as it is. */
+export function isNonPersistentTopic(topic: string): boolean {
+  return topic.startsWith('non-persistent:');
+}
+
 export function partitionName(topic: string, index: number): string {
   return PARTITION_SUFFIX.test(topic) ? topic : `${topic}-partition-${index}`;
 }

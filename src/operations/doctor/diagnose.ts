@@ -23,7 +23,7 @@ import {
   listWorkflowOutputUses,
   type TopicUse,
 } from './topic-uses.js';
-import { isScalableTopic } from '../../core/message/topic-name.js';
+import { isNonPersistentTopic, isScalableTopic } from '../../core/message/topic-name.js';
 import { adminCommandGroupAndName, createScalableTopicCommand } from './admin-commands.js';
 import { scalableTopicFindings } from './scalable-topic-findings.js';
 
@@ -299,7 +299,7 @@ class Doctor {
   }
 
   async #policiesOf(topic: string, exists: boolean): Promise<TopicPolicies | undefined> {
-    if (topic.startsWith('non-persistent:')) {
+    if (isNonPersistentTopic(topic)) {
       this.#addFinding(
         'retention',
         'warning',

@@ -1,6 +1,6 @@
 // Lists the topics, subscriptions and permissions that an application needs on a cluster.
 import { OptionChecker } from '../../core/base/options.js';
-import { withoutPartition } from '../../core/message/topic-name.js';
+import { isNonPersistentTopic, withoutPartition } from '../../core/message/topic-name.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
 import type { PulseworkConfig } from '../config.js';
@@ -62,7 +62,7 @@ export async function neededResources(
     topics.set(topic, needed);
     if (use.role === 'source' || use.role === 'output') needed.partitions = options.partitions;
     for (const action of requiredActionsOf(use)) needed.actions.add(action);
-    if (use.subscription === undefined || topic.startsWith('non-persistent:')) continue;
+    if (use.subscription === undefined || isNonPersistentTopic(topic)) continue;
     needed.subscriptions.set(use.subscription, {
       startPosition: use.spec?.initialPosition ?? 'earliest',
       isReplicated: use.spec?.replicateSubscriptionState === true,

@@ -4,6 +4,7 @@ import type { DelayedDelivery } from '../../core/handler/handler-definition.js';
 import type { EncodedMessage, ReceivedMessage } from '../../core/message/message.js';
 import { copyProperties } from '../../core/message/properties.js';
 import { supportsIndividualRedelivery, type SubscriptionType } from '../../core/message/subscription-spec.js';
+import { isNonPersistentTopic } from '../../core/message/topic-name.js';
 import type { Capability } from '../../ports/transport.js';
 
 /** Brokers delay on Shared and Key_Shared only (Y-02). */
@@ -21,7 +22,7 @@ export function shouldDelayInClient(
  * up to one second early.
  */
 export function brokerDeliverAtMsOf({ deliverAtMs, id }: ReceivedMessage, type: SubscriptionType): number {
-  return deliverAtMs !== undefined && supportsIndividualRedelivery(type) && !id.topic.startsWith('non-persistent:')
+  return deliverAtMs !== undefined && supportsIndividualRedelivery(type) && !isNonPersistentTopic(id.topic)
     ? deliverAtMs
     : 0;
 }

@@ -1,6 +1,6 @@
 // Warns at start about topics that will not store a handler's outgoing messages, dead letters or retry letters, and
 // keeps the broker from deleting dead letter topics.
-import { retryTopicName } from '../../core/message/topic-name.js';
+import { isNonPersistentTopic, retryTopicName } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { catchIfPromise } from '../../core/base/errors.js';
 import type { HandlerPlan } from './handler-plan.js';
@@ -13,14 +13,14 @@ export function warnAboutDestinations(
 ): void {
   const handler = plan.name;
   const letterTopics = deadLetterTopics(plan, plan.spec.topics);
-  for (const topic of [...letterTopics, ...(plan.retry?.spec.topics ?? [])].filter(isNonPersistent))
+  for (const topic of [...letterTopics, ...(plan.retry?.spec.topics ?? [])].filter(isNonPersistentTopic))
     logger.warn('dead letter or retry topic is non-persistent and loses messages; use a persistent topic', {
       handler,
       topic,
     });
 
   const check = async (topic: string, role: string): Promise<void> => {
-    if (isNonPersistent(topic) || (await transport.isTopicMissing?.(topic)) !== true) return;
+    if (isNonPersistentTopic(topic) || (await transport.isTopicMissing?.(topic)) !== true) return;
     logger.warn(`${role} topic does not exist and automatic topic creation is off; create the topic`, {
       handler,
       topic,
@@ -31,7 +31,8 @@ export function warnAboutDestinations(
 
   const checkUnread = async (topic: string): Promise<void> => {
     const isRead = (plan.peers ?? []).some(({ spec }) => subscribesTo(spec, topic));
-    const backlog = isRead || isNonPersistent(topic) ? 0 : await transport.backlogOf?.(topic, plan.spec.subscription);
+    const backlog =
+      isRead || isNonPersistentTopic(topic) ? 0 : await transport.backlogOf?.(topic, plan.spec.subscription);
     if (backlog === undefined || backlog === 0) return;
     logger.warn(
       'retries are waiting in a retry topic that no handler reads; set "retryTopic" again, or add a handler with this topic as its source',
@@ -45,7 +46,7 @@ export function warnAboutDestinations(
 
   // The broker deletes an idle topic that has no subscription, and without automatic creation it stays deleted.
   const retain = async (topic: string, initialSubscription: string): Promise<void> => {
-    if (isNonPersistent(topic) || (await transport.isAutoCreationOff?.(topic)) !== true) return;
+    if (isNonPersistentTopic(topic) || (await transport.isAutoCreationOff?.(topic)) !== true) return;
     await (await transport.publisher(topic, { initialSubscription })).close();
   };
   const { deadLetterSubscription } = plan;
@@ -60,8 +61,4 @@ export function deadLetterTopics(plan: HandlerPlan, sources: readonly string[]):
   // Without a source, only an explicit `deadLetterTopic` yields a full name.
   const topics = [...sources, ''].map(deadLetterTopic).filter((topic) => topic.includes('://'));
   return new Set(typeof rule === 'object' ? [...topics, rule.fallbackTopic] : topics);
-}
-
-function isNonPersistent(topic: string): boolean {
-  return topic.startsWith('non-persistent:');
 }

@@ -4,6 +4,7 @@ import { toError } from '../../core/base/errors.js';
 import { estimateMessageBytes } from '../../core/message/message-bytes.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { effectiveOrderingKey } from '../../core/message/message-key.js';
+import { isNonPersistentTopic } from '../../core/message/topic-name.js';
 import type { PublishRequest } from '../../ports/plugin.js';
 import type { RunObserver } from '../../ports/telemetry.js';
 import type { InTransaction } from '../../ports/transaction.js';
@@ -158,7 +159,7 @@ export class Publishers {
   /** A dead letter or retry letter can exceed the broker's limit if its message arrived compressed or in chunks. */
   #producerOptionsFor({ kind, topic, message }: PendingPublish): ProducerOptions | undefined {
     const { producer } = message;
-    if (kind === 'message' || topic.startsWith('non-persistent:')) return producer;
+    if (kind === 'message' || isNonPersistentTopic(topic)) return producer;
     if (estimateMessageBytes(message) > this.#transport.maxMessageBytes)
       return { ...producer, chunking: true, compression: 'zlib' };
     // Encryption adds bytes that `estimateMessageBytes` does not count.

@@ -2,12 +2,13 @@
 // identifies messages by id.
 import type { MessageId } from '../../core/message/message-id.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { isNonPersistentTopic } from '../../core/message/topic-name.js';
 import type { Clock } from '../../ports/clock.js';
 import type { ArrivedMessage } from './arrived-message.js';
 
 /** Whether the topic is non-persistent. Its messages cannot be redelivered, so retries must wait in memory. */
 export function isNonPersistent({ topic }: Pick<MessageId, 'topic'>): boolean {
-  return topic.startsWith('non-persistent:');
+  return isNonPersistentTopic(topic);
 }
 
 /** How many of a subscription's topics are non-persistent. A pattern is persistent by default. */

@@ -2,7 +2,7 @@
 // bare partition, which other clients do not use.
 import { TransportError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
-import { partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
+import { isNonPersistentTopic, partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
 import type { WireContext } from './wire-context.js';
 
 /** A broker deletes the partitions before their topic, so the topic may still be listed for this long. */
@@ -33,7 +33,7 @@ export class DeletedPartitionGuard {
       throw error;
     });
     // A non-persistent partition also disappears at every unload, and loses messages while it has no consumer.
-    const mayBeDeletedNext = missingForMs < TOPIC_DELETION_MS && !topic.startsWith('non-persistent:');
+    const mayBeDeletedNext = missingForMs < TOPIC_DELETION_MS && !isNonPersistentTopic(topic);
     if (partition < count && !mayBeDeletedNext) return;
     const text =
       partition < count

@@ -5,6 +5,7 @@ import type { SubscriptionSpec } from '../../../core/message/subscription-spec.j
 import { OperationStallTracker, type StallReporter } from '../../../ports/operation-stall-tracker.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
+import { isNonPersistentTopic } from '../../../core/message/topic-name.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
 import type { ChunkLimits } from '../../../chunks/chunk.js';
@@ -175,7 +176,7 @@ export class EntryRouter {
     // can lose a rewind that follows a delivery this closely, and would then never resend the entry.
     const resubscribes = spec.type !== 'shared';
     const shouldRedeliver =
-      !topic.startsWith('non-persistent:') && this.#corruptEntries.recordCorruptDelivery(position, !resubscribes);
+      !isNonPersistentTopic(topic) && this.#corruptEntries.recordCorruptDelivery(position, !resubscribes);
     if (!shouldRedeliver) return this.#handleUnreadableEntry(arrival, reason);
     logger?.error(`${this.#unreadableEntries.describeEntry(position)} is corrupt and is requested again: ${reason}`);
     return resubscribes ? { kind: 'resubscribe' } : { kind: 'redeliver', entries: [position] };

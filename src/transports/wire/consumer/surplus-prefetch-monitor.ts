@@ -2,6 +2,7 @@
 // not take soon. Only the broker knows whether the application still holds a message of a topic.
 import type { PrefetchWorker } from '../../../core/client/permit-rationing.js';
 import type { ReceiveQueue } from '../../../core/client/receive-queue.js';
+import { isNonPersistentTopic } from '../../../core/message/topic-name.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { TopicConsumer } from './topic-consumer.js';
 import type { TopicConsumers } from './topic-consumers.js';
@@ -56,11 +57,7 @@ export class SurplusPrefetchMonitor implements PrefetchWorker {
     for (const consumer of consumers.all()) {
       const { queuedMessageCount } = consumer;
       const keep = isPaused() ? 0 : Math.max(prefetch, takenInInterval * CHECK_INTERVALS_OF_PREFETCH_TO_KEEP);
-      if (
-        queuedMessageCount === 0 ||
-        queue.length - queuedMessageCount < keep ||
-        consumer.topic.startsWith('non-persistent:')
-      )
+      if (queuedMessageCount === 0 || queue.length - queuedMessageCount < keep || isNonPersistentTopic(consumer.topic))
         continue;
       const taken = consumedCount();
       if ((await consumer.fetchUnackedCount()) !== queuedMessageCount) continue;

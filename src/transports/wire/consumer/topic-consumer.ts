@@ -6,7 +6,7 @@ import { TransportError, catchIfPromise, toError } from '../../../core/base/erro
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
 import { supportsIndividualRedelivery } from '../../../core/message/subscription-spec.js';
-import { partitionOf } from '../../../core/message/topic-name.js';
+import { isNonPersistentTopic, partitionOf } from '../../../core/message/topic-name.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
@@ -537,12 +537,7 @@ export class TopicConsumer implements ConsumerListener {
   #createDispatchWatch(): DispatchWatchdog | undefined {
     const { type, subscription, startOf, readCompacted = false } = this.#spec;
     const { topic } = this;
-    if (
-      supportsIndividualRedelivery(type) ||
-      startOf !== undefined ||
-      readCompacted ||
-      topic.startsWith('non-persistent:')
-    )
+    if (supportsIndividualRedelivery(type) || startOf !== undefined || readCompacted || isNonPersistentTopic(topic))
       return undefined;
     return new DispatchWatchdog(this.#context, {
       topic,
@@ -558,7 +553,7 @@ export class TopicConsumer implements ConsumerListener {
   /** Brokers limit unacknowledged messages only on Shared and Key_Shared subscriptions of persistent topics. */
   #startUnackedLimitMonitor(connection: Connection): void {
     const { type, subscription } = this.#spec;
-    if (!supportsIndividualRedelivery(type) || this.topic.startsWith('non-persistent:')) return;
+    if (!supportsIndividualRedelivery(type) || isNonPersistentTopic(this.topic)) return;
     this.#unackedLimitMonitor = new UnackedLimitMonitor(this.#context, {
       ...{ topic: this.topic, partition: this.#partition, subscription, consumerId: this.#consumerId, connection },
       isStarved: () => this.#permits.areAvailable && this.#permits.queuedMessageCount === 0,
