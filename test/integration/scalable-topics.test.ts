@@ -258,7 +258,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     },
   );
 
-  test('that was migrated from a classic topic makes a transactional worker report the new topic name in health() and in its start error', async (context) => {
+  test('a transactional worker reports the new name of a migrated classic topic in health() and in its start error', async (context) => {
     const scalable = newTopic();
     // A broker's first topic can take longer to load than a worker may take to start.
     await admin().createTopic(classicName(scalable));

@@ -146,13 +146,13 @@ describe('a transactional inbox commit', () => {
     },
   );
 
-  it('that gets no response and was not applied makes the handler run again without counting an attempt', async () => {
+  it('a commit that gets no response and was not applied makes the handler run again without counting an attempt', async () => {
     const { world, facts } = await ordered({ store: firstCommitBy(() => Promise.reject(unknownCommit())) });
     await world.clock.advanceBy(10_000);
     expect(await facts()).toEqual({ written: [1], runs: 2, deadLetters: 0, backlog: 0 });
   });
 
-  it('that fails with a definite error counts as a failed delivery attempt', async () => {
+  it('a commit that fails with a definite error counts as a failed delivery attempt', async () => {
     const full = new PulseworkError('STORE_FULL', 'store "memory": no room, played');
     const { world, facts } = await ordered({ store: firstCommitBy(() => Promise.reject(full)) });
     await world.clock.advanceBy(10_000);
@@ -170,7 +170,7 @@ function reachable(down: { is: boolean }): (inner: Store) => Store {
 }
 
 describe('a transactional inbox database', () => {
-  it('that is down pauses the subscription until the database recovers, and the wait does not count as a delivery attempt', async () => {
+  it('a database outage pauses the subscription until the database recovers, and the wait does not count as a delivery attempt', async () => {
     const down = { is: true };
     const { world, runtime, facts } = await ordered({ store: reachable(down) });
     await world.clock.advanceBy(600_000);

@@ -86,7 +86,7 @@ describe("a plugin's aroundHandler hook on a batch handler", () => {
     },
   );
 
-  it('that never returns leaves the messages unacknowledged, and does not block a graceful shutdown', async () => {
+  it('a hook that never returns leaves the messages unacknowledged, and does not block a graceful shutdown', async () => {
     const { world, ...left } = await through(never);
     expect(left).toEqual({ deadLetters: [], drainedMs: 0, unhandled: [], backlog: 4 });
     expect(world.clock.pendingTimers).toEqual([]);

@@ -52,7 +52,7 @@ const fail = (record: DeliveryRecord): void =>
   record.scheduleRetry({ delayMs: 0, spendsAttempt: true, outage: undefined }, clock.now());
 
 describe('duplicate deliveries', () => {
-  it('of a queued or running message do not run the handler again, and the newest copy replaces the one in memory', () => {
+  it('duplicates of a queued or running message do not run the handler again, and the newest copy replaces the one in memory', () => {
     const record = admitNew(message(1));
     const copy = message(1, {}, 0, 2);
     expect(registry.admit(copy)).toEqual({ duplicateOf: 'in-progress', record });
@@ -69,7 +69,7 @@ describe('duplicate deliveries', () => {
     expect(registry.admit(message(1))).toBeInstanceOf(DeliveryRecord);
   });
 
-  it('of an acked message are detected, when ack receipts are off, only if the message had been redelivered before its ack', () => {
+  it('duplicates of an acked message are detected, when ack receipts are off, only if the message had been redelivered before its ack', () => {
     registry = new DeliveryRegistry({
       clock,
       duplicateWindowMs: WINDOW_MS,
@@ -97,7 +97,7 @@ describe('duplicate deliveries', () => {
     expect(admitNew(message(1, {}, 1)).attempt).toBe(2);
   });
 
-  it('that arrive while a redelivery request is in flight are handled as the redelivery, and the request is not retried if it fails', async () => {
+  it('duplicates that arrive while a redelivery request is in flight are handled as the redelivery, and the request is not retried if it fails', async () => {
     let answer: () => void = () => undefined;
     registry = new DeliveryRegistry({
       clock,

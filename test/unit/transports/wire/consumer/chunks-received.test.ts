@@ -180,7 +180,7 @@ describe('a chunked message', () => {
 });
 
 describe('duplicate chunks', () => {
-  it('that arrive before the last chunk are acknowledged together with the reassembled message', async () => {
+  it('duplicates that arrive before the last chunk are acknowledged together with the reassembled message', async () => {
     const { deliver, subscription, all } = await startSubscription();
     deliver(0, abc(0));
     deliver(1, abc(1));
@@ -208,7 +208,7 @@ describe('duplicate chunks', () => {
     expect(entries(all('ACK')[0]?.messageId)).toEqual([0, 1, 2, 3, 4]);
   });
 
-  it('that arrive after reassembly are acknowledged with their message, or immediately if that message is already acknowledged', async () => {
+  it('duplicates that arrive after reassembly are acknowledged with their message, or immediately if that message is already acknowledged', async () => {
     const { deliver, subscription, all, server } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
     const { id } = (await subscription.receive(never))!;

@@ -185,7 +185,7 @@ describe('an encoded entry', () => {
     expect(metadata).toMatchObject({ sequenceId: 3, highestSequenceId: 7, numMessagesInBatch: 2 });
   });
 
-  it('of a key-based batch carries its key, and its highest sequence id in the sequenceId field (G-02)', () => {
+  it('a key-based batch carries its key, and its highest sequence id in the sequenceId field (G-02)', () => {
     const messages = [pending(3, { key: 'k' }), pending(7, { key: 'k' })];
     const { send, metadata } = entryOf(encodeBatch(batchOf(messages), true, origin));
 
@@ -249,7 +249,7 @@ describe('an encoded entry', () => {
     );
   });
 
-  it('of a batch omits a message that throws during encoding, and still contains the other messages', () => {
+  it('a batch omits a message that throws during encoding, and still contains the other messages', () => {
     const { batches, sent } = batcher();
     void batches.add(pending(0));
 
