@@ -69,11 +69,11 @@ export function withDomain(domain: 'persistent' | 'topic', topic: string): strin
   return domain + topic.slice(topic.indexOf('://'));
 }
 
-/** The name of partition `index`; a name that already ends in a partition stays as it is. */
 export function isNonPersistentTopic(topic: string): boolean {
   return topic.startsWith('non-persistent:');
 }
 
+/** The name of partition `index`; a name that already ends in a partition stays as it is. */
 export function partitionName(topic: string, index: number): string {
   return PARTITION_SUFFIX.test(topic) ? topic : `${topic}-partition-${index}`;
 }
