@@ -43,12 +43,13 @@ test.for(['producer', 'consumer'])(
       ((await pulsar.admin.call('GET', `/${name.replace('://', '/').replace(/\/[^/]+$/, '')}`)) as string[]).includes(
         partition,
       );
-    let elapsedMs = 0;
+    const stoppedAtMs = systemClock.elapsedMs();
+    let elapsedMs = () => stoppedAtMs;
     const { logger, problems } = problemLog();
     const client = closedAfterTest(
       new WireClient({
         serviceUrl: pulsar.serviceUrl,
-        clock: { ...systemClock, elapsedMs: () => elapsedMs },
+        clock: { ...systemClock, elapsedMs: () => elapsedMs() },
         reconnectMaxMs: 200,
         logger,
       }),
@@ -61,7 +62,7 @@ test.for(['producer', 'consumer'])(
     await expect.poll(problems).toContain('unless its topic is deleted too');
     expect(await partitionExists()).toBe(false);
 
-    elapsedMs += 5_000;
+    elapsedMs = () => systemClock.elapsedMs() + 5_000;
     await expect.poll(partitionExists).toBe(true);
     await (publisher ?? (await client.publisher(name))).publish(message);
     expect(texts(await receive(consumer ?? (await subscribe()), 1))).toEqual(['1']);
