@@ -105,6 +105,8 @@ export class TopicProducer implements ProducerListener {
   #lastForeignSequenceId = -1;
   /** Sequence ids up to this one may have failed without a receipt. */
   #lastFailedSequenceId = -1;
+  /** The publishes that failed before they joined a batch. */
+  #rejectedPublishCount = 0;
   #closing = false;
   /** The error that stopped this producer permanently. */
   #fatalError: Error | undefined;
@@ -173,8 +175,9 @@ export class TopicProducer implements ProducerListener {
     return this.#name;
   }
 
+  /** A rejected publish counts too, or round-robin routing would never leave a producer that rejects everything. */
   get batchesSent(): number {
-    return this.#batcher.flushCount;
+    return this.#batcher.flushCount + this.#rejectedPublishCount;
   }
 
   publish(message: PendingMessage): Promise<MessageId> {
@@ -188,6 +191,7 @@ export class TopicProducer implements ProducerListener {
       return this.#batcher.add(message);
     } catch (error) {
       const failure = error as Error;
+      this.#rejectedPublishCount += 1;
       this.#deps.onPublishSettled({ count: 1, bytes: message.bytes });
       return Promise.reject(failure);
     }

@@ -9,6 +9,7 @@ import { all, count, entries, inVirtualTime, message, start } from '../cluster/t
 
 const SILENT_SENDS: Script = { SEND: () => undefined };
 const QUOTA_EXCEPTION = 8;
+const TOPIC_TERMINATED = 15;
 
 const codeOf = (publish: Promise<unknown>) =>
   publish.then(
@@ -220,4 +221,22 @@ it.each(['publisher', 'client'] as const)('closing the %s and then the client wa
   await closing;
 
   expect(await outcome).toBe('resolved');
+});
+
+it('round-robin routing moves on from a terminated partition', async () => {
+  let terminatedId: number | undefined;
+  const { client } = await start({
+    PARTITIONED_METADATA: ({ requestId }, peer) =>
+      peer.send('PARTITIONED_METADATA_RESPONSE', { requestId, partitions: 2, response: 0 }),
+    SEND: ({ producerId, sequenceId }, peer) =>
+      producerId === (terminatedId ??= producerId)
+        ? peer.send('SEND_ERROR', { producerId, sequenceId, error: TOPIC_TERMINATED, message: 'terminated' })
+        : peer.send('SEND_RECEIPT', { producerId, sequenceId, messageId: { ledgerId: 1, entryId: sequenceId } }),
+  });
+  const publisher = await client.publisher(TOPIC);
+  const codes: string[] = [];
+
+  for (let sent = 0; sent < 4; sent++) codes.push(await codeOf(publisher.publish(message('a'))));
+
+  expect(codes).toEqual(['TOPIC_TERMINATED', 'resolved', 'TOPIC_TERMINATED', 'resolved']);
 });
