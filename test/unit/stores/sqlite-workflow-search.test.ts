@@ -1,7 +1,7 @@
 // The query plans of SQLite's workflow list, and searches that span several windows.
 import Database from 'libsql';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { WorkflowFilter } from '../../../src/ports/workflow-store.js';
 import { toSqliteConnection, type SqliteStatement } from '../../../src/stores/sqlite/database/sqlite-driver.js';
 import { searchWorkflowPage } from '../../../src/stores/sqlite/application/workflow-search.js';
@@ -73,4 +73,37 @@ it('a long SQLite workflow search yields to the event loop', async () => {
 
 it('a SQLite scan for no workflow names finds nothing due', async () => {
   expect(await store.due({ names: [], beforeMs: Number.MAX_SAFE_INTEGER, limit: 1 })).toEqual([]);
+});
+
+describe('a SQLite workflow whose id was reused', () => {
+  const [first, other] = [storedRecord('order', 1), storedRecord('order', 2)];
+  const reused = { ...first, seed: 'next', run: 2, runOffset: 1, createdMs: FIRST_MS + 10 };
+
+  async function storeWithReusedId() {
+    const own = new Database(':memory:');
+    onTestFinished(() => void own.close());
+    const opened = sqliteWorkflowStore({ database: own });
+    await opened.open();
+    for (const record of [first, other]) await opened.restore!({ record, journal: [] });
+    await opened.restore!({ record: reused, journal: [], replacesSeed: first.seed });
+    const idsOf = async (filter: Partial<WorkflowFilter>) =>
+      (await opened.list({ limit: 5, ...filter })).map(({ id }) => id);
+    return { own, opened, idsOf };
+  }
+
+  it('is sorted, filtered and paged by the creation time of its new run', async () => {
+    const { idsOf } = await storeWithReusedId();
+    expect(await idsOf({})).toEqual([other.id, reused.id]);
+    expect(await idsOf({ after: other })).toEqual([reused.id]);
+    expect(await idsOf({ createdFromMs: reused.createdMs })).toEqual([reused.id]);
+  });
+
+  it('gets the creation time of its new run when a database of 1.0.0 is migrated', async () => {
+    const { own, opened, idsOf } = await storeWithReusedId();
+    await opened.close();
+    own.exec(`UPDATE pulsework_workflow SET created_ms = ${first.createdMs} WHERE id = '${first.id}';
+      DELETE FROM pulsework_addition WHERE name = 'pulsework_workflow_created_repair'`);
+    await opened.open();
+    expect(await idsOf({})).toEqual([other.id, reused.id]);
+  });
 });

@@ -122,6 +122,10 @@ const ADDITIVE_TABLE_MIGRATIONS: AdditiveMigrations = {
     'CREATE INDEX pulsework_outbox_refused_key ON pulsework_outbox (topic, ordered_by) WHERE refused_ms IS NOT NULL',
   pulsework_workflow_name_ended:
     'CREATE INDEX pulsework_workflow_name_ended ON pulsework_workflow (name, ended_ms) WHERE ended_ms IS NOT NULL',
+  // When an id was reused, 1.0.0 left the first run's creation time in the column that `list` sorts and filters by.
+  pulsework_workflow_created_repair: `UPDATE pulsework_workflow SET created_ms = json_extract(state, '$.createdMs')
+    WHERE CASE WHEN instr(state, '"runOffset":') AND json_valid(state)
+      THEN created_ms <> json_extract(state, '$.createdMs') END`,
 };
 
 /** Leaves all other tables untouched. */

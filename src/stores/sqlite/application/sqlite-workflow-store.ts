@@ -230,6 +230,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
           writeVersion: row.writeVersion + 1,
           lastEpoch: 0,
         });
+        statements.setCreationTime(row.number, record.createdMs);
         statements.replaceAttributes(row.number, record.attributes);
         statements.removeJournalEntries(row.number);
         if (keepsEventIds === true) statements.clearInboxKeepingEventIds(row.number, MAX_CONSUMED_EVENT_IDS, except);

@@ -51,7 +51,8 @@ export function searchWorkflowPage(
     };
 
   const [last] = select(index, indexRangeConditions(filter), 1, MAX_WORKFLOWS_SCANNED_PER_QUERY - 1);
-  const end = last && (JSON.parse(String(last['state'])) as ListCursor);
+  // The time comes from the sorted column, so that the search advances even if a 1.0.0 worker left it out of date.
+  const end = last && { ...(JSON.parse(String(last['state'])) as ListCursor), createdMs: Number(last['created_ms']) };
   const rows = select(index, [
     ...indexRangeConditions(filter, end),
     ...(end ? [cursorCondition(upTo, end)] : []),

@@ -110,6 +110,11 @@ export class WorkflowStatements {
     );
   }
 
+  /** Separate from `update`, because setting this column rewrites four indexes. */
+  setCreationTime(number: number, createdMs: number): void {
+    this.#prepareCached('UPDATE pulsework_workflow SET created_ms = ? WHERE number = ?').run(createdMs, number);
+  }
+
   /** Acquires or renews the lease. */
   setLease(number: number, epoch: number, owner: string | undefined, untilMs: number): void {
     const sql =
