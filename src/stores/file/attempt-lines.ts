@@ -10,12 +10,16 @@ export const FILE_HEADER_LINE = `${FILE_FORMAT_NAME} ${FILE_FORMAT_VERSION}\n`;
 /** `state attempts deaths notBefore "key"`, or `deleted "key"`. JSON leaves U+2028 and U+2029 unescaped, hence the `s` flag. */
 const RECORD_LINE_PATTERN = /^(open|alone|closed|suspect) (\d{1,15}) (\d{1,15}) (-|\d{1,16}) (".*")$/s;
 const DELETED_LINE_PATTERN = /^deleted (".*")$/s;
+/** Larger numbers are capped, because a line that does not match its pattern makes the whole file unreadable. */
+const MAX_ATTEMPTS = 10 ** 15 - 1;
+const MAX_TIME_MS = Number.MAX_SAFE_INTEGER;
 
 export function formatAttemptLine(key: string, stored: StoredAttempt | undefined): string {
   if (stored === undefined) return `deleted ${JSON.stringify(key)}\n`;
   const { state, attempts, deaths, notBeforeMs } = stored;
-  const notBefore = notBeforeMs === undefined ? '-' : String(Math.max(0, Math.ceil(notBeforeMs)));
-  return `${state} ${attempts} ${deaths} ${notBefore} ${JSON.stringify(key)}\n`;
+  const notBefore =
+    notBeforeMs === undefined ? '-' : String(Math.min(MAX_TIME_MS, Math.max(0, Math.ceil(notBeforeMs))));
+  return `${state} ${Math.min(attempts, MAX_ATTEMPTS)} ${deaths} ${notBefore} ${JSON.stringify(key)}\n`;
 }
 
 /**
