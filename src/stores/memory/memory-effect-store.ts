@@ -2,9 +2,11 @@
 import { deferred, endsWithin } from '../../core/base/waits.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
+import { rolledBackByHandlerError } from '../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes } from '../../ports/effect-store.js';
 
 interface MemoryTransaction {
+  onCommit(effect: () => void): void;
   commit(): void;
   rollback(): void;
 }
@@ -39,6 +41,8 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
     this.#transactionEndByKey.set(key, promise);
     const tx = this.#createTransaction();
     let isOpen = true;
+    let isCommitted = false;
+    tx.onCommit(() => (isCommitted = true));
     const end = (): void => {
       // Another transaction may hold the key by now.
       if (isOpen) this.#transactionEndByKey.delete(key);
@@ -54,8 +58,9 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
       transaction: {
         tx,
         commit: async (recorded) => {
-          this.#recordedOutcomes.set(key, recorded);
           tx.commit();
+          if (!isCommitted) throw rolledBackByHandlerError(this.name);
+          this.#recordedOutcomes.set(key, recorded);
           end();
         },
         rollback: async () => abort(),

@@ -3,6 +3,7 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
+import { rolledBackByHandlerError } from '../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
@@ -134,7 +135,7 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
         throw toPostgresStoreError(this.#deps.storeName, doing, error);
       });
     // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
-    if (!(await this.#deps.recordOutcome(run, outcome))) throw this.#rolledBackByHandlerError();
+    if (!(await this.#deps.recordOutcome(run, outcome))) throw rolledBackByHandlerError(this.#deps.storeName);
     this.#isCommitting = true;
     try {
       await this.#connection.commit();
@@ -168,11 +169,5 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
         cause: known.cause,
       },
     );
-  }
-
-  #rolledBackByHandlerError(): PulseworkError {
-    const rule =
-      'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead';
-    return new PulseworkError('STORE_FAILED', `store "${this.#deps.storeName}": ${rule}`);
   }
 }

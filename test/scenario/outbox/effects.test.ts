@@ -95,6 +95,22 @@ describe('a handler with a transactional inbox (`effects`)', () => {
     expect([runs, written, await sent()]).toEqual([2, [1], [1]]);
   });
 
+  it.each([
+    ['it rolls back its transaction itself', (tx: MemoryOutboxTransaction) => tx.rollback()],
+    ['its commit fails', (tx: MemoryOutboxTransaction) => tx.onCommit(() => expect.unreachable('constraint violated'))],
+  ])('runs again and publishes its message once if %s', async (_case, spoil) => {
+    const { world, outbox, handler, sent } = worldWithEffects();
+    let runs = 0;
+    const spoilsOnce = handler((_order, tx) => {
+      if (++runs === 1) spoil(tx);
+      return success();
+    });
+    await world.start({ handlers: [spoilsOnce], outbox });
+    await world.publish('orders', { id: 1 });
+    await world.clock.advanceBy(10_000);
+    expect([runs, await sent(), world.backlog('orders', 'billing')]).toEqual([2, [1], 0]);
+  });
+
   it('fails if it returns outgoing messages, which would be outside its transaction', async () => {
     const { world, outbox, written, handler } = worldWithEffects();
     await world.start({ handlers: [handler(() => success(receipts.message(1)))], outbox });

@@ -2,6 +2,7 @@
 // SQLite allows one writer and one transaction per connection.
 import { PulseworkError } from '../../../core/base/errors.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
+import { rolledBackByHandlerError } from '../../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../../ports/effect-store.js';
 import { enableDurableCommits, withBusyTimeout } from '../database/temporary-settings.js';
 import { toSqliteConnection, type SqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
@@ -119,9 +120,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
 
   #recordOutcome(key: string, outcome: RecordedOutcome, ttlMs: number): void {
     if (!this.#statements.recordOutcome(key, EFFECT_CLAIM_OWNER, outcome, ttlMs))
-      throw this.#rolledBackError(
-        'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead',
-      );
+      throw rolledBackByHandlerError(this.name);
     this.#commitCount += 1;
     if (this.#commitCount % COMMITS_BETWEEN_PURGES === 0) this.#statements.purgeExpired();
   }
