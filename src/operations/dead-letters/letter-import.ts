@@ -148,7 +148,7 @@ export class LetterImport {
     const contents = new StoredLetterSet();
     this.#storedByTopic.set(key, contents);
     if (this.#options.dryRun === true && !(await this.#topicDirectory.has(topic))) return contents;
-    const backlog = await TopicBacklog.open(queues, this.#topicDirectory, this.#cursorDeps);
+    const backlog = await TopicBacklog.open(queues, await this.#topicDirectory.partitionsOf(topic), this.#cursorDeps);
     this.#backlogs.push(backlog);
     for (let entry = await backlog.next(); entry !== undefined; entry = await backlog.next())
       for (const { letter } of entry.letters) contents.add(letter, letter.message.properties[IMPORTED_FROM_PROPERTY]);

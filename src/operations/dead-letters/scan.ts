@@ -1,5 +1,6 @@
 // One pass over the queues of a query: selection, progress and cancellation.
 import { Alarm } from '../../core/base/timers.js';
+import { fullTopicName } from '../../core/message/topic-name.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { Clock } from '../../ports/clock.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
@@ -60,8 +61,8 @@ export class Scan {
     const consumerName = this.#startPlan.context.consumerName('dead-letters');
     const services = { transport, clock, signal, consumerName };
     const found = await findQueues(this.#startPlan, this.#query, this.topicDirectory);
-    for (const queues of groupBy(found, ({ topic }) => topic).values()) {
-      const opening = TopicBacklog.open(queues, this.topicDirectory, services, this.#query.snapshot);
+    for (const [topic, queues] of groupBy(found, (queue) => queue.topic)) {
+      const opening = TopicBacklog.open(queues, await this.#selectPartitions(topic), services, this.#query.snapshot);
       const backlog = await opening.catch((error: unknown) => {
         if (!signal.aborted) throw error;
       });
@@ -116,6 +117,13 @@ export class Scan {
     await Promise.all(this.backlogs.map((backlog) => backlog.close()));
     this.#query.onProgress?.({ ...this.counts });
     this.#failureController.signal.throwIfAborted();
+  }
+
+  /** A query that names one partition must not reach the letters of the others. */
+  async #selectPartitions(topic: string): Promise<readonly string[]> {
+    const named = fullTopicName(this.#query.topic ?? topic, this.#startPlan.options.namespace);
+    const partitions = await this.topicDirectory.partitionsOf(topic);
+    return named === topic ? partitions : partitions.filter((partition) => partition === named);
   }
 
   #onReportTimer(): void {

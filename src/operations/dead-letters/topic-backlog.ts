@@ -1,4 +1,4 @@
-// Reads the letters of one dead letter topic, oldest first, from all its partitions and retaining subscriptions.
+// Reads the letters of one dead letter topic, oldest first, from its partitions and retaining subscriptions.
 //
 // Each partition has its own cursor, because one consumer would interleave them differently on every scan. Each
 // subscription of a shared topic holds a copy of every letter, so the copies are read together and removed together.
@@ -6,7 +6,7 @@ import { comparePositions } from '../../core/client/entry-order.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import { BacklogCursor, type CursorDependencies, type EntryMessages } from './backlog-cursor.js';
-import type { DeadLetterQueue, TopicDirectory } from './queues.js';
+import type { DeadLetterQueue } from './queues.js';
 import { StoredLetter } from './stored-letter.js';
 import type { DeadLetterSnapshot } from './types.js';
 
@@ -48,14 +48,13 @@ export class TopicBacklog {
   /** @param queues the subscriptions of one topic, in the order in which every operation locks them. */
   static async open(
     queues: readonly [DeadLetterQueue, ...DeadLetterQueue[]],
-    directory: TopicDirectory,
+    partitions: readonly string[],
     deps: CursorDependencies,
     snapshot?: DeadLetterSnapshot,
   ): Promise<TopicBacklog> {
     const backlog = new TopicBacklog(deps.signal);
     try {
-      for (const partition of await directory.partitionsOf(queues[0].topic))
-        await backlog.#openPartition(partition, queues, deps, snapshot);
+      for (const partition of partitions) await backlog.#openPartition(partition, queues, deps, snapshot);
       return backlog;
     } catch (error) {
       await backlog.close();

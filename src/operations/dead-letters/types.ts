@@ -14,7 +14,7 @@ export type DeadLetterSnapshot = Readonly<Record<string, string>>;
 
 /** Selects letters. A letter must match every field that is set. */
 export interface DeadLetterQuery {
-  /** The dead letter topic, as named on the broker. @default the dead letter topics of all handlers */
+  /** The dead letter topic or partition, as named on the broker. @default the dead letter topics of all handlers */
   readonly topic?: string | undefined;
   /** The subscription that retains the letters of `topic`. @default the handler's `deadLetterSubscription` */
   readonly subscription?: string | undefined;

@@ -124,6 +124,18 @@ describe('two letters with the same first origin', () => {
   });
 });
 
+it('a purge that names one partition keeps the letters of the others', async () => {
+  broker.createPartitionedTopic(world.queue, 3);
+  await world.store(9);
+  const letters = world.letters();
+  const others = (await listAll(letters)).filter(({ id }) => !id.endsWith(':1'));
+
+  await letters.purge({ topic: 'orders-billing-DLQ-partition-1' });
+
+  expect(others).not.toHaveLength(9);
+  expect(await listAll(letters, { topic: 'orders-billing-DLQ' })).toEqual(others);
+});
+
 it('the limit of a purge counts a skipped message, as the limit of an export does', async () => {
   const publisher = await world.transport().publisher('parked', { initialSubscription: 'desk' });
   for (const properties of [{}, { REAL_TOPIC: world.source }, { REAL_TOPIC: world.source }])
