@@ -90,6 +90,7 @@ function toJsonTree(value: unknown, parents: readonly object[]): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') return `[${typeof value}]`;
   if (typeof value !== 'object' || value === null || value instanceof RawJsonNumber) return value;
   if (types.isUint8Array(value)) return new RedactableBytes(Buffer.from(value));
+  if (types.isArrayBuffer(value)) return new RedactableBytes(Buffer.from(value));
   if (parents.includes(value)) return '[circular]';
   if (parents.length >= MAX_DEPTH) return '[nested too deeply]';
   const path = [...parents, value];

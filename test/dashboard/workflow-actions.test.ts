@@ -142,3 +142,19 @@ test('a bulk retry selects a failed detached child, which the retry of its paren
   expect(first).toEqual(['detached', 'parent']);
   expect(await selectedIds()).toEqual(first);
 });
+
+test.for([
+  ['a Buffer', Buffer.from('Bearer abc'), { base64: btoa('[redacted]') }],
+  ['an ArrayBuffer', new TextEncoder().encode('Bearer abc').buffer, { base64: btoa('[redacted]') }],
+  ['a Map', new Map([['pin', 4711]]), { pin: '[redacted]' }],
+  ['a bigint', { pin: 4711n }, { pin: '[redacted]' }],
+  ['a history without secrets', 4711n, { $pulsework: 'bigint', value: '4711' }],
+] as const)('an export applies the redaction rules to %s', async ([, value, exported], context) => {
+  const vault = defineWorkflow({ name: 'vault', version: 1, input: z.string(), run: async () => value });
+  const shop = await openShop(context, { definitions: [vault], redact: [/Bearer \S+/g, /"pin":\d+/g] });
+  await (await shop.workflows.start(vault, { id: 'a', input: 'tea' })).result();
+
+  const { body } = await callApi<string>(shop.board, 'workflows/export?name=vault&id=a&download=history');
+
+  expect(JSON.parse(body)).toMatchObject({ record: { result: exported } });
+});

@@ -1,6 +1,7 @@
 // The responses of the workflow routes. Ids stay whole, because links need them. Other text is redacted and bounded.
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { JournalError } from '../../core/records/workflow-journal.js';
+import { renderValueNonBlocking } from '../../operations/render-value.js';
 import { canRetry } from '../../operations/workflows/actions.js';
 import { describeErrorOrWait, describeScheduleTiming } from '../../operations/workflows/descriptions.js';
 import type { Span, SpanAttempt } from '../../operations/workflows/spans.js';
@@ -8,6 +9,7 @@ import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
+import type { WorkflowHistory } from '../../workflow/workflow-handle.js';
 import { previewText, renderValue, type ValuePreview } from '../value-preview.js';
 import type { RouteRequest } from '../route.js';
 
@@ -122,6 +124,17 @@ export async function spanView(span: Span, request: RouteRequest, redact: Redact
     heartbeatMs: span.heartbeat?.atMs,
     progress: await previewStoredValue('progress', span.heartbeat?.progress, request, redact),
   };
+}
+
+/** The stored form of bytes, maps and bigints hides secrets from the rules, so it is kept only if nothing matches. */
+export async function historyPreview(
+  history: WorkflowHistory,
+  request: RouteRequest,
+  redact: Redact | undefined,
+): Promise<ValuePreview> {
+  const decoded = fromStoredValue(history);
+  const hasSecret = redact !== undefined && (await renderValueNonBlocking(decoded, redact)).redacted;
+  return request.createPreview('history', hasSecret ? decoded : history, redact);
 }
 
 export function scheduleRow(schedule: ScheduleDescription, redact: Redact | undefined): ScheduleRow {

@@ -16,6 +16,7 @@ import { HttpError, postRoute, getRoute, type Route, type RouteRequest } from '.
 import { ReadCache } from '../read-cache.js';
 import { workflowChangeRoutes } from './workflow-changes.js';
 import {
+  historyPreview,
   scheduleRow,
   spanRow,
   spanView,
@@ -106,7 +107,7 @@ function readRoutes(operations: WorkflowOperations, reads: ReadCache, { clock }:
     }),
     getRoute('workflows/export', async (request) => {
       const history = await workflowHandleOf(operations, request).history();
-      return request.createPreview('history', history, operations.redactRuleFor(history.record.name));
+      return historyPreview(history, request, operations.redactRuleFor(history.record.name));
     }),
     getRoute('workflows/show', async (request) => {
       const name = request.text('name');
