@@ -6,7 +6,8 @@ import { isScalableTopic, localName } from '../core/message/topic-name.js';
 import type { PayloadReader } from '../runtime/base/payload.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
 import { planApplication } from './application-plan.js';
-import type { PulseworkConfig } from './config.js';
+import { resolveFullTopicName, type PulseworkConfig } from './config.js';
+import { WorkflowHandlers } from './workflow-handlers.js';
 
 type JsonObject = Record<string, unknown>;
 type Channel = JsonObject & { readonly messages: JsonObject };
@@ -25,6 +26,12 @@ export function asyncApiDocument(
   const document = new AsyncApiBuilder();
   for (const [topic, declared] of topics) document.declareTopic(topic, declared);
   for (const plan of plans) addHandler(document, plan);
+  for (const { name, options } of new WorkflowHandlers(config.workflows).declaredWorkflows)
+    for (const output of options.publishes ?? []) {
+      const topic = resolveFullTopicName(config, output.name);
+      if (!topics.has(topic)) document.declareTopic(topic, output);
+      document.addOperation(name, 'send', topic, 'Publishes outgoing messages.');
+    }
   return {
     asyncapi: '3.0.0',
     info,

@@ -1,7 +1,7 @@
 // Operations on the trigger and event topics of workflows.
 import { consoleLogger, poison, success, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
-import { DeadLetters, startApplication } from 'pulsework/operations';
+import { DeadLetters, asyncApiDocument, startApplication } from 'pulsework/operations';
 import { defineWorkflow, memoryWorkflowStore, startOn, workflowEvents } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
@@ -89,4 +89,16 @@ it('planApplication() and the explain command use only the triggers of the newes
   expect(stdout).toContain('orders-pulsework-workflow-checkout-DLQ');
   expect(stdout).not.toContain('legacy');
   expect(planApplication(config).topics.get('persistent://public/default/orders')).toBe(orders);
+});
+
+it('the AsyncAPI document describes the topics that a workflow publishes to', () => {
+  const publishes = [topic('labels', { payload: z.string() })];
+  const ship = defineWorkflow({ name: 'ship', version: 1, input: z.string(), publishes, run: async () => '' });
+  const config = { workflows: { store: memoryWorkflowStore(), definitions: [ship] } };
+
+  expect(asyncApiDocument(config, { title: 'Shipping', version: '1' })).toMatchObject({
+    channels: { labels: { address: 'persistent://public/default/labels' } },
+    operations: { 'ship.send.labels': { action: 'send', channel: { $ref: '#/channels/labels' } } },
+    components: { messages: { labels: { payload: { type: 'string' } } } },
+  });
 });
