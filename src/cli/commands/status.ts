@@ -4,7 +4,12 @@ import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { endsWithin } from '../../core/base/waits.js';
 import type { ReadResult } from '../../operations/monitor/cached-read.js';
-import { judgeOutbox, readOutboxBacklog, type StoredBacklog } from '../../operations/monitor/outbox-figures.js';
+import {
+  formatWaitingCount,
+  judgeOutbox,
+  readOutboxBacklog,
+  type StoredBacklog,
+} from '../../operations/monitor/outbox-figures.js';
 import type { OutboxFigures, WorkerRow } from '../../operations/monitor/types.js';
 import { belongsToApplication } from '../../operations/monitor/worker-rows.js';
 import { checkConsumers, type ConsumerCheck } from '../../operations/workers/silent-consumers.js';
@@ -91,7 +96,7 @@ function printOutbox(out: Output, { backlog, skipped, readError, problem }: Outb
     const { waiting, refused, oldestAgeMs } = backlog;
     const oldest = oldestAgeMs === undefined ? '' : `, the oldest for ${NUMBER_FORMAT.format(oldestAgeMs / 1_000)} s`;
     out.printLine(
-      `Outbox: ${NUMBER_FORMAT.format(waiting)} waiting${oldest}; ${NUMBER_FORMAT.format(refused)} rejected.`,
+      `Outbox: ${formatWaitingCount(waiting)} waiting${oldest}; ${NUMBER_FORMAT.format(refused)} rejected.`,
     );
   }
   if (problem !== undefined) out.printLine(`${problem.title}: ${problem.cause}`);

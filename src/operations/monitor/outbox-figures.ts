@@ -2,6 +2,7 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import { formatDuration } from '../../core/base/format-duration.js';
 import { seconds } from '../../core/base/options.js';
+import { PENDING_ROW_COUNT_LIMIT } from '../../core/records/outbox-record.js';
 import type { Clock } from '../../ports/clock.js';
 import type { OutboxStore } from '../../ports/outbox-store.js';
 import { databaseOf } from '../../ports/store-database.js';
@@ -56,6 +57,11 @@ export function judgeOutbox(
   };
 }
 
+/** A store stops counting at a limit. */
+export function formatWaitingCount(waiting: number): string {
+  return waiting.toLocaleString('en-US') + (waiting === PENDING_ROW_COUNT_LIMIT ? '+' : '');
+}
+
 function findProblem(
   backlog: OutboxBacklog | undefined,
   reports: readonly ReportedOutbox[],
@@ -68,7 +74,7 @@ function findProblem(
   if (readError !== undefined) return { title: 'Cannot read the outbox', cause: readError };
   if (oldestAgeMs < BEHIND_AFTER_MS) return undefined;
   const age = formatDuration(seconds(Math.floor(oldestAgeMs / 1_000)));
-  const cause = `${pluralizeCount(waiting, 'message is', 'messages are')} waiting, the oldest for ${age}. Check the workers' logs.`;
+  const cause = `${formatWaitingCount(waiting)} ${waiting === 1 ? 'message is' : 'messages are'} waiting, the oldest for ${age}. Check the workers' logs.`;
   return { title: 'The outbox is behind', cause };
 }
 
