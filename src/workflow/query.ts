@@ -1,6 +1,8 @@
 // Answers a query by replaying the workflow's journal and then its pending events. No commands are performed.
-import { toError } from '../core/base/errors.js';
+import { PulseworkError, toError } from '../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../core/base/option-table.js';
+import { seconds } from '../core/base/options.js';
+import { endsWithin } from '../core/base/waits.js';
 import { hasEnded } from '../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
 import { Execution, type ExecutionDependencies } from './replay/execution.js';
@@ -13,6 +15,7 @@ import type { ActivationDependencies } from './worker/base/activation-dependenci
 import { Inbox } from './worker/activation/inbox.js';
 import { immediateResultEntry } from './worker/commands/new-commands.js';
 
+export const DEFAULT_QUERY_TIMEOUT_MS = seconds(30);
 const MAX_SIMULATED_COMMAND_RESULTS = 1_000;
 
 export type QueryDependencies = ExecutionDependencies &
@@ -45,7 +48,7 @@ export async function computeStoredQueryAnswer(
   machine: QueryDependencies,
   call: QueryCall,
 ): Promise<{ readonly workflow: DeclaredWorkflow; readonly value: unknown }> {
-  const { key, name } = call;
+  const { key, name, timeoutMs = DEFAULT_QUERY_TIMEOUT_MS } = call;
   const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
   if (snapshot === undefined) throw workflowNotFoundError(key);
@@ -70,8 +73,14 @@ export async function computeStoredQueryAnswer(
     const message = `workflow ${describeKey(key)} has no query ${JSON.stringify(name)}; registered queries: ${known}`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
+  const answering = (async () => toStoredValue(await answer(input.value), 'it'))();
+  // The replay goes no further, so a handler that awaits an open operation of the workflow never returns.
+  if (!(await endsWithin(machine.clock, Promise.allSettled([answering]), timeoutMs))) {
+    const message = `query ${JSON.stringify(name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; its handler must not wait for the workflow's operations`;
+    throw new PulseworkError('CALL_TIMED_OUT', message);
+  }
   try {
-    return { workflow, value: toStoredValue(await answer(input.value), 'it') };
+    return { workflow, value: await answering };
   } catch (error) {
     throw queryError(call, `cannot be answered: ${toError(error).message}`, { cause: error });
   }

@@ -1,0 +1,45 @@
+// Queries whose handlers are asynchronous, on a worker and from a client.
+import { minutes, seconds } from 'pulsework';
+import { testRuntime } from 'pulsework/testing';
+import { WorkflowClient, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+
+const order = defineWorkflow({
+  name: 'order',
+  version: 1,
+  input: z.null(),
+  async run(flow) {
+    const payment = flow.signal('paid');
+    flow.query('payment', () => payment);
+    flow.query('status', async () => 'unpaid');
+    await payment;
+  },
+});
+
+it.each(['worker', 'client'] as const)(
+  "a %s's query that awaits an open operation times out, and does not hold up later queries",
+  async (caller) => {
+    const store = memoryWorkflowStore();
+    await using kit = await testRuntime({
+      workflows: { store, definitions: [order], concurrency: 2, scanIntervalMs: seconds(5) },
+      workflowStore: store,
+    });
+    const client = await WorkflowClient.connect({ runtime: kit.runtime, store, contracts: [order] });
+    const workflows = { worker: kit.workflows, client }[caller];
+    const answers: unknown[] = [];
+    const ask = (name: string): void =>
+      void workflows.query(order, 'a', name).then(
+        (answer) => answers.push(answer),
+        (error: unknown) => answers.push(error),
+      );
+    await workflows.start(order, { id: 'a', input: null });
+    for (let i = 0; i < 3; i++) ask('payment');
+    await kit.advanceBy(minutes(1));
+    ask('status');
+    await kit.advanceBy(minutes(1));
+
+    const timedOut = { code: 'CALL_TIMED_OUT' };
+    expect(answers).toMatchObject([timedOut, timedOut, timedOut, 'unpaid']);
+  },
+);
