@@ -43,8 +43,7 @@ import { runQueryOnWorker } from './remote-query.js';
 import { isStringMap, signalOfStartEvent, type StartEvent } from './events/event-message.js';
 import { EventSender, type SendResult } from './event-sender.js';
 import { followProgress } from './follow.js';
-import { toStoredValue } from './define/plain-value.js';
-import { validateValue } from './define/runnable-workflow.js';
+import { toValidatedStoredValue } from './define/runnable-workflow.js';
 import { generateUuid } from './replay/seeded-values.js';
 import { workflowTimeline } from './timeline.js';
 import {
@@ -325,7 +324,7 @@ export class WorkflowClient {
    * Calls the handler registered with `flow.query`. A worker replays the recorded history and runs no steps. `Workflows`
    * does that itself, and a `WorkflowClient` asks a worker.
    * @throws WorkflowError WORKFLOW_NOT_FOUND, WORKFLOW_DIVERGED, WORKFLOW_VALUE_INVALID
-   * @throws PulseworkError CALL_TIMED_OUT if no worker answers a client
+   * @throws PulseworkError CALL_TIMED_OUT if no worker answers a client, or the handler does not return
    */
   query<W extends WorkflowReference, N extends string>(
     workflow: W,
@@ -529,11 +528,13 @@ export class WorkflowClient {
 
   async #buildStartEvent(key: WorkflowKey, options: StartOptions): Promise<StartEvent> {
     const newest = this.#host.versions(key.name)[0];
-    const checked = await validateValue(newest?.options.input, options.input);
-    if ('problem' in checked) throw invalidValueError(key, `its input does not match the schema: ${checked.problem}`);
-    const input = toStoredValue(options.input, `the input of workflow ${describeKey(key)}`);
     const hasHandle = this.#permitsIdReuse(key) || undefined;
-    const { attributes, eventId = hasHandle && this.#newId() } = options;
+    const attributes = options.attributes && { ...options.attributes };
+    const { eventId = hasHandle && this.#newId() } = options;
+    const what = `the input of workflow ${describeKey(key)}`;
+    const checked = await toValidatedStoredValue(newest?.options.input, options.input, what);
+    if ('problem' in checked) throw invalidValueError(key, `its input does not match the schema: ${checked.problem}`);
+    const input = checked.value;
     return { v: 1, id: key.id, kind: 'start', version: newest?.options.version, input, attributes, eventId, hasHandle };
   }
 
@@ -558,11 +559,10 @@ export class WorkflowClient {
         key,
         `its definition does not declare the signal ${JSON.stringify(name)}; declared signals: ${Object.keys(signals).join(', ')}`,
       );
-    const checked = await validateValue(signals?.[name], payload);
-    if ('problem' in checked) throw invalidValueError(key, `signal ${JSON.stringify(name)}: ${checked.problem}`);
-    const plain = toStoredValue(payload, `signal ${JSON.stringify(name)}`);
     const eventId = options.eventId ?? this.#newId();
-    return { eventId, name, payload: plain };
+    const checked = await toValidatedStoredValue(signals?.[name], payload, `signal ${JSON.stringify(name)}`);
+    if ('problem' in checked) throw invalidValueError(key, `signal ${JSON.stringify(name)}: ${checked.problem}`);
+    return { eventId, name, payload: checked.value };
   }
 
   #resolveKeyForStart(

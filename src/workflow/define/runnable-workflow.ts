@@ -4,7 +4,7 @@ import { toError } from '../../core/base/errors.js';
 import { formatValidationIssues } from '../../runtime/base/payload.js';
 import type { WorkflowMethod, WorkflowOptions } from './definition.js';
 import type { RunWithDeterminismGuard } from './determinism.js';
-import { fromStoredValue } from './plain-value.js';
+import { fromStoredValue, toStoredValue } from './plain-value.js';
 
 /** The part of a definition that a client knows. */
 export interface DeclaredWorkflow {
@@ -30,6 +30,27 @@ export async function validateStoredValue(
     return await validateValue(schema, fromStoredValue(stored));
   } catch (error) {
     return { problem: `it cannot be read: ${toError(error).message}` };
+  }
+}
+
+/**
+ * Validates a caller's value and returns its stored form, which is taken at once because the caller may change the value.
+ * @throws WorkflowError WORKFLOW_VALUE_INVALID if the value matches the schema but cannot be stored
+ */
+export async function toValidatedStoredValue(
+  schema: StandardSchemaV1 | undefined,
+  value: unknown,
+  what: string,
+): Promise<ValidationResult> {
+  const validating = validateValue(schema, value);
+  try {
+    const stored = toStoredValue(value, what);
+    const checked = await validating;
+    return 'problem' in checked ? checked : { value: stored };
+  } catch (error) {
+    const checked = await validating;
+    if ('problem' in checked) return checked;
+    throw error;
   }
 }
 

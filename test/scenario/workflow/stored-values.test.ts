@@ -1,7 +1,9 @@
 // What a workflow stores of its values and errors, how records are listed, and how long they are kept.
 import { days, hours, poison } from 'pulsework';
-import { memoryWorkflowStore } from 'pulsework/workflow';
+import { testWorkflow } from 'pulsework/testing';
+import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
 import { main } from '../../support/workflow/deploys.js';
 import { NO_SCANS, define } from '../../support/workflow/fleet-tools.js';
 import { startInKit } from '../../support/workflow/started-in-kit.js';
@@ -110,4 +112,23 @@ it('a finished workflow is kept for 30 days by default', async () => {
   await fleet.advanceBy(hours(3));
 
   expect(await handle.describe()).toBeUndefined();
+});
+
+it('start() and signal() send their values as they were at the call, although the caller changes them before it awaits', async () => {
+  const echo = defineWorkflow({
+    name: 'echo',
+    version: 1,
+    input: z.object({ count: z.number() }),
+    run: async (flow, input) => [input, await flow.signal('next')],
+  });
+  await using test = await testWorkflow(echo);
+  const [value, attributes] = [{ count: 1 }, { region: 'eu' }];
+  const starting = test.workflows.start(echo, { id: 'a', input: value, attributes });
+  [value.count, attributes.region] = [2, 'us'];
+  const signalling = test.workflows.signal(echo, 'a', 'next', value);
+  value.count = 3;
+  await Promise.all([starting, signalling]);
+
+  expect(await test.result(echo, 'a')).toEqual([{ count: 1 }, { count: 2 }]);
+  expect(await test.describe(echo, 'a')).toMatchObject({ attributes: { region: 'eu' } });
 });
