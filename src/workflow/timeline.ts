@@ -320,8 +320,8 @@ function formatColumns(lines: readonly Line[], startMs: number): readonly string
     ...line,
     time: Number.isNaN(atMs) ? 'now' : formatDuration(Math.max(0, atMs - startMs)),
   }));
-  const timeWidth = Math.max(...shown.map(({ time }) => time.length));
-  const subjectWidth = Math.max(...shown.map(({ subject }) => subject.length));
+  const timeWidth = shown.reduce((width, { time }) => Math.max(width, time.length), 0);
+  const subjectWidth = shown.reduce((width, { subject }) => Math.max(width, subject.length), 0);
   return shown.map(({ time, subject, detail }) =>
     `  ${time.padEnd(timeWidth)}  ${subject.padEnd(subjectWidth)}  ${detail}`.trimEnd(),
   );

@@ -177,3 +177,14 @@ it('the timeline shows what a workflow waits for, and when its current run began
     'expected/timeline-waiting.txt',
   );
 });
+
+it('workflowTimeline formats a history with more lines than a function call can have arguments', async () => {
+  const empty = define('empty', async () => undefined);
+  await using test = await testWorkflow(empty);
+  await test.start(empty, { id: 'e', input: null });
+  const history = await test.history(empty, 'e');
+  const entry = { kind: 'resumed', atMs: history.record.createdMs } as const;
+  const journal = Array.from({ length: 130_000 }, () => entry);
+
+  expect(workflowTimeline({ ...history, journal }).split('\n')).toHaveLength(130_003);
+});
