@@ -133,7 +133,7 @@ function observeWithMiddleware(
       report = () => {
         for (const [id, instance] of rootRequest.requestScope) {
           if (!wanted.has(tokens.get(id))) continue;
-          if (instance instanceof Promise) instance.then(onInstance, () => undefined);
+          if (isThenable(instance)) instance.then(onInstance, () => undefined);
           else onInstance(instance);
         }
       };
@@ -145,6 +145,11 @@ function observeWithMiddleware(
       report();
     }
   });
+}
+
+/** As in Inversify. `instanceof` misses native promises if a library such as zone.js has replaced `Promise`. */
+function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as Partial<PromiseLike<unknown>> | undefined)?.then === 'function';
 }
 
 function plannedBindingsOfRequest(
