@@ -175,3 +175,17 @@ it.each([
   expect(second!.createdMs - first!.endedMs!).toBeGreaterThanOrEqual(0);
   expect(second!.createdMs - first!.endedMs!).toBeLessThanOrEqual(lateMs);
 });
+
+it('the overlap policy counts an unfinished fork of a scheduled workflow', async () => {
+  await using test = await startAt();
+  await test.workflows.schedules.set(report, 's', { ...HOURLY, input: minutes(50), overlap: 'skip' });
+  await test.advanceBy(minutes(115));
+  await test.fork(report, 's@2030-01-01T01:00:00.000Z', { id: 'copy', from: 'work' });
+  await test.advanceBy(minutes(70));
+
+  expect((await test.workflows.list()).map(({ id }) => id)).toEqual([
+    's@2030-01-01T01:00:00.000Z',
+    'copy',
+    's@2030-01-01T03:00:00.000Z',
+  ]);
+});
