@@ -203,3 +203,27 @@ it(
       expect(await workflowRetriesCampaign.run(seed, 0, {}), `seed ${seed}`).toEqual([]);
   },
 );
+
+it('signals that a retry did not read reach the run after continueAsNew before newer ones', async () => {
+  const ship = failingOn(1);
+  const main = define(async (flow, input) => {
+    if (input === 1) return [await flow.signal('note'), await flow.signal('note'), await flow.signal('note')];
+    try {
+      await flow.step('ship', ship);
+    } catch (error) {
+      await flow.signal('note');
+      await flow.signal('note');
+      throw error;
+    }
+    await flow.sleep('nap', minutes(1));
+    return flow.continueAsNew(1);
+  });
+  await using test = await testWorkflow(main);
+  await test.start(main, START);
+  for (const note of [1, 2]) await test.signal(main, '1', 'note', note);
+  await test.settled();
+  await test.retry(main, '1');
+  await test.signal(main, '1', 'note', 3);
+
+  expect(await test.result(main, '1')).toEqual([1, 2, 3]);
+});

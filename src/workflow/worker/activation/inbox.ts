@@ -20,6 +20,13 @@ import type { TimeAndRandom } from '../../replay/step-end.js';
 import { RejectedUpdates } from './rejected-updates.js';
 import { effectOfReply } from '../commands/remote-steps.js';
 
+/** Marks the signals that a retry passes on to its continuation. They arrived before everything else in the inbox. */
+export const KEPT_SIGNAL_ID_PREFIX = '/kept/';
+
+function isKeptSignal({ eventId }: InboxEvent): boolean {
+  return eventId.startsWith(KEPT_SIGNAL_ID_PREFIX);
+}
+
 /** An item without any of these fields is consumed and has no effect. */
 interface InboxEffect {
   readonly entry?: JournalEntry | undefined;
@@ -53,7 +60,8 @@ export class Inbox {
 
   constructor(record: WorkflowRecord, events: readonly InboxEvent[]) {
     this.#record = record;
-    this.add(events);
+    this.add(events.filter(isKeptSignal));
+    this.add(events.filter((event) => !isKeptSignal(event)));
   }
 
   /** The `seq` of the latest event fetched. */
@@ -85,7 +93,7 @@ export class Inbox {
       const item = decodeEventFor(this.#record, event);
       if (!this.rejectedUpdates.add(item, event.seq)) this.#seqByItem.set(item, event.seq);
     }
-    this.#lastSeenSeq = events.at(-1)?.seq ?? this.#lastSeenSeq;
+    this.#lastSeenSeq = Math.max(this.#lastSeenSeq, events.at(-1)?.seq ?? 0);
   }
 
   /**

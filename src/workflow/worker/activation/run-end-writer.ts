@@ -9,7 +9,7 @@ import type { Execution } from '../../replay/execution.js';
 import type { ActivationLog } from './activation-log.js';
 import type { ActivationWriter, WriteContext } from './activation-writer.js';
 import { allowsReuse, carryOverStarts, passesOnAllSignals, startsNextRun } from '../intake/id-reuse.js';
-import type { Inbox } from './inbox.js';
+import { KEPT_SIGNAL_ID_PREFIX, type Inbox } from './inbox.js';
 import type { PendingWrite } from './pending-write.js';
 import type { WorkflowEndWrite } from './workflow-end.js';
 
@@ -128,7 +128,7 @@ export class RunEndWriter {
       await this.#writer.appendToOwnInbox({
         kind: 'signal',
         name,
-        eventId: `kept/${record.seed}/${key}`,
+        eventId: `${KEPT_SIGNAL_ID_PREFIX}${record.seed}/${key}`,
         payload: value,
       });
   }
