@@ -7,6 +7,7 @@ import type { Command } from './command.js';
 import { StepCommand } from './commands/step.js';
 import type { JournalFormat } from './journal-format.js';
 import type { CancellationScope } from './cancellation-scope.js';
+import { MAX_REJECTED_CALLS_PER_TURN } from './scopes.js';
 
 export class Cancellation {
   /** The code has not seen the cancellation, so new operations reject and the method cannot complete. */
@@ -18,6 +19,7 @@ export class Cancellation {
   readonly #format: Pick<JournalFormat, 'has'>;
   #commandsToReject: Command[] = [];
   #commandCountAtRequest: number | undefined;
+  #preventedCallsInTurn = 0;
 
   constructor(format: Pick<JournalFormat, 'has'>) {
     this.#format = format;
@@ -53,6 +55,13 @@ export class Cancellation {
     if (owesCancellation) this.isPendingDelivery = !isCancellation(error);
   }
 
+  /** @returns false if a loop keeps catching the rejection without waiting, which would block the event loop */
+  preventContinueAsNew(): boolean {
+    if (!this.#format.has('cancelsEveryBranch')) this.isPendingDelivery = false;
+    this.hasPreventedContinueAsNew = true;
+    return ++this.#preventedCallsInTurn <= MAX_REJECTED_CALLS_PER_TURN;
+  }
+
   /** Rejects an operation that was issued while the cancellation is pending. */
   queueRejection(command: Command): void {
     if (this.#format.has('cancelsEveryBranch')) return void this.#commandsToReject.push(command);
@@ -60,8 +69,12 @@ export class Cancellation {
     command.reject(workflowCancelledError());
   }
 
-  /** Returns the operations to reject in a turn of their own, so that cleanup code is not intercepted too. */
+  /**
+   * Call at the end of a turn. Returns the operations to reject in a turn of their own, so that cleanup code is not
+   * intercepted too.
+   */
   takeCommandsToReject(): readonly Command[] {
+    this.#preventedCallsInTurn = 0;
     if (!this.#format.has('cancelsEveryBranch')) return this.#commandsToReject;
     this.isPendingDelivery = false;
     return this.#commandsToReject.splice(0);

@@ -51,6 +51,7 @@ interface FlowExecution {
   readonly signalHandlers: SignalHandlers;
   readonly scopes: CancellationScopes;
   readonly resultsFromEarlierRun: EarlierRun | undefined;
+  reusedCondition: string | undefined;
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
   randomValues(): RandomValues;
   issue(name: string, work: WorkflowCommandSpec): Command;
@@ -62,6 +63,7 @@ type CommandOrScope = Command | CancellationScope;
 
 /** The waits and scopes behind each flow promise, so that a race can cancel its losers. */
 const OPERATIONS_BY_PROMISE = new WeakMap<object, readonly CommandOrScope[]>();
+const CONDITION_PROMISES = new WeakSet<object>();
 
 export function createFlow(execution: FlowExecution): Flow {
   const { record } = execution;
@@ -236,10 +238,9 @@ function waitForCondition(
     check.throwIfAny();
     return { command: 'signal', schema: undefined, timeoutMs, condition };
   });
-  return linkPromiseToOperations(
-    [wait],
-    wait.then((value) => value === true),
-  );
+  const isMet = wait.then((value) => value === true);
+  CONDITION_PROMISES.add(isMet);
+  return linkPromiseToOperations([wait], isMet);
 }
 
 /** Issues a command. Invalid arguments block the workflow, because no retry or compensation can fix them. */
@@ -367,8 +368,15 @@ function linkPromiseToOperations<T extends Promise<unknown>>(promises: readonly 
   return promise;
 }
 
-/** Blocks the workflow if it reuses a withdrawn wait, which would otherwise hang silently. */
+/**
+ * Blocks the workflow if it reuses a withdrawn wait, which would otherwise hang silently. A condition causes only a
+ * warning, because earlier releases accept it.
+ */
 function blockIfWaitWasCancelled(execution: FlowExecution, call: 'all' | 'race', promises: readonly unknown[]): void {
+  for (const promise of promises.filter((each) => CONDITION_PROMISES.has(each as object))) {
+    const [wait] = commandsAndScopesOf(promise);
+    if (wait instanceof Command && wait.state === 'withdrawn') execution.reusedCondition = wait.name;
+  }
   const withdrawn = promises
     .flatMap((each) =>
       commandsAndScopesOf(each)

@@ -93,6 +93,8 @@ export class Execution {
   turn = 0;
   /** The journal notes that a worker has warned of code that runs long after a deadline. */
   wasReportedOverdue = false;
+  /** The name of a condition that the code awaits again, although a race has cancelled it. Cleared once it is logged. */
+  reusedCondition: string | undefined;
   readonly #deps: ExecutionDependencies;
   #format = new JournalFormat([]);
   /** Set by `replay`. */
@@ -470,11 +472,9 @@ export class Execution {
     }
     // The next run would not know about the cancellation.
     if (this.#cancellation.isRequested && this.has('cancellationPersists')) {
-      if (!this.has('cancelsEveryBranch')) this.#cancellation.isPendingDelivery = false;
-      this.#cancellation.hasPreventedContinueAsNew = true;
-      return Promise.reject(workflowCancelledError());
-    }
-    void this.#lifecycle.close({ kind: 'continued', input });
+      if (this.#cancellation.preventContinueAsNew()) return Promise.reject(workflowCancelledError());
+      this.#onWorkflowCodeThrew(workflowCancelledError());
+    } else void this.#lifecycle.close({ kind: 'continued', input });
     return new Promise(() => undefined);
   }
 

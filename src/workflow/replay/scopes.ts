@@ -12,7 +12,7 @@ import type { SleepWork, WorkflowCommandSpec } from './command-specs.js';
 import type { JournalFormat } from './journal-format.js';
 
 /** Further calls in an ended scope never settle, which stops a loop that catches the rejection and calls again. */
-const MAX_REJECTED_CALLS_PER_TURN = 1_000;
+export const MAX_REJECTED_CALLS_PER_TURN = 1_000;
 
 /** What workflow code inherits from its caller, across `await`. */
 export interface WorkflowAsyncContext {

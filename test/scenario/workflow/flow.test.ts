@@ -1,9 +1,10 @@
 // Signals, races, children, random values and continueAsNew in workflow code.
 import { days, hours, minutes, seconds, topic } from 'pulsework';
 import { testWorkflow, workflowCrashes } from 'pulsework/testing';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow, type FullFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
+import { problemLog } from '../../support/problem-log.js';
 
 function workflow(run: (flow: Flow, input: number) => Promise<unknown>, name = 'job') {
   return defineWorkflow({ name, version: 1, input: z.number(), run });
@@ -138,6 +139,25 @@ it('passing a signal wait that lost one flow.race to a second flow.race blocks t
     error: { message: expect.stringContaining('received signal "a", which lost an earlier race') as string },
   });
 });
+
+it.each([true, false])(
+  'flow.race warns of a condition only if it lost an earlier race (reused: %s)',
+  async (isReused) => {
+    const run = async (flow: FullFlow) => {
+      const condition = () => flow.condition('paid', () => false);
+      const paid = condition();
+      await flow.race({ paid, nap: flow.sleep('nap', minutes(1)) });
+      return (await flow.race({ paid: isReused ? paid : condition(), nap: flow.sleep('nap', minutes(1)) })).winner;
+    };
+    const Job = defineWorkflow({ name: 'job', version: 1, input: z.number(), run });
+    const { logger, problems } = problemLog();
+    await using test = await testWorkflow(Job, { logger });
+    await test.start(Job, START);
+
+    expect(await test.result(Job, '1')).toBe('nap');
+    expect(/lost an earlier race.*condition: 'paid'/.test(problems())).toBe(isReused);
+  },
+);
 
 it('flow.now(), flow.random() and flow.uuid() return the same values on replay, and the random values differ between calls', async () => {
   const seen: unknown[][] = [];

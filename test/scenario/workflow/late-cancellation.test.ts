@@ -92,3 +92,39 @@ it('a signal between two cancellations begins no run', async () => {
 
   expect((await run.endAfter(minutes(2))).status).toBe('cancelled');
 });
+
+it('a cancellation ends a loop that catches the rejection of continueAsNew', async () => {
+  let rejections = 0;
+  const code = main(async (flow) => {
+    await flow.step('reserve', () => 1, { compensate: () => undefined });
+    await flow.signal('never').catch(() => undefined);
+    // The limit keeps a regression from blocking the event loop.
+    while (rejections < 100_000) await flow.continueAsNew(null).catch(() => (rejections += 1));
+  });
+  await using run = await startInKit([code]);
+  await run.test.settled();
+  await run.test.cancel('main', 'A');
+
+  expect((await run.endAfter(seconds(1))).status).toBe('cancelled');
+  expect(run.test.steps).toEqual(['reserve', 'undo reserve']);
+  expect(rejections).toBe(1_000);
+});
+
+it('a cancellation reaches the other branches while a crashing step backs off', async () => {
+  const code = main((flow) => flow.all([flow.child('child', null, { id: 'C' }), flow.step('crash', untilAborted)]));
+  await using run = await startInKit([code, child]);
+  const backoffMs = async (): Promise<number> =>
+    ((await run.test.describe('main', 'A'))?.waits[0]?.untilMs ?? 0) - run.test.clock.now();
+  while ((await backoffMs()) < minutes(1)) {
+    await run.test.advanceBy(seconds(1));
+    run.test.kill();
+    await run.test.restart();
+    await run.test.advanceBy(seconds(35));
+  }
+  const attempts = run.test.steps.length;
+  await run.test.cancel('main', 'A');
+  await run.test.settled();
+
+  expect((await run.test.describe('child', 'C'))?.status).toBe('cancelled');
+  expect(run.test.steps).toHaveLength(attempts);
+});

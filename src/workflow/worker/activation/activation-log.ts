@@ -71,6 +71,14 @@ export class ActivationLog {
     }
   }
 
+  warnOfReusedCondition(execution: Execution): void {
+    const { reusedCondition: condition } = execution;
+    if (condition === undefined) return;
+    execution.reusedCondition = undefined;
+    const what = 'workflow awaits a condition that lost an earlier race and was cancelled; call flow.condition() again';
+    this.#write('warn', what, { condition });
+  }
+
   /** After a failure they remain for the next retry, and after `continueAsNew` the next run receives the signals. */
   warnOfUnusedTurns(turns: readonly KeptTurn[], { kind }: RunEnding): void {
     const unused = turns.filter(({ message }) => kind !== 'continued' || message?.kind !== 'signal');
