@@ -79,7 +79,7 @@ function Outcome({ span, resultLabel }: { readonly span: SpanView; readonly resu
 }
 
 function RetryFrom({
-  workflow: { name, id, status, canRetry, parent },
+  workflow: { name, id, status, createdMs, canRetry, parent },
   row,
 }: Pick<Props, 'workflow' | 'row'>): VNode | null {
   if (!canRetry || status === 'stuck' || !['step', 'sleep', 'signal', 'condition', 'child'].includes(row.kind))
@@ -88,7 +88,7 @@ function RetryFrom({
     <Action
       label="Retry from here"
       confirm={{ title: `Retry from ${row.name}?`, label: 'Retry' }}
-      run={() => post('workflows/retry', { name, id, status, from: row.at })}
+      run={() => post('workflows/retry', { name, id, status, createdMs, from: row.at })}
       done="Retry requested"
     >
       <p>

@@ -21,6 +21,7 @@ const HEADLINES: Partial<Record<WorkflowView['status'], string>> = {
   blocked: 'The workflow is blocked until you deploy a fix',
 };
 
+/** A new workflow can take the id. `createdMs` then closes open dialogs, and makes the server reject their requests. */
 export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProps): VNode {
   const poll = usePoll<WorkflowView>('workflows/show', { name, id });
   const { data } = poll;
@@ -28,9 +29,7 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
   return (
     <>
       <PageHeader title={id} subtitle={name} back={back} badge={data && <StateBadge state={data.status} />}>
-        {data?.canRetry && <RetryAction workflow={data} />}
-        {data && data.endedMs === undefined && <RunningActions workflow={data} />}
-        {data && <RecordActions workflow={data} />}
+        {data && <Actions key={data.createdMs} workflow={data} />}
       </PageHeader>
       <Loaded poll={poll}>
         {(workflow) => (
@@ -41,7 +40,7 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
               </Notice>
             )}
             <div class="workflow-layout">
-              <Timeline workflow={workflow} query={query} />
+              <Timeline key={workflow.createdMs} workflow={workflow} query={query} />
               <div class="columns">
                 <Details workflow={workflow} />
                 <Card title="Input and result">
@@ -89,7 +88,17 @@ function Details({ workflow }: Props): VNode {
   );
 }
 
-function RetryAction({ workflow: { name, id, status, parent } }: Props): VNode {
+function Actions({ workflow }: Props): VNode {
+  return (
+    <>
+      {workflow.canRetry && <RetryAction workflow={workflow} />}
+      {workflow.endedMs === undefined && <RunningActions workflow={workflow} />}
+      <RecordActions workflow={workflow} />
+    </>
+  );
+}
+
+function RetryAction({ workflow: { name, id, status, createdMs, parent } }: Props): VNode {
   const label = status === 'stuck' ? 'Resume' : 'Retry';
   // The key closes an open dialog whose meaning has changed.
   return (
@@ -98,7 +107,7 @@ function RetryAction({ workflow: { name, id, status, parent } }: Props): VNode {
       label={label}
       kind="primary"
       confirm={{ title: `${label} ${id}?` }}
-      run={() => post('workflows/retry', { name, id, status })}
+      run={() => post('workflows/retry', { name, id, status, createdMs })}
       done={`${label} requested`}
     >
       <p>
@@ -114,7 +123,7 @@ function RetryAction({ workflow: { name, id, status, parent } }: Props): VNode {
 function RecordActions({ workflow: { name, id, status, createdMs, endedMs } }: Props): VNode {
   const fork = async (form: FormData): Promise<void> => {
     const fields = Object.fromEntries(form) as Record<'forkId', string>;
-    await post('workflows/fork', { ...fields, name, id });
+    await post('workflows/fork', { ...fields, name, id, createdMs });
     navigate(href(['workflows', name, fields.forkId]));
   };
   const remove = async (): Promise<void> => {
@@ -154,9 +163,9 @@ function RecordActions({ workflow: { name, id, status, createdMs, endedMs } }: P
   );
 }
 
-function RunningActions({ workflow: { name, id, signals } }: Props): VNode {
+function RunningActions({ workflow: { name, id, createdMs, signals } }: Props): VNode {
   const send = (verb: string) => (form: FormData) =>
-    post(`workflows/${verb}`, { ...Object.fromEntries(form), name, id });
+    post(`workflows/${verb}`, { ...Object.fromEntries(form), name, id, createdMs });
   return (
     <>
       <Action

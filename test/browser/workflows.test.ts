@@ -233,3 +233,42 @@ test('an operator starts a workflow, forks it and deletes the fork', async (cont
 
   expect(await workflows.list()).toMatchObject([{ id: 'first', result: 'tea' }]);
 });
+
+test('an open dialog does not act on a new workflow that has taken the id', async (context) => {
+  const { board, workflows, reaches } = await openShop(context);
+  const finish = async (signal: string): Promise<void> => {
+    const handle = workflows.handle('approval', 'a');
+    await handle.signal(signal, signal);
+    await handle.result();
+  };
+  const replace = async (signal: string): Promise<void> => {
+    await workflows.handle('approval', 'a').delete();
+    await workflows.start('approval', { id: 'a', input: signal });
+    await reaches('approval', 'a', 'running');
+  };
+  await workflows.start('approval', { id: 'a', input: 'first' });
+  await reaches('approval', 'a', 'running');
+  const page = await browser.open(context, board, '/workflows/approval/a');
+  const freezeView = async (): Promise<void> => {
+    await page.route(/workflows\/show/, (route) => route.abort());
+    await page.getByText('Showing data from').waitFor();
+  };
+
+  await page.getByRole('button', { name: 'Terminate' }).click();
+  await freezeView();
+  await finish('first');
+  await replace('second');
+  await page.getByRole('button', { name: 'Terminate workflow' }).click();
+  await page.locator('dialog').getByText('was replaced by a new workflow').waitFor();
+
+  await finish('second');
+  await page.unrouteAll();
+  await page.getByRole('button', { name: 'Delete' }).click();
+  await freezeView();
+  await replace('third');
+  await finish('third');
+  await page.unrouteAll();
+  await page.getByLabel('Result').getByText('third').waitFor();
+
+  expect(await page.locator('dialog').count()).toBe(0);
+});
