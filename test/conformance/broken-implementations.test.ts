@@ -107,3 +107,20 @@ it('a workflow store may report the newest event in the answer to any write', as
     runStoreCase('a new event rejects a conditional last write, which then changes nothing', reporting),
   ).resolves.toBeUndefined();
 });
+
+it.each([
+  ['the cause of a failure', { subscribe: () => Promise.reject(new Error('no route')) }, 'no route'],
+  ['the close, if the case passed', {}, 'closing the transports: timed out'],
+])('a case whose transport never closes reports %s', async (_, change, message) => {
+  class NeverClosing extends Harness {
+    readonly timeoutMs = 100;
+
+    override async newTransport(): Promise<Transport> {
+      return { ...(await super.newTransport()), ...change, close: () => new Promise(() => undefined) };
+    }
+  }
+
+  await expect(
+    runTransportCase('an existing subscription ignores the initial position', new NeverClosing()),
+  ).rejects.toThrow(message);
+});

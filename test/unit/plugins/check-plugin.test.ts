@@ -286,3 +286,11 @@ it('checkPlugin reports a factory that throws on its second call', async () => {
     'the plugin factory failed when it was called again: of the plugin',
   ]);
 });
+
+it('checkPlugin names the hook that passes a null message to next()', async () => {
+  const aroundPublish: Publish = ({ topic }, next) => next({ topic, message: null as never });
+
+  expect(await problemsOf({ aroundPublish })).toContain(
+    'aroundPublish must call next() with a topic and a message, got an object',
+  );
+});

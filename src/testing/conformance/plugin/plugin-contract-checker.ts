@@ -160,6 +160,6 @@ export class PluginContractChecker {
 
 function isPublishRequest(value: unknown): boolean {
   const { topic, message } = (value ?? {}) as Partial<PublishRequest>;
-  if (typeof topic !== 'string' || typeof message !== 'object') return false;
-  return message.payload === null || message.payload instanceof Uint8Array;
+  const payload = message?.payload;
+  return typeof topic === 'string' && (payload === null || payload instanceof Uint8Array);
 }

@@ -75,7 +75,10 @@ export async function runConformanceCase(conformanceCase: ConformanceCase, harne
   const world = new ConformanceWorld(harness, await harness.brokerBehaviour?.());
   try {
     await conformanceCase.run(world);
-  } finally {
-    await world.close();
+  } catch (error) {
+    // A failure to close must not hide why the case failed.
+    await world.close().catch(() => undefined);
+    throw error;
   }
+  await world.close();
 }
