@@ -104,7 +104,9 @@ export function quoteLongFractions(text: string): string {
  */
 export function stringifyLossless(value: unknown, mark = '~#'): string {
   let marked = 0;
-  const text = JSON.stringify(value, (_, part: unknown) => {
+  const text = JSON.stringify(value, function (this: Record<string, unknown>, key, converted: unknown) {
+    // Many applications define `BigInt.prototype.toJSON`, which has already turned a bigint into a string or rounded it.
+    const part = typeof this[key] === 'bigint' ? this[key] : converted;
     if (typeof part !== 'bigint' && !(part instanceof RawJsonNumber)) return part;
     marked += 1;
     return mark + (typeof part === 'bigint' ? String(part) : part.text);

@@ -13,7 +13,7 @@ import { FeatureSet_FieldPresence, type DescriptorProto, type FieldDescriptorPro
 import { withFieldNameInErrors, isUnchanged, findOriginalItemIndexes } from './edits.js';
 import { parseIsoTime } from './iso-time.js';
 import { unwrapRawJsonNumbers } from './lossless-json-codec.js';
-import { isPlainObject } from './record-values.js';
+import { isPlainObject, type Fields } from './record-values.js';
 
 const TIMESTAMP_PATTERN = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 
@@ -26,11 +26,10 @@ export function addJsonNames(fields: readonly FieldDescriptorProto[], messages: 
 
 export function parseMessage(type: DescMessage, value: unknown, registry: Registry): Message {
   const invalidTimes: [name: string, text: string][] = [];
-  const text = JSON.stringify(unwrapRawJsonNumbers(value), (name, part: unknown) => {
+  const text = JSON.stringify(unwrapRawJsonNumbers(value), function (this: Fields, name, part: unknown) {
     if (typeof part === 'string' && TIMESTAMP_PATTERN.test(part) && Number.isNaN(parseIsoTime(part)))
       invalidTimes.push([name, part]);
-    // The JSON mapping has strings for these. `JSON.stringify` would write null, which clears the field.
-    return typeof part === 'bigint' || (typeof part === 'number' && !Number.isFinite(part)) ? String(part) : part;
+    return toJsonMappingValue(name, this[name], part);
   });
   const message = fromJson(type, JSON.parse(text) as JsonValue, { registry });
   // The library turns February 30 into March 2 in a Timestamp. A string field keeps the text.
@@ -38,6 +37,19 @@ export function parseMessage(type: DescMessage, value: unknown, registry: Regist
     if (!JSON.stringify(messageToJson(type, message, registry)).includes(time))
       throw new TypeError(`${name || 'it'} must be a valid time`);
   return message;
+}
+
+/**
+ * @param converted the value after its `toJSON` method, if it has one.
+ * @throws TypeError for a value that `JSON.stringify` would replace with null or an empty object, which clears the field.
+ */
+function toJsonMappingValue(name: string, given: unknown, converted: unknown): unknown {
+  if (given instanceof Date && converted === null) throw new TypeError(`${name || 'it'} must be a valid time`);
+  if ((converted instanceof Map || converted instanceof Set) && converted.size > 0)
+    throw new TypeError(`${name || 'it'} must be a plain object or an array`);
+  const value = typeof given === 'bigint' ? given : converted;
+  // The JSON mapping has strings for these.
+  return typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)) ? String(value) : value;
 }
 
 /**

@@ -193,7 +193,17 @@ export function fieldValueOrDefault(fields: Fields, field: AvroField): unknown {
   const has = (name: string): boolean => fields[name] !== undefined && typeof fields[name] !== 'function';
   const name = has(field.name) ? field.name : field.aliases.find(has);
   if (name !== undefined) return fields[name];
-  return field.default === undefined ? null : parseAvroDefault(field.default, field.type);
+  if (field.default === undefined) return null;
+  const value = parseAvroDefault(field.default, field.type);
+  // The JSON reader would take digits such as "1000" for Kafka Connect's base64.
+  return typeof value === 'string' && isConnectDecimal(field.type) && /^\d+$/.test(value) ? BigInt(value) : value;
+}
+
+function isConnectDecimal(declared: AvroType): boolean {
+  return unionBranchesOf(declared).every(
+    ({ type, logicalType, isConnect }) =>
+      type === 'null' || (type === 'bytes' && logicalType === 'decimal' && isConnect === true),
+  );
 }
 
 /** The types that a default can have, by its kind of JSON value. */

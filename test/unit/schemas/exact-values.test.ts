@@ -1,9 +1,22 @@
 // A codec delivers a value exactly, or rejects it with its path.
-import { FieldMaskSchema, FileDescriptorProtoSchema, StructSchema, TimestampSchema } from '@bufbuild/protobuf/wkt';
+import {
+  FieldMaskSchema,
+  FileDescriptorProtoSchema,
+  Int64ValueSchema,
+  StructSchema,
+  TimestampSchema,
+} from '@bufbuild/protobuf/wkt';
 import { avroCodec } from 'pulsework/avro';
 import { protobufCodec, protobufFormat, protobufNativeCodec } from 'pulsework/protobuf';
-import { autoCodec, floatCodec, jsonSchemaCodec, stringCodec, type SchemaCodec } from 'pulsework/schemas';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import {
+  autoCodec,
+  floatCodec,
+  jsonSchemaCodec,
+  losslessJsonCodec,
+  stringCodec,
+  type SchemaCodec,
+} from 'pulsework/schemas';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { isUnchanged } from '../../../src/schemas/edits.js';
 
@@ -254,3 +267,54 @@ it.each([
 
   expect(codec.decode(edited?.payload as Uint8Array)).toEqual({ id: after });
 });
+
+it.each([
+  [new Map([['a', 1]]), 'tags must be a plain object or an array'],
+  [new Set(['a']), 'tags must be a plain object or an array'],
+  [new Date(NaN), 'tags must be a valid time'],
+])('the Protobuf JSON mapping rejects %o instead of clearing the field', (tags, problem) => {
+  const codec = autoCodec(protobufFormat).codecFor(protobufNativeCodec(StructSchema).pulsar.schema);
+
+  expect(() => codec.encode({ tags })).toThrow(problem);
+  expect(roundTrip(codec, { tags: new Date(0) })).toEqual({ tags: '1970-01-01T00:00:00.000Z' });
+});
+
+it.each([String, Number])('a bigint stays exact if BigInt.prototype.toJSON converts it with %o', (convert) => {
+  Reflect.set(BigInt.prototype, 'toJSON', function (this: bigint) {
+    return convert(this);
+  });
+  onTestFinished(() => void Reflect.deleteProperty(BigInt.prototype, 'toJSON'));
+  const id = 9_007_199_254_740_993n;
+  const json = jsonSchemaCodec(record('R', { id: 'long', note: 'string' }));
+  const int64 = autoCodec(protobufFormat).codecFor(protobufNativeCodec(Int64ValueSchema).pulsar.schema);
+  const payload = json.encode({ id, note: 'a' });
+  const edited = json.edit!({ payload }, { id, note: 'a' }, { id, note: 'b' }).payload!;
+
+  expect(Buffer.from(payload).toString()).toBe(`{"id":${id},"note":"a"}`);
+  expect(Buffer.from(edited).toString()).toBe(`{"id":${id},"note":"b"}`);
+  expect(roundTrip(losslessJsonCodec, [id])).toEqual([id]);
+  expect(roundTrip(int64, id)).toBe(String(id));
+});
+
+it.each([jsonSchemaCodec, avroCodec])(
+  'the default of a Kafka Connect decimal is not read as base64 (%#)',
+  (createCodec) => {
+    const decimal = {
+      type: 'bytes',
+      logicalType: 'decimal',
+      precision: 10,
+      scale: 0,
+      'connect.name': 'org.apache.kafka.connect.data.Decimal',
+    };
+    const fields = [decimal, [decimal, 'null']].map((type, at) => ({
+      name: `limit${at}`,
+      type,
+      default: '\u0003\u00e8',
+    }));
+    const definition = { type: 'record', name: 'R', 'connect.name': 'R', fields };
+    const defaults = { limit0: '1000', limit1: '1000' };
+
+    expect(read(jsonSchemaCodec(definition), '{}')).toEqual(defaults);
+    expect(roundTrip(createCodec(definition), {})).toEqual(defaults);
+  },
+);
