@@ -97,12 +97,7 @@ export class PluginHost {
       return async (delivery) => {
         const next = new SingleUseNextCallback(plugin, 'aroundHandler', () => inner(delivery));
         try {
-          return await around(delivery, () => {
-            const outcome = next.run();
-            // Prevents an unhandled rejection if the plugin does not await `next`.
-            catchIfPromise(outcome);
-            return outcome;
-          });
+          return await around(delivery, () => next.run());
         } finally {
           next.end();
         }
@@ -120,11 +115,7 @@ export class PluginHost {
           inner === undefined ? run() : inner(step, run),
         );
         try {
-          return await around(step, () => {
-            const result = next.run();
-            catchIfPromise(result);
-            return result;
-          });
+          return await around(step, () => next.run());
         } finally {
           next.end();
         }
@@ -293,7 +284,10 @@ class SingleUseNextCallback<A extends unknown[], T> {
     if (this.#misuseReason !== undefined)
       throw new Error(`plugin "${this.#plugin.name}": next() of ${this.#hook} was ${this.#misuseReason}`);
     this.#misuseReason = 'called twice';
-    return this.#next(...args);
+    const result = this.#next(...args);
+    // Prevents an unhandled rejection if the plugin does not await `next`.
+    catchIfPromise(result);
+    return result;
   }
 
   end(): void {

@@ -16,6 +16,7 @@ import {
   type Runtime,
 } from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
+import { unhandledDuring } from '../../support/unhandled.js';
 
 const orders = topic('orders');
 const receipts = topic('receipts');
@@ -350,6 +351,22 @@ describe('a shutdown with plugins', () => {
     const publishing = runtime.publisher(receipts).publish(1);
     await Promise.all([expect(publishing).rejects.toMatchObject({ code: 'ALREADY_CLOSED' }), world.drain(runtime)]);
     expect(await world.read('receipts')).toEqual([]);
+  });
+
+  it('reports a failed publish only to its caller if the outer of two plugins does not await next()', async () => {
+    const hasty: Plugin = { name: 'a', aroundPublish: async (request, next) => void next(request) };
+    const passing: Plugin = { name: 'b', aroundPublish: (request, next) => next(request) };
+    const runtime = await start(() => success(), [hasty, passing]);
+
+    const unhandled = await unhandledDuring(async () => {
+      const publishing = runtime.publisher(receipts).publish('x'.repeat(6_000_000));
+      await Promise.all([
+        expect(publishing).rejects.toMatchObject({ code: 'PUBLISH_REFUSED' }),
+        world.clock.advanceBy(100),
+      ]);
+    });
+
+    expect(unhandled).toEqual([]);
   });
 
   it('aborts the signal passed to an onClose hook that does not finish in time', async () => {
