@@ -86,7 +86,7 @@ export class ChunkJoiner {
     const known = this.#incompleteMessages.get(chunk.key);
     const orphanAction = known === undefined && chunk.index > 0 ? this.#handleOrphanChunk(entry, chunk) : undefined;
     if (orphanAction !== undefined) return orphanAction;
-    const nowMs = this.#deps.clock.now();
+    const nowMs = this.#deps.clock.elapsedMs();
     const message = known ?? new IncompleteMessage(chunk, fields, nowMs);
     const fits = message.add(entry, chunk, payload);
     message.lastChunkAtMs = nowMs;
@@ -195,14 +195,14 @@ export class ChunkJoiner {
     const { limits, clock, resubscribe } = this.#deps;
     const [oldest] = this.#incompleteMessages.values();
     if (this.#expiryAlarm.isSet || oldest === undefined) return;
-    const untilExpiryMs = oldest.lastChunkAtMs + limits.expireMs - clock.now();
+    const untilExpiryMs = oldest.lastChunkAtMs + limits.expireMs - clock.elapsedMs();
     const delayMs = resubscribe === undefined ? untilExpiryMs : Math.min(untilExpiryMs, STALLED_CHUNK_WAIT_MS);
     this.#expiryAlarm.set(delayMs);
   }
 
   #expireIncompleteMessages(): void {
     const { limits, clock, canReceive } = this.#deps;
-    const nowMs = clock.now();
+    const nowMs = clock.elapsedMs();
     const isReceiving = canReceive();
     if (!isReceiving) for (const message of this.#incompleteMessages.values()) message.lastChunkAtMs = nowMs;
     this.#resubscribeIfStalled(nowMs);
@@ -246,7 +246,7 @@ export class ChunkJoiner {
     if (expiries === 1)
       unreadableEntries.warnIncomplete(message.firstReceivedPosition, `${message.progressDescription}, ${reason}`);
     if (returnToBroker !== undefined) return returnToBroker(message.entries);
-    message.lastChunkAtMs = clock.now();
+    message.lastChunkAtMs = clock.elapsedMs();
     this.#incompleteMessages.set(key, message);
   }
 

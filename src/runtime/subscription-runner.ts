@@ -178,6 +178,7 @@ export class SubscriptionRunner {
   }
 
   #ageMs(timeMs: number | undefined): number | undefined {
-    return timeMs === undefined ? undefined : this.#pipeline.clock.now() - timeMs;
+    // The system time may have been set back.
+    return timeMs === undefined ? undefined : Math.max(0, this.#pipeline.clock.now() - timeMs);
   }
 }

@@ -165,7 +165,7 @@ export class OutboxRelay {
     const sender = new OutboxSender(lead.outboxId, this.#deps);
     const lanes = new OutboxDispatcher({ ...this.#deps, sender, wakeRelay: () => this.#wake() });
     this.#dispatcher = lanes;
-    const startedMs = this.#deps.clock.now();
+    const startedMs = this.#deps.clock.elapsedMs();
     let loss: BrokerLoss | undefined;
     const mustStop = (): boolean => this.#draining || loss !== undefined;
     let nextCheckMs = 0;
@@ -179,10 +179,10 @@ export class OutboxRelay {
       loss = await this.#takeOver(lead, lanes, sender);
       for (let polled = -Infinity; !mustStop();) {
         await this.#persistPublishResults(lead, lanes);
-        const isDue = this.#deps.clock.now() - polled >= POLL_INTERVAL_MS;
+        const isDue = this.#deps.clock.elapsedMs() - polled >= POLL_INTERVAL_MS;
         if (isDue) {
           this.#backlogSummary = await this.#callStore('reading the outbox', () => lead.summary());
-          polled = this.#deps.clock.now();
+          polled = this.#deps.clock.elapsedMs();
           const topic = polled >= nextCheckMs ? lanes.topicWithoutProgressFor(NO_PROGRESS_LIMIT_MS) : undefined;
           if (topic !== undefined) {
             nextCheckMs = polled + NO_PROGRESS_LIMIT_MS;
@@ -201,7 +201,7 @@ export class OutboxRelay {
         onProgress();
         // The first round proves little: on a full disk, reading works and deleting fails.
         if (polled - startedMs >= POLL_INTERVAL_MS) this.#storeStall.clear();
-        if (!hasNewRows) await this.#sleep(polled + POLL_INTERVAL_MS - this.#deps.clock.now());
+        if (!hasNewRows) await this.#sleep(polled + POLL_INTERVAL_MS - this.#deps.clock.elapsedMs());
       }
       return loss;
     } finally {

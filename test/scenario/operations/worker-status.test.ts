@@ -25,6 +25,7 @@ import { sendCommand } from '../../../src/operations/workers/worker-commands.js'
 import { WorkerStatusWatcher } from '../../../src/operations/workers/worker-status-watcher.js';
 import type { TransportObserver } from '../../../src/ports/transport.js';
 import type { CommandAction, HandlerIdentity } from '../../../src/runtime/status/report-types.js';
+import { decodeReport } from '../../../src/runtime/status/status-messages.js';
 import { testRuntime } from '../../../src/testing.js';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
@@ -500,4 +501,20 @@ it.each([
   const reports = await world.read('prod-pulsework-status');
   expect(reports.map(payloadOf).at(-1)).toMatchObject({ handlers: [{ outputs }] });
   expect(world.log.map(({ message }) => message).join()).not.toContain('status report');
+});
+
+it('reports stay valid if the system time is set back while a handler runs', async () => {
+  const world = new World();
+  onTestFinished(() => world.end());
+  const handle = (): Promise<Outcome> =>
+    new Promise((resolve) => void world.clock.setTimer(8_000, () => resolve(success())));
+  await world.start({ status: true, handlers: [defineHandler({ ...base, handle })] });
+  await world.publish('orders', 1);
+  await world.clock.advanceBy(1_000);
+
+  vi.spyOn(world.clock, 'now').mockImplementation(() => world.clock.elapsedMs() - hours(1));
+  await world.clock.advanceBy(5_000);
+
+  const report = decodeReport((await world.read('pulsework-status')).at(-1)!.payload);
+  expect(report?.handlers[0]?.health).toMatchObject({ running: 1, oldestRunMs: 0 });
 });

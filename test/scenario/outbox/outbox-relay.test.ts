@@ -1,6 +1,6 @@
 // An outbox in virtual time: what is committed is relayed, in order per key, once where the broker knows repeats; what the
 // broker never takes waits for a person with its key and with nothing else.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import {
   bytesCodec,
@@ -255,4 +255,20 @@ describe('an outbox message that the broker rejects permanently', () => {
     await world.clock.advanceBy(1);
     expect((await world.read('receipts-2')).map(payloadOf)).toEqual([1, 2]);
   });
+});
+
+it('the relay keeps polling after the system time is set back', async () => {
+  const { world, outbox, add, numbers } = worldWithOutbox();
+  const lead = (await outbox.store.lead())!;
+  vi.spyOn(lead, 'onNews').mockImplementation(() => undefined);
+  vi.spyOn(outbox.store, 'lead').mockResolvedValueOnce(lead);
+  await world.start({ ...NONE, outbox });
+  await world.clock.advanceBy(2_500);
+
+  vi.spyOn(world.clock, 'now').mockImplementation(() => world.clock.elapsedMs() - 3_600_000);
+  await world.clock.advanceBy(2_500);
+  add(receipts.message(1));
+  await world.clock.advanceBy(1_000);
+
+  expect(await numbers()).toEqual([1]);
 });
