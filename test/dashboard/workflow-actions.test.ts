@@ -143,6 +143,34 @@ test('a bulk retry selects a failed detached child, which the retry of its paren
   expect(await selectedIds()).toEqual(first);
 });
 
+test('a bulk retry selects the failed children of a run that continued as new', async (context) => {
+  const base = { version: 1, input: z.string() };
+  const mail = defineWorkflow({ ...base, name: 'mail', run: (flow) => flow.step('send', () => poison('down')) });
+  const digest = defineWorkflow({
+    ...base,
+    name: 'digest',
+    async run(flow, day): Promise<unknown> {
+      if (day === 'tuesday') return flow.child(mail, day, { id: day });
+      await flow.startChild(mail, day, { id: day });
+      return flow.continueAsNew('tuesday');
+    },
+  });
+  const shop = await openShop(context, { definitions: [mail, digest] });
+  const selectedIds = async () => (await select(shop, 'action=retry')).workflows.map(({ id }) => id).sort();
+  const parent = await shop.workflows.start(digest, { id: 'parent', input: 'monday' });
+  await shop.reaches('mail', 'monday', 'failed');
+  await shop.reaches('digest', 'parent', 'failed');
+  const first = await selectedIds();
+
+  await parent.retry();
+  await shop.reaches('digest', 'parent', 'failed');
+
+  expect(await shop.workflows.describe('mail', 'monday')).toMatchObject({ run: 1 });
+  expect(await shop.workflows.describe('mail', 'tuesday')).toMatchObject({ run: 2 });
+  expect(first).toEqual(['monday', 'parent']);
+  expect(await selectedIds()).toEqual(first);
+});
+
 test.for([
   ['a Buffer', Buffer.from('Bearer abc'), { base64: btoa('[redacted]') }],
   ['an ArrayBuffer', new TextEncoder().encode('Bearer abc').buffer, { base64: btoa('[redacted]') }],

@@ -2,7 +2,12 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import { redactText } from '../../core/outcome/redaction.js';
 import { isUnreadableData } from '../../core/records/workflow-codec.js';
-import { WORKFLOW_STATUSES, hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
+import {
+  WORKFLOW_STATUSES,
+  hasEnded,
+  readRunOrigin,
+  type WorkflowStatus,
+} from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
@@ -23,6 +28,13 @@ export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | '
 }
 
 type Candidate = SelectedWorkflow & Pick<WorkflowRecord, 'parent'>;
+
+/** The children that a retry of their parent does not run again. */
+interface IndependentChildren {
+  /** Earlier runs of the parent have continued as new, or belong to an earlier use of its id. */
+  readonly beforeRun: number;
+  readonly detachedKeys: readonly string[];
+}
 
 export interface WorkflowSelection {
   readonly workflows: readonly SelectedWorkflow[];
@@ -60,37 +72,45 @@ export async function selectWorkflows(
   };
 }
 
-/** The retry of a parent runs its ended children again, unless they are detached. */
+/** The retry of a parent runs its ended children again, unless they are independent of it. */
 async function withoutRetriedChildren(
   operations: WorkflowOperations,
   selected: ReadonlyMap<string, Candidate>,
 ): Promise<SelectedWorkflow[]> {
-  const detachedByParent = new Map<Candidate, readonly string[]>();
+  const independentByParent = new Map<Candidate, IndependentChildren>();
   const workflows: SelectedWorkflow[] = [];
-  for (const [key, { parent: parentKey, ...workflow }] of selected) {
-    const parent = parentKey && selected.get(workflowKeyString(parentKey));
-    if (parent !== undefined && hasEnded(parent.status) && hasEnded(workflow.status)) {
-      const detached = detachedByParent.get(parent) ?? (await detachedChildrenOf(operations, parent));
-      detachedByParent.set(parent, detached);
-      if (!detached.includes(key)) continue;
+  for (const [key, { parent: link, ...workflow }] of selected) {
+    const parent = link && selected.get(workflowKeyString(link));
+    if (link !== undefined && parent !== undefined && hasEnded(parent.status) && hasEnded(workflow.status)) {
+      const independent = independentByParent.get(parent) ?? (await independentChildrenOf(operations, parent));
+      independentByParent.set(parent, independent);
+      if (link.run >= independent.beforeRun && !independent.detachedKeys.includes(key)) continue;
     }
     workflows.push(workflow);
   }
   return workflows;
 }
 
-async function detachedChildrenOf(operations: WorkflowOperations, { name, id }: WorkflowKey): Promise<string[]> {
+async function independentChildrenOf(
+  operations: WorkflowOperations,
+  { name, id }: WorkflowKey,
+): Promise<IndependentChildren> {
   const history = await operations
     .clientFor(name)
     .handle(name, id)
     .history()
     // A parent that is gone or cannot be decoded is reported when the retry skips it.
     .catch((error: unknown) => void skipReasonOf({ name, id }, error));
-  return (history?.journal ?? []).flatMap((entry) =>
-    entry.kind === 'command' && entry.awaits === 'start' && entry.child !== undefined
-      ? [workflowKeyString({ name: entry.name, id: entry.child })]
-      : [],
-  );
+  if (history === undefined) return { beforeRun: 0, detachedKeys: [] };
+  const origin = readRunOrigin(history.journal);
+  return {
+    beforeRun: origin === undefined ? history.record.run : (origin.firstRun ?? 0),
+    detachedKeys: history.journal.flatMap((entry) =>
+      entry.kind === 'command' && entry.awaits === 'start' && entry.child !== undefined
+        ? [workflowKeyString({ name: entry.name, id: entry.child })]
+        : [],
+    ),
+  };
 }
 
 /** Somebody chose to end a cancelled or terminated workflow, so it is retried only if its status is asked for. */
