@@ -9,7 +9,7 @@ import { fullTopicName } from '../core/message/topic-name.js';
 import type { Topic } from '../core/message/topic.js';
 import type { Publisher, Transport } from '../ports/transport.js';
 import { DecodeFailure, decodePayload } from '../runtime/base/payload.js';
-import { parseLossless } from '../schemas/lossless-json-codec.js';
+import { RawJsonNumber, identifiesDouble, parseLossless } from '../schemas/lossless-json-codec.js';
 import { createJsonEncoder, type JsonEncoder } from './json-encoder.js';
 import { readJsonRecords, type JsonRecord } from './json-input.js';
 import { InputError, type ByteSource } from './text-lines.js';
@@ -152,7 +152,10 @@ async function encodeRecord(
 function extractKeyAtPath(text: string, path: string): string {
   const key = path
     .split('.')
-    .reduce((value, name) => (value as Record<string, unknown> | null)?.[name], parseLossless(text));
+    .reduce((value, name) => (value as Record<string, unknown> | null)?.[name], parseLossless(text, true));
+  // Data frames write whole numbers with a point, and rounding would give different ids the same key.
+  if (key instanceof RawJsonNumber)
+    return identifiesDouble(key.text) ? String(Number(key.text)) : key.text.replace(/\.0+$/, '');
   if (typeof key === 'string' || typeof key === 'number' || typeof key === 'bigint') return String(key);
   throw new TypeError(`the key field "${path}" is missing, or is not a string or a number`);
 }

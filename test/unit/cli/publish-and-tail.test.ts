@@ -84,6 +84,14 @@ it('`publish` does not round integers above 2^53 in payloads or in keys taken fr
   );
 });
 
+it('`publish --key-field` keeps the digits of a number that is written with a point', async () => {
+  const stdin = ['12345678901234567891.0', '7.0', '1.50'].map((id) => `{"id":${id}}`).join('\n');
+
+  await runCli(['publish', 'pointed', '--key-field', 'id'], { env, stdin });
+
+  expect((await stored('pointed')).stdout.match(/(?<="key":")[^"]+/g)).toEqual(['12345678901234567891', '7', '1.5']);
+});
+
 it("`publish` validates payloads against the topic's schema in the config, unless --no-validate is given", async () => {
   const setup = {
     env,
