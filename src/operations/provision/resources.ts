@@ -1,6 +1,6 @@
 // Lists the topics, subscriptions and permissions that an application needs on a cluster.
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
-import { isNonPersistentTopic, withoutPartition } from '../../core/message/topic-name.js';
+import { isNonPersistentTopic, partitionOf, withoutPartition } from '../../core/message/topic-name.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
 import type { PulseworkConfig } from '../config.js';
@@ -12,12 +12,13 @@ import {
   listTopicUses,
   listWorkflowOutputUses,
   type TopicAction,
+  type TopicUse,
 } from '../doctor/topic-uses.js';
 
 export interface ProvisionOptions {
   /** The role of the workers, which is granted the permissions that they need. @default no grants */
   readonly role?: string | undefined;
-  /** Partitions, or initial segments, of new source, output and workflow topics. Existing topics are not changed. @default not partitioned */
+  /** Partitions, or initial segments, of new source, output and workflow topics. Existing topics are not changed. @default not partitioned, unless the config names a partition */
   readonly partitions?: number | undefined;
 }
 
@@ -67,7 +68,7 @@ export async function neededResources(
       actions: new Set(),
     };
     topics.set(topic, needed);
-    if (use.role === 'source' || use.role === 'output') needed.partitions = options.partitions;
+    needed.partitions = partitionCountFor(use, needed.partitions, options);
     for (const action of requiredActionsOf(use)) needed.actions.add(action);
     if (use.subscription === undefined || isNonPersistentTopic(topic)) continue;
     needed.subscriptions.set(use.subscription, {
@@ -87,6 +88,16 @@ export async function neededResources(
     permissionsByNamespace: namespaceActions,
     patternHandlerNames: patternHandlers,
   };
+}
+
+/** A new topic gets at least the partitions that the application names, because it cannot be partitioned later. */
+function partitionCountFor(
+  { topic, role }: TopicUse,
+  plannedCount: number | undefined,
+  options: ProvisionOptions,
+): number | undefined {
+  const requested = role === 'source' || role === 'output' ? options.partitions : undefined;
+  return Math.max(plannedCount ?? 0, requested ?? 0, partitionOf(topic) + 1) || undefined;
 }
 
 const PROVISION_OPTIONS = {

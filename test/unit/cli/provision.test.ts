@@ -100,3 +100,16 @@ it('a handler that reads some partitions gets no subscription on the others', as
     'topics create-subscription --subscription billing --messageId earliest orders-partition-2',
   ]);
 });
+
+it.each([undefined, 2])(
+  'a new topic gets every partition that a handler reads (partitions: %s)',
+  async (partitions) => {
+    const handlers = [defineHandler({ ...base, source: [topic('orders-partition-2'), topic('orders-partition-1')] })];
+
+    const lines = short(await provisionCommands({ handlers }, { partitions }));
+
+    expect(lines.filter((line) => line.startsWith('topics create-partitioned'))).toEqual([
+      'topics create-partitioned-topic --partitions 3 orders',
+    ]);
+  },
+);
