@@ -7,7 +7,7 @@ import type { Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { InputError, type ByteSource } from '../../operations/text-lines.js';
 import type { Cli } from '../cli.js';
-import { CliError, EXIT } from '../exit-codes.js';
+import { CliError, EXIT, exitCodeOf } from '../exit-codes.js';
 import { escapeText } from '../output.js';
 import {
   describeMissingIds,
@@ -99,7 +99,7 @@ async function importDeadLetters(cli: Cli, file: string, { subscription, dryRun 
     cli.out.printToStderr('You can repeat the import. It skips the letters that are already there.');
   const { error, line } = failure;
   if (line === undefined) throw error;
-  throw new CliError(`line ${line}: ${error instanceof InputError ? error.problem : error.message}`);
+  throw new CliError(`line ${line}: ${error instanceof InputError ? error.problem : error.message}`, exitCodeOf(error));
 }
 
 async function openFileOrStdin(cli: Cli, file: string): Promise<ByteSource> {
