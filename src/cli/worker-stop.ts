@@ -2,6 +2,7 @@
 import { toError } from '../core/base/errors.js';
 import { seconds } from '../core/base/options.js';
 import { deferred, endsWithin, type Deferred } from '../core/base/waits.js';
+import type { PulseworkConfig } from '../operations/config.js';
 import type { Plugin } from '../ports/plugin.js';
 import type { Telemetry } from '../ports/telemetry.js';
 import { systemClock } from '../system/system-clock.js';
@@ -11,6 +12,8 @@ import { STOP_SIGNALS } from './process-events.js';
 
 /** With the default drain, this stays within the grace period of the manifest that `init` writes. */
 const TELEMETRY_FLUSH_TIMEOUT_MS = seconds(5);
+/** The hook may wait for a database that the interrupted startup was waiting for too. */
+const STOP_HOOK_TIMEOUT_MS = seconds(5);
 
 /** Ends a startup on a signal. The default action cannot be relied on, because any other listener turns it off. */
 export class StartupSignals {
@@ -40,6 +43,25 @@ export class StartupSignals {
   /** @throws CliError as soon as a signal arrives, without waiting for `work`. */
   unlessInterrupted<T>(work: Promise<T>): Promise<T> {
     return Promise.race([this.#interruption.promise, work]);
+  }
+
+  /** Wraps the config's hooks. An interrupted startup is not awaited, so the command must see that `onStop` runs. */
+  wrapHooks(cli: Cli, config: PulseworkConfig): Pick<PulseworkConfig, 'onStart' | 'onStop'> {
+    let hasStarted = false;
+    let stopping: Promise<unknown> | undefined;
+    const onStop = async (): Promise<void> => void (await (stopping ??= (async () => config.onStop?.())()));
+    const warn = (reason: string): void => cli.out.printToStderr(`warning: the "onStop" hook failed: ${reason}`);
+    cli.addCleanup(async () => {
+      if (this.#error === undefined || !hasStarted) return;
+      const stopped = onStop().catch((error: unknown) => warn(toError(error).message));
+      if (!(await endsWithin(systemClock, stopped, STOP_HOOK_TIMEOUT_MS)))
+        warn(`it did not finish within ${STOP_HOOK_TIMEOUT_MS / 1_000} s`);
+    });
+    const onStart = async (): Promise<void> => {
+      await config.onStart?.();
+      hasStarted = true;
+    };
+    return { onStart, onStop };
   }
 }
 

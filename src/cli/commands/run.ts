@@ -50,7 +50,7 @@ export function addRunCommand(program: Command, cli: Cli): void {
 async function run(cli: Cli, modules: readonly string[], options: RunOptions): Promise<void> {
   const signals = new StartupSignals(cli);
   const logFailure = whenLogFails(cli);
-  const runtime = await signals.unlessInterrupted(startWorker(cli, modules, options, signals.plugin));
+  const runtime = await signals.unlessInterrupted(startWorker(cli, modules, options, signals));
   // A worker must not run without a log, and only a restart gives it a new one.
   const logError = await Promise.race([runtime.closed, logFailure]);
   const { complete } = await runtime.drain();
@@ -60,7 +60,12 @@ async function run(cli: Cli, modules: readonly string[], options: RunOptions): P
   if (!complete) throw new CliError('the shutdown interrupted running work; the broker redelivers its messages');
 }
 
-async function startWorker(cli: Cli, modules: readonly string[], options: RunOptions, last: Plugin): Promise<Runtime> {
+async function startWorker(
+  cli: Cli,
+  modules: readonly string[],
+  options: RunOptions,
+  signals: StartupSignals,
+): Promise<Runtime> {
   const config = await cli.loadApplication(modules);
   flushTelemetryAtExit(cli, config.telemetry);
   const { handlers = [], plugins: configured = [] } = config;
@@ -69,11 +74,11 @@ async function startWorker(cli: Cli, modules: readonly string[], options: RunOpt
   const { devDashboard } = options;
   const own = devDashboard === undefined ? configured : await withDevDashboard(cli, configured, devDashboard);
   const added = [drainOnSignals({}, cli.host.signals), ...healthPlugins(config, options)];
-  const plugins = [...own, ...added.filter(({ name }) => !own.some((plugin) => plugin.name === name)), last];
+  const plugins = [...own, ...added.filter(({ name }) => !own.some((plugin) => plugin.name === name)), signals.plugin];
   const logger = options.pretty === true ? readableLogger(cli, 'debug') : (config.logger ?? jsonLogger(cli));
   const status = config.status === true ? { version: readManifest(cli.host.cwd).version || undefined } : config.status;
   const drainDeadlineMs = options.drainDeadline ?? config.drainDeadlineMs;
-  const worker = { ...config, plugins, logger, status, drainDeadlineMs };
+  const worker = { ...config, ...signals.wrapHooks(cli, config), plugins, logger, status, drainDeadlineMs };
   const { runtime } = await assembleApplication(worker, await cli.transport({})).catch((error: unknown) => {
     // A signal drained the runtime while the workflows were starting.
     const isDrained = error instanceof PulseworkError && error.code === 'ILLEGAL_STATE';
