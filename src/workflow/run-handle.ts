@@ -3,6 +3,7 @@ import { isUnreadableData } from '../core/records/workflow-codec.js';
 import type { WorkflowProgress } from '../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowRecord } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
+import { copyArgument } from './define/plain-value.js';
 import { runReplacedError, workflowNotFoundError } from './define/workflow-errors.js';
 import type { EventSender } from './event-sender.js';
 import { startIdOf, type RunAddress } from './events/run-identity.js';
@@ -36,8 +37,10 @@ export class RunTracker {
   restrict<W>(handle: HandleOf<W>): HandleOf<W> {
     const before =
       <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
-      (...args: Args): Promise<Result> =>
-        this.#require().then(() => call(...args));
+      (...args: Args): Promise<Result> => {
+        const copies = copyArgument(args);
+        return this.#require().then(() => call(...copies));
+      };
     // A run never gets its id back, so a read between two checks cannot have seen another run.
     const around = <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
       before((...args: Args) => call(...args).then((result) => this.#require().then(() => result)));

@@ -43,6 +43,7 @@ import { runQueryOnWorker } from './remote-query.js';
 import { isStringMap, signalOfStartEvent, type StartEvent } from './events/event-message.js';
 import { EventSender, type SendResult } from './event-sender.js';
 import { followProgress } from './follow.js';
+import { copyArgument } from './define/plain-value.js';
 import { toValidatedStoredValue } from './define/runnable-workflow.js';
 import { generateUuid } from './replay/seeded-values.js';
 import { workflowTimeline } from './timeline.js';
@@ -361,7 +362,7 @@ export class WorkflowClient {
 
   /** Every update passes through here, so that `testRuntime` can run its clock meanwhile. @internal */
   runUpdate(sender: Sender, call: UpdateCall): Promise<unknown> {
-    return executeUpdate(this.#host, sender, call);
+    return executeUpdate(this.#host, sender, copyArgument(call));
   }
 
   /**
@@ -371,8 +372,9 @@ export class WorkflowClient {
    */
   async retry(workflow: WorkflowReference, id: string, options: RetryWorkflowOptions = {}): Promise<void> {
     const key = validateWorkflowKey(this.#host, workflow, id);
+    const copy = copyArgument(options);
     await this.#catchUpWithEarlierCalls(key);
-    return retryWorkflow(this.#host, key, options);
+    return retryWorkflow(this.#host, key, copy);
   }
 
   /**
@@ -380,8 +382,9 @@ export class WorkflowClient {
    * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE if the new id belongs to an unrelated workflow
    */
   async fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<HandleOf<W>> {
-    await forkWorkflow(this.#host, validateWorkflowKey(this.#host, workflow, id), options);
-    return this.handle(workflow, options.id);
+    const copy = copyArgument(options);
+    await forkWorkflow(this.#host, validateWorkflowKey(this.#host, workflow, id), copy);
+    return this.handle(workflow, copy.id);
   }
 
   /**

@@ -63,6 +63,16 @@ export function deepCopyData<T>(value: T, above: readonly unknown[] = []): T {
   return isPlainObject(value) ? (mapFields(value, copy) as T) : value;
 }
 
+/** Copies an argument that is read after an `await`, by when the caller may have changed it. */
+export function copyArgument<T>(value: T): T {
+  try {
+    return deepCopyData(value);
+  } catch {
+    // `toStoredValue` reports a value that cannot be read.
+    return value;
+  }
+}
+
 const REVIVER_BY_TYPE_TAG = new Map<unknown, (value: never) => unknown>([
   ['undefined', () => undefined],
   ['bigint', (digits: string) => BigInt(digits)],

@@ -7,7 +7,7 @@ import type { WorkflowKey, WorkflowSnapshot, WorkflowStore } from '../../ports/w
 import { sendCommand } from '../events/controller-commands.js';
 import { listStoredRecords, removeRecord } from '../events/stored-records.js';
 import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
-import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
+import { copyArgument, toStoredValue, fromStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, validateValue } from '../define/runnable-workflow.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkScheduleOptions, type ScheduleOptions } from './schedule-options.js';
@@ -74,13 +74,14 @@ export class Schedules {
     checkScheduleOptions(id, options, nowMs);
     const what = `the input of ${describeSchedule(key)}`;
     const schema = this.#deps.inputSchema(workflow, id);
-    const given = await validateValue(schema, options.input);
+    const copy = copyArgument(options);
+    const given = await validateValue(schema, copy.input);
     // Each tick validates the stored form, in which a class instance is a plain object.
-    const checked = 'problem' in given ? given : await validateStoredValue(schema, toStoredValue(options.input, what));
+    const checked = 'problem' in given ? given : await validateStoredValue(schema, toStoredValue(copy.input, what));
     if ('problem' in checked)
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} does not match the schema: ${checked.problem}`);
-    const { overlap = 'allow', catchUp = 'latest' } = options;
-    const stored = { ...options, overlap, catchUp, input: toStoredValue(options.input, what) };
+    const { overlap = 'allow', catchUp = 'latest' } = copy;
+    const stored = { ...copy, overlap, catchUp, input: toStoredValue(copy.input, what) };
     if (JSON.stringify(stored).length > MAX_OPTIONS_JSON_LENGTH)
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; pass a reference to the data`);
     await this.#sendCommand(key, { kind: 'set', options: stored });

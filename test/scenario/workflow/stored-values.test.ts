@@ -132,3 +132,51 @@ it('start() and signal() send their values as they were at the call, although th
   expect(await test.result(echo, 'a')).toEqual([{ count: 1 }, { count: 2 }]);
   expect(await test.describe(echo, 'a')).toMatchObject({ attributes: { region: 'eu' } });
 });
+
+it.each(['never', 'after-end'] as const)(
+  'with idReuse "%s", update(), query() and fork() use their arguments as they were at the call',
+  async (idReuse) => {
+    const Count = z.object({ count: z.number() });
+    const echo = defineWorkflow({
+      name: 'echo',
+      version: 1,
+      input: z.null(),
+      idReuse,
+      updates: { update: { input: Count } },
+      queries: { query: { input: Count } },
+      async run(flow) {
+        flow.onUpdate('update', ({ count }) => count);
+        flow.query('query', ({ count }) => count);
+        await flow.signal('end');
+      },
+    });
+    await using test = await testWorkflow(echo);
+    const handle = await test.start(echo, { id: 'a', input: null });
+    const [input, update, fork] = [{ count: 0 }, { updateId: '' }, { id: '' }];
+    const calls = [1, 2].flatMap((count) => {
+      [input.count, update.updateId, fork.id] = [count, `update-${count}`, `fork-${count}`];
+      const forking = handle.fork(fork).then(({ id }) => id);
+      return [handle.update('update', input, update), handle.query('query', input), forking];
+    });
+    await test.advanceBy(5_000);
+
+    expect(await Promise.all(calls)).toEqual([1, 1, 'fork-1', 2, 2, 'fork-2']);
+  },
+);
+
+it('schedules.set() stores its options as they were at the call', async () => {
+  const report = defineWorkflow({ name: 'report', version: 1, input: z.unknown(), run: async () => undefined });
+  await using test = await testWorkflow(report);
+  const options = { everyMs: 0, input: { count: 0 } };
+  await Promise.all(
+    [1, 2].map((count) => {
+      [options.everyMs, options.input.count] = [hours(count), count];
+      return test.workflows.schedules.set(report, `schedule-${count}`, options);
+    }),
+  );
+
+  expect(await test.workflows.schedules.list()).toMatchObject([
+    { everyMs: hours(1), input: { count: 1 } },
+    { everyMs: hours(2), input: { count: 2 } },
+  ]);
+});
