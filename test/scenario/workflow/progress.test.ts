@@ -1,5 +1,5 @@
 // What listeners are told of workflows: in order, after it was recorded, and without holding anything up.
-import { hours, minutes, seconds } from 'pulsework';
+import { hours, minutes, poison, seconds } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
 import { defineWorkflow, type ProgressEvent, type WorkflowProgress } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
@@ -224,4 +224,55 @@ it('handle.events() yields the events of the next run after continueAsNew', asyn
     '2 completed sleep month',
     '2 ended completed',
   ]);
+});
+
+it('workflows.events() reports a failed step, a stuck compensation, its resumption and a blocked workflow', async () => {
+  let canRefund = false;
+  const saga = defineWorkflow({
+    name: 'saga',
+    version: 1,
+    input: z.object({ hasBug: z.boolean() }),
+    async run(flow, { hasBug }) {
+      if (hasBug) throw new TypeError('a bug');
+      await flow.step('charge', () => 1, { compensate: () => (canRefund ? undefined : poison('no refunds')) });
+      await flow.step('ship', () => poison('no stock'));
+    },
+  });
+  const test = await testWorkflow(saga);
+  const events = test.workflows.events();
+  const handle = await test.start(saga, { id: 'a', input: { hasBug: false } });
+  canRefund = true;
+  await handle.resume();
+  await test.ended(saga, 'a');
+  await test.start(saga, { id: 'b', input: { hasBug: true } });
+  await test.close();
+
+  expect((await all(events)).map(text).filter((line) => /^(failed|stuck|resumed|ended|blocked)/.test(line))).toEqual([
+    'failed step ship',
+    'stuck compensate charge',
+    'resumed',
+    'ended failed',
+    'blocked',
+  ]);
+});
+
+it('workflows.events() keeps the latest 1,000 unread events by default', async () => {
+  const chatty = defineWorkflow({
+    name: 'chatty',
+    version: 1,
+    input: z.null(),
+    async run(flow) {
+      for (let i = 0; i < 350; i++) await flow.step('count', () => i);
+    },
+  });
+  const test = await testWorkflow(chatty);
+  const events = test.workflows.events();
+  await test.start(chatty, { id: 'a', input: null });
+  await test.result(chatty, 'a');
+  await test.close();
+  const [first, ...kept] = await all(events);
+
+  expect(first).toMatchObject({ kind: 'missed' });
+  expect(kept).toHaveLength(1_000);
+  expect(kept.at(-1)).toMatchObject({ kind: 'ended' });
 });

@@ -1,7 +1,7 @@
 // Starting and signalling workflows from topics, in virtual time.
 import { hours, minutes, topic } from 'pulsework';
-import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
-import { defineWorkflow, signalOn, startOn, workflowTimeline } from 'pulsework/workflow';
+import { testRuntime, testWorkflow, type WorkflowTest } from 'pulsework/testing';
+import { defineWorkflow, memoryWorkflowStore, signalOn, startOn, workflowTimeline } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 
@@ -146,4 +146,40 @@ it.each([
   await add(test, 'bob', 'tea');
 
   expect((await test.workflows.list()).map(({ id }) => id)).toEqual(expected);
+});
+
+it('"redact" removes secrets from the dead letter of a trigger that throws', async () => {
+  const failToMap = (): string => {
+    throw new Error('token=hunter2 has expired');
+  };
+  const leaky = defineWorkflow({
+    name: 'leaky',
+    version: 1,
+    input: z.unknown(),
+    triggers: [startOn(items, { id: failToMap })],
+    run: async () => undefined,
+  });
+  await using kit = await testRuntime({
+    workflows: { store: memoryWorkflowStore(), definitions: [leaky], redact: [/hunter2/] },
+  });
+  await kit.publish(items, { item: 'tea' });
+  await kit.settled();
+
+  expect(kit.deadLetters(items).map(({ reason }) => reason)).toEqual([expect.stringContaining('has expired')]);
+  expect(JSON.stringify(kit.deadLetters(items))).not.toContain('hunter2');
+});
+
+it('signalOn() ignores a second message with the same "eventId"', async () => {
+  const basket = defineWorkflow({
+    name: 'basket',
+    version: 1,
+    input: z.null(),
+    triggers: [signalOn(items, { signal: 'added', id: () => 'a', eventId: ({ payload }) => payload.item })],
+    run: async (flow) => [await flow.signal('added'), await flow.signal('added')],
+  });
+  await using test = await testWorkflow(basket);
+  await test.start(basket, { id: 'a', input: null });
+  for (const item of ['tea', 'tea', 'milk']) await add(test, undefined, item);
+
+  expect(await test.result(basket, 'a')).toEqual([{ item: 'tea' }, { item: 'milk' }]);
 });
