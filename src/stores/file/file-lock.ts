@@ -1,16 +1,17 @@
 // An exclusive file lock, since Node has no advisory locks. Each process creates its own lock file and then checks for
 // others. If two race, at least one sees the other, so they never both hold the lock. Locks of dead processes are
 // removed.
-import { readdir, realpath, rm, writeFile } from 'node:fs/promises';
+import { readdir, readlink, realpath, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { PulseworkError } from '../../core/base/errors.js';
 import type { ProcessTable } from '../../ports/process-table.js';
+import { errnoOf } from './file-errors.js';
 
 /** Paths locked by this process. The PID in a lock file is not enough, because PIDs are reused. */
 const lockedPaths = new Set<string>();
 
 export interface FileLock {
-  /** The locked file, with symlinks in its directory resolved. */
+  /** The locked file, with all symlinks resolved. */
   readonly path: string;
   release(): Promise<void>;
 }
@@ -21,7 +22,7 @@ export async function lockFile(
   processes: ProcessTable,
   takeOverFromOtherHosts: boolean,
 ): Promise<FileLock> {
-  const path = join(await realpath(dirname(resolve(given))), basename(given));
+  const path = await resolveSymlinks(resolve(given));
   if (lockedPaths.has(path)) throw lockedError(path, 'already open in this process; reuse the existing store instance');
   lockedPaths.add(path);
   const own = `${path}.lock-${processes.host}-${processes.processId}`;
@@ -41,6 +42,18 @@ export async function lockFile(
     throw error;
   }
   return { path, release };
+}
+
+/** Also works if the file does not exist yet. Compaction would replace an unresolved link instead of its target. */
+async function resolveSymlinks(path: string): Promise<string> {
+  try {
+    return await realpath(path);
+  } catch (error) {
+    if (errnoOf(error) !== 'ENOENT') throw error;
+  }
+  const folder = await realpath(dirname(path));
+  const target = await readlink(path).catch(() => undefined);
+  return target === undefined ? join(folder, basename(path)) : resolveSymlinks(resolve(folder, target));
 }
 
 async function listOtherLockFiles(path: string, own: string): Promise<string[]> {

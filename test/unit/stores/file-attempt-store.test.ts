@@ -1,6 +1,18 @@
 // What only the store in a file has: its text, its writes, its lock, and disks that fail.
 import { spawnSync } from 'node:child_process';
-import { mkdir, mkdtemp, open, readFile, readdir, rm, rmdir, stat, writeFile, type FileHandle } from 'node:fs/promises';
+import {
+  mkdir,
+  mkdtemp,
+  open,
+  readFile,
+  readdir,
+  rm,
+  rmdir,
+  stat,
+  symlink,
+  writeFile,
+  type FileHandle,
+} from 'node:fs/promises';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { AttemptStore } from 'pulsework';
@@ -312,6 +324,22 @@ describe('the lock on a fileAttemptStore() file', () => {
       newStore({ path: join(folder, '..', folder.split('/').at(-1) ?? '', './attempts.log') }).open(),
     ).rejects.toMatchObject({ code: 'STORE_LOCKED' });
   });
+
+  it.each(['an existing', 'a missing'])(
+    'covers the target of a symlink to %s file, which gets the records',
+    async (kind) => {
+      await mkdir(join(folder, 'volume'));
+      const target = join(folder, 'volume', 'attempts.log');
+      if (kind === 'an existing') await writeFile(target, '');
+      await symlink(join('volume', 'attempts.log'), path);
+      const store = await openStore();
+      await store.end('k', { attempts: 2, notBeforeMs: undefined });
+
+      await expect(newStore({ path: target }).open()).rejects.toMatchObject({ code: 'STORE_LOCKED' });
+      await store.close();
+      expect(await (await openStore({ path: target })).find('k')).toMatchObject({ attempts: 2 });
+    },
+  );
 });
 
 describe('fileAttemptStore options', () => {
