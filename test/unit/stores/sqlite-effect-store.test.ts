@@ -42,6 +42,27 @@ describe.each(Object.entries(sqliteDrivers))(
       return { store, transaction: answer.transaction };
     }
 
+    it.each(['ROLLBACK', 'ROLLBACK; BEGIN'])(
+      'rejects the commit after the handler ran "%s", even if the key has an expired outcome',
+      async (sql) => {
+        const { database } = newPlace();
+        const store = sqliteEffects({ database });
+        await store.open();
+        const begin = async () => {
+          const answer = await store.begin('k', { ...TIMES, ttlMs: 0 });
+          if (answer.kind !== 'begun') throw new Error(answer.kind);
+          return answer.transaction;
+        };
+        await (await begin()).commit(DONE);
+        database.exec('UPDATE pulsework_idempotency SET until_ms = 0');
+        const transaction = await begin();
+        database.exec(sql);
+
+        await expect(transaction.commit(DONE)).rejects.toThrow(/must not roll back its effects transaction/);
+        await transaction.rollback();
+      },
+    );
+
     it('blocks a key for at most waitMs after its handler commits the transaction itself and then fails', async () => {
       const { database } = newPlace();
       const { store, transaction } = await begunIn(database);

@@ -119,7 +119,7 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   }
 
   #recordOutcome(key: string, outcome: RecordedOutcome, ttlMs: number): void {
-    if (!this.#statements.recordOutcome(key, EFFECT_CLAIM_OWNER, outcome, ttlMs))
+    if (!this.#statements.recordInTransaction(key, EFFECT_CLAIM_OWNER, outcome, ttlMs))
       throw rolledBackByHandlerError(this.name);
     this.#commitCount += 1;
     if (this.#commitCount % COMMITS_BETWEEN_PURGES === 0) this.#statements.purgeExpired();

@@ -16,6 +16,7 @@ export class SqliteIdempotencyStatements {
   readonly #upsertClaim: SqliteStatement;
   readonly #renewClaim: SqliteStatement;
   readonly #recordOutcome: SqliteStatement;
+  readonly #recordInTransaction: SqliteStatement;
   readonly #releaseClaim: SqliteStatement;
   readonly #purgeExpired: SqliteStatement;
 
@@ -34,6 +35,9 @@ export class SqliteIdempotencyStatements {
     this.#recordOutcome = connection.prepare(
       `UPDATE ${table} SET until_ms = CASE WHEN outcome IS NULL THEN ${now} + ? ELSE until_ms END,
        outcome = coalesce(outcome, ?) WHERE key = ? AND owner = ?`,
+    );
+    this.#recordInTransaction = connection.prepare(
+      `UPDATE ${table} SET until_ms = ${now} + ?, outcome = ? WHERE key = ? AND owner = ? AND outcome IS NULL`,
     );
     this.#releaseClaim = connection.prepare(`DELETE FROM ${table} WHERE key = ? AND owner = ? AND outcome IS NULL`);
     this.#purgeExpired = connection.prepare(
@@ -63,6 +67,12 @@ export class SqliteIdempotencyStatements {
     return (
       this.#recordOutcome.run(Math.ceil(ttlMs), JSON.stringify(outcome), toStorableText(key), toStorableText(owner)) > 0
     );
+  }
+
+  /** Returns false if the claim was rolled back, even if that restored an expired outcome of the same owner. */
+  recordInTransaction(key: string, owner: string, outcome: RecordedOutcome, ttlMs: number): boolean {
+    const values = [Math.ceil(ttlMs), JSON.stringify(outcome), toStorableText(key), toStorableText(owner)];
+    return this.#recordInTransaction.run(...values) > 0;
   }
 
   releaseClaim(key: string, owner: string): void {
