@@ -198,7 +198,7 @@ export class PluginHost {
   }
 
   async #runCloseHooks({ forced, abandoned }: Shutdown): Promise<void> {
-    const startMs = this.#clock.now();
+    const startMs = this.#clock.elapsedMs();
     const endMs = startMs + this.#closeTimeoutMs;
     const timeout = new AbortController();
     const open = new Map<Plugin, Promise<void>>();
@@ -206,12 +206,20 @@ export class PluginHost {
       const closing = this.#awaitHookSafely(plugin, 'onClose', () => plugin.onClose?.(timeout.signal));
       open.set(plugin, closing);
       void closing.then(() => open.delete(plugin));
-      await endsWithin(this.#clock, closing, (endMs - this.#clock.now()) / (this.#startedPlugins.length - i), forced);
+      await endsWithin(
+        this.#clock,
+        closing,
+        (endMs - this.#clock.elapsedMs()) / (this.#startedPlugins.length - i),
+        forced,
+      );
     }
-    if (await endsWithin(this.#clock, Promise.all(open.values()), endMs - this.#clock.now(), abandoned)) return;
+    if (await endsWithin(this.#clock, Promise.all(open.values()), endMs - this.#clock.elapsedMs(), abandoned)) return;
     for (const plugin of open.keys()) this.#warnStillRunning(plugin, 'onClose');
     timeout.abort(
-      new PulseworkError('CALL_TIMED_OUT', `closing the plugins timed out after ${this.#clock.now() - startMs} ms`),
+      new PulseworkError(
+        'CALL_TIMED_OUT',
+        `closing the plugins timed out after ${this.#clock.elapsedMs() - startMs} ms`,
+      ),
     );
   }
 

@@ -86,7 +86,7 @@ export class RuntimeTransactions {
     checkOptionsArgument(TRANSACTION_OPTIONS, options, check);
     check.throwIfAny();
     const { timeoutMs = DEFAULT_TRANSACTIONAL_OPTIONS.timeoutMs, scalable = false } = options;
-    const deadlineMs = this.#deps.clock.now() + timeoutMs;
+    const deadlineMs = this.#deps.clock.elapsedMs() + timeoutMs;
     const scope = new TransactionScope({ ...this.#deps, runner: this.#runner, deadlineMs, timeoutMs, scalable });
     this.#scopes.add(scope);
     try {
@@ -112,7 +112,7 @@ interface TransactionScopeDependencies extends RuntimeTransactionsDependencies {
   readonly runner: TransactionRunner;
   readonly timeoutMs: number;
   readonly scalable: boolean;
-  /** When the broker aborts the transaction, in epoch milliseconds. */
+  /** When the broker aborts the transaction, in elapsed time. */
   readonly deadlineMs: number;
 }
 
@@ -137,7 +137,9 @@ class TransactionScope {
   async run<T>(work: TransactionWork<T>): Promise<T> {
     const { runner, clock, deadlineMs } = this.#deps;
     const transaction = await this.#begin();
-    const timer = clock.setTimer(Math.max(0, deadlineMs - clock.now()), () => this.interrupt(this.#timeoutError()));
+    const timer = clock.setTimer(Math.max(0, deadlineMs - clock.elapsedMs()), () =>
+      this.interrupt(this.#timeoutError()),
+    );
     const handle: RuntimeTransaction = {
       signal: this.#abortController.signal,
       publisher: (topic) => this.#createPublisher(topic, transaction),
@@ -222,7 +224,7 @@ class TransactionScope {
       // The error of a first commit already tells the caller what happened.
       if (classifyCommitFailure(error, repeats > 0) !== 'unconfirmed')
         throw repeats === 0 ? error : commitOutcomeUnknownError(error);
-      if (calls.closed || clock.now() >= deadlineMs) throw commitOutcomeUnknownError(error);
+      if (calls.closed || clock.elapsedMs() >= deadlineMs) throw commitOutcomeUnknownError(error);
       await sleep(clock, COMMIT_BACKOFF(repeats, random));
     }
   }

@@ -1,5 +1,5 @@
 // `runtime.transaction`: what a function publishes counts together, or not at all.
-import { beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import {
   defineHandler,
   seconds,
@@ -225,4 +225,18 @@ describe('runtime.transaction', () => {
     await expect(without.transaction(two)).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
     await plain.drain(without);
   });
+});
+
+it('a transaction times out on time if the system time is set back while it begins', async () => {
+  const runtime = await start();
+  const { clock } = world;
+  const ended = runtime.transaction(() => new Promise<never>(() => undefined), { timeoutMs: seconds(10) });
+  const onFailed = vi.fn<(error: unknown) => void>();
+  ended.catch(onFailed);
+  const now = clock.now.bind(clock);
+  vi.spyOn(clock, 'now').mockImplementation(() => now() - seconds(3_600));
+
+  await clock.advanceBy(seconds(11));
+
+  expect(onFailed.mock.calls).toMatchObject([[{ code: 'TRANSACTION_ENDED' }]]);
 });
