@@ -127,6 +127,7 @@ export class OutboxRelay {
         await this.#sleep(againInMs);
       }
     }
+    if (this.#role === 'leading') this.#setRole('standby');
   }
 
   /** Taking the lead any earlier would only keep it from a worker that can publish. */

@@ -272,3 +272,14 @@ it('the relay keeps polling after the system time is set back', async () => {
 
   expect(await numbers()).toEqual([1]);
 });
+
+it('a relay that has shut down no longer reports that it leads', async () => {
+  const { world, outbox } = worldWithOutbox();
+  const runtime = await world.start({ ...NONE, outbox });
+  await world.clock.advanceBy(1_000);
+  expect(runtime.outboxHealth()?.role).toBe('leading');
+
+  await world.drain(runtime);
+
+  expect(runtime.outboxHealth()?.role).toBe('standby');
+});
