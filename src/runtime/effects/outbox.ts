@@ -7,6 +7,7 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { encodeOutboxRecord, type OutboxRecord } from '../../core/records/outbox-record.js';
+import { isWorkflowEvent } from '../../core/records/workflow-codec.js';
 import { fullTopicName, fullTopicOrSegmentName } from '../../core/message/topic-name.js';
 import type { Clock } from '../../ports/clock.js';
 import type { OutboxStore, RefusedRow } from '../../ports/outbox-store.js';
@@ -53,6 +54,8 @@ export abstract class Outbox<Tx = never> {
   readonly store: OutboxStore<Tx>;
   readonly #clock: Clock;
   #hasWarnedPoolPassedAsTx = false;
+  /** Holds the hooks of the plugins that were passed to `open`. */
+  #openedContext: EncodingContext | undefined;
 
   /** @param clock for delays: `deliverAfterMs` counts from the moment when a message is added. */
   constructor(store: OutboxStore<Tx>, clock: Clock) {
@@ -83,9 +86,13 @@ export abstract class Outbox<Tx = never> {
    */
   async prepare(message: OutgoingMessage): Promise<OutgoingMessage> {
     checkTopicName(message);
-    const encoded = await encodeMessageSyncIfPossible(message, this.#clock, {}, encodingContextByOutbox.get(this));
+    const context = this.#encodingContextFor(message, undefined);
+    // The hooks run in `add`, which knows the handler.
+    const audience = context && { ...context, creationHooks: undefined };
+    const encoded = await encodeMessageSyncIfPossible(message, this.#clock, {}, audience);
     const prepared = { ...message };
-    encodedByPreparedMessage.set(prepared, encoded);
+    // The hooks and the handler's workflow codec change an event's payload, so `add` encodes it again.
+    if (!isEventMessage(message)) encodedByPreparedMessage.set(prepared, encoded);
     return prepared;
   }
 
@@ -123,9 +130,9 @@ export abstract class Outbox<Tx = never> {
         return encodeOutboxRecord(topic.name, withTraceContext(identified, context), replyTo, this.#clock.now());
       };
       const provenance = origin?.nextCorrelationIds(message) ?? {};
-      const prepared = encodedByPreparedMessage.get(message);
-      if (prepared !== undefined) return recordOf(withCorrelationIds(prepared, provenance));
       const audience = this.#encodingContextFor(message, origin?.encodingContext);
+      const prepared = encodedByPreparedMessage.get(message);
+      if (prepared !== undefined) return recordOf(this.#completePrepared(message, prepared, provenance, audience));
       const encoded = encodeMessageSyncIfPossible(message, this.#clock, provenance, audience);
       if (!isPromise(encoded)) return recordOf(encoded);
       // If a later message throws, this promise is never awaited.
@@ -134,21 +141,35 @@ export abstract class Outbox<Tx = never> {
     });
   }
 
-  /** A handler's `onCreate` hooks, and the workflow codec for its replies, apply even if another process is the relay. */
-  #encodingContextFor(
-    { replyTo }: OutgoingMessage,
-    ofHandler: EncodingContext | undefined,
-  ): EncodingContext | undefined {
-    const needsHandler = replyTo !== undefined || ofHandler?.creationHooks !== undefined;
-    return (needsHandler ? ofHandler : undefined) ?? encodingContextByOutbox.get(this);
+  /** A handler's `onCreate` hooks and workflow codec apply even if another process is the relay. */
+  #encodingContextFor(message: OutgoingMessage, ofHandler: EncodingContext | undefined): EncodingContext | undefined {
+    const needsHandler = isEventMessage(message) || ofHandler?.creationHooks !== undefined;
+    const context = (needsHandler ? ofHandler : undefined) ?? encodingContextByOutbox.get(this);
+    const opened = this.#openedContext;
+    if (context === undefined || opened?.creationHooks === undefined) return context ?? opened;
+    return { ...context, creationHooks: opened.creationHooks.after(context.creationHooks) };
+  }
+
+  /** Applies the parts of a prepared message that depend on when and where it is added. */
+  #completePrepared(
+    message: OutgoingMessage,
+    prepared: EncodedMessage,
+    provenance: MessageCorrelationIds,
+    audience: EncodingContext | undefined,
+  ): EncodedMessage {
+    const given = { ...message, options: { properties: prepared.properties } };
+    const created = audience?.creationHooks?.applyToMessage(given, provenance.parentProperties);
+    const properties = created?.options.properties ?? prepared.properties;
+    const { deliverAfterMs } = message.options;
+    const deliverAtMs = deliverAfterMs === undefined ? prepared.deliverAtMs : this.#clock.now() + deliverAfterMs;
+    return withCorrelationIds({ ...prepared, properties, deliverAtMs }, provenance);
   }
 
   #usePlugins(plugins: readonly Plugin[]): void {
     const given: unknown = plugins;
     if (!Array.isArray(given) || given.some((plugin) => typeof plugin !== 'object' || plugin === null))
       throw new ConfigurationError([`outbox.open: "plugins" must be an array of plugins, got ${describeValue(given)}`]);
-    const context = encodingContextByOutbox.get(this) ?? { logger: consoleLogger(), readersOf: () => [] };
-    encodingContextByOutbox.set(this, { ...context, creationHooks: CreationHooks.of(plugins) });
+    this.#openedContext = { logger: consoleLogger(), readersOf: () => [], creationHooks: CreationHooks.of(plugins) };
   }
 
   #checkTransaction(tx: Tx): void {
@@ -209,6 +230,11 @@ export class SyncOutbox<Tx> extends Outbox<Tx> {
     });
     if (records.length > 0) void this.store.append(tx, records);
   }
+}
+
+/** Whether the message is a workflow event, such as a start or a step's reply. */
+function isEventMessage({ topic, payload }: OutgoingMessage): boolean {
+  return isWorkflowEvent(topic.name, payload);
 }
 
 /** Also true for an array of messages. */
