@@ -26,6 +26,13 @@ export class CreationHooks {
     return hooked.length === 0 ? undefined : new CreationHooks(hooked);
   }
 
+  /** Returns the hooks of `first`, followed by those of the plugins that it lacks. */
+  after(first: CreationHooks | undefined): CreationHooks {
+    if (first === undefined) return this;
+    const others = this.#plugins.filter(({ name }) => !first.#plugins.some((plugin) => plugin.name === name));
+    return new CreationHooks([...first.#plugins, ...others]);
+  }
+
   /** Adds properties to a message, or search attributes if it starts a workflow. */
   applyToMessage(outgoing: OutgoingMessage, parentProperties?: MessageProperties): OutgoingMessage {
     const { topic, payload, options } = outgoing;

@@ -38,7 +38,8 @@ const TOMBSTONE: EncodedPayload = { payload: null };
 const VALIDATOR_OUTPUT_INVALID_TEXT =
   'the output of the validator is not valid as its input; remove the transform or "encode: output"';
 const MAX_TOPICS_WARNED = 1_000;
-const warnedTopicsByContext: WeakMap<EncodingContext, Set<string>> = new WeakMap();
+/** Copies of a context share its logger. */
+const warnedTopicsByLogger: WeakMap<Logger, Set<string>> = new WeakMap();
 
 /** Returns a promise only if a validator does. @throws PulseworkError PUBLISH_REFUSED */
 export function encodePayload(outgoing: OutgoingMessage, audience: EncodingContext | undefined): EncodeResult {
@@ -120,9 +121,9 @@ function tryDecode(message: EncodedPayload, reader: PayloadReader): unknown {
 }
 
 function warnOnce(audience: EncodingContext, topic: string, problem: () => string): void {
-  const warned = warnedTopicsByContext.get(audience) ?? new Set();
+  const warned = warnedTopicsByLogger.get(audience.logger) ?? new Set();
   if (warned.has(topic) || warned.size >= MAX_TOPICS_WARNED) return;
-  warnedTopicsByContext.set(audience, warned.add(topic));
+  warnedTopicsByLogger.set(audience.logger, warned.add(topic));
   audience.logger.warn('consumers will not read back the value that was published', { topic, problem: problem() });
 }
 
