@@ -22,7 +22,7 @@ async function problemsOf(plugin: Hooks, options?: PluginCheckOptions): Promise<
 
 it.each<[string, () => Plugin]>([
   ['without hooks', () => ({ name: 'p' })],
-  ['with an "after" list', () => ({ name: 'p', after: ['a', 'b'] })],
+  ['with an "after" list that repeats a name', () => ({ name: 'p', after: ['a', 'b', 'a'] })],
   ['drainOnSignals', () => drainOnSignals()],
   ['rateLimit', () => rateLimit({ perSecond: 2 })],
   ['slowHandlerWarning', () => slowHandlerWarning({ afterMs: 1_000, repeat: true })],

@@ -7,7 +7,12 @@ import { orderPlugins } from '../../../runtime/plan/plugin-order.js';
 import { countResourcesAndListeners } from '../../../system/process-activity.js';
 import { settlePromises } from '../../faults/fake-clock.js';
 import { pluginCases, type PluginCase } from './plugin-cases.js';
-import { OperationHungError, PluginTestEnvironment, type PluginCheckOptions } from './plugin-test-environment.js';
+import {
+  OperationHungError,
+  PluginTestEnvironment,
+  standInsBefore,
+  type PluginCheckOptions,
+} from './plugin-test-environment.js';
 
 /** A real leak shows on every run. Repeating filters out unrelated activity in the process. */
 const LEAK_CHECK_RUN_COUNT = 3;
@@ -82,9 +87,7 @@ function createAndValidatePlugin(
     const plugin = newPlugin();
     if (typeof (plugin as unknown) !== 'object' || (plugin as unknown) === null)
       return { problems: [`the factory must return a plugin, got ${describeValue(plugin)}`] };
-    const { after } = plugin;
-    const others = Array.isArray(after) ? after.map((name: string) => ({ name })) : [];
-    const { problems } = orderPlugins([...others, plugin]);
+    const { problems } = orderPlugins([...standInsBefore(plugin), plugin]);
     return problems.length > 0 ? { problems } : { plugin };
   } catch (error) {
     return { problems: [`the plugin factory threw: ${toError(error).message}`] };

@@ -87,13 +87,11 @@ export class PluginTestEnvironment {
       handleBatch === undefined
         ? defineHandler({ ...shared, handle: handle ?? never })
         : defineHandler({ ...shared, batch: { maxMessages: 3 }, handle: handleBatch });
-    // Add no-op stand-ins for the plugins that this one must come after.
-    const before = (this.#plugin.after ?? []).map((name) => ({ name }));
     const starting = Runtime.start({
       transport: embedded({ broker: this.#broker }),
       clock: this.clock,
       handlers: [definition],
-      plugins: [...before, this.#contractChecker.wrapperPlugin, ...others],
+      plugins: [...standInsBefore(this.#plugin), this.#contractChecker.wrapperPlugin, ...others],
       logger: { debug: noop, info: noop, warn: noop, error: noop },
       telemetry: { onSettled: (report) => void this.settlementReports.push(report) },
       drainDeadlineMs: 60_000,
@@ -168,6 +166,11 @@ export class PluginTestEnvironment {
     const open = this.#contractChecker.runningHookNames;
     if (open.length > 0) throw new OperationHungError(`${open.join(', ')} had not ended when the runtime had closed`);
   }
+}
+
+/** Plugins without hooks, in place of those that `plugin` must come after. */
+export function standInsBefore({ after }: Plugin): Plugin[] {
+  return Array.isArray(after) ? [...new Set<string>(after)].map((name) => ({ name })) : [];
 }
 
 function noop(): void {
