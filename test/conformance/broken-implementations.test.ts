@@ -4,6 +4,7 @@ import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import {
   FakeClock,
   conformanceCases,
+  missingFor,
   runConformanceCase,
   workflowStoreCases,
   type ConformanceHarness,
@@ -71,6 +72,14 @@ it('a harness can be an instance of a class', async () => {
   await expect(
     runTransportCase('a publisher continues in a new ledger after an unload', new Harness()),
   ).resolves.toBeUndefined();
+});
+
+it('a transport without delayed delivery skips the cases that need it to carry a delivery time', () => {
+  const cases = conformanceCases.filter(({ description }) => description.includes('enforces a delivery time'));
+
+  expect(cases.map((each) => missingFor(each, new Set(), new Harness()))).toEqual(
+    new Array(2).fill('the transport or its harness lacks delayed-delivery'),
+  );
 });
 
 it('a transport fails if it ignores a seek to a time after the last message', async () => {

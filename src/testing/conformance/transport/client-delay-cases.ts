@@ -106,6 +106,7 @@ const singleActiveConsumerCases: readonly TransportCase[] = forSubscriptionTypes
     'Y-02: only Shared and Key_Shared honour a delivery time',
     'Y-23: on Exclusive and Failover, the worker keeps a delayed message in memory',
   ],
+  needs: ['delayed-delivery'],
   run: withNewTopic(async (world, topic) => {
     const handler = await HandlerSpy.start(world, topic, { type });
     const deliverAtMs = world.clock.now() + DELIVERY_DELAY_MS;
