@@ -1,12 +1,18 @@
 // The backlog of the outbox, on the overview.
 import type { JSX } from 'preact';
+import type { PENDING_ROW_COUNT_LIMIT } from '../../src/core/records/outbox-record.js';
 import type { OutboxFigures } from '../../src/operations/monitor/types.js';
 import { formatCount, formatDuration } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { Table, type Column } from '../frame/table.js';
 
+const COUNT_LIMIT: typeof PENDING_ROW_COUNT_LIMIT = 100_000;
+
 const COLUMNS: readonly Column<OutboxFigures>[] = [
-  { header: 'Waiting', cell: ({ backlog }) => formatCount(backlog?.waiting) },
+  {
+    header: 'Waiting',
+    cell: ({ backlog }) => formatCount(backlog?.waiting) + (backlog?.waiting === COUNT_LIMIT ? '+' : ''),
+  },
   { header: 'Oldest', cell: ({ backlog }) => formatDuration(backlog?.oldestAgeMs) },
   { header: 'Rejected', cell: ({ backlog }) => formatCount(backlog?.refused) },
 ];

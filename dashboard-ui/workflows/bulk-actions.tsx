@@ -10,7 +10,8 @@ import { Notice } from '../frame/layout.js';
 import { Table } from '../frame/table.js';
 import { StateBadge } from './labels.js';
 
-const WORKFLOWS_PER_REQUEST = 25;
+/** A whole page, so that the server sees a selected parent and its child together. */
+const WORKFLOWS_PER_REQUEST = 50;
 
 const TEXTS = {
   retry: {
@@ -29,8 +30,8 @@ const TEXTS = {
 };
 
 interface Props {
-  /** If it is empty, the buttons apply to all matches of `filters`. */
-  readonly selected: readonly WorkflowRow[];
+  /** The selected rows that are still on the page. Without a selection, the buttons apply to all matches of `filters`. */
+  readonly selected: readonly WorkflowRow[] | undefined;
   readonly filters: Readonly<Record<string, string>>;
   readonly onDone: () => void;
 }
@@ -40,15 +41,21 @@ type Pending = WorkflowSelection & { readonly action: BulkAction };
 export function BulkActions({ selected, filters, onDone }: Props): VNode {
   const [pending, setPending] = useState<Pending>();
   const select = async (action: BulkAction): Promise<void> => {
-    const workflows = selected.filter((row) => (action === 'retry' ? row.canRetry : row.endedMs === undefined));
-    if (selected.length > 0) setPending({ action, workflows, hasMore: false });
+    const workflows = selected?.filter((row) => (action === 'retry' ? row.canRetry : row.endedMs === undefined));
+    if (workflows !== undefined) setPending({ action, workflows, hasMore: false });
     else setPending({ action, ...(await get<WorkflowSelection>('workflows/selection', { ...filters, action })) });
   };
-  const noun = selected.length > 0 ? `${formatCount(selected.length)} selected` : 'all matches';
+  const noun = selected === undefined ? 'all matches' : `${formatCount(selected.length)} selected`;
+  const isOutOfView = selected?.length === 0;
   return (
     <>
-      <Action label={`Retry ${noun}`} run={() => select('retry')} />
-      <Action label={`Cancel ${noun}`} kind="danger" run={() => select('cancel')} />
+      {isOutOfView && (
+        <button type="button" onClick={onDone}>
+          Clear selection
+        </button>
+      )}
+      <Action label={`Retry ${noun}`} disabled={isOutOfView} run={() => select('retry')} />
+      <Action label={`Cancel ${noun}`} kind="danger" disabled={isOutOfView} run={() => select('cancel')} />
       {pending && <Confirmation pending={pending} onDone={onDone} onClose={() => setPending(undefined)} />}
     </>
   );
@@ -67,6 +74,7 @@ function Confirmation({
   const { verb, none, effect, done } = TEXTS[action];
   const [sent, setSent] = useState(0);
   const skipped = useRef<BulkResult['skipped']>([]);
+  const completed = useRef(0);
   const isClosed = useRef(false);
   const confirm = async (): Promise<void> => {
     let from = sent;
@@ -75,12 +83,13 @@ function Confirmation({
         .slice(from, from + WORKFLOWS_PER_REQUEST)
         .map(({ name, id, status, createdMs }) => ({ name, id, status, createdMs }));
       const result = await post<BulkResult>(`workflows/${action}-all`, { workflows: part });
+      completed.current += result.completed;
       skipped.current = [...skipped.current, ...result.skipped];
       setSent((from += part.length));
     }
     const [first] = skipped.current;
     const rest = first === undefined ? '' : ` Skipped ${formatCount(skipped.current.length)}: ${first.reason}`;
-    toast(`${done} ${plural(from - skipped.current.length, 'workflow')}.${rest}`, first === undefined ? 'good' : 'bad');
+    toast(`${done} ${plural(completed.current, 'workflow')}.${rest}`, first === undefined ? 'good' : 'bad');
     onDone();
   };
   const close = (): void => {

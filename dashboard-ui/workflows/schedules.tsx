@@ -104,11 +104,14 @@ function ScheduleActions({
     await post('schedules/delete', { name, id });
     navigate(href(['schedules']));
   };
+  const dropsTicks = queued > 0 && !paused;
+  // The key closes an open dialog whose meaning has changed.
   return (
     <div class="schedule-actions">
       <Action
+        key={dropsTicks}
         label={paused ? 'Resume' : 'Pause'}
-        confirm={queued > 0 && !paused ? { title: `Pause ${id}?` } : undefined}
+        confirm={dropsTicks ? { title: `Pause ${id}?` } : undefined}
         run={() => post(paused ? 'schedules/resume' : 'schedules/pause', { name, id })}
         done={paused ? 'Schedule resumed' : 'Schedule paused'}
       >

@@ -39,7 +39,7 @@ export function SearchPage({ query }: PageProps): VNode {
   const { readOnly } = useSession();
   const selection = useSelection(query.toString());
   const listed = list.data?.rows ?? [];
-  const selected = listed.filter((row) => selection.keys.has(keyOf(row)));
+  const selected = selection.keys.size === 0 ? undefined : listed.filter((row) => selection.keys.has(keyOf(row)));
   const empty =
     query.size > 0 ? (
       <Empty title="No workflows match">Ids and attributes must match exactly.</Empty>

@@ -232,6 +232,12 @@ it('the overview shows an outbox that no worker relays, with the age of its olde
   expect(await page.getByRole('table', { name: 'Outbox' }).locator('td').allInnerTexts()).toEqual(['3', '2 min', '0']);
   await expectAccessible(page);
   await screenshots(page, 'overview-outbox');
+
+  const summary = await store.summary();
+  store.summary = async () => ({ ...summary, waiting: 100_000 });
+  await world.clock.advanceBy(60_000);
+  await page.reload();
+  await page.getByRole('cell', { name: '100,000+', exact: true }).waitFor();
 });
 
 it("the namespace stays visible at a phone's width", async (context) => {

@@ -160,6 +160,26 @@ test('the schedule view pauses, triggers and resumes a schedule', async (context
   await page.getByRole('row', { name: /manual.*completed/ }).waitFor();
 });
 
+test('the dialog that pauses a schedule does not reopen by itself when ticks queue up again', async (context) => {
+  const { board } = await openShop(context);
+  const page = await browser.open(context, board, '/schedules');
+  const showQueued = async (queued: number): Promise<void> => {
+    const timing = `${queued} queued`;
+    await page.route('**/api/schedules', (route) =>
+      route.fulfill({ json: [{ workflow: 'parcel', id: 'nightly', paused: false, queued, timing }] }),
+    );
+    await page.getByText(timing).waitFor();
+  };
+  await showQueued(1);
+  await page.getByRole('button', { name: 'Pause' }).click();
+  await page.locator('dialog').waitFor();
+
+  await showQueued(0);
+  await showQueued(2);
+
+  expect(await page.locator('dialog').count()).toBe(0);
+});
+
 test('markup in heartbeats, updates and schedule errors is shown as text', async (context) => {
   const upload = defineWorkflow({
     name: 'upload',
@@ -212,6 +232,20 @@ test('an operator retries all matches of a search, and cancels selected workflow
   for (const id of ['A-1', 'A-2']) await reaches('order', id, 'completed');
   await reaches('approval', 'E-1', 'cancelled');
   await reaches('approval', 'E-2', 'running');
+});
+
+test('a selection whose rows have left the page does not turn into all matches', async (context) => {
+  const { board, workflows } = await openShop(context);
+  const first = await workflows.start('approval', { id: 'E-1', input: 'go' });
+  await workflows.start('approval', { id: 'E-2', input: 'go' });
+  const page = await browser.open(context, board, '/workflows?status=running');
+  await page.getByLabel('Select approval/E-1').check();
+
+  await first.signal('go', 'done');
+
+  await page.getByRole('button', { name: 'Cancel 0 selected', disabled: true }).waitFor();
+  await page.getByRole('button', { name: 'Clear selection' }).click();
+  await page.getByRole('button', { name: 'Cancel all matches' }).waitFor();
 });
 
 test('an operator starts a workflow, forks it and deletes the fork', async (context) => {
