@@ -6,7 +6,7 @@ import {
   type WorkflowAction,
   type WorkflowTarget,
 } from '../../operations/workflows/actions.js';
-import { BULK_ACTIONS, performBulkAction } from '../../operations/workflows/bulk-actions.js';
+import { BULK_ACTIONS, performBulkAction, withoutChildrenOfTargets } from '../../operations/workflows/bulk-actions.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import { isStringMap } from '../../workflow/events/event-message.js';
 import { createParameterReaders } from '../http/parameters.js';
@@ -50,7 +50,8 @@ export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
       const targets = parseTargets(request);
       const keys = (list: readonly WorkflowTarget[]): string[] => list.map(({ name, id }) => `${name}/${id}`);
       request.addLogFields({ workflows: keys(targets) });
-      const result = await performBulkAction(operations, action, targets, (done) => request.addLogFields({ done }));
+      const changed = action === 'retry' ? await withoutChildrenOfTargets(operations, targets) : targets;
+      const result = await performBulkAction(operations, action, changed, (done) => request.addLogFields({ done }));
       request.addLogFields({ skipped: keys(result.skipped) });
       return result;
     }),

@@ -90,7 +90,8 @@ async function start(
   );
 }
 
-function checkActionApplies(
+/** @throws WorkflowError ILLEGAL_STATE */
+export function checkActionApplies(
   { name, id, status, createdMs }: WorkflowRecord,
   target: WorkflowTarget,
   { kind }: WorkflowAction,

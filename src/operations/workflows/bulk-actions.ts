@@ -11,7 +11,7 @@ import {
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
-import { canRetry, performAction, type WorkflowTarget } from './actions.js';
+import { canRetry, checkActionApplies, performAction, requireWorkflowRecord, type WorkflowTarget } from './actions.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
 
 export const BULK_ACTIONS = ['retry', 'cancel'] as const;
@@ -70,6 +70,29 @@ export async function selectWorkflows(
     workflows: await withoutRetriedChildren(operations, selected),
     hasMore: found.size > MAX_SELECTED_WORKFLOWS,
   };
+}
+
+/** Leaves out the targets that the retry of another target runs again. */
+export async function withoutChildrenOfTargets(
+  operations: WorkflowOperations,
+  targets: readonly WorkflowTarget[],
+): Promise<WorkflowTarget[]> {
+  const retried = new Map<string, Candidate>();
+  for (const target of targets) {
+    const { name, id } = target;
+    try {
+      const record = await requireWorkflowRecord(operations.clientFor(name).handle(name, id));
+      const { status, createdMs, parent } = record;
+      checkActionApplies(record, target, { kind: 'retry' });
+      if (canRetry(status))
+        retried.set(workflowKeyString(target), { name, id, status, createdMs, parent, detail: undefined });
+    } catch (error) {
+      // The retry reports why it skips this target.
+      skipReasonOf({ name, id }, error);
+    }
+  }
+  const kept = new Set((await withoutRetriedChildren(operations, retried)).map(workflowKeyString));
+  return targets.filter((target) => kept.has(workflowKeyString(target)) || !retried.has(workflowKeyString(target)));
 }
 
 /** The retry of a parent runs its ended children again, unless they are independent of it. */
