@@ -1,5 +1,5 @@
 // The workflow and schedule views in a browser.
-import { days, retryAfter } from 'pulsework';
+import { days, poison, retryAfter } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
@@ -246,6 +246,29 @@ test('a selection whose rows have left the page does not turn into all matches',
   await page.getByRole('button', { name: 'Cancel 0 selected', disabled: true }).waitFor();
   await page.getByRole('button', { name: 'Clear selection' }).click();
   await page.getByRole('button', { name: 'Cancel all matches' }).waitFor();
+});
+
+test('a retry of a selected parent and child changes only the parent, which runs the child again', async (context) => {
+  let isDown = true;
+  const base = { version: 1, input: z.string() };
+  const child = defineWorkflow({
+    ...base,
+    name: 'child',
+    run: (flow) => flow.step('call', () => (isDown ? poison('down') : 'done')),
+  });
+  const parent = defineWorkflow({ ...base, name: 'parent', run: (flow, text) => flow.child(child, text, { id: 'c' }) });
+  const { board, workflows, reaches } = await openShop(context, { definitions: [parent, child] });
+  await workflows.start('parent', { id: 'p', input: 'tea' });
+  await reaches('parent', 'p', 'failed');
+  isDown = false;
+  const page = await browser.open(context, board, '/workflows');
+
+  await page.getByLabel('Select this page').check();
+  await confirmAction(page, 'Retry 2 selected');
+
+  expect(await page.locator('.toast span').textContent()).toBe('Retry requested for 1 workflow.');
+  await reaches('child', 'c', 'completed');
+  await reaches('parent', 'p', 'completed');
 });
 
 test('an operator starts a workflow, forks it and deletes the fork', async (context) => {
