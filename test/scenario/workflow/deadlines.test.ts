@@ -324,3 +324,31 @@ it('a later call in an ended scope still rejects after a loop in that scope was 
 
   expect((await run.endAfter(200)).result).toBe('WORKFLOW_SCOPE_CANCELLED');
 });
+
+it.each([
+  { end: 'timeout', publishes: 1, graceMs: undefined },
+  { end: 'timeout', publishes: 1, graceMs: 0 },
+  { end: 'timeout', publishes: 110, graceMs: undefined },
+  { end: 'cancellation', publishes: 110, graceMs: undefined },
+])(
+  'the $end of a queued retry compensates its kept steps, with $publishes publishes and graceMs $graceMs',
+  async ({ end, publishes, graceMs }) => {
+    const code: Code = async (flow) => {
+      await flow.step('quote', ignore);
+      for (let n = 0; n < publishes; n++) await flow.publish('out', n);
+      await charge(flow);
+      await flow.sleep('pause', days(1));
+    };
+    const job = main(code, { timeoutMs: hours(1), graceMs, limits: { rate: { limit: 1, perMs: days(1) } } });
+    await using run = await startInKit(job);
+    await run.test.workflows.terminate('main', 'A');
+    await run.test.settled();
+    await run.test.retry('main', 'A');
+    if (end === 'cancellation') await run.test.cancel('main', 'A');
+    await run.test.advanceBy(hours(1));
+
+    expect((await run.test.describe('main', 'A'))?.status).toBe('cancelled');
+    expect(run.test.steps).toEqual(['quote', 'charge', 'undo charge']);
+    expect(await run.test.published('out')).toHaveLength(publishes);
+  },
+);

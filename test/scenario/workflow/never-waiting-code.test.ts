@@ -2,7 +2,7 @@
 import { Runtime, consoleLogger, minutes, seconds, topic, type Logger } from 'pulsework';
 import { FakeClock, testWorkflow } from 'pulsework/testing';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
-import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow, type FullFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { storeWith } from '../../support/workflow/store-with.js';
@@ -38,6 +38,20 @@ describe('workflow code that never waits', () => {
     const afterwards = turns;
     await new Promise((resolve) => setTimeout(resolve, 50));
     expect(turns).toBe(afterwards);
+  });
+
+  it.each([false, true])('is cancelled in a loop over a met condition, with publishes: %s', async (publishes) => {
+    const job = workflow(async (flow) => {
+      for (let n = 0; n < 1_000; n++) {
+        await (flow as FullFlow).condition('not paused', () => true);
+        if (publishes) await flow.publish('out', n);
+      }
+    });
+    await using test = await testWorkflow(job);
+    await test.cancel(job, '1');
+    await test.start(job, START);
+
+    await expect(test.result(job, '1')).rejects.toMatchObject({ code: 'WORKFLOW_CANCELLED' });
   });
 
   it.each([undefined, 0])('is cancelled by its timeout, with graceMs %s', async (graceMs) => {

@@ -56,7 +56,7 @@ import {
 const UNKNOWN_VERSION_RETRY_MS = minutes(1);
 /** Forces a write even if the workflow method never waits. */
 const MAX_ENTRIES_PER_WRITE = 100;
-/** After this many publishes in a row, a cancellation or timeout no longer waits for the method to pause. */
+/** After this many publishes or met conditions in a row, a cancellation or timeout no longer waits for the method to pause. */
 const MAX_RESULTS_WITHOUT_WAIT = 100;
 
 /** Each phase does one unit of work and returns the next phase. A terminate event preempts all of them. */
@@ -230,7 +230,6 @@ export class Activation {
         this.#lease.assertHeld();
         if (this.#writer.pending.entries.length >= MAX_ENTRIES_PER_WRITE) return this.#flush().then(() => phase);
         if (this.#unappliedEntries.length > 0) return this.#applyNextResult().then(() => phase);
-        this.#resultsWithoutWait = 0;
         return phase.kind === 'running' ? this.#processOrWaitForWork() : this.#recoverInterruptedSteps();
       case 'parking':
         return this.#releaseLease(phase.change, phase.wakeMs, phase);
@@ -329,6 +328,7 @@ export class Activation {
     if (problem !== undefined && this.#steps.isEmpty) return this.#blockWorkflow(problem);
     if (ending !== undefined) return this.#endRunWithOutcome(ending);
     if (problem === undefined && this.#mayHaveReadyWork && (await this.#tryProcessReadyWork())) return RUNNING_PHASE;
+    this.#resultsWithoutWait = 0;
     const { turn } = execution;
     await this.#startSteps(() => true);
     // A remote step that could not be sent has advanced the code, which may have more to do.
@@ -369,7 +369,8 @@ export class Activation {
     const execution = this.#execution;
     if (nextDeadlineMs(execution) < Infinity && (await this.#applyDeadline())) return true;
     const ready = immediateResultEntry(execution, this.#nowMs);
-    if (ready !== undefined) await this.#recordReadyEntry(ready);
+    if (ready === undefined) this.#resultsWithoutWait = 0;
+    else await this.#recordReadyEntry(ready);
     if (ready !== undefined || execution.isOver || (!this.#inbox.isEmpty && (await this.#consumeEvent()))) return true;
     for (const signal of this.#inbox.newlyBufferedSignals(execution)) this.#log.logSignalBuffered(signal);
     const environment = this.#timeAndRandom;
@@ -406,6 +407,10 @@ export class Activation {
   async #applyDeadline(): Promise<boolean> {
     const entry = deadlineEntry(this.#execution, this.#nowMs);
     if (entry === undefined) return false;
+    // A retry first receives its kept results, or the cancellation would not compensate their steps.
+    const kept = this.#hasKeptResults ? immediateResultEntry(this.#execution, this.#nowMs) : undefined;
+    if (kept !== undefined) await this.#recordReadyEntry(kept);
+    if (kept !== undefined || this.#execution.problem !== undefined) return true;
     this.#log.logDeadline(entry);
     await this.#recordEntry(entry);
     if (entry.kind === 'cancelled') this.#steps.cancelAll();
@@ -444,7 +449,14 @@ export class Activation {
     await this.#recordEntry(entry);
   }
 
+  get #hasKeptResults(): boolean {
+    return this.#execution.resultsFromEarlierRun?.isActive === true;
+  }
+
   async #recordReadyEntry(ready: JournalEntry): Promise<void> {
+    // A loop over a condition that is always met never waits, so this is its only chance to meet a cancellation.
+    const neverWaits = !this.#hasKeptResults && ++this.#resultsWithoutWait >= MAX_RESULTS_WITHOUT_WAIT;
+    if (neverWaits && (await this.#consumeEvent('cancel'))) return;
     const entry = await this.#execution.values.parseKeptEntry(ready);
     if (entry !== undefined) await this.#recordEntry(entry);
   }
@@ -472,9 +484,10 @@ export class Activation {
     for (const each of buildNewEntries(execution, unrecordedCommands, nowMs)) this.#recordSilently(each);
     if (messages === undefined) return;
     this.#writer.pending.outgoing.push(...messages.outboxRows);
-    if (this.#isInterruptDue) await this.#interruptPublishing();
-    for (const result of messages.immediateResultEntries) this.#addToPendingWrite(result);
-    this.#unappliedEntries.push(...messages.immediateResultEntries);
+    const results = messages.immediateResultEntries;
+    if (this.#isInterruptDue && !results.some(isKeptResult)) await this.#interruptPublishing();
+    for (const result of results) this.#addToPendingWrite(result);
+    this.#unappliedEntries.push(...results);
   }
 
   #applyNextResult(): Promise<void> {
@@ -666,6 +679,10 @@ export class Activation {
   async #readInbox(): Promise<void> {
     this.#inbox.add(await this.#lease.readInbox(this.#inbox.lastSeenSeq));
   }
+}
+
+function isKeptResult(entry: JournalEntry): boolean {
+  return 'keptMs' in entry;
 }
 
 function awaitsLocalRun({ attempt, state }: StepCommand): boolean {
