@@ -355,3 +355,17 @@ describe("workflow payloads above the broker's message size limit", () => {
     expect(String(told).length).toBeLessThan(5_000);
   });
 });
+
+it('a condition with the name of a buffered signal is not reported as the loser of a race', async () => {
+  const { logger, problems } = problemLog();
+  const Job = workflow(async (flow) => {
+    await (flow as FullFlow).condition('approved', () => false, { timeoutMs: seconds(5) });
+    return flow.signal('approved');
+  });
+  await using test = await testWorkflow(Job, { logger });
+  await test.start(Job, START);
+  await test.signal(Job, '1', 'approved', 'yes');
+
+  expect(await test.result(Job, '1')).toBe('yes');
+  expect(problems()).toBe('');
+});

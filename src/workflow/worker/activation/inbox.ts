@@ -120,7 +120,8 @@ export class Inbox {
   newlyBufferedSignals(execution: Execution): readonly string[] {
     if (!this.has('signal') || execution.resultsFromEarlierRun?.isActive === true) return [];
     const buffered = new Set(itemsOfKind(this.items, 'signal').map(({ name }) => name));
-    const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
+    const waits = execution.open.filter(({ kind, awaits }) => kind === 'signal' && awaits === undefined);
+    const awaited = new Set(waits.map(({ name }) => name));
     const names = [...awaited].filter((name) => buffered.has(name) && !this.#reportedBufferedSignalNames.has(name));
     for (const name of names) this.#reportedBufferedSignalNames.add(name);
     return names;
