@@ -118,6 +118,14 @@ export class KeySharedDispatcher extends MultiConsumerDispatcher {
     this.#retryingHashes.clear();
   }
 
+  protected onEntryAssigned(consumer: BrokerConsumer, position: number): void {
+    if (!this.#preservesOrder) return;
+    const slot = this.#hashSlotOfEntry(position);
+    const held = this.#ownershipBySlot.get(slot);
+    if (held === undefined) this.#ownershipBySlot.set(slot, { holder: consumer, unackedEntryCount: 1 });
+    else held.unackedEntryCount += 1;
+  }
+
   protected onEntryReleased(consumer: BrokerConsumer, position: number): void {
     const slot = this.#hashSlotOfEntry(position);
     const held = this.#ownershipBySlot.get(slot);
@@ -164,7 +172,7 @@ export class KeySharedDispatcher extends MultiConsumerDispatcher {
     while (consumer.canReceive()) {
       const position = this.#replayQueue.takeNextPosition(consumer, this.#isAtRetryingPositionLimit);
       if (position === undefined) return;
-      this.#sendAndTrackSlotOwner(this.#hashSlotOfEntry(position), consumer, position);
+      this.send(consumer, position);
     }
   }
 
@@ -181,17 +189,10 @@ export class KeySharedDispatcher extends MultiConsumerDispatcher {
       if (recipient?.canReceive() !== true || this.#retryingHashes.isBlockedByEarlierFailure(slot, position)) {
         this.#replayQueue.add(position, slot, recipient);
       } else {
-        this.#sendAndTrackSlotOwner(slot, recipient, position);
+        this.send(recipient, position);
         if (!recipient.canReceive()) anyCanReceive = this.consumers.some((consumer) => consumer.canReceive());
       }
     }
-  }
-
-  #sendAndTrackSlotOwner(slot: number, consumer: BrokerConsumer, position: number): void {
-    if (!this.send(consumer, position) || !this.#preservesOrder) return;
-    const held = this.#ownershipBySlot.get(slot);
-    if (held === undefined) this.#ownershipBySlot.set(slot, { holder: consumer, unackedEntryCount: 1 });
-    else held.unackedEntryCount += 1;
   }
 
   /** Returns the consumer for this slot, or undefined if the slot is draining (K-10) or has no owner. */

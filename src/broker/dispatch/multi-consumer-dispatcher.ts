@@ -35,6 +35,8 @@ export abstract class MultiConsumerDispatcher implements Dispatcher {
   /** The range is inclusive. */
   protected abstract removeRangeFromReplayQueue(from: number, to: number): void;
   protected abstract clearReplayQueue(): void;
+  /** Called before the delivery, because the client may acknowledge or return the entry during it. */
+  protected abstract onEntryAssigned(consumer: BrokerConsumer, position: number): void;
   /** Called when `consumer` no longer holds an entry, after an ack or a redelivery request. */
   protected abstract onEntryReleased(consumer: BrokerConsumer, position: number): void;
 
@@ -186,6 +188,7 @@ export abstract class MultiConsumerDispatcher implements Dispatcher {
     const entry = ledger?.entries[position - ledger.first];
     if (ledger === undefined || entry === undefined || cursor.isAcked(position)) return false;
     if (this.context.hasPendingAck(position)) return false;
+    this.onEntryAssigned(consumer, position);
     const messages = consumer.send(position, {
       ledgerId: ledger.id,
       entryId: position - ledger.first,

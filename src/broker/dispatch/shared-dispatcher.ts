@@ -33,6 +33,10 @@ export class SharedDispatcher extends MultiConsumerDispatcher {
     for (const position of this.#chunkOwners.removeConsumer(consumer)) this.#replayPositions.add(position);
   }
 
+  protected onEntryAssigned(): void {
+    // An assigned entry needs no bookkeeping here.
+  }
+
   protected onEntryReleased(): void {
     // A released entry needs no bookkeeping here.
   }

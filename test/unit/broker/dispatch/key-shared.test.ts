@@ -132,4 +132,18 @@ describe('Key_Shared', () => {
     await c1.ack('1@key-107');
     expect(others.map((client) => client.take()).join('')).toBe('2@key-411');
   });
+
+  it('moves a key whose message was acknowledged during its delivery', async () => {
+    const test = new TestBroker();
+    const c1 = await test.connect('key-shared', 'c1');
+    const deliver = c1.deliver.bind(c1);
+    c1.deliver = (delivered) => {
+      deliver(delivered);
+      void c1.handle.acknowledge([c1.id('1@A')]);
+    };
+    await test.publish('1@A');
+    const c2 = await test.connect('key-shared', 'c2');
+    await test.publish('2@A');
+    expect([c2.take(), test.stats().drainingHashes]).toEqual(['2@A', 0]);
+  });
 });
