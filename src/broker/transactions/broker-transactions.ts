@@ -12,7 +12,7 @@ import { resolveCoordinatorOptions, type CoordinatorOptions } from './coordinato
 import { PendingCloses } from './pending-closes.js';
 import { metadataPendingAckLogs } from './pending-ack-log.js';
 import { DispatchingPendingAckStoreProvider } from './pending-ack-providers.js';
-import type { PendingAckSubscriptionId, PendingAckStoreProvider } from './pending-ack-store.js';
+import type { PendingAckStoreProvider } from './pending-ack-store.js';
 import { TransactionBuffers } from './topic-transactions.js';
 import {
   TransactionCoordinator,
@@ -22,7 +22,7 @@ import {
 import { settleAllOrThrow } from './transaction-ending.js';
 import { wrapTransientStoreError } from './transaction-errors.js';
 import { TxnMetadataStore } from './txn-metadata-store.js';
-import { parseSegmentKey, parseSubscriptionKey, segmentKey, subscriptionKey } from './txn-paths.js';
+import { parseSegmentKey, parseSubscriptionKey } from './txn-paths.js';
 
 export interface BrokerTransactionOptions extends CoordinatorOptions {
   /** Stores all transaction state. The broker opens and closes this store. */
@@ -36,6 +36,12 @@ interface ExistingTopic {
   /** The full name, including any partition suffix. */
   readonly name: string;
   readonly subscriptions: readonly { readonly name: string }[];
+}
+
+/** A topic, or one of its subscriptions. */
+interface RecordOwner {
+  readonly topic: string;
+  readonly subscription?: string | undefined;
 }
 
 const METADATA_STORE_METHOD_NAMES = [
@@ -61,8 +67,8 @@ export class BrokerTransactions {
   readonly #pendingCloses: PendingCloses;
   readonly #pendingAckStoreProvider: PendingAckStoreProvider;
   readonly #onError: (error: unknown) => void;
-  /** Keys of the topics and subscriptions that have records from an earlier broker. */
-  readonly #keysWithPreRestartRecords = new Set<string>();
+  /** The topics and subscriptions that have records from an earlier broker, by `keyOf`. */
+  readonly #preRestartRecordOwners = new Map<string, RecordOwner>();
   #opening: Promise<void> | undefined;
 
   /**
@@ -81,7 +87,7 @@ export class BrokerTransactions {
       ...{ store: this.#metadataStore, clock, options: coordinator, onSweepFailed: report },
     });
     const dependencies = { records: this.#metadataStore, report };
-    this.buffers = new TransactionBuffers(dependencies, (topic) => this.#hasPreRestartRecords(() => segmentKey(topic)));
+    this.buffers = new TransactionBuffers(dependencies, (topic) => this.#hasPreRestartRecords({ topic }));
     this.#pendingCloses = new PendingCloses(report);
     this.#pendingAckStoreProvider = new DispatchingPendingAckStoreProvider({
       ...dependencies,
@@ -147,7 +153,10 @@ export class BrokerTransactions {
   async #open(existing: readonly ExistingTopic[] | undefined): Promise<void> {
     await this.#options.store.open();
     const left = [await this.#metadataStore.writtenSegments(), await this.#metadataStore.acknowledgingSubscriptions()];
-    for (const key of left.flat()) this.#keysWithPreRestartRecords.add(key);
+    for (const key of left.flat()) {
+      const owner = parseSubscriptionKey(key) ?? { topic: parseSegmentKey(key) };
+      this.#preRestartRecordOwners.set(keyOf(owner), owner);
+    }
     // A full disk must not prevent topics from loading. Timeouts or the next broker finish a failed cleanup.
     if (existing !== undefined) await this.#abortOpenAndRemoveOrphans(existing).catch(this.#onError);
     await this.#coordinator.start();
@@ -156,37 +165,35 @@ export class BrokerTransactions {
   /** Aborts open transactions, and removes the records that a crash during a deletion left behind. */
   async #abortOpenAndRemoveOrphans(existing: readonly ExistingTopic[]): Promise<void> {
     await this.#coordinator.abortOpenTransactions();
-    const orphans = new Set(this.#keysWithPreRestartRecords);
-    for (const { name, subscriptions } of existing) {
-      orphans.delete(segmentKey(name));
-      for (const subscription of subscriptions) orphans.delete(subscriptionKey(name, subscription.name));
+    const orphans = new Map(this.#preRestartRecordOwners);
+    for (const { name: topic, subscriptions } of existing) {
+      orphans.delete(keyOf({ topic }));
+      for (const { name: subscription } of subscriptions) orphans.delete(keyOf({ topic, subscription }));
     }
-    await settleAllOrThrow([...orphans].map((key) => this.#removeOrphanedRecords(key)));
+    await settleAllOrThrow([...orphans.values()].map((owner) => this.#removeOrphanedRecords(owner)));
   }
 
-  async #removeOrphanedRecords(key: string): Promise<void> {
-    const owner = parseSubscriptionKey(key);
-    if (owner === undefined) await removeTopicTransactionRecords(parseSegmentKey(key), this.#metadataStore);
+  async #removeOrphanedRecords({ topic, subscription }: RecordOwner): Promise<void> {
+    if (subscription === undefined) await removeTopicTransactionRecords(topic, this.#metadataStore);
     else {
-      const store = await this.#pendingAckStoreProvider.open(owner);
+      const store = await this.#pendingAckStoreProvider.open({ topic, subscription });
       try {
         await store.removeAll();
       } finally {
         await store.close();
       }
     }
-    this.#keysWithPreRestartRecords.delete(key);
+    this.#preRestartRecordOwners.delete(keyOf({ topic, subscription }));
   }
 
-  #hasPreRestartRecords(keyOf: () => string): boolean {
-    return this.#keysWithPreRestartRecords.size > 0 && this.#keysWithPreRestartRecords.has(keyOf());
+  #hasPreRestartRecords(owner: RecordOwner): boolean {
+    return this.#preRestartRecordOwners.has(keyOf(owner));
   }
 
   /** Avoids opening a store for subscriptions that never took part in a transaction. */
   #createLazyProvider(provider: PendingAckStoreProvider): PendingAckStoreProvider {
-    const keyOf = ({ topic, subscription }: PendingAckSubscriptionId): string => subscriptionKey(topic, subscription);
     return {
-      mayHaveRecords: (owner) => this.#hasPreRestartRecords(() => keyOf(owner)),
+      mayHaveRecords: (owner) => this.#hasPreRestartRecords(owner),
       open: async (owner) => {
         await this.open();
         await this.#pendingCloses.waitFor(keyOf(owner));
@@ -195,6 +202,11 @@ export class BrokerTransactions {
       onSubscriptionDeleted: (owner, removed) => this.#pendingCloses.add(keyOf(owner), removed),
     };
   }
+}
+
+/** Unlike a record's key, accepts every name, because topics and subscriptions without transactions are looked up too. */
+function keyOf({ topic, subscription }: RecordOwner): string {
+  return JSON.stringify([topic, subscription]);
 }
 
 /** @throws ConfigurationError listing every problem. */

@@ -37,6 +37,15 @@ describe('transactions of a durable broker', () => {
     expect(await backlogOf(await start())).toBe('committed-1 committed-2 end');
   });
 
+  it('do not prevent a start if another subscription has a name that is too long for their records', async () => {
+    const folder = new BrokerFolder();
+    const before = await folder.start();
+    before.broker.createSubscription(TOPIC, 'x'.repeat(5_000));
+    await publishInTransaction(before, 'committed', 'commit');
+
+    expect(await backlogOf(await folder.start())).toBe('committed end');
+  });
+
   it('do not prevent a start on a full disk, and an abandoned one is aborted when there is space', async () => {
     const folder = new BrokerFolder();
     const { broker, clock } = await folder.start();
