@@ -1,5 +1,6 @@
 // What a durable broker has confirmed is still there in the next process.
 import { describe, expect, it, vi } from 'vitest';
+import { TxnMetadataStore } from '../../../src/broker/transactions/txn-metadata-store.js';
 import { transactionKey } from '../../../src/core/message/transaction-id.js';
 import { embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import { PulseworkError, type SchemaInfo } from '../../../src/index.js';
@@ -44,6 +45,22 @@ describe('transactions of a durable broker', () => {
     await publishInTransaction(before, 'committed', 'commit');
 
     expect(await backlogOf(await folder.start())).toBe('committed end');
+  });
+
+  it('lose the records of deleted topics and subscriptions at the next start', async () => {
+    const folder = new BrokerFolder();
+    const [before, after] = [folder.newStore(), folder.newStore()];
+    (await folder.start({ store: before })).broker.createSubscription(TOPIC, 's');
+    const [gone, entry] = [`${TOPIC}-gone`, { ledgerId: 0, entryId: 0 }];
+    const written = new TxnMetadataStore(before.metadata);
+    for (const topic of [TOPIC, gone]) await written.writeWatermark(topic, entry);
+    const ack = { kind: 'ACK', segment: TOPIC, subscription: 'gone: 1', cumulative: null, batch: null } as const;
+    await written.appendOp('0_1', { ...ack, ...entry });
+    await folder.start({ store: after });
+
+    const left = new TxnMetadataStore(after.metadata);
+    expect([await left.readWatermark(TOPIC), await left.readWatermark(gone)]).toEqual([entry, undefined]);
+    expect(await left.acknowledgingSubscriptions()).toEqual([]);
   });
 
   it('do not prevent a start on a full disk, and an abandoned one is aborted when there is space', async () => {
