@@ -1,5 +1,5 @@
 // Reads and writes Protobuf's binary encoding. The library replaces invalid Unicode when it writes, and when it reads proto2.
-import { fromBinary, toBinary, type DescMessage, type MessageShape } from '@bufbuild/protobuf';
+import { fromBinary, toBinary, type DescField, type DescMessage, type MessageShape } from '@bufbuild/protobuf';
 import { checkWellFormed } from '../core/message/codec.js';
 import { FieldError, type Fields } from './record-values.js';
 import { checkDecodedText } from './scalar-values.js';
@@ -15,6 +15,32 @@ export function decodeProtobuf<D extends DescMessage>(type: D, payload: Uint8Arr
   const message = fromBinary(type, payload);
   checkStrings(message, payload);
   return message;
+}
+
+/** @throws TypeError if a field holds a Map or Set with items, which the library would write as empty. */
+export function checkCollections(type: DescMessage, message: unknown): void {
+  if (typeof message !== 'object' || message === null) return;
+  for (const field of type.fields) {
+    try {
+      checkCollectionsOfField(field, fieldValueOf(message as Fields, field));
+    } catch (error) {
+      throw new FieldError(field.localName, error);
+    }
+  }
+}
+
+function fieldValueOf(message: Fields, { localName, oneof }: DescField): unknown {
+  if (oneof === undefined) return message[localName];
+  const selected = message[oneof.localName] as Fields | undefined;
+  return selected?.['case'] === localName ? selected['value'] : undefined;
+}
+
+function checkCollectionsOfField({ fieldKind, message: type }: DescField, value: unknown): void {
+  if (typeof value !== 'object' || value === null) return;
+  if ((value instanceof Map || value instanceof Set) && value.size > 0)
+    throw new TypeError('must be a plain object or an array');
+  if (type === undefined) return;
+  for (const item of fieldKind === 'message' ? [value] : Object.values(value)) checkCollections(type, item);
 }
 
 /** @param payload the bytes that the value was decoded from, if any. */

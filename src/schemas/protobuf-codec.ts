@@ -12,7 +12,7 @@ import {
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { ConfigurationError } from '../core/base/errors.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
-import { decodeProtobuf, encodeProtobuf } from './protobuf-binary.js';
+import { checkCollections, decodeProtobuf, encodeProtobuf } from './protobuf-binary.js';
 import { addJsonNames, editMessage, messageToJson, parseMessage } from './protobuf-json.js';
 import { buildProtobufSchemaInfo } from './protobuf-schema.js';
 import { loadedFormatBySchemaType, createSchemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
@@ -84,6 +84,7 @@ function createProtobufCodec<D extends DescMessage>(
       const isObject = typeof value === 'object' && value !== null;
       if (!isObject || ('$typeName' in value && value.$typeName !== message.typeName))
         throw new TypeError(`expected a ${message.typeName} message`);
+      checkCollections(message, value);
       return encodeProtobuf(message, create(message, value as MessageInitShape<D>));
     },
     decode: (bytes) => decodeProtobuf(message, bytes),

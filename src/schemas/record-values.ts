@@ -150,11 +150,18 @@ function chooseBranch(
     }
   }
   const dropCount = (branch: AvroType): number => Math.floor(conversionCost(value, branch));
+  // A map has a place for every key, so it resembles the value only if it accepts the fields that the record keeps.
+  const isUnrelatedMap = (rival: AvroType, branch: AvroType): boolean =>
+    rival.type === 'map' &&
+    branch.type === 'record' &&
+    chooseBranch(declaredFields(value as Fields, branch), [rival], builder, choices) instanceof Error;
   const findRival = ({ branch, changes }: BranchChoice): Error | undefined =>
     rejecting.find(
       (rival) =>
         dropCount(rival.branch) <= dropCount(branch) &&
-        changes.droppedPaths.some((path) => declaresPath(rival.branch, path)),
+        changes.droppedPaths.some(
+          (path) => declaresPath(rival.branch, path) && (path.length > 1 || !isUnrelatedMap(rival.branch, branch)),
+        ),
     )?.error;
   accepting.sort(
     (a, b) => a.changes.droppedPaths.length - b.changes.droppedPaths.length || a.changes.cost - b.changes.cost,
@@ -164,6 +171,11 @@ function chooseBranch(
   // The error of a branch of the value's own kind says the most.
   const closest = rejecting.find(({ error }) => error instanceof FieldError) ?? rejecting[0];
   return closest?.error ?? new TypeError('must be null');
+}
+
+function declaredFields(fields: Fields, type: AvroRecord): Fields {
+  const undeclared = new Set(undeclaredKeys(fields, type));
+  return Object.fromEntries(Object.entries(fields).filter(([key]) => !undeclared.has(key)));
 }
 
 /** The branch that `convertValue` would choose, or undefined if it would reject the value. */
@@ -210,16 +222,22 @@ function isConnectDecimal(declared: AvroType): boolean {
 const AVRO_TYPES_BY_DEFAULT_JSON_TYPE: Readonly<Record<string, readonly string[]>> = {
   boolean: ['boolean'],
   number: ['int', 'long', 'float', 'double'],
+  fraction: ['float', 'double'],
   bigint: ['long', 'float', 'double'],
   string: ['string', 'bytes', 'fixed', 'enum'],
   array: ['array'],
   object: ['record', 'map'],
 };
 
+function jsonKindOf(json: unknown): string {
+  if (Array.isArray(json)) return 'array';
+  return typeof json === 'number' && !Number.isInteger(json) ? 'fraction' : typeof json;
+}
+
 /** Converts a default from Avro's JSON notation to a new JavaScript value. */
 export function parseAvroDefault(json: unknown, declared: AvroType): unknown {
   const branches = unionBranchesOf(declared).filter((branch) => branch.type !== 'null');
-  const kinds = AVRO_TYPES_BY_DEFAULT_JSON_TYPE[Array.isArray(json) ? 'array' : typeof json];
+  const kinds = AVRO_TYPES_BY_DEFAULT_JSON_TYPE[jsonKindOf(json)];
   const type = branches.find((branch) => kinds?.includes(branch.type)) ?? branches[0];
   if (json === null || type === undefined) return null;
   if (type.type === 'record') {

@@ -318,3 +318,43 @@ it.each([jsonSchemaCodec, avroCodec])(
     expect(roundTrip(createCodec(definition), {})).toEqual(defaults);
   },
 );
+
+describe('a fractional default of a union of numbers', () => {
+  it.each([avroCodec, jsonSchemaCodec])('uses the branch that can hold it', (createCodec) => {
+    const fields = [{ name: 'rate', type: ['long', 'double'], default: 1.5 }];
+    expect(roundTrip(createCodec({ type: 'record', name: 'Loan', fields }), {})).toEqual({ rate: 1.5 });
+  });
+});
+
+describe('a Map or Set in a typed Protobuf message', () => {
+  const one = { kind: { case: 'numberValue', value: 1 } };
+  const struct: SchemaCodec = protobufCodec(StructSchema);
+
+  it('is rejected with its path', () => {
+    const value = { fields: new Map([['a', one]]) };
+    const nested = { fields: { inner: { kind: { case: 'structValue', value } } } };
+    const mask: SchemaCodec = protobufCodec(FieldMaskSchema);
+    expect(() => struct.encode(value)).toThrow('fields must be a plain object or an array');
+    expect(() => struct.encode(nested)).toThrow('fields.structValue.fields must be a plain object or an array');
+    expect(() => mask.encode({ paths: new Set(['a']) })).toThrow('paths must be a plain object or an array');
+  });
+
+  it('is accepted if it is empty or not a field of the message', () => {
+    expect(roundTrip(struct, { fields: new Map() })).toMatchObject({ fields: {} });
+    expect(roundTrip(struct, { fields: { a: one }, cache: new Set([1]) })).toMatchObject({ fields: { a: one } });
+  });
+});
+
+describe.each([avroCodec, jsonSchemaCodec])('a union of a record and a map', (createCodec) => {
+  const codec = createCodec(record('Sale', { paid: [card, { type: 'map', values: 'string' }] }));
+
+  it('drops the undeclared field of a valid record', () => {
+    const paid = { token: 't', cents: 1 };
+    expect(roundTrip(codec, { paid: { ...paid, note: 'x' } })).toEqual({ paid });
+  });
+
+  it('rejects an invalid map whose keys the record would drop', () => {
+    const lenient = createCodec(record('Sale', { paid: [cash, { type: 'map', values: 'string' }] }));
+    expect(() => lenient.encode({ paid: { till: 'a', count: true } })).toThrow('paid.count must be a string');
+  });
+});
