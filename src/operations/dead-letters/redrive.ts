@@ -7,7 +7,7 @@ import type { BacklogCursor } from './backlog-cursor.js';
 import type { LocalHandlers } from './local-handlers.js';
 import { copyMessageWithContent } from '../../core/client/message-copies.js';
 import { findSourceDestination } from './source-route.js';
-import type { StoredLetter } from './stored-letter.js';
+import { consumesTopic, type StoredLetter } from './stored-letter.js';
 import { LetterRemovalSweep, type SweepDependencies, type LetterTask } from './letter-removal-sweep.js';
 import type { DeadLetterResult, RedriveRoute } from './types.js';
 
@@ -77,6 +77,8 @@ export class Redrive {
         ? await this.#deps.scan.topicDirectory.has(topic)
         : handlerPlan.retry !== undefined && letter.payloadReader !== undefined;
     if (!isConsumed) return `subscription "${subscription}" has no retry topic for ${originTopic}; use another route`;
+    const outdated = describeOutdatedRetryTopic(letter, originTopic, topic);
+    if (outdated !== undefined) return outdated;
     const segment = letter.message.properties[ORIGIN_SEGMENT_PROPERTY];
     const origin = {
       ...{ REAL_TOPIC: originTopic, ORIGIN_MESSAGE_ID: letter.originId, RECONSUMETIMES: '0' },
@@ -98,6 +100,15 @@ export class Redrive {
     );
     return () => publish().then(() => 'completed');
   }
+}
+
+/** After a subscription is renamed, its old retry topic still exists, but no worker reads it. */
+function describeOutdatedRetryTopic(letter: StoredLetter, originTopic: string, topic: string): string | undefined {
+  const { ownerPlan, subscription } = letter;
+  if (ownerPlan?.retry === undefined || !consumesTopic(ownerPlan, originTopic)) return undefined;
+  const current = ownerPlan.retry.topicFor(originTopic);
+  if (current === topic) return undefined;
+  return `handler "${ownerPlan.name}" now uses the retry topic ${current}, not ${topic}; redrive via "source", or pass the config of the deployment with subscription "${subscription}"`;
 }
 
 /** The workflow would neither use nor compensate the work, and its retry would repeat it. An observer cannot reply. */

@@ -233,6 +233,6 @@ export class StoredLetter {
   }
 }
 
-function consumesTopic({ spec }: HandlerPlan, topic: string): boolean {
+export function consumesTopic({ spec }: HandlerPlan, topic: string): boolean {
   return subscribesTo(spec, topic) || spec.topics.some((source) => withoutPartition(source) === topic);
 }

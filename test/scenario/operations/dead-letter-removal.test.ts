@@ -15,6 +15,35 @@ beforeEach(() => {
   world = new DeadLetterWorld(() => embedded({ broker }));
 });
 
+describe('a redrive via the retry topic of a subscription that the config does not have', () => {
+  const retryTopic = 'persistent://public/default/orders-billing-RETRY';
+  const redriveWith = async (handler: HandlerDefinition): Promise<object> => {
+    await world.store(2);
+    broker.createTopic(retryTopic);
+    const query = { topic: world.queue, subscription: 'billing' };
+    const letters = world.letters([handler]);
+    const result = await letters.redrive({ ...query, via: 'retry-topic' });
+    return { ...result, left: numbersOf(await listAll(letters, query)) };
+  };
+
+  it('skips the letters if their handler now has another retry topic', async () => {
+    const reason = expect.stringMatching(/handler "charge" now uses the retry topic \S+orders-billing-v2-RETRY/);
+
+    expect(await redriveWith(world.handler({ subscription: 'billing-v2', retryTopic: true }))).toMatchObject({
+      completed: 0,
+      skipped: 2,
+      problems: [{ reason }],
+      left: [0, 1],
+    });
+  });
+
+  it.each([{ name: 'ship' }, { source: 'eu-orders' }])('publishes the letters if the config has %j', async (other) => {
+    const handler = world.handler({ subscription: 'other', retryTopic: true, ...other });
+
+    expect(await redriveWith(handler)).toMatchObject({ completed: 2, skipped: 0, left: [] });
+  });
+});
+
 describe('on a shared topic', () => {
   const deadLetterTopic = 'failed';
   const application = (charge: Parameters<DeadLetterWorld['handler']>[0] = {}): HandlerDefinition[] => [
