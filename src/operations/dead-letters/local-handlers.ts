@@ -18,6 +18,7 @@ import { bindRuntimeAndWorkflowsRefs } from '../references.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
 import { RedriveSubscription } from './redrive-subscription.js';
 import type { Scan } from './scan.js';
+import { TerminatedTopicWatch } from './terminated-topic-watch.js';
 
 const MESSAGE_HOOKS = [
   'onReceive',
@@ -36,6 +37,7 @@ export class LocalHandlers {
   readonly #maxDeliveries: number | undefined;
   /** By handler name. */
   readonly #subscriptionByHandler: Map<string, RedriveSubscription> = new Map();
+  readonly #terminatedTopics: TerminatedTopicWatch = new TerminatedTopicWatch();
   #runtime: Runtime | undefined;
   #runtimeClosedPromise: Promise<void> | undefined;
   #isStopping = false;
@@ -101,7 +103,8 @@ export class LocalHandlers {
       ...this.#options,
       transport: publishOnlyTransport(transport, {
         subscribe: async ({ consumerName }) => this.#getOrCreateSubscription(consumerName),
-        publisher: (topic, request) => this.#openPublisher(topic, request),
+        publisher: (topic, request) =>
+          this.#terminatedTopics.openPublisher(topic, () => this.#openPublisher(topic, request)),
       }),
       handlers: await this.#buildHandlerDefinitions(),
       plugins: [...plugins.map(disableUnlessMessagePlugin), observer],
@@ -137,7 +140,9 @@ export class LocalHandlers {
   }
 
   async #watchForClose(runtime: Runtime): Promise<void> {
+    const stopChecks = this.#terminatedTopics.start(runtime, this.#scan);
     await runtime.closed.catch((error: unknown) => this.#scan.fail(error));
+    stopChecks();
     if (!this.#isStopping) this.#scan.fail(new PulseworkError('ILLEGAL_STATE', 'a plugin stopped the redrive'));
     for (const feed of this.#subscriptionByHandler.values()) feed.markInFlightUnprocessed();
   }
