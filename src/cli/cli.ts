@@ -5,6 +5,7 @@ import type { Command } from 'commander';
 import { toError } from '../core/base/errors.js';
 import { seconds, withoutUndefined } from '../core/base/options.js';
 import type { PulseworkConfig } from '../operations/config.js';
+import { STOP_SIGNALS } from '../ports/process-signals.js';
 import { systemClock } from '../system/system-clock.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
 import type { WireTransport } from '../transports/wire/wire-transport.js';
@@ -13,7 +14,6 @@ import { CliError, EXIT, EXIT_CODES_HELP, type ExitCode } from './exit-codes.js'
 import type { ProcessHost } from './host.js';
 import { findConfig, loadConfig, loadHandlers } from './load-config.js';
 import { Output } from './output.js';
-import { STOP_SIGNALS } from './process-events.js';
 
 export interface CommandSpec {
   readonly description: string;

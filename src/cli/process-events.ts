@@ -1,8 +1,7 @@
 // Decides what signals and output errors do to the `pulsework` process, unless a command handles them.
+import { STOP_SIGNALS } from '../ports/process-signals.js';
 import { EXIT } from './exit-codes.js';
 import type { ProcessHost } from './host.js';
-
-export const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
 /** Call it before any module of the application is loaded. */
 export function handleProcessEvents(

@@ -4,11 +4,11 @@ import { seconds } from '../core/base/options.js';
 import { deferred, endsWithin, type Deferred } from '../core/base/waits.js';
 import type { PulseworkConfig } from '../operations/config.js';
 import type { Plugin } from '../ports/plugin.js';
+import { STOP_SIGNALS } from '../ports/process-signals.js';
 import type { Telemetry } from '../ports/telemetry.js';
 import { systemClock } from '../system/system-clock.js';
 import type { Cli } from './cli.js';
 import { CliError, EXIT } from './exit-codes.js';
-import { STOP_SIGNALS } from './process-events.js';
 
 /** With the default drain, this stays within the grace period of the manifest that `init` writes. */
 const TELEMETRY_FLUSH_TIMEOUT_MS = seconds(5);

@@ -5,7 +5,7 @@ import { checkOptions, option, type OptionTable } from '../core/base/option-tabl
 import { OptionChecker } from '../core/base/options.js';
 import type { Timer } from '../ports/clock.js';
 import type { Plugin } from '../ports/plugin.js';
-import type { ProcessSignals } from '../ports/process-signals.js';
+import { STOP_SIGNALS, type ProcessSignals } from '../ports/process-signals.js';
 import type { RuntimeControl } from '../ports/runtime-view.js';
 
 export interface DrainOnSignalsOptions {
@@ -14,8 +14,6 @@ export interface DrainOnSignalsOptions {
   /** The source of signals. @default this process */
   readonly processSignals?: ProcessSignals | undefined;
 }
-
-export const DEFAULT_DRAIN_SIGNALS: readonly string[] = ['SIGTERM', 'SIGINT'];
 
 /** Launchers such as npm forward a Ctrl-C that the child already received. Repeats within this time count once. */
 const DUPLICATE_SIGNAL_WINDOW_MS = 500;
@@ -28,7 +26,7 @@ const STOP_RETRY_DELAY_MS = 100;
  */
 export function drainOnSignals(options: DrainOnSignalsOptions, systemSignals: ProcessSignals): Plugin {
   checkDrainOptions(options, systemSignals);
-  return new DrainOnSignals(options.signals ?? DEFAULT_DRAIN_SIGNALS, options.processSignals ?? systemSignals);
+  return new DrainOnSignals(options.signals ?? STOP_SIGNALS, options.processSignals ?? systemSignals);
 }
 
 class DrainOnSignals implements Plugin {
@@ -119,7 +117,7 @@ function checkSignals(signals: unknown, names: readonly string[], check: OptionC
   }
   for (const signal of signals as readonly unknown[]) {
     if (names.includes(signal as string)) continue;
-    const rule = `must contain only signals that this process can handle, such as ${DEFAULT_DRAIN_SIGNALS.join(' and ')}`;
+    const rule = `must contain only signals that this process can handle, such as ${STOP_SIGNALS.join(' and ')}`;
     check.problem(`"signals" ${rule}; got ${describeValue(signal)}`);
   }
 }

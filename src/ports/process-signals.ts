@@ -1,5 +1,8 @@
 // Operating system signals, for graceful shutdown.
 
+/** The signals that ask a process to stop. */
+export const STOP_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
+
 /** @advanced */
 export interface ProcessSignals {
   /** The signals that this process can handle, e.g. `SIGTERM`. */
