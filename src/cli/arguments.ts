@@ -1,6 +1,7 @@
 // Parsers and checks for option values.
 import { InvalidArgumentError, type Command } from 'commander';
 import { systemClock } from '../system/system-clock.js';
+import type { Output } from './output.js';
 
 const MS_BY_UNIT: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const DURATION_PATTERN = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/;
@@ -33,14 +34,19 @@ export function parsePointInTime(text: string): Date {
   throw new InvalidArgumentError('Use an age such as 2h, or a time with a zone such as 2025-03-01T14:00Z.');
 }
 
-/** Collects a repeated `name=value` option. */
-export function collectNameValue(
-  text: string,
-  previous: Readonly<Record<string, string>> = {},
-): Record<string, string> {
-  const at = text.indexOf('=');
-  if (at < 1) throw new InvalidArgumentError('Use name=value.');
-  return { ...previous, [text.slice(0, at)]: text.slice(at + 1) };
+/** Returns a parser that collects a repeated `name=value` option. The last value of a name wins, with a warning. */
+export function nameValueCollector(
+  out: Output,
+): (text: string, previous?: Readonly<Record<string, string>>) => Record<string, string> {
+  return (text, previous = {}) => {
+    const at = text.indexOf('=');
+    if (at < 1) throw new InvalidArgumentError('Use name=value.');
+    const name = text.slice(0, at);
+    const value = text.slice(at + 1);
+    if (Object.hasOwn(previous, name) && previous[name] !== value)
+      out.printToStderr(`warning: ${text} replaces ${name}=${previous[name]}, because a name can have only one value`);
+    return { ...previous, [name]: value };
+  };
 }
 
 /** Rejects a second value for a filter, which could mean either "both" or "instead". For other options the last value wins. */

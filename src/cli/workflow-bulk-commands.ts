@@ -8,7 +8,7 @@ import {
   selectWorkflows,
   type BulkAction,
 } from '../operations/workflows/bulk-actions.js';
-import { collectNameValue, rejectRepeatedFilters } from './arguments.js';
+import { nameValueCollector, rejectRepeatedFilters } from './arguments.js';
 import type { Cli } from './cli.js';
 import { EXIT } from './exit-codes.js';
 import { openWorkflowOperations } from './workflow-client.js';
@@ -43,7 +43,7 @@ export function addBulkCommands(group: Command, cli: Cli): void {
       })
       .addOption(new Option('--status <status>', 'only this status').choices(WORKFLOW_STATUSES));
     rejectRepeatedFilters(command, ['status'])
-      .option('--attribute <name=value>', 'only with this search attribute (repeatable)', collectNameValue)
+      .option('--attribute <name=value>', 'only with this search attribute (repeatable)', nameValueCollector(cli.out))
       .option('--dry-run', 'list the workflows and change nothing')
       .action((name: string, flags: BulkFlags) => runBulkAction(cli, action, name, flags));
   }

@@ -16,7 +16,7 @@ import {
 } from '../../operations/publish-json.js';
 import { InputError } from '../../operations/text-lines.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
-import { collectNameValue, parsePositiveInteger } from '../arguments.js';
+import { nameValueCollector, parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT, exitCodeOf } from '../exit-codes.js';
 
@@ -40,7 +40,7 @@ export function addPublishCommand(program: Command, cli: Cli): void {
     .option('-d, --data <json>', 'the input itself, instead of a file')
     .addOption(new Option('-k, --key <key>', 'the key of every message').conflicts('keyField'))
     .option('--key-field <path>', "the field that holds each message's key, such as customer.id")
-    .option('-p, --property <name=value>', 'a property of every message; can be repeated', collectNameValue)
+    .option('-p, --property <name=value>', 'a property of every message; can be repeated', nameValueCollector(cli.out))
     .option('--skip <count>', 'leave out the first records, to continue an earlier run', parsePositiveInteger)
     .option('--no-split', 'publish a JSON array as one message')
     .option('--no-validate', "skip the topic's validator in the config")
@@ -73,7 +73,8 @@ async function publish(cli: Cli, name: string, file: string, options: Options): 
   const shown = { ...report, dryRun, failure: failure && { line: failure.line, message: failure.error.message } };
   cli.printResult(shown, () => printReport(cli, report, dryRun));
   if (failure === undefined) {
-    if (report.count === 0) cli.out.printToStderr('warning: the input has no records to publish');
+    const subject = skip === undefined ? 'the input has' : `--skip ${skip} leaves`;
+    if (report.count === 0) cli.out.printToStderr(`warning: ${subject} no records to publish`);
     return;
   }
   const { error, line } = failure;

@@ -9,7 +9,7 @@ import {
   type ScheduleOptions,
 } from '../../workflow/schedules/schedule-options.js';
 import type { ScheduleDescription, Schedules } from '../../workflow/schedules/schedules.js';
-import { parseDurationMs, collectNameValue } from '../arguments.js';
+import { parseDurationMs, nameValueCollector } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError } from '../exit-codes.js';
 import { openStoreOnlyWorkflowClient } from '../workflow-client.js';
@@ -44,7 +44,7 @@ export function addSchedulesCommand(program: Command, cli: Cli): void {
     .option('--time-zone <name>', 'the IANA time zone of --cron (default: UTC)')
     .option('--every <duration>', 'an interval such as 15m', parseDurationMs)
     .option('--input <json>', 'the input of each workflow', parseJsonInput)
-    .option('--attribute <name=value>', 'a search attribute of each workflow; repeatable', collectNameValue)
+    .option('--attribute <name=value>', 'a search attribute of each workflow; repeatable', nameValueCollector(cli.out))
     .addOption(
       new Option('--overlap <policy>', 'what a tick does while the previous workflow is unfinished').choices(
         OVERLAP_POLICIES,

@@ -14,7 +14,7 @@ import { workflowNameOf } from '../../workflow/define/definition.js';
 import { describeKey, notRegisteredError } from '../../workflow/define/workflow-errors.js';
 import { workflowTimeline } from '../../workflow/timeline.js';
 import type { WorkflowClient } from '../../workflow/workflow-client.js';
-import { parseDurationMs, collectNameValue, parsePointInTime, parsePositiveInteger } from '../arguments.js';
+import { parseDurationMs, nameValueCollector, parsePointInTime, parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { readAllText } from '../../operations/json-input.js';
@@ -57,7 +57,7 @@ function addReadCommands(group: Command, cli: Cli): void {
       connectsToBroker: false,
     })
     .addOption(new Option('--status <status>', 'only this status').choices(WORKFLOW_STATUSES))
-    .option('--attribute <name=value>', 'only with this search attribute (repeatable)', collectNameValue)
+    .option('--attribute <name=value>', 'only with this search attribute (repeatable)', nameValueCollector(cli.out))
     .option('--since <time>', 'only started since this time or age', parsePointInTime)
     .option('--until <time>', 'only started before this time or age', parsePointInTime)
     .option('--limit <count>', 'the maximum number of workflows', parsePositiveInteger, DEFAULT_LIST_LIMIT)
@@ -87,7 +87,7 @@ function addSendCommands(group: Command, cli: Cli): void {
       description: 'start a workflow; the input is JSON, or - for standard input',
       examples: [`pulsework workflows start checkout order-1 '{"cents":500}' --wait`],
     })
-    .option('--attribute <name=value>', 'a search attribute (repeatable)', collectNameValue);
+    .option('--attribute <name=value>', 'a search attribute (repeatable)', nameValueCollector(cli.out));
   addWaitOptions(startCommand).action(async (name: string, id: string, json: string | undefined, flags: Flags) => {
     const input = await readJsonArgument(cli, json);
     await performAndReportAction(cli, { name, id }, { kind: 'start', input, attributes: flags.attribute }, flags);

@@ -38,6 +38,15 @@ it('`publish` reports the records it sent before an invalid line, and a second c
 });
 
 it.each([
+  [['--skip', '5'], '1\n2\n3\n', 'warning: --skip 5 leaves no records to publish'],
+  [[], '', 'warning: the input has no records to publish'],
+])('`publish` with %j says why it published nothing', async (flags, stdin, warning) => {
+  const result = await runCli(['publish', 'nothing', ...flags], { env, stdin });
+
+  expect(result).toMatchObject({ code: 0, stderr: expect.stringContaining(warning) });
+});
+
+it.each([
   ['a word', '1\n2\n\noops\n4\n5'],
   ['an unclosed object', '1\n2\n\n{"a":1,\n4\n5'],
   ['an unclosed string', '1\n2\n\n{"a":"b\n4\n5'],

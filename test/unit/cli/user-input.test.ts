@@ -206,3 +206,19 @@ it('`publish` uses the validator of a partition that a handler declares', async 
 
   expect([await exitCodeFor('"Ada"'), await exitCodeFor('1')]).toEqual([0, 2]);
 });
+
+it.each(['list', 'cancel-all order --dry-run', 'retry-all order --dry-run'])(
+  '`workflows %s` warns only about an attribute that is given two values',
+  async (command) => {
+    const { serviceUrl } = closedAfterTest(await startDevBroker());
+    const attributes = ['r=eu', 'tier=1', 'r=us', 'tier=1', 'constructor=a'].flatMap((each) => ['--attribute', each]);
+    const setup = { env: { PULSAR_URL: serviceUrl }, config: { workflows: workflowsConfig() } };
+
+    const { code, stderr } = await runCli(['workflows', ...command.split(' '), ...attributes], setup);
+
+    expect(code).toBe(0);
+    expect(stderr.match(/warning: .*/g)).toEqual([
+      'warning: r=us replaces r=eu, because a name can have only one value',
+    ]);
+  },
+);
