@@ -65,6 +65,22 @@ test.each(['none', 'zlib'] as const)(
   },
 );
 
+test('a dead letter holds the published payload, even if the application has overwritten it', async () => {
+  const { client } = (await start()).transport;
+  const letters = await client.subscribe({ topics: [`${TOPIC}-s-DLQ`], subscription: 's' });
+  const redelivery = { negativeAckRedeliveryDelayMs: 0, deadLetterPolicy: { maxRedeliverCount: 1 } };
+  const consumer = await client.subscribe({ topics: [TOPIC], subscription: 's', ...redelivery });
+  await publishAll(await client.publisher(TOPIC), [message('hello')]);
+
+  for (let delivery = 1; delivery <= 2; delivery++) {
+    const [received] = await take(consumer, 1);
+    received!.payload!.fill(0);
+    consumer.negativeAcknowledge(received!);
+  }
+
+  expect(texts(await take(letters, 1))).toEqual(['hello']);
+});
+
 test('startup deletes the reader subscriptions that a crash left behind', async () => {
   const before = await start();
   for (const name of ['s', 'pulsework-non-durable-reader']) before.broker.createSubscription(TOPIC, name);

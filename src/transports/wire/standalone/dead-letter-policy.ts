@@ -9,6 +9,7 @@ import {
   type MessageCopyTransport,
 } from '../../../core/client/message-copies.js';
 import { WriterSchemas } from '../../../core/client/writer-schemas.js';
+import { copyMessage } from '../../../core/message/copy-bytes.js';
 import { formatMessageId, type MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { copyProperties } from '../../../core/message/properties.js';
@@ -83,7 +84,9 @@ export class DeadLetterRouter {
   received(message: ReceivedMessage): void {
     if (message.redeliveryCount < this.#options.policy.maxRedeliverCount) return;
     const members = this.#messagesOnLastDelivery.get(message.id) ?? new Map<number, ReceivedMessage>();
-    this.#messagesOnLastDelivery.set(message.id, members.set(message.id.batchIndex, message));
+    // The application may change or transfer the bytes that it receives.
+    members.set(message.id.batchIndex, { ...message, ...copyMessage(message) });
+    this.#messagesOnLastDelivery.set(message.id, members);
   }
 
   /** The messages of an entry that must be dead-lettered instead of redelivered if they fail. */
