@@ -1,7 +1,6 @@
 // Decides whether an entry is delivered, discarded, requested again or left at the broker. Only entries that hold no
 // undelivered data are discarded.
 import { PulseworkError } from '../../../../core/base/errors.js';
-import type { SubscriptionSpec } from '../../../../core/message/subscription-spec.js';
 import { OperationStallTracker, type StallReporter } from '../../../../ports/operation-stall-tracker.js';
 import type { ReceivedMessage } from '../../../../core/message/message.js';
 import type { EntryPosition } from '../../../../core/message/message-id.js';
@@ -14,6 +13,7 @@ import { ChunkedMessage } from '../../../../chunks/chunked-message-ack-tracker.j
 import { UnreadableEntries } from '../../../../chunks/unreadable-entries.js';
 import type { BatchAckState } from '../acks/batch-acks.js';
 import type { EntryAcks } from '../acks/entry-acks.js';
+import type { ConsumerSpec } from '../subscribe-command.js';
 import {
   decodeChunkedMessage,
   describeUnsafeIntegerId,
@@ -40,7 +40,7 @@ const IGNORE_ENTRY_ACTION: EntryAction = { kind: 'ignore' };
 
 export interface EntryRouterDependencies {
   readonly topic: string;
-  readonly spec: Pick<SubscriptionSpec, 'subscription' | 'type' | 'deliverUnreadable' | 'transactionalAcks'>;
+  readonly spec: Pick<ConsumerSpec, 'subscription' | 'type' | 'deliverUnreadable' | 'transactionalAcks' | 'startOf'>;
   readonly stallReporter: StallReporter;
   readonly acks: EntryAcks;
   readonly chunkLimits: ChunkLimits;
@@ -60,6 +60,7 @@ export class EntryRouter {
   readonly #corruptEntries = new CorruptEntries();
   readonly #unreadableEntries: UnreadableEntries;
   readonly #deliversUnreadableEntries: boolean;
+  readonly #tracksBatches: boolean;
   readonly #unreadableEntryStall: OperationStallTracker;
 
   constructor(deps: EntryRouterDependencies) {
@@ -67,6 +68,9 @@ export class EntryRouter {
     const { topic, chunkLimits: limits, acks, clock, logger, canReceive, applyEntryAction } = deps;
     const { subscription, type, deliverUnreadable = false } = deps.spec;
     this.#deliversUnreadableEntries = deliverUnreadable;
+    // All batches of a non-persistent topic have the same position, so one's acknowledgements would hide the next.
+    // A reader need not acknowledge, so its batches would stay in memory.
+    this.#tracksBatches = !isNonPersistentTopic(topic) && deps.spec.startOf === undefined;
     this.#unreadableEntryStall = new OperationStallTracker(deps.stallReporter, {
       kind: 'unreadable-entry',
       topic,
@@ -124,8 +128,7 @@ export class EntryRouter {
   }
 
   #deliver(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'messages' }>): EntryAction {
-    // All batches of a non-persistent topic have the same position, so one's acknowledgements would hide the next.
-    if (entry.deliverableIndexes === undefined || isNonPersistentTopic(this.#deps.topic))
+    if (entry.deliverableIndexes === undefined || !this.#tracksBatches)
       return { kind: 'deliver', messages: entry.messages };
     const batch = this.#deps.acks.batchAcks.recordReceivedBatch(
       position,

@@ -1,6 +1,7 @@
 // A reader against a scripted server: where each registration begins and what is not given out twice.
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { MessageId } from '../../../../../src/core/message/message-id.js';
+import { BatchAcks } from '../../../../../src/transports/wire/consumer/acks/batch-acks.js';
 import { batchSection, never, section, startClient, textOf } from '../../../../support/fakes/scripted-consumer.js';
 import { messageFrame, type Peer, type Script, type WireServer } from '../../../../support/fakes/wire-server.js';
 import type { WireReaderOptions } from '../../../../../src/wire.js';
@@ -83,6 +84,19 @@ describe('a reader', () => {
     const { read } = await open(topicWith(3, batch), { start: { ...PLACE, batchIndex: 1, batchSize: 4 } });
 
     expect(await read(2)).toEqual(['c', 'd']);
+  });
+
+  it('keeps no acknowledgement state for the batches that it has read', async () => {
+    const record = vi.spyOn(BatchAcks.prototype, 'recordReceivedBatch');
+    onTestFinished(() => record.mockRestore());
+    const batch: Script = {
+      FLOW: ({ consumerId }, peer) =>
+        peer.raw(messageFrame({ consumerId, messageId: { ledgerId: 1, entryId: 0 } }, batchSection(['a', 'b']))),
+    };
+    const { read } = await open(topicWith(0, batch));
+
+    expect(await read(2)).toEqual(['a', 'b']);
+    expect(record).not.toHaveBeenCalled();
   });
 
   it('resumes after the last message that it returned, not the last one prefetched', async () => {
