@@ -58,6 +58,8 @@ export class NamedTopicSource implements TopicSource {
     this.#onTopicsChanged = changed;
     const isPartitioned = [...this.#partitionCountByTopic.values()].some((count) => count > 0);
     if (isPartitioned) this.#stopWatchingTopics = this.#broker.watchTopics(() => this.#schedulePoll());
+    // Partitions may have been added while a publisher waited for exclusive access.
+    this.#schedulePoll();
   }
 
   close(): void {

@@ -12,6 +12,21 @@ const publish = (publisher: EmbeddedPublisher, sequenceId = publisher.nextSequen
   publisher.publish({ payload: null, properties: {} }, sequenceId);
 
 describe('a publisher of the embedded transport', () => {
+  it('finds the partitions that were added while it waited for exclusive access', async () => {
+    const test = new TestTransport();
+    test.broker.createPartitionedTopic(TOPIC, 2);
+    const owner = await open(test, { accessMode: 'exclusive' });
+    const opening = open(test, { accessMode: 'wait-for-exclusive' });
+    test.broker.growPartitions(TOPIC, 4);
+    await test.clock.advanceBy(1);
+    await owner.close();
+    const successor = await opening;
+
+    await test.clock.advanceBy(60_000);
+
+    expect(successor.topics()).toEqual(test.broker.partitionsOf(TOPIC));
+  });
+
   it('S-45: has a unique generated name, or a requested name that no other producer may use', async () => {
     const test = new TestTransport();
     const [one, other] = [await open(test), await open(test)];
