@@ -26,12 +26,12 @@ export class EmbeddedReader implements TopicReader {
     topic: string,
     start: 'earliest' | Date,
   ): Promise<EmbeddedReader> {
+    // A crash leaves the subscriptions of its readers in a durable store, and one of them may have the new name.
+    deleteUnusedSubscriptions(broker, topic);
     const name = SUBSCRIPTION_PREFIX + broker.newProducerName();
     const spec = { subscription: name, consumerName: name, type: 'exclusive', initialPosition: 'earliest' } as const;
     const subscription = await transport.subscribe({ ...spec, topics: [topic], prefetch: PREFETCH });
     const reader = new EmbeddedReader(broker, topic, name, subscription);
-    // A crash leaves the subscriptions of its readers in a durable store.
-    reader.#deleteUnusedSubscriptions();
     if (start instanceof Date) await subscription.seek(start);
     return reader;
   }
@@ -49,12 +49,12 @@ export class EmbeddedReader implements TopicReader {
 
   async close(): Promise<void> {
     await this.#subscription.close();
-    if (this.#broker.isOpen) this.#deleteUnusedSubscriptions();
+    if (this.#broker.isOpen) deleteUnusedSubscriptions(this.#broker, this.#topic);
   }
+}
 
-  #deleteUnusedSubscriptions(): void {
-    for (const { name, consumers } of this.#broker.stats(this.#topic).subscriptions.values())
-      if (name.startsWith(SUBSCRIPTION_PREFIX) && consumers.length === 0)
-        this.#broker.deleteSubscription(this.#topic, name);
-  }
+function deleteUnusedSubscriptions(broker: EmbeddedBroker, topic: string): void {
+  for (const partition of broker.partitionsOf(topic).filter((name) => broker.hasTopic(name)))
+    for (const { name, consumers } of broker.stats(partition).subscriptions.values())
+      if (name.startsWith(SUBSCRIPTION_PREFIX) && consumers.length === 0) broker.deleteSubscription(partition, name);
 }
