@@ -8,11 +8,11 @@ import { z } from 'zod';
 import { systemClock } from '../../src/system/system-clock.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 import { eventually } from '../support/workflow/every-store.js';
-import { hasCommit, releasedPackage, type Package } from '../support/workflow/released-package.js';
+import { hasCommit, releasedPackage } from '../support/workflow/released-package.js';
 
 const RELEASE = '1a0a6bcc';
 const ORDERS_PER_DEPLOY = 10;
-const current: Package = { ...core, ...stores, ...workflow };
+const current = { ...core, ...stores, ...workflow };
 
 test.skipIf(!hasCommit(RELEASE))(
   'a rolling upgrade from 1.0.0 and back loses no retry, outbox message, dead letter or workflow',
@@ -25,7 +25,7 @@ test.skipIf(!hasCommit(RELEASE))(
     let chargeable = 0;
     const buried = new Set<number>();
 
-    async function start(api: Package) {
+    async function start(api: typeof current) {
       const database = { pool: postgres.newPool({ max: 10 }), schema };
       const orders = api.topic<number>('orders');
       const receipts = api.topic<number>('receipts');
@@ -59,14 +59,14 @@ test.skipIf(!hasCommit(RELEASE))(
         subscription: 'bury',
         handle: ({ payload }) => (buried.add(payload), api.success()),
       });
-      let workflows: workflow.Workflows | undefined;
+      const engine: { workflows?: workflow.Workflows } = {};
       const dispatch = api.defineHandler({
         name: 'dispatch',
         source: receipts,
         subscription: 'dispatch',
         handle: async ({ payload }) => {
-          if (workflows === undefined) return api.defer(100);
-          await workflows.start(ship, { id: String(payload), input: payload });
+          if (engine.workflows === undefined) return api.defer(100);
+          await engine.workflows.start(ship, { id: String(payload), input: payload });
           return api.success();
         },
       });
@@ -79,7 +79,8 @@ test.skipIf(!hasCommit(RELEASE))(
       });
       onTestFinished(() => runtime.close().then(() => undefined));
       const store = api.postgresWorkflowStore(database);
-      workflows = await api.Workflows.start({ runtime, store, definitions: [ship], scanIntervalMs: 200 });
+      const workflows = await api.Workflows.start({ runtime, store, definitions: [ship], scanIntervalMs: 200 });
+      engine.workflows = workflows;
       return { runtime, workflows, publish: (order: number) => runtime.publisher(orders).publish(order) };
     }
 
@@ -106,7 +107,7 @@ test.skipIf(!hasCommit(RELEASE))(
 
     const resultOf = (order: number) => fleet[0]!.workflows.handle('ship', String(order)).result({ timeoutMs: 60_000 });
     expect(await Promise.all(expected.map(resultOf))).toEqual(expected.map((order) => [order, order]));
-    const charges = await postgres.pool.query(`SELECT id FROM ${schema}.charges ORDER BY id`);
+    const charges = await postgres.pool.query<{ id: number }>(`SELECT id FROM ${schema}.charges ORDER BY id`);
     expect(charges.rows.map(({ id }) => id)).toEqual(expected);
     await eventually(() => buried).toEqual(new Set(placed.filter((order) => !expected.includes(order))));
   },

@@ -25,7 +25,8 @@ function record(name: string, types: Record<string, unknown>): { type: string; n
 }
 
 const read = (codec: SchemaCodec, text: string): unknown => codec.decode(Buffer.from(text));
-const roundTrip = (codec: SchemaCodec, value: unknown): unknown => codec.decode(codec.encode(value));
+const roundTrip = (codec: Pick<SchemaCodec, 'encode' | 'decode'>, value: unknown): unknown =>
+  codec.decode(codec.encode(value));
 const card = record('Card', { token: 'string', cents: 'int' });
 const cash = record('Cash', { till: ['null', 'string'] });
 
