@@ -204,7 +204,8 @@ export class SegmentRouter {
   #pickHashForKeylessMessage(): number {
     const current = this.#keylessMessageTarget;
     const route = current && this.#routeOf(current.hash);
-    const stays = this.#deps.options.routing === 'single' || route?.producer.batchesSent === current?.batchesSent;
+    const isBatchOpen = route?.state !== 'failed' && route?.producer.batchesSent === current?.batchesSent;
+    const stays = this.#deps.options.routing === 'single' || isBatchOpen;
     if (current !== undefined && stays) return current.hash;
     const { length } = this.#activeRoutes;
     const index =

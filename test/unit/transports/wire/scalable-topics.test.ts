@@ -14,6 +14,7 @@ import { problemLog } from '../../../support/problem-log.js';
 
 const TOPIC = 'topic://public/default/orders';
 const TERMINATED = 15;
+const NOT_ALLOWED = 22;
 /** Keys in the lower and the upper half of the hashes. */
 const [LOW, HIGH] = ['a', 'key-0'];
 
@@ -396,4 +397,27 @@ it('a publisher opens although the connection is lost during the first lookup of
 
   expect(await opening).toMatchObject({ topic: TOPIC });
   expect(server.received.filter(({ name }) => name === 'SCALABLE_TOPIC_LOOKUP')).toHaveLength(2);
+});
+
+it('messages without a key move on from a segment whose producer the broker rejects', async () => {
+  const { server, client, push, roundTrip } = await start([segment(0, 0, 0xffff)], {
+    PRODUCER: ({ requestId, topic }, peer) =>
+      topic.endsWith('-1')
+        ? peer.send('ERROR', { requestId, error: NOT_ALLOWED, message: 'rejected' })
+        : peer.send('PRODUCER_SUCCESS', { requestId, producerName: 'scripted' }),
+    SEND: ({ producerId, sequenceId }, peer) =>
+      peer.send('SEND_RECEIPT', { producerId, sequenceId, messageId: { ledgerId: 1, entryId: sequenceId } }),
+  });
+  const publisher = await client.publisher(TOPIC, { batching: false });
+  await push([segment(0, 0, 0xffff, 1), segment(1, 0, 0x7fff), segment(2, 0x8000, 0xffff)]);
+  await server.command('PRODUCER', 3);
+  await roundTrip();
+
+  const outcomes: string[] = [];
+  for (let n = 0; n < 4; n++) {
+    const [result] = await Promise.allSettled([publisher.publish({ payload: null, properties: {} })]);
+    outcomes.push(result.status);
+  }
+
+  expect(outcomes.sort()).toEqual(['fulfilled', 'fulfilled', 'rejected', 'rejected']);
 });
