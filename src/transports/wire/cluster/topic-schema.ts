@@ -91,6 +91,8 @@ export async function fetchSchema(
   topic: string,
   version?: string,
 ): Promise<TopicSchema | undefined> {
+  // `Buffer.from` stops at an invalid digit, and the remainder could name another version.
+  if (version !== undefined && !/^([\da-f]{2})*$/i.test(version)) return undefined;
   const wanted = version === undefined ? undefined : Buffer.from(version, 'hex');
   const answer = await connection.request('GET_SCHEMA', { topic, schemaVersion: wanted }, topic);
   if (answer.name !== 'GET_SCHEMA_RESPONSE')

@@ -480,8 +480,10 @@ export class TopicProducer implements ProducerListener {
       return [];
     }
     const limit = this.#deps.maxEntryBytes();
+    // Consumers may reject an entry that exceeds the limit after decompression.
+    const decompressedBytes = batch.size > 1 && this.#deps.compression !== undefined ? batch.payload().length : 0;
     for (const { frame } of encoded) {
-      const bytes = entrySizeOfSendFrame(frame);
+      const bytes = Math.max(entrySizeOfSendFrame(frame), decompressedBytes);
       if (bytes <= limit) continue;
       // An oversized frame would make the broker close the shared connection without an error.
       if (batch.size > 1) return batch.splitInHalf().flatMap((half) => this.#encode(half));
