@@ -139,3 +139,24 @@ test('a waiting exclusive producer continues after the sequence ids of an owner 
 
   expect((await standby).nextSequenceId()).toBe(5);
 });
+
+test('a schema version that is not hexadecimal names no schema', async () => {
+  const { client } = (await start()).transport;
+  await client.publisher(TOPIC, { schema: { type: 'string' } });
+  const version = Buffer.from((await client.topicSchema(TOPIC))!.version).toString('hex');
+
+  expect(await client.topicSchema(TOPIC, version)).toMatchObject({ type: 'string' });
+  expect(await client.topicSchema(TOPIC, 'zz')).toBeUndefined();
+  expect(await client.topicSchema(TOPIC, `${version}zz`)).toBeUndefined();
+});
+
+test('a compressed batch is split if it exceeds the size limit after decompression', async () => {
+  const { serviceUrl } = closedAfterTest(await startDevBroker({ maxMessageBytes: 50_000 }));
+  const { client } = closedAfterTest(wire({ serviceUrl }));
+  const publisher = await client.publisher(TOPIC, { compression: 'zlib' });
+  const large = { payload: Buffer.alloc(15_000), properties: {} };
+
+  const ids = await Promise.all([1, 2, 3, 4].map(() => publisher.publish(large)));
+
+  expect(ids.map(({ batchSize }) => batchSize)).toEqual([2, 2, 2, 2]);
+});
