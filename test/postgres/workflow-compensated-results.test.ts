@@ -98,3 +98,38 @@ inVirtualTime('a retry does not warn about reusing the compensation of a scope',
   expect((await handle.describe())?.result).toBe('shipped');
   expect(warnings(fleet)).toEqual(['workflow result reused after a step ran again']);
 });
+
+for (const [delayMs, isCompensated] of [
+  [0, true],
+  [10, true],
+  [10, false],
+] as const)
+  inVirtualTime(
+    `a child that ${isCompensated ? 'starts over' : 'resumes'} receives each signal once that its parent sent after ${delayMs} ms`,
+    async (fleet) => {
+      let isOpen = false;
+      const seat = define('seat', async (flow) => {
+        const signals = [await flow.signal('pick'), await flow.signal('pick')];
+        if (!isCompensated) await flow.step('book', () => (isOpen ? 'booked' : poison('closed')));
+        return [...signals, (await flow.signal('pick', { timeoutMs: 50 })) ?? 'no more'];
+      });
+      const trip = define('trip', async (flow) => {
+        const booked = flow.child(seat, null, { id: 'S', compensate: () => undefined });
+        if (delayMs > 0) await flow.sleep('think', delayMs);
+        for (const pick of ['row', 'aisle']) await flow.handle('seat', 'S').signal('pick', pick);
+        const picks = await booked;
+        return flow.step('pay', () => (isOpen ? picks : poison('closed')));
+      });
+      const handle = await (await fleet.worker([trip, seat], NO_SCANS)).start(trip, { id: 'A', input: null });
+      await fleet.advanceBy(1_000);
+      // The second retry keeps the turns of the first one.
+      for (const opens of [false, true]) {
+        expect((await handle.describe())?.status).toBe('failed');
+        isOpen = opens;
+        await handle.retry();
+        await fleet.advanceBy(1_000);
+      }
+
+      expect((await handle.describe())?.result).toEqual(['row', 'aisle', 'no more']);
+    },
+  );

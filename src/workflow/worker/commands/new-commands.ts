@@ -169,6 +169,8 @@ export async function buildChildStart(
         messageId: execution.isRemoteChild(command.child.name) ? row.messageId : `${row.messageId}/${attempt}`,
       },
     ];
+    for (const signal of signalsToRepeat(execution, command))
+      outgoing.push(await buildOutboxRow(execution, signal, rows, deps));
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing };
   } catch (error) {
     return {
@@ -176,6 +178,21 @@ export async function buildChildStart(
       outgoing: [],
     };
   }
+}
+
+/** A retry skips the signals that the earlier run sent, but a child that starts over has lost them. */
+function signalsToRepeat(
+  execution: Execution,
+  { at, child, isStartDeferred }: ChildCommand,
+): readonly PublishCommand[] {
+  const fields = retryFieldsOf(execution, child);
+  if (!isStartDeferred || !('retry' in fields) || fields.retry !== 'restart') return [];
+  const isSignalToChild = ({ publish }: PublishCommand): boolean =>
+    'event' in publish && publish.event.kind === 'signal' && publish.workflow === child.name && publish.id === child.id;
+  return execution.commands
+    .slice(at + 1)
+    .filter((command) => command instanceof PublishCommand)
+    .filter((command) => command.place !== undefined && isSignalToChild(command));
 }
 
 function toCommandEntry(command: Command, atMs: number): CommandEntry {
