@@ -51,7 +51,7 @@ interface FlowExecution {
   readonly signalHandlers: SignalHandlers;
   readonly scopes: CancellationScopes;
   readonly resultsFromEarlierRun: EarlierRun | undefined;
-  reusedCondition: string | undefined;
+  reusedWait: Command | undefined;
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
   randomValues(): RandomValues;
   issue(name: string, work: WorkflowCommandSpec): Command;
@@ -63,7 +63,8 @@ type CommandOrScope = Command | CancellationScope;
 
 /** The waits and scopes behind each flow promise, so that a race can cancel its losers. */
 const OPERATIONS_BY_PROMISE = new WeakMap<object, readonly CommandOrScope[]>();
-const CONDITION_PROMISES = new WeakSet<object>();
+/** The promises that a condition or `flow.all` cannot resolve without. */
+const PARTS_BY_PROMISE = new WeakMap<object, readonly unknown[]>();
 
 export function createFlow(execution: FlowExecution): Flow {
   const { record } = execution;
@@ -110,7 +111,9 @@ export function createFlow(execution: FlowExecution): Flow {
       if (!Array.isArray(promises))
         return blockWorkflow(execution, `flow.all() expects an array, got ${describeValue(promises)}`);
       blockIfWaitWasCancelled(execution, 'all', promises);
-      return linkPromiseToOperations(promises, Promise.all(promises));
+      const all = Promise.all(promises);
+      PARTS_BY_PROMISE.set(all, Array.from(promises));
+      return linkPromiseToOperations(promises, all);
     },
     race: (entries: Readonly<Record<string, PromiseLike<unknown>>>) => createRace(execution, entries),
     now: () => execution.nowMs,
@@ -239,7 +242,7 @@ function waitForCondition(
     return { command: 'signal', schema: undefined, timeoutMs, condition };
   });
   const isMet = wait.then((value) => value === true);
-  CONDITION_PROMISES.add(isMet);
+  PARTS_BY_PROMISE.set(isMet, [wait]);
   return linkPromiseToOperations([wait], isMet);
 }
 
@@ -368,22 +371,22 @@ function linkPromiseToOperations<T extends Promise<unknown>>(promises: readonly 
   return promise;
 }
 
+function withdrawnWaitsOf(promise: unknown): readonly Command[] {
+  const parts = PARTS_BY_PROMISE.get(promise as object);
+  if (parts !== undefined) return parts.flatMap(withdrawnWaitsOf);
+  return commandsAndScopesOf(promise)
+    .filter((command) => command instanceof Command)
+    .filter((command) => command.promise === promise && command.state === 'withdrawn');
+}
+
 /**
- * Blocks the workflow if it reuses a withdrawn wait, which would otherwise hang silently. A condition causes only a
- * warning, because earlier releases accept it.
+ * Blocks the workflow if it reuses a withdrawn wait, which would otherwise hang silently. A condition or `flow.all`
+ * causes only a warning, because earlier releases accept it.
  */
 function blockIfWaitWasCancelled(execution: FlowExecution, call: 'all' | 'race', promises: readonly unknown[]): void {
-  for (const promise of promises.filter((each) => CONDITION_PROMISES.has(each as object))) {
-    const [wait] = commandsAndScopesOf(promise);
-    if (wait instanceof Command && wait.state === 'withdrawn') execution.reusedCondition = wait.name;
-  }
-  const withdrawn = promises
-    .flatMap((each) =>
-      commandsAndScopesOf(each)
-        .filter((command) => command instanceof Command)
-        .filter(({ promise }) => promise === each),
-    )
-    .find(({ state }) => state === 'withdrawn');
+  const waits = promises.flatMap(withdrawnWaitsOf);
+  execution.reusedWait ??= waits.find(({ promise }) => !promises.includes(promise));
+  const withdrawn = waits.find(({ promise }) => promises.includes(promise));
   if (withdrawn === undefined) return;
   const what = describeCommand(withdrawn);
   execution.block(

@@ -93,8 +93,8 @@ export class Execution {
   turn = 0;
   /** The journal notes that a worker has warned of code that runs long after a deadline. */
   wasReportedOverdue = false;
-  /** The name of a condition that the code awaits again, although a race has cancelled it. Cleared once it is logged. */
-  reusedCondition: string | undefined;
+  /** A cancelled wait that the code awaits again through a condition or `flow.all`. Cleared once it is logged. */
+  reusedWait: Command | undefined;
   readonly #deps: ExecutionDependencies;
   #format = new JournalFormat([]);
   /** Set by `replay`. */
@@ -465,6 +465,12 @@ export class Execution {
   }
 
   continueAsNew(input: unknown): Promise<never> {
+    if (!this.#isInWorkflowCode && this.has('guardsContinueAsNew')) {
+      const rejected = Promise.reject(this.#blockOnCallOutsideWorkflowCode('flow.continueAsNew()'));
+      // A step need not await the call.
+      rejected.catch(() => undefined);
+      return rejected;
+    }
     const scope = this.scopes.current;
     if (scope?.acceptsCommands === false && this.has('rejectsInEndedScope')) {
       const rejection = this.scopes.rejectionOfCallIn(scope);
@@ -571,13 +577,17 @@ export class Execution {
 
   #rejectCommandOutsideWorkflowCode(name: string, work: WorkflowCommandSpec): Command {
     const command = this.#commandList.create(name, work);
+    // Reject, so that a step or query that awaits the command does not hang.
+    command.reject(this.#blockOnCallOutsideWorkflowCode(describeCommand(command)));
+    return command;
+  }
+
+  #blockOnCallOutsideWorkflowCode(call: string): Error {
     const rule = replayDivergedError(
-      `${describeCommand(command)} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
+      `${call} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
     );
     this.problem ??= rule;
-    // Reject, so that a step or query that awaits the command does not hang.
-    command.reject(rule);
-    return command;
+    return rule;
   }
 
   #applyEntryToCommand(

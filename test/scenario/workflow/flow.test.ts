@@ -159,6 +159,25 @@ it.each([true, false])(
   },
 );
 
+it.each<[string, (flow: Flow) => Promise<unknown>, string, boolean]>([
+  ['two signals', (flow) => flow.all([flow.signal('a'), flow.signal('b')]), 'nap', true],
+  ['another flow.all', (flow) => flow.all([flow.all([flow.signal('a'), flow.signal('b')])]), 'nap', true],
+  ['a finished race', (flow) => flow.all([flow.race({ a: flow.signal('a'), b: flow.signal('b') })]), 'all', false],
+])('racing a flow.all of %s again warns only if it can never settle', async (_what, create, winner, warns) => {
+  const Job = workflow(async (flow) => {
+    const all = create(flow);
+    await flow.race({ all, nap: flow.sleep('nap', minutes(1)) });
+    return (await flow.race({ all, nap: flow.sleep('nap', minutes(1)) })).winner;
+  });
+  const { logger, problems } = problemLog();
+  await using test = await testWorkflow(Job, { logger });
+  await test.start(Job, START);
+  await test.signal(Job, '1', 'a', 'a');
+
+  expect(await test.result(Job, '1')).toBe(winner);
+  expect(/flow\.all\(\) that lost an earlier race.*signal "b"/s.test(problems())).toBe(warns);
+});
+
 it('flow.now(), flow.random() and flow.uuid() return the same values on replay, and the random values differ between calls', async () => {
   const seen: unknown[][] = [];
   const Job = workflow(async (flow) => {

@@ -44,6 +44,11 @@ const CALLS: readonly [string, (flow: Loose) => Promise<unknown>, string][] = [
     'step "b" was requested inside',
   ],
   [
+    'flow.continueAsNew inside a step',
+    (flow) => flow['step']!('a', () => flow['continueAsNew']!(null)),
+    'flow.continueAsNew() was requested inside a step',
+  ],
+  [
     'flow randomness inside a step',
     (flow) => flow['step']!('a', () => flow['uuid']!()),
     'flow.random() or flow.uuid() was called inside a step',

@@ -71,12 +71,15 @@ export class ActivationLog {
     }
   }
 
-  warnOfReusedCondition(execution: Execution): void {
-    const { reusedCondition: condition } = execution;
-    if (condition === undefined) return;
-    execution.reusedCondition = undefined;
-    const what = 'workflow awaits a condition that lost an earlier race and was cancelled; call flow.condition() again';
-    this.#write('warn', what, { condition });
+  warnOfReusedWait(execution: Execution): void {
+    const { reusedWait: wait } = execution;
+    if (wait === undefined) return;
+    execution.reusedWait = undefined;
+    const [what, advice, fields] =
+      wait.awaits === 'condition'
+        ? ['a condition', 'call flow.condition() again', { condition: wait.name }]
+        : ['a flow.all()', 'create its waits again', { wait: describeCommand(wait) }];
+    this.#write('warn', `workflow awaits ${what} that lost an earlier race and was cancelled; ${advice}`, fields);
   }
 
   /** After a failure they remain for the next retry, and after `continueAsNew` the next run receives the signals. */

@@ -472,7 +472,7 @@ export class Activation {
     const execution = this.#execution;
     if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
     if (execution.problem !== undefined) return;
-    this.#log.warnOfReusedCondition(execution);
+    this.#log.warnOfReusedWait(execution);
     const { settler, unrecordedCommands } = execution;
     if (settler.stepsToAbort.length > 0)
       for (const command of settler.stepsToAbort.splice(0)) this.#steps.stop(command);
