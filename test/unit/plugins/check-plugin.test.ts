@@ -156,6 +156,12 @@ it('checkPlugin detects damaged workflow events even if `replaces` is set', asyn
   expect(await problemsOf({ aroundPublish: shortening }, { replaces: true })).toEqual([DAMAGES_EVENTS]);
 });
 
+it('checkPlugin waits for a slow aroundStep hook if `replaces` is set', async () => {
+  const aroundStep: Plugin['aroundStep'] = (_, next) => new Promise((resolve) => setTimeout(resolve, 100)).then(next);
+
+  expect(await problemsOf({ aroundStep }, { replaces: true })).toEqual([]);
+});
+
 it('checkPlugin finds no problems in a plugin whose encoding makes payloads larger', async () => {
   const hex: Partial<Plugin> = {
     aroundPublish(request, next) {

@@ -153,6 +153,10 @@ export class PluginTestEnvironment {
     );
   }
 
+  waitForRunningHooks(): Promise<void> {
+    return this.advanceUntilTrue(() => this.#contractChecker.runningHookNames.length === 0, 'a hook');
+  }
+
   /**
    * Closes the runtime and checks for leaks.
    * @throws OperationHungError if a hook is still running.

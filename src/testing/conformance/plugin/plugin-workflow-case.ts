@@ -32,6 +32,8 @@ export async function runWorkflows(world: PluginTestEnvironment): Promise<void> 
   if (world.hasHook('aroundPublish') || isReplacing) {
     const large = workflows.start(measure, { id: 'large', input: 'x'.repeat(LARGE_INPUT_LENGTH) });
     await world.advanceUntilSettled(Promise.allSettled([large]), 'a workflow start');
+    // Closing does not wait for a step, so its hook would look as if it hung.
+    await world.waitForRunningHooks();
   }
   if (isReplacing) return;
   for (const [text, expected] of Object.entries({ text: 'completed', '': 'failed' })) {
