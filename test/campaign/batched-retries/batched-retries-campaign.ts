@@ -10,7 +10,8 @@ import { Round, type RoundOptions, type RoundResult } from './round.js';
 
 const PULSAR_VERSION = '4.0.7';
 const FAILS_EVERY = 20;
-const MAX_SLOWDOWN = 2;
+/** The attempts of the failing jobs add up to 20% to the handler's time. */
+const MAX_SLOWDOWN = 1.5;
 
 class BatchedRetriesCampaign implements Campaign {
   readonly name = 'batched-retries';

@@ -4,7 +4,11 @@ import { Runtime, consoleLogger, defineHandler, retry, success, topic } from '..
 import { drainOnSignals } from '../../../src/plugins.js';
 import { wire } from '../../../src/wire.js';
 
-const HANDLER_MS = 10;
+/**
+ * The concurrency slots must limit the rate. With 10 ms, the workers and brokers saturate two cores even without failures,
+ * and a round then measures CPU cost instead of waiting.
+ */
+const HANDLER_MS = 40;
 const [serviceUrl = '', source = '', retryTopic] = process.argv.slice(2);
 
 const handler = defineHandler({
