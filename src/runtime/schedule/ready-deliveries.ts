@@ -40,6 +40,12 @@ export class ReadyDeliveries {
     else this.#fairness.enqueue(record);
   }
 
+  /** Like `add`, but ahead of the deliveries that have never had a slot. With `fairness`, the quotas decide the order. */
+  addAheadOfUnstarted(record: DeliveryRecord): void {
+    if (this.#fairness !== undefined) return this.add(record);
+    this.#records.splice(this.#records.findLastIndex(({ isUnstarted }) => !isUnstarted) + 1, 0, record);
+  }
+
   /** Removes the next record to run. Call `onRunEnded` when its run finishes. */
   take(): DeliveryRecord | undefined {
     return this.#markStarted(this.#records.shift());

@@ -418,7 +418,10 @@ export class Scheduler {
   #requeue(record: DeliveryRecord): void {
     if (this.blockedKeys.delayIfBlocked(record)) return;
     record.requeue();
-    this.#readyDeliveries.add(record);
+    // A pause returns the collected deliveries. Without key queues, only this queue keeps later ones behind them.
+    if (this.outputOrder !== undefined && this.#keyQueues === undefined)
+      this.#readyDeliveries.addAheadOfUnstarted(record);
+    else this.#readyDeliveries.add(record);
   }
 
   #leaveUnacked(record: DeliveryRecord): void {

@@ -77,6 +77,15 @@ export class OutgoingMessagePublisher {
     pending: PendingSettlement,
   ): PublishFailure | undefined | Promise<PublishFailure | undefined> {
     if (pending.publishes !== undefined) return undefined;
+    const encoding = this.#encodeAll(record, messages, pending);
+    return this.#keyOrder === undefined ? encoding : this.#keyOrder.encodings.keep(encoding);
+  }
+
+  #encodeAll(
+    record: DeliveryRecord,
+    messages: readonly OutgoingMessage[],
+    pending: PendingSettlement,
+  ): PublishFailure | undefined | Promise<PublishFailure | undefined> {
     const encoded: (PendingPublish | Promise<PendingPublish>)[] = [];
     try {
       for (const message of messages) encoded.push(this.#encodeOne(record, message, encoded.length, pending.observer));

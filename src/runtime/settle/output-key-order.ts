@@ -2,12 +2,15 @@
 // at the same time, so a later one could overtake messages that are not sent at once.
 import type { RunObserver } from '../../ports/telemetry.js';
 import { isOutage, type PublishFailure } from '../base/publish-failure.js';
+import { ResultOrder } from '../base/result-order.js';
 import { topicAndKeyOf, type Publishers } from '../publish/publishers.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 
 type Publishing = Promise<PublishFailure | undefined>;
 
 export class OutputKeyOrder {
+  /** An asynchronous validator can take longer for some deliveries. */
+  readonly encodings: ResultOrder = new ResultOrder();
   /** By topic and key, the latest delivery whose messages could be overtaken. */
   readonly #publishingByKey: Map<string, Publishing> = new Map();
   readonly #publishers: Publishers;
