@@ -54,6 +54,8 @@ export class EmbeddedReader implements TopicReader {
 }
 
 function deleteUnusedSubscriptions(broker: EmbeddedBroker, topic: string): void {
+  // `partitionsOf` would create a topic that was deleted.
+  if (!broker.hasTopic(topic) && broker.partitionCount(topic) === 0) return;
   for (const partition of broker.partitionsOf(topic).filter((name) => broker.hasTopic(name)))
     for (const { name, consumers } of broker.stats(partition).subscriptions.values())
       if (name.startsWith(SUBSCRIPTION_PREFIX) && consumers.length === 0) broker.deleteSubscription(partition, name);

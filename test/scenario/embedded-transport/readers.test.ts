@@ -25,3 +25,13 @@ it.each([0, 2])('a reader of a new topic with %i partitions leaves no subscripti
   await reader.close();
   expect(test.broker.stats(TOPIC).subscriptions.size).toBe(0);
 });
+
+it('closing a reader does not create its deleted topic again', async () => {
+  const test = new TestTransport();
+  const reader = await test.transport.reader(TOPIC, 'earliest');
+  test.broker.deleteTopic(TOPIC, { force: true });
+
+  await reader.close();
+
+  expect(test.broker.hasTopic(TOPIC)).toBe(false);
+});
