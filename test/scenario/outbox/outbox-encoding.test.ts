@@ -91,3 +91,16 @@ it('prepare warns once per topic about a value that consumers will not read back
 
   expect(world.log.filter(({ message }) => message.startsWith('consumers will not read back'))).toHaveLength(1);
 });
+
+it('a prepared workflow event keeps the input that it had in prepare', async () => {
+  const { world, outbox, add } = worldWithOutbox();
+  await world.start({ handlers: [], outbox });
+  const input = { cents: 1 };
+  const prepared = await outbox.prepare(workflowEvents('job').message({ v: 1, id: 'a', kind: 'start', input }));
+  input.cents = 2;
+
+  add(prepared);
+  await world.clock.advanceBy(2_000);
+
+  expect((await world.read(prepared.topic.name)).map(payloadOf)).toMatchObject([{ input: { cents: 1 } }]);
+});
