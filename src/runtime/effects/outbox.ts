@@ -91,8 +91,7 @@ export abstract class Outbox<Tx = never> {
     const audience = context && { ...context, creationHooks: undefined };
     const encoded = await encodeMessageSyncIfPossible(message, this.#clock, {}, audience);
     const prepared = { ...message };
-    // The hooks and the handler's workflow codec change an event's payload, so `add` encodes it again.
-    if (!isEventMessage(message)) encodedByPreparedMessage.set(prepared, encoded);
+    encodedByPreparedMessage.set(prepared, encoded);
     return prepared;
   }
 
@@ -131,7 +130,7 @@ export abstract class Outbox<Tx = never> {
       };
       const provenance = origin?.nextCorrelationIds(message) ?? {};
       const audience = this.#encodingContextFor(message, origin?.encodingContext);
-      const prepared = encodedByPreparedMessage.get(message);
+      const prepared = changesEventPayload(message, audience) ? undefined : encodedByPreparedMessage.get(message);
       if (prepared !== undefined) return recordOf(this.#completePrepared(message, prepared, provenance, audience));
       const encoded = encodeMessageSyncIfPossible(message, this.#clock, provenance, audience);
       if (!isPromise(encoded)) return recordOf(encoded);
@@ -235,6 +234,11 @@ export class SyncOutbox<Tx> extends Outbox<Tx> {
 /** Whether the message is a workflow event, such as a start or a step's reply. */
 function isEventMessage({ topic, payload }: OutgoingMessage): boolean {
   return isWorkflowEvent(topic.name, payload);
+}
+
+/** Hooks and a workflow codec change the payload of an event, so a prepared one must be encoded again. */
+function changesEventPayload(message: OutgoingMessage, context: EncodingContext | undefined): boolean {
+  return (context?.creationHooks ?? context?.workflowCodec) !== undefined && isEventMessage(message);
 }
 
 /** Also true for an array of messages. */

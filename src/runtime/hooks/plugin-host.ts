@@ -218,7 +218,7 @@ export class PluginHost {
     timeout.abort(
       new PulseworkError(
         'CALL_TIMED_OUT',
-        `closing the plugins timed out after ${this.#clock.elapsedMs() - startMs} ms`,
+        `closing the plugins timed out after ${Math.round(this.#clock.elapsedMs() - startMs)} ms`,
       ),
     );
   }
