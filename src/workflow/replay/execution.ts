@@ -16,6 +16,7 @@ import {
 } from '../../core/records/workflow-journal.js';
 import { toError } from '../../core/base/errors.js';
 import type { Redact } from '../../core/outcome/redaction.js';
+import type { Logger } from '../../ports/logger.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import type { WorkflowRecord, WorkflowStoreCapabilities } from '../../ports/workflow-store.js';
 import { describeCommand, type Command } from './command.js';
@@ -68,6 +69,7 @@ export interface ExecutionDependencies {
   /** Resolves once the microtask queue is empty. */
   turn(): Promise<void>;
   readonly promiseScope: () => PromiseScope;
+  readonly logger?: Logger | undefined;
   /** Applied to errors before they are recorded. */
   readonly redact?: Redact | undefined;
   /** Undefined if nothing is written. */
@@ -465,12 +467,12 @@ export class Execution {
   }
 
   continueAsNew(input: unknown): Promise<never> {
-    if (!this.#isInWorkflowCode && this.has('guardsContinueAsNew')) {
-      const rejected = Promise.reject(this.#blockOnCallOutsideWorkflowCode('flow.continueAsNew()'));
-      // A step need not await the call.
-      rejected.catch(() => undefined);
-      return rejected;
-    }
+    // Other flow calls block here, but earlier releases accept this one.
+    if (!this.#isInWorkflowCode)
+      this.#deps.logger?.warn(
+        'flow.continueAsNew() was called inside a step or a query, or after the method awaited a non-flow promise; call it in the workflow method, because a step that awaits it never ends',
+        { workflow: this.record.name, id: this.record.id },
+      );
     const scope = this.scopes.current;
     if (scope?.acceptsCommands === false && this.has('rejectsInEndedScope')) {
       const rejection = this.scopes.rejectionOfCallIn(scope);
@@ -577,17 +579,13 @@ export class Execution {
 
   #rejectCommandOutsideWorkflowCode(name: string, work: WorkflowCommandSpec): Command {
     const command = this.#commandList.create(name, work);
-    // Reject, so that a step or query that awaits the command does not hang.
-    command.reject(this.#blockOnCallOutsideWorkflowCode(describeCommand(command)));
-    return command;
-  }
-
-  #blockOnCallOutsideWorkflowCode(call: string): Error {
     const rule = replayDivergedError(
-      `${call} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
+      `${describeCommand(command)} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
     );
     this.problem ??= rule;
-    return rule;
+    // Reject, so that a step or query that awaits the command does not hang.
+    command.reject(rule);
+    return command;
   }
 
   #applyEntryToCommand(

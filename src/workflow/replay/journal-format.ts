@@ -44,8 +44,6 @@ const MIN_INITIAL_FORMAT_BY_RULE = {
   rejectsInEndedScope: 4,
   /** A cancellation stops a remote step as it stops a local one, and a late result is compensated. */
   stopsRemoteSteps: 4,
-  /** `continueAsNew` inside a step blocks the workflow, as other flow calls do. */
-  guardsContinueAsNew: 4,
 } as const;
 
 /** Rules that hold from a marker of this format on. A format 1 journal is upgraded when it needs one of them. */

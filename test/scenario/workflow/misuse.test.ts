@@ -5,6 +5,7 @@ import { testWorkflow } from 'pulsework/testing';
 import { Workflows, defineWorkflow, memoryWorkflowStore, stepFailure, type Flow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
+import { problemLog } from '../../support/problem-log.js';
 
 type Loose = Record<string, (...args: unknown[]) => Promise<unknown>>;
 
@@ -44,11 +45,6 @@ const CALLS: readonly [string, (flow: Loose) => Promise<unknown>, string][] = [
     'step "b" was requested inside',
   ],
   [
-    'flow.continueAsNew inside a step',
-    (flow) => flow['step']!('a', () => flow['continueAsNew']!(null)),
-    'flow.continueAsNew() was requested inside a step',
-  ],
-  [
     'flow randomness inside a step',
     (flow) => flow['step']!('a', () => flow['uuid']!()),
     'flow.random() or flow.uuid() was called inside a step',
@@ -64,6 +60,29 @@ it.each(CALLS)('%s blocks the workflow with an explanation', async (_what, run, 
     status: 'blocked',
     error: { code: 'WORKFLOW_DIVERGED', message: expect.stringContaining(says) as string },
   });
+});
+
+it.each<[string, (flow: Flow) => Promise<unknown>, string]>([
+  ['in a step that does not await it', (flow) => flow.step('a', () => void flow.continueAsNew(1)), 'completed'],
+  ['in a step that awaits it', (flow) => flow.step('a', () => flow.continueAsNew(1)), 'running'],
+  [
+    'after a non-flow promise',
+    async (flow) => {
+      await new Promise<void>((resolve) => void flow.step('a', () => resolve()));
+      return flow.continueAsNew(1);
+    },
+    'completed',
+  ],
+])('flow.continueAsNew %s causes a warning', async (_where, first, status) => {
+  const run = async (flow: Flow, n: number) => (n === 0 ? first(flow) : 'second run');
+  const Job = defineWorkflow({ name: 'job', version: 1, input: z.number(), run });
+  const { logger, problems } = problemLog();
+  await using test = await testWorkflow(Job, { logger });
+  await test.start(Job, { id: '1', input: 0 });
+  await test.advanceBy(seconds(1));
+
+  expect((await test.describe(Job, '1'))?.status).toBe(status);
+  expect(problems()).toContain('flow.continueAsNew() was called inside a step');
 });
 
 const CHANGED: readonly [string, () => unknown, string][] = [
