@@ -63,8 +63,8 @@ type CommandOrScope = Command | CancellationScope;
 
 /** The waits and scopes behind each flow promise, so that a race can cancel its losers. */
 const OPERATIONS_BY_PROMISE = new WeakMap<object, readonly CommandOrScope[]>();
-/** The promises that a condition or `flow.all` cannot resolve without. */
-const PARTS_BY_PROMISE = new WeakMap<object, readonly unknown[]>();
+/** The waits that a condition or `flow.all` cannot resolve without. */
+const REQUIRED_WAITS_BY_PROMISE = new WeakMap<object, readonly Command[]>();
 
 export function createFlow(execution: FlowExecution): Flow {
   const { record } = execution;
@@ -112,7 +112,7 @@ export function createFlow(execution: FlowExecution): Flow {
         return blockWorkflow(execution, `flow.all() expects an array, got ${describeValue(promises)}`);
       blockIfWaitWasCancelled(execution, 'all', promises);
       const all = Promise.all(promises);
-      PARTS_BY_PROMISE.set(all, Array.from(promises));
+      REQUIRED_WAITS_BY_PROMISE.set(all, promises.flatMap(requiredWaitsOf));
       return linkPromiseToOperations(promises, all);
     },
     race: (entries: Readonly<Record<string, PromiseLike<unknown>>>) => createRace(execution, entries),
@@ -242,7 +242,7 @@ function waitForCondition(
     return { command: 'signal', schema: undefined, timeoutMs, condition };
   });
   const isMet = wait.then((value) => value === true);
-  PARTS_BY_PROMISE.set(isMet, [wait]);
+  REQUIRED_WAITS_BY_PROMISE.set(isMet, requiredWaitsOf(wait));
   return linkPromiseToOperations([wait], isMet);
 }
 
@@ -371,12 +371,12 @@ function linkPromiseToOperations<T extends Promise<unknown>>(promises: readonly 
   return promise;
 }
 
-function withdrawnWaitsOf(promise: unknown): readonly Command[] {
-  const parts = PARTS_BY_PROMISE.get(promise as object);
-  if (parts !== undefined) return parts.flatMap(withdrawnWaitsOf);
+function requiredWaitsOf(promise: unknown): readonly Command[] {
+  const waits = REQUIRED_WAITS_BY_PROMISE.get(promise as object);
+  if (waits !== undefined) return waits;
   return commandsAndScopesOf(promise)
     .filter((command) => command instanceof Command)
-    .filter((command) => command.promise === promise && command.state === 'withdrawn');
+    .filter((command) => command.promise === promise);
 }
 
 /**
@@ -384,7 +384,7 @@ function withdrawnWaitsOf(promise: unknown): readonly Command[] {
  * causes only a warning, because earlier releases accept it.
  */
 function blockIfWaitWasCancelled(execution: FlowExecution, call: 'all' | 'race', promises: readonly unknown[]): void {
-  const waits = promises.flatMap(withdrawnWaitsOf);
+  const waits = promises.flatMap(requiredWaitsOf).filter(({ state }) => state === 'withdrawn');
   execution.reusedWait ??= waits.find(({ promise }) => !promises.includes(promise));
   const withdrawn = waits.find(({ promise }) => promises.includes(promise));
   if (withdrawn === undefined) return;

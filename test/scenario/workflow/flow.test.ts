@@ -178,6 +178,19 @@ it.each<[string, (flow: Flow) => Promise<unknown>, string, boolean]>([
   expect(/flow\.all\(\) that lost an earlier race.*signal "b"/s.test(problems())).toBe(warns);
 });
 
+it('flow.all can be nested thousands of times', { timeout: 60_000 }, async () => {
+  const Job = workflow(async (flow) => {
+    let all: Promise<unknown> = flow.sleep('nap', minutes(1));
+    for (let n = 0; n < 10_000; n++) all = flow.all([all]);
+    await all;
+    return 'done';
+  });
+  await using test = await testWorkflow(Job);
+  await test.start(Job, START);
+
+  expect(await test.result(Job, '1')).toBe('done');
+});
+
 it('flow.now(), flow.random() and flow.uuid() return the same values on replay, and the random values differ between calls', async () => {
   const seen: unknown[][] = [];
   const Job = workflow(async (flow) => {
