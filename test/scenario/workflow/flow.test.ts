@@ -178,7 +178,7 @@ it.each<[string, (flow: Flow) => Promise<unknown>, string, boolean]>([
   expect(/flow\.all\(\) that lost an earlier race.*signal "b"/s.test(problems())).toBe(warns);
 });
 
-it('flow.all can be nested thousands of times', { timeout: 60_000 }, async () => {
+it('flow.all can be nested thousands of times', async () => {
   const Job = workflow(async (flow) => {
     let all: Promise<unknown> = flow.sleep('nap', minutes(1));
     for (let n = 0; n < 10_000; n++) all = flow.all([all]);
