@@ -26,3 +26,20 @@ it('purges after 10 s, again at once while keys remain, and then every hour, als
   expect(warnings).toEqual(['expired idempotency keys were not deleted']);
   expect(clock.pendingTimers).toEqual([]);
 });
+
+it('warns about a purge that never ends, and still purges every hour', async () => {
+  const clock = new FakeClock();
+  const warnings: string[] = [];
+  let calls = 0;
+  const purgeExpired = (): Promise<boolean> => (++calls === 1 ? new Promise(() => undefined) : Promise.resolve(false));
+  const ignore = (): void => undefined;
+  const logger = { debug: ignore, info: ignore, warn: (line: string) => void warnings.push(line), error: ignore };
+
+  const stop = startPurgingExpiredKeys([{ name: 'keys', purgeExpired }], { clock, logger });
+  await clock.advanceBy(hours(2.5));
+  stop();
+
+  expect(calls).toBe(3);
+  expect(warnings).toEqual(['deleting expired idempotency keys has not finished after an hour; trying again']);
+  expect(clock.pendingTimers).toEqual([]);
+});
