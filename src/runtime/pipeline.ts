@@ -9,6 +9,7 @@ import type { StallRegistry } from '../system/stall-registry.js';
 import type { TimedCalls } from './base/timed-calls.js';
 import { ProducerBatchDrain } from './producer-batch-drain.js';
 import { ConsumerLoop } from './consumer-loop.js';
+import { StoreCallOrder } from './effects/store-call-order.js';
 import { HandlerLog } from './hooks/handler-log.js';
 import type { PluginHost } from './hooks/plugin-host.js';
 import { OutcomeCounter } from './hooks/outcome-counter.js';
@@ -274,6 +275,7 @@ function createInvoker(
     storeStalls: stalls.idempotencyOrEffectStoreStalls,
     logger,
     processName: `${host}:${processId}`,
+    order: outputOrder !== undefined && plan.ordering === 'none' ? new StoreCallOrder() : undefined,
     random,
   };
   // The subscription pauses while abandoned runs exceed `concurrency`, so that they do not pile up.

@@ -33,6 +33,7 @@ import type { OperationStalls } from '../../ports/operation-stalls.js';
 import type { TimedCalls } from '../base/timed-calls.js';
 import { buildIdempotencyKey } from './idempotency-key.js';
 import { rescopeIdempotencyStore } from './stable-scope.js';
+import type { StoreCallOrder } from './store-call-order.js';
 
 export interface IdempotentOptions<P = unknown> {
   /**
@@ -62,6 +63,8 @@ export interface IdempotentOptions<P = unknown> {
 
 /** Services that the runtime provides to each run. */
 export interface IdempotencyContext {
+  /** Only for a batch handler with `concurrency: 1` and no `ordering`. */
+  readonly order?: StoreCallOrder | undefined;
   readonly clock: Clock;
   /** Applies a timeout to store calls. */
   readonly calls: Pick<TimedCalls, 'run' | 'acquire'>;
@@ -199,7 +202,8 @@ export class Idempotency<P = unknown> {
     const key = buildIdempotencyKey('idempotent()', this.#options, delivery);
     let claim = new IdempotencyKeyLease(key, delivery, this.#options, context);
     context.run.limit(false);
-    let answer = await claim.acquire().catch(toError);
+    const claiming = claim.acquire().catch(toError);
+    let answer = await (context.order?.keepClaim(claiming) ?? claiming);
     // A redrive must not replay the poison outcome behind its dead letter, so each one has a key of its own.
     for (
       let redrive = 1;
@@ -223,7 +227,8 @@ export class Idempotency<P = unknown> {
         await claim.release();
         return outcome;
       }
-      return await recordOutcome(claim, outcome, context);
+      const recording = recordOutcome(claim, outcome, context);
+      return await (context.order?.keepRecord(recording, context.run, delivery.signal) ?? recording);
     } catch (error) {
       await claim.release();
       throw error;

@@ -1,7 +1,15 @@
 // A batch handler with `concurrency: 1` publishes in input order, although its deliveries are in progress together.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
-import { seconds, success, topic, type AttemptStore, type Outcome } from '../../../src/index.js';
+import {
+  idempotent,
+  memoryIdempotencyStore,
+  seconds,
+  success,
+  topic,
+  type AttemptStore,
+  type Outcome,
+} from '../../../src/index.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
 import { BatchWorld, type Orders } from '../../support/fixtures/batch-world.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
@@ -75,4 +83,55 @@ it('a message whose attempt cannot be recorded at first still runs, as do the ot
   await world.publishAll('a1 a2 a3');
 
   expect((await finalOutput()).split(' ').toSorted()).toEqual(['a1', 'a2', 'a3']);
+});
+
+/** An `idempotent` option whose store takes `delayMs` for the first call of `method`. */
+function idempotentWithSlow(method: 'claim' | 'record', delayMs: number) {
+  const store = memoryIdempotencyStore();
+  const [claim, record] = [store.claim.bind(store), store.record.bind(store)];
+  let calls = 0;
+  const latency = (call: typeof method): Promise<void> => world.wait(call === method && calls++ === 0 ? delayMs : 0);
+  store.claim = (...args) => latency('claim').then(() => claim(...args));
+  store.record = (...args) => latency('record').then(() => record(...args));
+  return idempotent({ key: ({ payload }) => String(payload), store, ttlMs: seconds(60) });
+}
+
+it.for([
+  ['claim', 5],
+  ['claim', 2_000],
+  ['record', 5],
+] as const)('a message whose idempotency store call "%s" takes %i ms is not overtaken', async ([method, delayMs]) => {
+  await world.startBatches(forward, { ...ONE_AT_A_TIME, idempotent: idempotentWithSlow(method, delayMs) });
+
+  await world.publishAll('a1 a2 a3 a4 a5');
+
+  expect(await finalOutput()).toBe('a1 a2 a3 a4 a5');
+});
+
+it('messages that wait for the idempotency record of an earlier one do not time out with it', async () => {
+  const options = { ...ONE_AT_A_TIME, timeoutMs: 100, idempotent: idempotentWithSlow('record', 500) };
+  await world.startBatches(forward, options);
+
+  await world.publishAll('a1 a2 a3');
+  await world.clock.advanceBy(seconds(10));
+
+  expect(world.settled.filter((settled) => settled === 'success#1')).toHaveLength(2);
+  expect(world.backlog('orders', 's')).toBe(0);
+});
+
+it('with "idempotent", an outgoing message whose validator hangs holds up the others only until its timeout', async () => {
+  const isValid = (name: string): Promise<boolean> =>
+    name === 'a1' ? new Promise(() => undefined) : Promise.resolve(true);
+  const validated = topic('out', { payload: z.string().refine(isValid) });
+  const timeouts = { timeoutMs: 100, abandonAfterMs: 100 };
+  await world.startBatches((orders) => orders.map(({ payload }) => success(validated.message(payload))), {
+    ...ONE_AT_A_TIME,
+    ...timeouts,
+    idempotent: idempotentWithSlow('record', 0),
+  });
+  world.endsEarly = true;
+
+  await world.publishAll('a1 a2 a3');
+
+  expect(await finalOutput()).toBe('a2 a3');
 });
