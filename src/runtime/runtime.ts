@@ -22,6 +22,7 @@ import type { HandlerResolver } from './plan/handler-classes.js';
 import { openSubscription } from './receive/joined-subscription.js';
 import { DependencyOutages } from './schedule/dependency-outages.js';
 import { warnAboutDestinations } from './plan/destination-warnings.js';
+import { warnAboutUnorderedCompaction } from './plan/ordering-checks.js';
 import { Lifecycle, startFailedError, type RuntimeState } from './base/lifecycle.js';
 import { PluginHost } from './hooks/plugin-host.js';
 import { startPurgingExpiredKeys } from './effects/expired-key-purger.js';
@@ -506,6 +507,7 @@ export class Runtime {
         isExtensionHandler: isInternal,
       };
       warnAboutDestinations(plan, options);
+      warnAboutUnorderedCompaction(plan, options.logger);
       return new SubscriptionRunner(plan, subscription, {
         ...shared,
         onFatal: (error) => this.#stopOnFatalError(plan.name, redactedError(error, plan.redact)),

@@ -2,7 +2,9 @@
 import type { HandlerOptions } from '../../core/handler/handler-definition.js';
 import type { OptionChecker } from '../../core/base/options.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
+import type { Logger } from '../../ports/logger.js';
 import type { Transport } from '../../ports/transport.js';
+import type { HandlerPlan } from './handler-plan.js';
 
 export function checkOrdering(
   options: HandlerOptions,
@@ -26,6 +28,15 @@ export function checkOrdering(
     check.problem('"deadLetter: block" cannot be used with "ordering"; use "onDeadLetter: block-key"');
   checkFairnessWithKeyOrdering(options, check);
   checkOrderedNegativeAck(options, transport, check);
+}
+
+/** Only a warning, because a handler can be correct without an order, for example if it compares `position`. */
+export function warnAboutUnorderedCompaction(plan: HandlerPlan, logger: Logger): void {
+  if (plan.spec.readCompacted !== true || plan.ordering !== 'none' || plan.concurrency === 1) return;
+  logger.warn(
+    'with "readCompacted" and "concurrency" above 1, an older value of a key can be processed last; set "ordering: key"',
+    { handler: plan.name },
+  );
 }
 
 /** Rejects a quota that would have no effect. */

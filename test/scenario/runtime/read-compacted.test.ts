@@ -165,3 +165,15 @@ it('a restart does not repeat an older value whose newer one was committed', asy
 
   expect([applied, broker.stats('in').subscriptions.get('s')?.backlog]).toEqual([['old', 'new'], 0]);
 });
+
+it.for([
+  [{ concurrency: 4 }, 1],
+  [ordered, 0],
+  [{}, 0],
+  [{ concurrency: 4, consumer: {} }, 0],
+] as const)('warns at start only if values of a key can run concurrently: %j', async ([options, count]) => {
+  await startBehindRetry(options, () => success());
+
+  const warnings = world.log.filter(({ level, message }) => level === 'warn' && message.includes('"readCompacted"'));
+  expect(warnings).toHaveLength(count);
+});
