@@ -1,6 +1,7 @@
 // Derives an Avro definition from the input type of a validator that implements Standard JSON Schema.
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import { isAvroName } from '../core/message/avro-schema.js';
+import { ValidatorDefault, isPlainZodScalar, type ZodSchema } from './validator-defaults.js';
 
 interface JsonSchemaNode {
   readonly $ref?: string;
@@ -21,7 +22,11 @@ interface JsonSchemaNode {
   readonly additionalProperties?: JsonSchemaNode | boolean;
   /** Replaces the derived type. */
   avro?: DerivedAvroType;
+  /** Identifies the validator's default. Zod copies the node as JSON, so it cannot hold a function. */
+  defaultIndex?: number;
 }
+
+type DefaultFactory = () => unknown;
 
 type DerivedAvroType =
   | string
@@ -48,19 +53,21 @@ const AVRO_TYPE_BY_ZOD_TYPE: Readonly<Record<string, DerivedAvroType>> = {
 };
 
 /** JSON Schema has no dates or bigints. Other unsupported types become `{}`, which is rejected with the field's name. */
-const ZOD_JSON_SCHEMA_OPTIONS = {
-  unrepresentable: 'any',
-  override({
-    zodSchema,
-    jsonSchema,
-  }: {
-    zodSchema: { _zod: { def: { type: string } } };
-    jsonSchema: JsonSchemaNode;
-  }): void {
-    const avro = AVRO_TYPE_BY_ZOD_TYPE[zodSchema._zod.def.type];
-    if (avro !== undefined) jsonSchema.avro ??= avro;
-  },
-};
+function zodJsonSchemaOptions(defaults: DefaultFactory[]): Record<string, unknown> {
+  return {
+    unrepresentable: 'any',
+    override({ zodSchema, jsonSchema }: { zodSchema: ZodSchema; jsonSchema: JsonSchemaNode }): void {
+      const {
+        _zod: { def },
+      } = zodSchema;
+      const avro = AVRO_TYPE_BY_ZOD_TYPE[def.type];
+      if (avro !== undefined) jsonSchema.avro ??= avro;
+      if (def.type !== 'default' && def.type !== 'prefault') return;
+      if (isPlainZodScalar(zodSchema)) jsonSchema.defaultIndex = defaults.push(() => def.defaultValue ?? null) - 1;
+      else delete jsonSchema.defaultIndex;
+    },
+  };
+}
 
 /** @throws TypeError that names the field that cannot be expressed. */
 export function deriveAvro(validator: unknown, name: string): unknown {
@@ -69,11 +76,12 @@ export function deriveAvro(validator: unknown, name: string): unknown {
   ] as Partial<StandardJSONSchemaV1.Props>;
   if (jsonSchema === undefined)
     throw new TypeError('this validator does not implement Standard JSON Schema; pass an Avro definition instead');
+  const defaults: DefaultFactory[] = [];
   const root: JsonSchemaNode = jsonSchema.input({
     target: 'draft-2020-12',
-    libraryOptions: vendor === 'zod' ? ZOD_JSON_SCHEMA_OPTIONS : {},
+    libraryOptions: vendor === 'zod' ? zodJsonSchemaOptions(defaults) : {},
   });
-  const [record, ...others] = new AvroSchemaDeriver(root, name).deriveUnionBranches(root, {
+  const [record, ...others] = new AvroSchemaDeriver(root, name, defaults).deriveUnionBranches(root, {
     path: 'payload',
     defaultTypeName: name,
   });
@@ -85,13 +93,15 @@ export function deriveAvro(validator: unknown, name: string): unknown {
 class AvroSchemaDeriver {
   readonly #root: JsonSchemaNode;
   readonly #rootName: string;
+  readonly #defaults: readonly DefaultFactory[];
   /** The JSON Schema of each named type. */
   readonly #jsonSchemaByTypeName: Map<string, string> = new Map();
   readonly #typeNameByNode: Map<JsonSchemaNode, string> = new Map();
 
-  constructor(root: JsonSchemaNode, rootName: string) {
+  constructor(root: JsonSchemaNode, rootName: string, defaults: readonly DefaultFactory[]) {
     this.#root = root;
     this.#rootName = rootName;
+    this.#defaults = defaults;
   }
 
   /** Returns several types for a union. */
@@ -180,16 +190,21 @@ class AvroSchemaDeriver {
         shape.anyOf?.some(({ avro }) => avro !== undefined) === true
       )
         throw unsupportedTypeError(location, 'is nullable and has a default that is not a simple value');
-      return { name, type: [...others, 'null'], default: shape.default };
+      return { name, type: [...others, 'null'], default: this.#deriveNullableDefault(shape, shape.default) };
     }
     // The validator applies other defaults. A generated one would change the schema at every start.
     return {
       name,
       type: ['null', ...others],
-      default: null,
+      default: isNullable && !isRequired ? this.#deriveNullableDefault(shape, null) : null,
       omitNull: !isNullable,
       mayBeMissing: !isRequired && shape.default === undefined,
     };
+  }
+
+  #deriveNullableDefault(shape: JsonSchemaNode, registered: unknown): unknown {
+    const create = this.#defaults[shape.defaultIndex ?? shape.anyOf?.[0]?.defaultIndex ?? -1];
+    return create === undefined ? registered : new ValidatorDefault(create, registered);
   }
 
   /** Avro declares a named type once and then refers to it by name. */
@@ -202,7 +217,9 @@ class AvroSchemaDeriver {
     const titled = title.includes('.') ? title : this.#rootName.replace(/[^.]*$/, () => title);
     const hasTitle = location.defaultTypeName !== this.#rootName && title.split('.').every(isAvroName);
     const name = this.#typeNameByNode.get(shape) ?? (hasTitle ? titled : location.defaultTypeName);
-    const content = JSON.stringify([shape.properties, shape.required, shape.enum]);
+    const content = JSON.stringify([shape.properties, shape.required, shape.enum], (key, value: unknown) =>
+      key === 'defaultIndex' && typeof value === 'number' ? undefined : value,
+    );
     if (this.#jsonSchemaByTypeName.get(name) === content) return name;
     if (this.#jsonSchemaByTypeName.has(name))
       throw unsupportedTypeError(location, `shares the name ${name} with a different type`);

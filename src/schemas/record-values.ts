@@ -3,6 +3,7 @@ import { toError } from '../core/base/errors.js';
 import { unionBranchesOf, type AvroField, type AvroRecord, type AvroType } from '../core/message/avro-schema.js';
 import { scalarConverterFor } from './scalar-values.js';
 import { conversionCost, declaresPath, rankUnionBranches, undeclaredKeys, type FieldPath } from './union-branches.js';
+import { ValidatorDefault } from './validator-defaults.js';
 
 export type Fields = Record<string, unknown>;
 
@@ -236,6 +237,7 @@ function jsonKindOf(json: unknown): string {
 
 /** Converts a default from Avro's JSON notation to a new JavaScript value. */
 export function parseAvroDefault(json: unknown, declared: AvroType): unknown {
+  if (json instanceof ValidatorDefault) return json.create();
   const branches = unionBranchesOf(declared).filter((branch) => branch.type !== 'null');
   const kinds = AVRO_TYPES_BY_DEFAULT_JSON_TYPE[jsonKindOf(json)];
   const type = branches.find((branch) => kinds?.includes(branch.type)) ?? branches[0];
@@ -258,7 +260,7 @@ export function parseAvroDefault(json: unknown, declared: AvroType): unknown {
 export function toPlainRecord(values: readonly unknown[], { fields }: AvroRecord, given?: Fields): Fields {
   const record: Fields = {};
   for (const [index, { name, omitNull, mayBeMissing }] of fields.entries()) {
-    const isLeftOut = values[index] === null && (omitNull || (mayBeMissing && given?.[name] !== null));
+    const isLeftOut = (omitNull && values[index] === null) || (mayBeMissing && given?.[name] === undefined);
     if (!isLeftOut) record[name] = values[index];
   }
   return record;

@@ -1,0 +1,88 @@
+// A missing nullable field gets the default that its Zod validator would give it.
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { avroCodec } from '../../../src/avro.js';
+import { jsonSchemaCodec } from '../../../src/schemas.js';
+
+const NAMED = { name: 'shop.Order' };
+
+describe.each([
+  ['Avro', avroCodec],
+  ['JSON', jsonSchemaCodec],
+])('the %s codec', (_, createCodec) => {
+  const codecOf = (a: z.ZodType) => createCodec(z.object({ a }) as z.ZodType<{ a?: unknown }, { a?: unknown }>, NAMED);
+  const older = createCodec(z.object({}), NAMED);
+  const readOlder = (codec: ReturnType<typeof codecOf>) =>
+    codec.pulsar.decoderFor(older.pulsar.schema)(older.encode({}));
+
+  it('generates a default for each message that it writes or reads without the field', () => {
+    let next = 0;
+    const codec = codecOf(
+      z
+        .string()
+        .nullable()
+        .default(() => `id-${next++}`),
+    );
+    next = 10;
+
+    expect([
+      codec.decode(codec.encode({})),
+      codec.decode(codec.encode({})),
+      readOlder(codec),
+      readOlder(codec),
+    ]).toEqual([{ a: 'id-10' }, { a: 'id-11' }, { a: 'id-12' }, { a: 'id-13' }]);
+  });
+
+  it.each([
+    [
+      'a bigint',
+      z
+        .bigint()
+        .nullable()
+        .default(2n ** 60n + 1n),
+      2n ** 60n + 1n,
+      ['null', 'long'],
+      null,
+    ],
+    ['a prefault', z.bigint().nullish().prefault(5n).describe('Count'), 5n, ['null', 'long'], null],
+    ['a union', z.union([z.bigint(), z.null()]).default(5n), 5n, ['null', 'long'], null],
+    ['a default before nullable', z.string().default('x').nullable(), 'x', ['null', 'string'], null],
+    ['a string', z.string().nullable().default('x'), 'x', ['string', 'null'], 'x'],
+  ])('applies %s, keeps null and registers the same definition', (_name, field, value, type, registered) => {
+    const codec = codecOf(field);
+    const validator = z.object({ a: field });
+
+    expect(validator.parse(codec.decode(codec.encode({})))).toEqual({ a: value });
+    expect(validator.parse(readOlder(codec))).toEqual({ a: value });
+    expect(codec.decode(codec.encode({ a: null }))).toEqual({ a: null });
+    expect(JSON.parse(codec.pulsar.schema.definition)).toHaveProperty('fields', [
+      { name: 'a', type, default: registered },
+    ]);
+  });
+
+  it('does not write the default of a transform as its input', () => {
+    const codec = codecOf(
+      z
+        .bigint()
+        .transform((count) => count * 2n)
+        .nullable()
+        .default(5n),
+    );
+
+    expect(codec.decode(codec.encode({})).a ?? null).toBeNull();
+  });
+
+  it('accepts two equal records with one title', () => {
+    const part = () => z.object({ n: z.bigint().nullable().default(5n) }).meta({ title: 'Part' });
+    const validator = z.object({ a: part(), b: part() });
+    const codec = createCodec(validator, NAMED);
+
+    expect(validator.parse(codec.decode(codec.encode({ a: {}, b: {} })))).toEqual({ a: { n: 5n }, b: { n: 5n } });
+  });
+
+  it('reads a bigint literal that is declared as a long', () => {
+    const codec = codecOf(z.literal(5n).meta({ avro: 'long' }));
+
+    expect(codec.decode(codec.encode({ a: 5n }))).toEqual({ a: 5n });
+  });
+});
