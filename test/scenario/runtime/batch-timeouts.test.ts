@@ -68,6 +68,17 @@ describe('batch handler timeouts', () => {
     expect((await world.deadLetterPayloads()).toSorted()).toEqual(['a', 'b', 'c']);
   });
 
+  it('count as a failed attempt for every message, and do not split the batch before the last attempt', async () => {
+    await world.startBatches(([first]) => world.wait(first?.attempt === 1 ? 150 : 0).then(() => success()), {
+      timeoutMs: 100,
+      redelivery: { maxDeliveries: 3 },
+    });
+    await world.publishAll('a b c');
+    await world.clock.advanceBy(seconds(5));
+
+    expect(world.batches).toEqual(['a#1 b#1 c#1', 'a#2 b#2 c#2']);
+  });
+
   it('abandon a hanging batch with one log line and free its concurrency slot for the next batch', async () => {
     const endings: (() => void)[] = [];
     const runtime = await world.startBatches(

@@ -211,6 +211,13 @@ describe('K-53: the deliveryPause circuit breaker', () => {
     expect(pause()).toEqual({ state: 'closed', opened: 0, delayMs: 0 });
   });
 
+  it('counts a dead letter as a failure', async () => {
+    await start(() => poison('bad'));
+    await publish(2 * WINDOW);
+    await world.clock.advanceBy(100);
+    expect([runs.length, pause()?.state]).toEqual([WINDOW, 'open']);
+  });
+
   it("does not override an operator's pause(), and is not closed by resume()", async () => {
     await start(() => retry());
     await publish(40);

@@ -278,3 +278,25 @@ it('a message that has expired at the broker still runs its in-memory retry, unl
 
   expect(runs).toHaveLength(2);
 });
+
+it.each(['shared', 'key-shared', 'failover'] as const)(
+  'a disconnect on %s does not count as an attempt for running or prefetched messages',
+  async (type) => {
+    const world = newWorld();
+    const attempts = new Set<number>();
+    const slow: Handle = async ({ attempt }) => {
+      attempts.add(attempt);
+      await new Promise<void>((resolve) => world.clock.setTimer(1_000, resolve));
+      return success();
+    };
+    await world.start({ handlers: [handler(slow, { type, concurrency: 1, redelivery: { maxDeliveries: 1 } })] });
+    for (let i = 0; i < 5; i++) await world.publish('t', i);
+    for (let i = 0; i < 3; i++) {
+      await world.clock.advanceBy(700);
+      world.broker.unload('t');
+    }
+    await world.clock.advanceBy(minutes(1));
+
+    expect([[...attempts], world.backlog('t', 's'), await world.deadLetters('t', 's')]).toEqual([[1], 0, []]);
+  },
+);

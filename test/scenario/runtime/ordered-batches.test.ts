@@ -157,6 +157,26 @@ describe('splitting a batch after its handler throws', () => {
     expect(await world.deadLetterPayloads()).toEqual([]);
   });
 
+  it('waits after four messages fail alone, for a delay that grows from 1 s to a minute', async () => {
+    const startMs = world.clock.now();
+    const callTimes = new Set<number>();
+    await world.startBatches(
+      () => {
+        callTimes.add(world.clock.now() - startMs);
+        throw new Error('too many connections');
+      },
+      { batch: options.batch, redelivery: { backoff: () => hours(1) } },
+    );
+    await world.publishAll(rows(100));
+    await world.clock.advanceBy(999);
+    expect(world.batches.filter((batch) => !batch.includes(' '))).toEqual(['0#1', '1#1', '2#1', '3#1']);
+    await world.clock.advanceBy(seconds(200));
+
+    const times = [...callTimes];
+    const delays = times.slice(1).map((timeMs, i) => Math.floor((timeMs - times[i]!) / 1_000));
+    expect(delays).toEqual([1, 2, 4, 8, 16, 32, 60, 60]);
+  });
+
   it.each([20, 100])('dead-letters only the bad messages if the first %i of 100 are bad', async (bad) => {
     await world.startBatches(
       (all) => {

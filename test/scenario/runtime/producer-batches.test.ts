@@ -144,6 +144,7 @@ describe('a graceful shutdown', () => {
     await world.clock.advanceBy(minutes(1));
     await closed;
     expect(runs).toEqual(range(5));
+    expect(warnings()).toMatchObject([{ fields: { batches: 1, messages: 4 } }]);
   });
 });
 

@@ -159,6 +159,17 @@ describe('a transaction shared by several input messages', () => {
     expect([Math.max(...groupSizes), await sortedOutputs()]).toEqual([16, range(100)]);
   });
 
+  it('shrinks again when commits become slow', async () => {
+    faults.commit = () => delay(groupSizes.length < 12 ? 10 : seconds(2));
+    await publish(4_000);
+    await start();
+    await world.clock.advanceBy(seconds(30));
+
+    expect(Math.max(...groupSizes)).toBeGreaterThan(100);
+    expect(world.backlog('jobs', 's')).toBeGreaterThan(0);
+    expect(Math.max(...groupSizes.slice(-3))).toBeLessThanOrEqual(16);
+  });
+
   it('enables producer batching, unless the topic disables it, uses chunking or names its producer', async () => {
     const topics = [
       topic('compressed', { producer: { compression: 'zlib' } }),

@@ -1,8 +1,8 @@
 // Limits on concurrency and rate, in virtual time.
 import { minutes, seconds } from 'pulsework';
-import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
-import { defineWorkflow, workflowTimeline, type WorkflowLimits } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import { testRuntime, testWorkflow, type WorkflowTest } from 'pulsework/testing';
+import { defineWorkflow, memoryWorkflowStore, workflowTimeline, type WorkflowLimits } from 'pulsework/workflow';
+import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
 
 const key = (id: string): string => id.slice(0, 1);
@@ -156,4 +156,21 @@ it('an unfinished workflow joins the queue when it wakes up after limits were ad
   await test.advanceBy(seconds(1));
 
   expect(await test.describe('job', 'a')).toMatchObject({ status: 'completed' });
+});
+
+/** Runs one workflow to its end, and returns the record name of each store write. */
+async function writtenRecords(limits: WorkflowLimits<string> | undefined): Promise<string[]> {
+  const store = memoryWorkflowStore();
+  const spies = [vi.spyOn(store, 'start'), vi.spyOn(store, 'append'), vi.spyOn(store, 'write')];
+  const definition = defineWorkflow({ name: 'job', version: 1, input: z.string(), limits, run: async () => 'done' });
+  await using kit = await testRuntime({ workflows: { store, definitions: [definition] }, workflowStore: store });
+  await kit.workflows.start(definition, { id: 'a', input: 'a' });
+  await kit.advanceBy(minutes(11));
+  expect(await store.get({ name: 'job', id: 'a' })).toMatchObject({ status: 'completed' });
+  return spies.flatMap(({ mock }) => mock.calls.map(([{ name }]) => name));
+}
+
+it('a workflow without limits writes only its start and its end, and a limited workflow writes more', async () => {
+  expect(await writtenRecords(undefined)).toEqual(['job', 'job']);
+  expect((await writtenRecords({ concurrency: 1 })).length).toBeGreaterThan(2);
 });

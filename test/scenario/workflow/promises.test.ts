@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { hours, poison } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
 import { defineWorkflow, type Flow, type StepContext } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 
 type Method = (flow: Flow) => Promise<unknown>;
@@ -194,6 +194,21 @@ it('flow.publish copies the payload when it is called', async () => {
   await test.result('job', '1');
 
   expect(await test.published('pages')).toEqual([{ page: 1 }, { page: 2 }]);
+});
+
+it('a step that fails before the workflow awaits it causes no unhandled rejection', async () => {
+  const onUnhandled = vi.fn<() => void>();
+  process.on('unhandledRejection', onUnhandled);
+  onTestFinished(() => void process.off('unhandledRejection', onUnhandled));
+  await using test = await started(async (flow) => {
+    const check = fail(flow);
+    await flow.sleep('nap', hours(1));
+    return check.catch(() => 'caught');
+  });
+
+  expect(await test.result('job', '1')).toBe('caught');
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(onUnhandled).not.toHaveBeenCalled();
 });
 
 it("the application's own unhandled rejection still ends the process", { timeout: 120_000 }, async () => {

@@ -1,9 +1,17 @@
 // Schedules in virtual time.
 import { days, hours, minutes, seconds } from 'pulsework';
 import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
-import { defineWorkflow, scheduledTime, workflowTimeline } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import {
+  WorkflowClient,
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  scheduledTime,
+  workflowTimeline,
+} from 'pulsework/workflow';
+import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
+import { World } from '../../support/fixtures/runtime-world.js';
 import { main } from '../../support/workflow/deploys.js';
 import { startInKit } from '../../support/workflow/started-in-kit.js';
 
@@ -188,4 +196,32 @@ it('the overlap policy counts an unfinished fork of a scheduled workflow', async
     'copy',
     's@2030-01-01T03:00:00.000Z',
   ]);
+});
+
+it("a client's change to a schedule takes effect within scanIntervalMs", async () => {
+  const scanIntervalMs = seconds(3);
+  const world = new World();
+  onTestFinished(() => world.end());
+  // Without change notifications, the worker has to poll the store.
+  const store = Object.defineProperty(memoryWorkflowStore(), 'changes', { value: undefined });
+  const startRuntime = () => world.start({ handlers: [], telemetry: undefined });
+  await Workflows.start({ runtime: await startRuntime(), store, definitions: [report], scanIntervalMs });
+  const client = await WorkflowClient.connect({ runtime: await startRuntime(), store, contracts: [report] });
+  const { schedules } = client;
+  const startedAfter = async (change: () => Promise<unknown>): Promise<number> => {
+    const before = (await client.list()).length;
+    await change();
+    await world.clock.advanceBy(scanIntervalMs);
+    return (await client.list()).length - before;
+  };
+  const everySecond = { everyMs: seconds(1), input: 0, overlap: 'allow' } as const;
+  await startedAfter(() => schedules.set(report, 's', { cron: '0 0 29 2 *', input: 0 }));
+
+  expect(await startedAfter(() => schedules.trigger(report, 's'))).toBe(1);
+  expect(await startedAfter(() => schedules.set(report, 's', everySecond))).toBeGreaterThan(0);
+  await startedAfter(() => schedules.pause(report, 's'));
+  expect(await startedAfter(() => world.clock.advanceBy(minutes(1)))).toBe(0);
+  expect(await startedAfter(() => schedules.resume(report, 's'))).toBeGreaterThan(0);
+  await startedAfter(() => schedules.delete(report, 's'));
+  expect(await startedAfter(() => world.clock.advanceBy(minutes(1)))).toBe(0);
 });

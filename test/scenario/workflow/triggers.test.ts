@@ -183,3 +183,26 @@ it('signalOn() ignores a second message with the same "eventId"', async () => {
 
   expect(await test.result(basket, 'a')).toEqual([{ item: 'tea' }, { item: 'milk' }]);
 });
+
+it('a workflow remembers the latest 1,000 event ids after continueAsNew', async () => {
+  const basket = defineWorkflow({
+    name: 'basket',
+    version: 1,
+    input: z.null(),
+    triggers: [signalOn(items, { signal: 'added', id: () => 'a', eventId: ({ payload }) => payload.item })],
+    async run(flow) {
+      if (flow.run > 1) return flow.signal('added');
+      for (let i = 0; i < 1_000; i++) await flow.signal('added');
+      return flow.continueAsNew(null);
+    },
+  });
+  await using test = await testWorkflow(basket);
+  await test.start(basket, { id: 'a', input: null });
+  for (let i = 0; i < 1_000; i++)
+    await test.broker.publish('items', { payload: Buffer.from(`{"item":"${i}"}`), key: 'k', properties: {} });
+  await test.settled();
+  expect(await test.describe(basket, 'a')).toMatchObject({ run: 2 });
+  for (const item of ['0', '999', 'new']) await add(test, undefined, item);
+
+  expect(await test.result(basket, 'a')).toEqual({ item: 'new' });
+});
