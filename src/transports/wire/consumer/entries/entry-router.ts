@@ -1,6 +1,7 @@
 // Decides whether an entry is delivered, discarded, requested again or left at the broker. Only entries that hold no
 // undelivered data are discarded.
 import { PulseworkError } from '../../../../core/base/errors.js';
+import type { SubscriptionSpec } from '../../../../core/message/subscription-spec.js';
 import { OperationStallTracker, type StallReporter } from '../../../../ports/operation-stall-tracker.js';
 import type { ReceivedMessage } from '../../../../core/message/message.js';
 import type { EntryPosition } from '../../../../core/message/message-id.js';
@@ -13,7 +14,6 @@ import { ChunkedMessage } from '../../../../chunks/chunked-message-ack-tracker.j
 import { UnreadableEntries } from '../../../../chunks/unreadable-entries.js';
 import type { BatchAckState } from '../acks/batch-acks.js';
 import type { EntryAcks } from '../acks/entry-acks.js';
-import type { ConsumerSpec } from '../subscribe-command.js';
 import {
   decodeChunkedMessage,
   describeUnsafeIntegerId,
@@ -40,7 +40,10 @@ const IGNORE_ENTRY_ACTION: EntryAction = { kind: 'ignore' };
 
 export interface EntryRouterDependencies {
   readonly topic: string;
-  readonly spec: Pick<ConsumerSpec, 'subscription' | 'type' | 'deliverUnreadable' | 'transactionalAcks' | 'startOf'>;
+  readonly spec: Pick<SubscriptionSpec, 'subscription' | 'type' | 'deliverUnreadable' | 'transactionalAcks'> & {
+    /** Only a reader has a start position. */
+    readonly startOf?: unknown;
+  };
   readonly stallReporter: StallReporter;
   readonly acks: EntryAcks;
   readonly chunkLimits: ChunkLimits;
