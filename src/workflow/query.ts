@@ -1,7 +1,6 @@
 // Answers a query by replaying the workflow's journal and then its pending events. No commands are performed.
 import { PulseworkError, toError } from '../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../core/base/option-table.js';
-import { seconds } from '../core/base/options.js';
 import { endsWithin } from '../core/base/waits.js';
 import { hasEnded } from '../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../ports/workflow-store.js';
@@ -15,7 +14,6 @@ import type { ActivationDependencies } from './worker/base/activation-dependenci
 import { Inbox } from './worker/activation/inbox.js';
 import { immediateResultEntry } from './worker/commands/new-commands.js';
 
-export const DEFAULT_QUERY_TIMEOUT_MS = seconds(30);
 const MAX_SIMULATED_COMMAND_RESULTS = 1_000;
 
 export type QueryDependencies = ExecutionDependencies &
@@ -48,7 +46,7 @@ export async function computeStoredQueryAnswer(
   machine: QueryDependencies,
   call: QueryCall,
 ): Promise<{ readonly workflow: DeclaredWorkflow; readonly value: unknown }> {
-  const { key, name, timeoutMs = DEFAULT_QUERY_TIMEOUT_MS } = call;
+  const { key, name, timeoutMs = Infinity } = call;
   const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
   if (snapshot === undefined) throw workflowNotFoundError(key);

@@ -1,16 +1,18 @@
 // Queries from a client, which has no workflow code. The request is a short-lived store record that a worker leases,
 // answers and ends. It therefore works on every store, also for an ended workflow, and never enters the history.
 import { PulseworkError, toError, type ErrorCode } from '../core/base/errors.js';
+import { seconds } from '../core/base/options.js';
 import type { WorkflowKey, WorkflowVersion } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import { WorkflowError, describeKey, workflowNotFoundError } from './define/workflow-errors.js';
-import { DEFAULT_QUERY_TIMEOUT_MS, computeStoredQueryAnswer, parseQueryResult, type QueryCall } from './query.js';
+import { computeStoredQueryAnswer, parseQueryResult, type QueryCall } from './query.js';
 import type { ActivationDependencies } from './worker/base/activation-dependencies.js';
 import type { ActivationTask } from './worker/activation-scheduler.js';
 import { Lease } from './worker/base/lease.js';
 import { awaitWorkflowResult } from './workflow-handle.js';
 
 const QUERY_RECORD_PREFIX = 'pulsework/query/';
+const DEFAULT_TIMEOUT_MS = seconds(30);
 
 interface QueryRequest extends Omit<QueryCall, 'timeoutMs'> {
   readonly expiresMs: number;
@@ -34,7 +36,7 @@ export function queryRecordKeyOf({ name, id }: WorkflowKey): WorkflowKey {
 }
 
 export async function runQueryOnWorker(host: ClientHost, call: QueryCall): Promise<unknown> {
-  const { timeoutMs = DEFAULT_QUERY_TIMEOUT_MS, ...question } = call;
+  const { timeoutMs = DEFAULT_TIMEOUT_MS, ...question } = call;
   const { key } = call;
   const record = await host.storeOnce('reading a workflow', (store) => store.get(key));
   if (record === undefined) throw workflowNotFoundError(key);

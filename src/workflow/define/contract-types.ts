@@ -93,7 +93,7 @@ type QueryNames<Declared> = [Extract<Declared[keyof Declared], StandardSchemaV1>
   : string;
 
 export interface QueryOptions {
-  /** How long a `WorkflowClient` waits for a worker to answer, and a worker for the handler. @default 30 s */
+  /** How long to wait for the answer. @default 30 s on a `WorkflowClient`, and no limit on a worker */
   readonly timeoutMs?: number | undefined;
 }
 

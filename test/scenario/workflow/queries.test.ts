@@ -1,6 +1,6 @@
 // Queries whose handlers are asynchronous, on a worker and from a client.
 import { minutes, seconds } from 'pulsework';
-import { testRuntime } from 'pulsework/testing';
+import { testRuntime, type TestRuntime } from 'pulsework/testing';
 import { WorkflowClient, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
@@ -27,9 +27,10 @@ it.each(['worker', 'client'] as const)(
     });
     const client = await WorkflowClient.connect({ runtime: kit.runtime, store, contracts: [order] });
     const workflows = { worker: kit.workflows, client }[caller];
+    const options = { worker: { timeoutMs: seconds(30) }, client: {} }[caller];
     const answers: unknown[] = [];
     const ask = (name: string): void =>
-      void workflows.query(order, 'a', name).then(
+      void workflows.query(order, 'a', name, undefined, options).then(
         (answer) => answers.push(answer),
         (error: unknown) => answers.push(error),
       );
@@ -43,3 +44,23 @@ it.each(['worker', 'client'] as const)(
     expect(answers).toMatchObject([timedOut, timedOut, timedOut, 'unpaid']);
   },
 );
+
+it("a worker's own query has no time limit by default", async () => {
+  const slow = defineWorkflow({
+    name: 'slow',
+    version: 1,
+    input: z.null(),
+    async run(flow) {
+      flow.query('report', () => new Promise((resolve) => kit.clock.setTimer(minutes(2), () => resolve('done'))));
+      await flow.signal('close');
+    },
+  });
+  const store = memoryWorkflowStore();
+  await using kit: TestRuntime = await testRuntime({ workflows: { store, definitions: [slow] }, workflowStore: store });
+  await kit.workflows.start(slow, { id: 'a', input: null });
+  await kit.advanceBy(seconds(1));
+
+  const [answer] = await Promise.all([kit.workflows.query(slow, 'a', 'report'), kit.advanceBy(minutes(3))]);
+
+  expect(answer).toBe('done');
+});
