@@ -6,6 +6,7 @@ import {
   defineHandler,
   fatal,
   minutes,
+  poison,
   retry,
   retryAfter,
   success,
@@ -72,6 +73,22 @@ it.each([false, true])(
 );
 
 describe('a graceful shutdown', () => {
+  it.each([false, true])(
+    'warns about a producer batch that needs manual intervention, and leaves it to the next worker (retryTopic: %s)',
+    async (retryTopic) => {
+      const options = { retryTopic, deadLetter: 'block' } as const;
+      const worker = await start(options, failsOnce(poison('bad')));
+      await publish(range(10));
+      await world.clock.advanceBy(1_000);
+      expect(await world.drain(worker)).toEqual({ complete: true, stillRunning: [] });
+      expect(runs).toEqual(range(10));
+      expect(warnings()).toMatchObject([{ level: 'warn', fields: { batches: 1, messages: 9 } }]);
+      await start(options);
+      await world.clock.advanceBy(minutes(1));
+      expect([runs, backlog()]).toEqual([[...range(10), ...range(10)], 0]);
+    },
+  );
+
   it.each<HandlerOptions>([{}, { retryTopic: true }, { type: 'failover' }, { type: 'key-shared', ordering: 'key' }])(
     'finishes the current producer batch and does not start the next one: %j',
     async (options) => {
