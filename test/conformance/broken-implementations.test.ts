@@ -90,6 +90,21 @@ it('a transport fails if it ignores a seek to a time after the last message', as
   ).rejects.toThrow('expected ["c"], got ["a"]');
 });
 
+it('a case that fails stops the runtime that it started', async () => {
+  const harness = new Harness();
+  const description =
+    'runtime, exclusive: a message that always fails is dead-lettered with the reason, and the original is acknowledged';
+  const startMs = harness.clock.elapsedMs();
+  harness.elapse = async (ms) => {
+    await harness.clock.advanceBy(ms);
+    if (harness.clock.elapsedMs() - startMs > 50) throw new Error('the harness failed');
+  };
+
+  await expect(runTransportCase(description, harness)).rejects.toThrow('the harness failed');
+
+  expect(harness.clock.pendingTimers).toEqual([]);
+});
+
 it('a workflow store fails if its reads return the input that it holds', async () => {
   const sharingInput = (inner: WorkflowStore): Partial<WorkflowStore> => {
     let input: unknown;

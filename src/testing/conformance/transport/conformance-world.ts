@@ -31,11 +31,15 @@ export type TestSubscriptionOptions = Partial<Omit<SubscriptionSpec, 'topics'>> 
   readonly transport?: Transport | undefined;
 };
 
+interface Closable {
+  close(): Promise<unknown>;
+}
+
 /** @advanced */
 export class ConformanceWorld {
   readonly broker: BrokerBehaviour;
   readonly #harness: ConformanceHarness;
-  readonly #transports: Transport[] = [];
+  readonly #opened: Closable[] = [];
   readonly #publishersByTopic = new Map<string, Promise<Publisher>>();
   #defaultTransport: Promise<Transport> | undefined;
   #consumerCount = 0;
@@ -66,9 +70,13 @@ export class ConformanceWorld {
   }
 
   async newTransport(): Promise<Transport> {
-    const transport = await this.#harness.newTransport();
-    this.#transports.push(transport);
-    return transport;
+    return this.closeAtEnd(await this.#harness.newTransport());
+  }
+
+  /** Closes `resource` when the case ends, even if the case fails. @internal */
+  closeAtEnd<T extends Closable>(resource: T): T {
+    this.#opened.push(resource);
+    return resource;
   }
 
   /** Returns the full name of an unused topic. */
@@ -281,9 +289,9 @@ export class ConformanceWorld {
     return able.bind(this.#harness) as typeof able;
   }
 
-  /** Closes all transports that the case opened. */
+  /** Closes all runtimes and transports that the case opened. */
   async close(): Promise<void> {
-    const closing = Promise.allSettled(this.#transports.map((transport) => transport.close()));
+    const closing = Promise.allSettled(this.#opened.toReversed().map(async (resource) => resource.close()));
     await this.until(closing, 'closing the transports');
   }
 }

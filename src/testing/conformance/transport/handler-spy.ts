@@ -45,7 +45,7 @@ export async function startHandler(
       }),
     ],
   });
-  return world.until(starting, 'the start of the runtime');
+  return world.closeAtEnd(await world.until(starting, 'the start of the runtime'));
 }
 
 export async function drainRuntime(world: ConformanceWorld, runtime: Runtime): Promise<void> {
