@@ -98,7 +98,8 @@ it('the client resends a commit to an unloading partition, logs "progress stalle
   answers.partition = UNLOADING;
 
   const committing = transaction.commit();
-  await passes(clock, () => count(server, 'END_TXN_ON_PARTITION') > 12);
+  // The sockets are real, so 13 attempts can take less virtual time than a stall needs to be reported.
+  await passes(clock, () => count(server, 'END_TXN_ON_PARTITION') > 12 && logger.warn.mock.calls.length > 0);
   await committing;
 
   expect(guardEnded()).toBe(false);
