@@ -1,7 +1,7 @@
 // Derives an Avro definition from the input type of a validator that implements Standard JSON Schema.
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import { isAvroName } from '../core/message/avro-schema.js';
-import { ValidatorDefault, isPlainZodScalar, type ZodSchema } from './validator-defaults.js';
+import { ValidatorDefault, createValidZodDefault, isPlainZodScalar, type ZodSchema } from './validator-defaults.js';
 
 interface JsonSchemaNode {
   readonly $ref?: string;
@@ -63,7 +63,8 @@ function zodJsonSchemaOptions(defaults: DefaultFactory[]): Record<string, unknow
       const avro = AVRO_TYPE_BY_ZOD_TYPE[def.type];
       if (avro !== undefined) jsonSchema.avro ??= avro;
       if (def.type !== 'default' && def.type !== 'prefault') return;
-      if (isPlainZodScalar(zodSchema)) jsonSchema.defaultIndex = defaults.push(() => def.defaultValue ?? null) - 1;
+      if (isPlainZodScalar(zodSchema))
+        jsonSchema.defaultIndex = defaults.push(() => createValidZodDefault(zodSchema)) - 1;
       else delete jsonSchema.defaultIndex;
     },
   };

@@ -237,7 +237,10 @@ function jsonKindOf(json: unknown): string {
 
 /** Converts a default from Avro's JSON notation to a new JavaScript value. */
 export function parseAvroDefault(json: unknown, declared: AvroType): unknown {
-  if (json instanceof ValidatorDefault) return json.create();
+  if (json instanceof ValidatorDefault) {
+    const created = json.create();
+    return created === undefined ? parseAvroDefault(json.toJSON(), declared) : created;
+  }
   const branches = unionBranchesOf(declared).filter((branch) => branch.type !== 'null');
   const kinds = AVRO_TYPES_BY_DEFAULT_JSON_TYPE[jsonKindOf(json)];
   const type = branches.find((branch) => kinds?.includes(branch.type)) ?? branches[0];

@@ -6,6 +6,8 @@ import { jsonSchemaCodec } from '../../../src/schemas.js';
 
 const NAMED = { name: 'shop.Order' };
 
+const isFilled = (text: string): Promise<boolean> => Promise.resolve(text !== '');
+
 describe.each([
   ['Avro', avroCodec],
   ['JSON', jsonSchemaCodec],
@@ -70,6 +72,21 @@ describe.each([
     );
 
     expect(codec.decode(codec.encode({})).a ?? null).toBeNull();
+  });
+
+  it.each([
+    ['an empty email address', z.email().default('').nullable(), ''],
+    ['a bigint out of range', z.bigint().positive().nullable().default(0n), 0n],
+    ['an infinite number', z.number().nullable().default(Infinity), Infinity],
+    ['a default that fails an asynchronous check', z.string().refine(isFilled).default('').nullable(), ''],
+  ])('does not write or read a default that the validator rejects as input: %s', async (_name, field, rejected) => {
+    const codec = codecOf(field);
+    const validator = z.object({ a: field });
+
+    for (const decoded of [codec.decode(codec.encode({})), readOlder(codec)]) {
+      expect(decoded.a ?? null).toBeNull();
+      expect([null, rejected]).toContain((await validator.parseAsync(decoded)).a);
+    }
   });
 
   it('accepts two equal records with one title', () => {
