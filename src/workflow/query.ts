@@ -45,9 +45,10 @@ export async function runQuery(machine: QueryDependencies, call: QueryCall): Pro
 export async function computeStoredQueryAnswer(
   machine: QueryDependencies,
   call: QueryCall,
+  storeCall: QueryDependencies['storeOnce'] = (what, read) => machine.storeOnce(what, read),
 ): Promise<{ readonly workflow: DeclaredWorkflow; readonly value: unknown }> {
   const { key, name, timeoutMs = Infinity } = call;
-  const snapshot = await machine.storeOnce('reading a workflow', (store) => store.read(key));
+  const snapshot = await storeCall('reading a workflow', (store) => store.read(key));
   const about = { workflow: key };
   if (snapshot === undefined) throw workflowNotFoundError(key);
   const workflow = machine.workflowFor(snapshot.record);

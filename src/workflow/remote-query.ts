@@ -2,6 +2,7 @@
 // answers and ends. It therefore works on every store, also for an ended workflow, and never enters the history.
 import { PulseworkError, toError, type ErrorCode } from '../core/base/errors.js';
 import { seconds } from '../core/base/options.js';
+import { sleep } from '../core/base/waits.js';
 import type { WorkflowKey, WorkflowVersion } from '../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import { WorkflowError, describeKey, workflowNotFoundError } from './define/workflow-errors.js';
@@ -9,10 +10,11 @@ import { computeStoredQueryAnswer, parseQueryResult, type QueryCall } from './qu
 import type { ActivationDependencies } from './worker/base/activation-dependencies.js';
 import type { ActivationTask } from './worker/activation-scheduler.js';
 import { Lease } from './worker/base/lease.js';
-import { awaitWorkflowResult } from './workflow-handle.js';
+import { awaitWorkflowResult, rethrowIfPermanent } from './workflow-handle.js';
 
 const QUERY_RECORD_PREFIX = 'pulsework/query/';
 const DEFAULT_TIMEOUT_MS = seconds(30);
+const READ_RETRY_MS = seconds(1);
 
 interface QueryRequest extends Omit<QueryCall, 'timeoutMs'> {
   readonly expiresMs: number;
@@ -97,7 +99,7 @@ export function createQueryTask(key: WorkflowKey, deps: ActivationDependencies):
       const request = acquired.record.input as QueryRequest;
       const isExpired = (): boolean => deps.clock.now() > request.expiresMs;
       try {
-        const result = isExpired() ? undefined : JSON.stringify(await buildQueryReply(request, deps));
+        const result = isExpired() ? undefined : JSON.stringify(await buildQueryReply(request, lease, deps));
         await lease.write({ entries: [], outgoing: [], consumed: [], change: { status: 'completed', result } });
       } finally {
         lease.stopRenewing();
@@ -109,10 +111,23 @@ export function createQueryTask(key: WorkflowKey, deps: ActivationDependencies):
   return activity;
 }
 
-async function buildQueryReply(request: QueryRequest, deps: ActivationDependencies): Promise<QueryReply> {
+async function buildQueryReply(request: QueryRequest, lease: Lease, deps: ActivationDependencies): Promise<QueryReply> {
+  // An outage of the worker's store is not an answer, so the read is repeated while the client waits.
+  const retrying: ActivationDependencies['storeOnce'] = async (what, call) => {
+    for (;;) {
+      lease.assertHeld();
+      try {
+        return await deps.storeOnce(what, call);
+      } catch (error) {
+        rethrowIfPermanent(error);
+        if (deps.clock.now() > request.expiresMs) throw error;
+      }
+      await sleep(deps.clock, READ_RETRY_MS);
+    }
+  };
   try {
     const timeoutMs = request.expiresMs - deps.clock.now();
-    return { value: (await computeStoredQueryAnswer(deps, { ...request, timeoutMs })).value };
+    return { value: (await computeStoredQueryAnswer(deps, { ...request, timeoutMs }, retrying)).value };
   } catch (error) {
     const code = error instanceof PulseworkError ? error.code : 'WORKFLOW_DIVERGED';
     return { code, message: toError(error).message };

@@ -164,7 +164,7 @@ export async function awaitWorkflowResult(
 }
 
 /** Waiting does not help if this process cannot decode the workflow, or if the run was replaced. */
-function rethrowIfPermanent(error: unknown): unknown {
+export function rethrowIfPermanent(error: unknown): unknown {
   if (error instanceof PulseworkError && ['STORE_FORMAT_UNKNOWN', 'WORKFLOW_NOT_FOUND'].includes(error.code))
     throw error;
   return error;

@@ -1,9 +1,10 @@
-// Queries whose handlers are asynchronous, on a worker and from a client.
-import { minutes, seconds } from 'pulsework';
+// Queries whose handlers are asynchronous or whose store fails, on a worker and from a client.
+import { PulseworkError, minutes, seconds } from 'pulsework';
 import { testRuntime, type TestRuntime } from 'pulsework/testing';
 import { WorkflowClient, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
+import { storeWith } from '../../support/workflow/store-with.js';
 
 const order = defineWorkflow({
   name: 'order',
@@ -63,4 +64,26 @@ it("a worker's own query has no time limit by default", async () => {
   const [answer] = await Promise.all([kit.workflows.query(slow, 'a', 'report'), kit.advanceBy(minutes(3))]);
 
   expect(answer).toBe('done');
+});
+
+it.each([
+  ['outlasts an outage of', new Error('connection lost'), 'unpaid'],
+  ['reports a permanent error of', new PulseworkError('STORE_FORMAT_UNKNOWN', 'no key'), 'STORE_FORMAT_UNKNOWN'],
+])("a client's query %s the worker's store", async (_, error, expected) => {
+  const store = memoryWorkflowStore();
+  let failures = 0;
+  const failing = storeWith(store, { read: (key) => (failures-- > 0 ? Promise.reject(error) : store.read(key)) });
+  await using kit = await testRuntime({
+    workflows: { store: failing, definitions: [order], scanIntervalMs: seconds(5) },
+    workflowStore: failing,
+  });
+  const client = await WorkflowClient.connect({ runtime: kit.runtime, store, contracts: [order] });
+  await client.start(order, { id: 'a', input: null });
+  await kit.advanceBy(seconds(10));
+  failures = 2;
+
+  const asking = client.query(order, 'a', 'status').catch(({ code }: PulseworkError) => code);
+  await kit.advanceBy(minutes(1));
+
+  expect(await asking).toBe(expected);
 });
