@@ -96,7 +96,8 @@ it('a prepared workflow event keeps the input that it had in prepare', async () 
   const { world, outbox, add } = worldWithOutbox();
   await world.start({ handlers: [], outbox });
   const input = { cents: 1 };
-  const prepared = await outbox.prepare(workflowEvents('job').message({ v: 1, id: 'a', kind: 'start', input }));
+  const event = { v: 1, id: 'a', kind: 'start', input };
+  const prepared = await outbox.prepare(workflowEvents('job').message(event as never));
   input.cents = 2;
 
   add(prepared);

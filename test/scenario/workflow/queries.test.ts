@@ -82,7 +82,7 @@ it.each([
   await kit.advanceBy(seconds(10));
   failures = 2;
 
-  const asking = client.query(order, 'a', 'status').catch(({ code }: PulseworkError) => code);
+  const asking = client.query(order, 'a', 'status').catch((thrown: unknown) => (thrown as PulseworkError).code);
   await kit.advanceBy(minutes(1));
 
   expect(await asking).toBe(expected);

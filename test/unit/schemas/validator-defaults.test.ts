@@ -84,7 +84,7 @@ describe.each([
     const validator = z.object({ a: field });
 
     for (const decoded of [codec.decode(codec.encode({})), readOlder(codec)]) {
-      expect(decoded.a ?? null).toBeNull();
+      expect(decoded!.a ?? null).toBeNull();
       expect([null, rejected]).toContain((await validator.parseAsync(decoded)).a);
     }
   });
