@@ -17,7 +17,12 @@ export function decodeProtobuf<D extends DescMessage>(type: D, payload: Uint8Arr
   return message;
 }
 
-/** @throws TypeError if a field holds a Map or Set with items, which the library would write as empty. */
+/** The library and `JSON.stringify` write these as empty, which loses their items. */
+export function isNonEmptyMapOrSet(value: unknown): boolean {
+  return (value instanceof Map || value instanceof Set) && value.size > 0;
+}
+
+/** @throws TypeError if a field holds a Map or Set with items. */
 export function checkCollections(type: DescMessage, message: unknown): void {
   if (typeof message !== 'object' || message === null) return;
   for (const field of type.fields) {
@@ -37,8 +42,7 @@ function fieldValueOf(message: Fields, { localName, oneof }: DescField): unknown
 
 function checkCollectionsOfField({ fieldKind, message: type }: DescField, value: unknown): void {
   if (typeof value !== 'object' || value === null) return;
-  if ((value instanceof Map || value instanceof Set) && value.size > 0)
-    throw new TypeError('must be a plain object or an array');
+  if (isNonEmptyMapOrSet(value)) throw new TypeError('must be a plain object or an array');
   if (type === undefined) return;
   for (const item of fieldKind === 'message' ? [value] : Object.values(value)) checkCollections(type, item);
 }

@@ -14,6 +14,7 @@ import { withFieldNameInErrors, isUnchanged, findOriginalItemIndexes } from './e
 import { parseIsoTime } from './iso-time.js';
 import { unwrapRawJsonNumbers } from './lossless-json-codec.js';
 import { isPlainObject, type Fields } from './record-values.js';
+import { isNonEmptyMapOrSet } from './protobuf-binary.js';
 
 const TIMESTAMP_PATTERN = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 
@@ -45,8 +46,7 @@ export function parseMessage(type: DescMessage, value: unknown, registry: Regist
  */
 function toJsonMappingValue(name: string, given: unknown, converted: unknown): unknown {
   if (given instanceof Date && converted === null) throw new TypeError(`${name || 'it'} must be a valid time`);
-  if ((converted instanceof Map || converted instanceof Set) && converted.size > 0)
-    throw new TypeError(`${name || 'it'} must be a plain object or an array`);
+  if (isNonEmptyMapOrSet(converted)) throw new TypeError(`${name || 'it'} must be a plain object or an array`);
   const value = typeof given === 'bigint' ? given : converted;
   // The JSON mapping has strings for these.
   return typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)) ? String(value) : value;
