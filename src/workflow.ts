@@ -46,26 +46,26 @@ export type {
 export { Workflows } from './workflow/workflows.js';
 export { remoteStep, stepFailure, stepResult, workflowEvents } from './workflow/events/step-answers.js';
 export type { RemoteStepCall, StepFailureOptions } from './workflow/events/step-answers.js';
-export { WorkflowClient } from './workflow/workflow-client.js';
+export { WorkflowClient } from './workflow/client/workflow-client.js';
 export type {
   ListOptions,
   SignalWithStartOptions,
   StartOptions,
   WorkflowClientOptions,
-} from './workflow/workflow-client.js';
-export type { ForkOptions, RetryWorkflowOptions } from './workflow/rerun.js';
-export type { UpdateOptions } from './workflow/update.js';
+} from './workflow/client/workflow-client.js';
+export type { ForkOptions, RetryWorkflowOptions } from './workflow/client/rerun.js';
+export type { UpdateOptions } from './workflow/client/update.js';
 export type {
   HandleOf,
   ResultOptions,
   SignalSendOptions,
   WorkflowHandle,
   WorkflowHistory,
-} from './workflow/workflow-handle.js';
-export type { WorkflowsOptions } from './workflow/workflows-options.js';
+} from './workflow/client/workflow-handle.js';
+export type { WorkflowsOptions } from './workflow/base/workflows-options.js';
 export { WorkflowError } from './workflow/define/workflow-errors.js';
-export { workflowTimeline } from './workflow/timeline.js';
-export type { ProgressEvent, ProgressOptions } from './workflow/worker/base/progress-feed.js';
+export { workflowTimeline } from './workflow/client/timeline.js';
+export type { ProgressEvent, ProgressOptions } from './workflow/base/progress-feed.js';
 export type { ProgressCommand, WorkflowCount, WorkflowProgress } from './ports/workflow-progress.js';
 export type {
   ActivationEnd,

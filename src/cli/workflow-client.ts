@@ -5,7 +5,7 @@ import type { Logger } from '../ports/logger.js';
 import type { Transport } from '../ports/transport.js';
 import { Runtime } from '../runtime/runtime.js';
 import { embedded } from '../embedded.js';
-import { WorkflowClient } from '../workflow/workflow-client.js';
+import { WorkflowClient } from '../workflow/client/workflow-client.js';
 import type { Cli } from './cli.js';
 import { CliError, EXIT } from './exit-codes.js';
 

@@ -4,11 +4,11 @@ import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../ports/workflow-st
 import { normalizeResolver } from '../runtime/plan/handler-classes.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
-import { connectClientHost, type ClientHost } from '../workflow/client-host.js';
+import { connectClientHost, type ClientHost } from '../workflow/client/client-host.js';
 import { instantiateWorkflows } from '../workflow/define/workflow-plans.js';
-import { runQuery, type QueryDependencies } from '../workflow/query.js';
-import { WorkflowClient, type RunQuery } from '../workflow/workflow-client.js';
-import { resolveWorkflowsOptions, type WorkflowsOptions } from '../workflow/workflows-options.js';
+import { runQuery, type QueryDependencies } from '../workflow/worker/query.js';
+import { WorkflowClient, type RunQuery } from '../workflow/client/workflow-client.js';
+import { resolveWorkflowsOptions, type WorkflowsOptions } from '../workflow/base/workflows-options.js';
 import type { Workflows } from '../workflow/workflows.js';
 
 export class ClientOnlyWorkflows extends WorkflowClient implements Pick<Workflows, keyof Workflows> {

@@ -7,7 +7,7 @@ import { createTopicNameResolver } from '../runtime/plan/handler-plan.js';
 import { RUNTIME_OPTION_NAMES, type RuntimeOptions } from '../runtime/plan/runtime-options.js';
 import type { RuntimeRef } from '../runtime/runtime-ref.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
-import type { WorkflowsOptions } from '../workflow/workflows-options.js';
+import type { WorkflowsOptions } from '../workflow/base/workflows-options.js';
 import type { WorkflowsRef } from '../workflow/workflows-ref.js';
 
 /** The options of `Runtime.start` without the transport, plus the other parts of a worker. */

@@ -4,11 +4,11 @@ import { OptionChecker } from '../core/base/options.js';
 import type { HandlerDefinition } from '../core/handler/handler-definition.js';
 import type { WorkflowStore } from '../ports/workflow-store.js';
 import type { Runtime } from '../runtime/runtime.js';
-import type { ClientHost } from '../workflow/client-host.js';
+import type { ClientHost } from '../workflow/client/client-host.js';
 import type { DeclaredWorkflow } from '../workflow/define/runnable-workflow.js';
 import { readDefinitions } from '../workflow/define/workflow-plans.js';
-import { createEventHandler } from '../workflow/worker/intake/event-handler.js';
-import { createTriggerHandlers } from '../workflow/worker/intake/trigger-handlers.js';
+import { createEventHandler } from '../workflow/intake/event-handler.js';
+import { createTriggerHandlers } from '../workflow/intake/trigger-handlers.js';
 import type { PulseworkConfig } from './config.js';
 import { ClientOnlyWorkflows } from './client-only-workflows.js';
 

@@ -2,13 +2,17 @@
 import { MISTAKE_WARNINGS } from '../core/handler/mistake-warnings.js';
 import type { ExtensionContext } from '../runtime/extension.js';
 import { internalsOf } from '../runtime/runtime.js';
-import { openStore } from './open-store.js';
-import { WorkflowClient } from './workflow-client.js';
-import { runQuery } from './query.js';
-import type { ProgressEvent, ProgressOptions } from './worker/base/progress-feed.js';
+import { openStore } from './base/open-store.js';
+import { WorkflowClient } from './client/workflow-client.js';
+import { runQuery } from './worker/query.js';
+import type { ProgressEvent, ProgressOptions } from './base/progress-feed.js';
 import { WorkflowEngine } from './workflow-engine.js';
 import { instantiateWorkflows, type InstantiatedWorkflows } from './define/workflow-plans.js';
-import { resolveWorkflowsOptions, type ResolvedWorkflowsOptions, type WorkflowsOptions } from './workflows-options.js';
+import {
+  resolveWorkflowsOptions,
+  type ResolvedWorkflowsOptions,
+  type WorkflowsOptions,
+} from './base/workflows-options.js';
 
 /** Runs, controls and inspects durable workflows. Create an instance with `Workflows.start`. */
 export class Workflows extends WorkflowClient {

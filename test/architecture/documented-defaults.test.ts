@@ -17,7 +17,7 @@ import { DEFAULT_PULSAR_OPTIONS } from '../../src/transports/pulsar/pulsar-optio
 import { DEFAULT_BATCHING, DEFAULT_WIRE_PUBLISHER } from '../../src/transports/wire/producer/publisher-options.js';
 import { DEFAULT_WIRE_SUBSCRIPTION } from '../../src/transports/wire/standalone/wire-consumer-options.js';
 import { DEFAULT_WIRE_OPTIONS } from '../../src/transports/wire/network/wire-options.js';
-import { DEFAULT_WORKFLOWS_OPTIONS } from '../../src/workflow/workflows-options.js';
+import { DEFAULT_WORKFLOWS_OPTIONS } from '../../src/workflow/base/workflows-options.js';
 import { codeSpans, sectionOf, tableRows } from './markdown.js';
 import { textOf } from './source-files.js';
 

@@ -34,8 +34,8 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'authentication',
     'protocol',
   ],
-  'src/workflow': ['controllers', 'worker', 'schedules', 'limits', 'replay', 'events', 'define'],
-  'src/workflow/worker': ['activation', 'commands', 'intake', 'publish', 'base'],
+  'src/workflow': ['worker', 'client', 'schedules', 'limits', 'intake', 'base', 'replay', 'events', 'define'],
+  'src/workflow/worker': ['activation', 'commands', 'publish'],
 };
 
 const sources: ImportGraph = new Map(

@@ -11,7 +11,7 @@ import {
 import { expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { workflowKeyFindings } from '../../src/operations/doctor/workflow-key-findings.js';
-import { withPayloadCodec } from '../../src/workflow/encoded-store.js';
+import { withPayloadCodec } from '../../src/workflow/base/encoded-store.js';
 import { sendCommand } from '../../src/workflow/events/controller-commands.js';
 import { removeRecord } from '../../src/workflow/events/stored-records.js';
 import { storeWith } from '../support/workflow/store-with.js';

@@ -10,7 +10,7 @@ import type { PulseworkConfig } from '../../operations/config.js';
 import { Runtime } from '../../runtime/runtime.js';
 import { limitHeapGrowth } from '../../system/heap-growth.js';
 import { systemClock } from '../../system/system-clock.js';
-import { WorkflowClient } from '../../workflow/workflow-client.js';
+import { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import { parsePort } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { jsonLogger, readableLogger } from '../logs.js';

@@ -12,8 +12,8 @@ import { describeErrorOrWait } from '../../operations/workflows/descriptions.js'
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { workflowNameOf } from '../../workflow/define/definition.js';
 import { describeKey, notRegisteredError } from '../../workflow/define/workflow-errors.js';
-import { workflowTimeline } from '../../workflow/timeline.js';
-import type { WorkflowClient } from '../../workflow/workflow-client.js';
+import { workflowTimeline } from '../../workflow/client/timeline.js';
+import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import { parseDurationMs, nameValueCollector, parsePointInTime, parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';

@@ -9,7 +9,7 @@ import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
-import type { WorkflowHistory } from '../../workflow/workflow-handle.js';
+import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { previewText, renderValue, type ValuePreview } from '../value-preview.js';
 import type { RouteRequest } from '../route.js';
 

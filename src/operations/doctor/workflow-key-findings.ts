@@ -6,12 +6,12 @@ import { WORKFLOW_STATUSES, hasEnded, type WorkflowStatus } from '../../core/rec
 import { databaseOf } from '../../ports/store-database.js';
 import type { WorkflowFilter, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { aesGcmKeyIdOf } from '../../system/aes-gcm-codec.js';
-import { waiterPagesOf } from '../../workflow/controllers/waiter-queue.js';
+import { waiterPagesOf } from '../../workflow/limits/waiter-queue.js';
 import { workflowNameOf } from '../../workflow/define/definition.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
-import { withPayloadCodec } from '../../workflow/encoded-store.js';
+import { withPayloadCodec } from '../../workflow/base/encoded-store.js';
 import { listStoredRecords } from '../../workflow/events/stored-records.js';
-import { recordNamesOf } from '../../workflow/record-names.js';
+import { recordNamesOf } from '../../workflow/client/record-names.js';
 import type { PulseworkConfig } from '../config.js';
 import { createFinding, optionalIfSkipped, type Finding } from './finding.js';
 

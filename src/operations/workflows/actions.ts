@@ -3,8 +3,8 @@ import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journ
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
 import { runReplacedError, workflowNotFoundError, wrongStateError } from '../../workflow/define/workflow-errors.js';
-import type { WorkflowClient } from '../../workflow/workflow-client.js';
-import type { HandleOf } from '../../workflow/workflow-handle.js';
+import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
+import type { HandleOf } from '../../workflow/client/workflow-handle.js';
 import { parseExactJson } from './exact-json.js';
 
 export type UntypedWorkflowHandle = HandleOf<string>;

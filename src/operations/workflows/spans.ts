@@ -10,7 +10,7 @@ import {
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/new-commands.js';
-import type { WorkflowHistory } from '../../workflow/workflow-handle.js';
+import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 
 /** `kept` is a result from an earlier run. `abandoned` is a command that the workflow stopped waiting for. */
 export type SpanState =

@@ -10,7 +10,7 @@ import {
   registeredClientsOf,
   type RuntimeClientRegistration,
   type WorkflowClient,
-} from '../../workflow/workflow-client.js';
+} from '../../workflow/client/workflow-client.js';
 
 export interface WorkflowSearch extends Pick<WorkflowFilter, 'name' | 'status' | 'attributes' | 'after' | 'limit'> {
   /** A whole id. */

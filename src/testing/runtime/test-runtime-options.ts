@@ -10,7 +10,7 @@ import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
-import { RANDOM_TEST_HOOK } from '../../workflow/workflows-options.js';
+import { RANDOM_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import { replaceOrRejectRealStores } from './real-stores.js';
 
 /** A config, as for `pulsework run`. By default only mistakes in the tested code are shown, and `random` returns 0.5. */

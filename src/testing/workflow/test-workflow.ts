@@ -38,13 +38,13 @@ import {
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { DeterminismGuard } from '../../workflow/define/determinism.js';
 import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
-import type { SignalSendOptions, HandleOf, WorkflowHistory } from '../../workflow/workflow-handle.js';
+import type { SignalSendOptions, HandleOf, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { readDefinitions, type DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
-import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/rerun.js';
-import type { UpdateOptions } from '../../workflow/update.js';
-import type { SignalWithStartOptions, StartOptions } from '../../workflow/workflow-client.js';
+import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/client/rerun.js';
+import type { UpdateOptions } from '../../workflow/client/update.js';
+import type { SignalWithStartOptions, StartOptions } from '../../workflow/client/workflow-client.js';
 import type { Workflows } from '../../workflow/workflows.js';
-import { DETERMINISM_GUARD_TEST_HOOK } from '../../workflow/workflows-options.js';
+import { DETERMINISM_GUARD_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import { deadLetterReasons } from './dead-letter-reasons.js';
 import { hasMessageInProgress, hasPendingTimer, hasPromisingPoll, onlyRepeatsRequests } from './pending-work.js';
 import { findNextDueWorkflow } from './next-due.js';

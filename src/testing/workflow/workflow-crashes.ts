@@ -14,7 +14,7 @@ import { consoleLogger } from '../../system/console-logger.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../workflow/events/event-message.js';
 import { workflowNameOf, type WorkflowReference } from '../../workflow/define/definition.js';
 import { toStoredValue } from '../../workflow/define/plain-value.js';
-import { isInternalRecord } from '../../workflow/record-names.js';
+import { isInternalRecord } from '../../workflow/client/record-names.js';
 import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
 import type { DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import { bindRuntimeAndWorkflowsRefs } from '../../operations/references.js';

@@ -4,7 +4,7 @@ import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
 import { JOURNAL_FORMAT_VERSION } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from './base/activation-dependencies.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
 const PAGE_SIZE = 100;
 /** A workflow that stays due for this long probably has no worker. */

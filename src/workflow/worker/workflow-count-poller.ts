@@ -1,7 +1,7 @@
 // Polls workflow counts for gauges, so that collecting metrics puts no load on the store.
 import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
-import type { ActivationDependencies } from './base/activation-dependencies.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
 /** Often enough for a gauge: metrics are collected every 15 to 60 seconds. */
 const REFRESH_INTERVAL_MS = seconds(15);

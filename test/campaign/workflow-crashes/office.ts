@@ -16,9 +16,9 @@ import {
   STEP_STUBS_TEST_HOOK,
   type StepStubs,
   type WorkflowsOptions,
-} from '../../../src/workflow/workflows-options.js';
+} from '../../../src/workflow/base/workflows-options.js';
 import { Workflows } from '../../../src/workflow/workflows.js';
-import { withPayloadCodec } from '../../../src/workflow/encoded-store.js';
+import { withPayloadCodec } from '../../../src/workflow/base/encoded-store.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 import { scattered } from '../../support/seeded.js';
 import { Ledger, type Effect } from './ledger.js';

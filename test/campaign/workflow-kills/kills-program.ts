@@ -16,7 +16,7 @@ import {
   STEP_STUBS_TEST_HOOK,
   type StepStubs,
   type WorkflowsOptions,
-} from '../../../src/workflow/workflows-options.js';
+} from '../../../src/workflow/base/workflows-options.js';
 import { Ledger } from './ledger.js';
 import { plannedWorkflows, type KillsSettings, type PlannedWorkflow } from './kills-plan.js';
 import { killsDefinitions, killsHandlers } from './kills-workflows.js';

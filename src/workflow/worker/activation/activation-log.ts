@@ -10,7 +10,7 @@ import type { Execution } from '../../replay/execution.js';
 import { describeTurn } from '../../replay/kept-turns.js';
 import { IGNORED_PATCH_WARNING } from '../../replay/patches.js';
 import type { RunEnding } from '../../replay/run-state.js';
-import { LATE_REPLY_WARNING } from '../intake/append-event.js';
+import { LATE_REPLY_WARNING } from '../../intake/append-event.js';
 
 const MAX_LOGGED_SIGNALS = 20;
 /** Per definition. */

@@ -5,11 +5,11 @@ import type { MessageProperties } from '../../../core/message/properties.js';
 import type { WorkflowProgress } from '../../../ports/workflow-progress.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { ActivationEnd, ActivationObserver, StepEnd, StepObserver } from '../../../ports/workflow-telemetry.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { Command } from '../../replay/command.js';
 import type { RunningStep } from '../../define/definition.js';
 import { fromJournalError } from '../../define/recorded-error.js';
-import { progressOf } from '../base/progress.js';
+import { progressOf } from '../../base/progress.js';
 
 type Dependencies = Pick<ActivationDependencies, 'clock' | 'feed' | 'telemetry' | 'reportStatus'>;
 

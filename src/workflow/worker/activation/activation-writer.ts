@@ -1,12 +1,12 @@
 // Writes an activation's pending changes under its lease, and tells the relay and the listeners of each write.
 import type { WorkflowChange, WorkflowEvent, WorkflowWrite, WriteAnswer } from '../../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { ActivationReporter } from './activation-reporter.js';
 import { FailingWrite } from './failing-write.js';
 import type { InboxReadTracker } from './inbox-read-tracker.js';
-import type { Lease } from '../base/lease.js';
+import type { Lease } from '../../base/lease.js';
 import type { LimiterClient } from './limiter-client.js';
-import type { OutboxRowBuilder } from '../base/outbox-row-builder.js';
+import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import { PendingWrite } from './pending-write.js';
 
 /** The parts of an activation that take part in its writes. */

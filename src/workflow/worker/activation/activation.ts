@@ -16,14 +16,14 @@ import { Execution } from '../../replay/execution.js';
 import type { RunEnding } from '../../replay/run-state.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
 import { ActivationLog } from './activation-log.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import { ActivationReporter } from './activation-reporter.js';
 import { ActivationWriter } from './activation-writer.js';
 import { WriteReplaced } from './failing-write.js';
 import { LimiterClient } from './limiter-client.js';
 import { Inbox } from './inbox.js';
 import { InboxReadTracker } from './inbox-read-tracker.js';
-import { Lease } from '../base/lease.js';
+import { Lease } from '../../base/lease.js';
 import {
   buildChildStart,
   childStartResendAtMs,
@@ -37,7 +37,7 @@ import {
   stepInCrashBackoff,
   sendsMessage,
 } from '../commands/new-commands.js';
-import { OutboxRowBuilder } from '../base/outbox-row-builder.js';
+import { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import { createRejectionEvent } from './rejected-updates.js';
 import { nextAttemptAtMs, buildRemoteStepAttempt } from '../commands/remote-steps.js';
 import { RunEndWriter } from './run-end-writer.js';

@@ -2,12 +2,12 @@
 // After repeated failures the activation therefore tries a small write, which blocks or terminates the workflow.
 import { redactText } from '../../../core/outcome/redaction.js';
 import type { WorkflowChange } from '../../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { allowsReuse } from '../intake/id-reuse.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import { allowsReuse } from '../../intake/id-reuse.js';
 import { Inbox } from './inbox.js';
-import type { Lease } from '../base/lease.js';
+import type { Lease } from '../../base/lease.js';
 import type { LimiterClient } from './limiter-client.js';
-import type { OutboxRowBuilder } from '../base/outbox-row-builder.js';
+import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import { BLOCKED_RETRY_MS, buildEndWithoutRunningCode, type WorkflowEndWrite } from './workflow-end.js';
 
 /** The small write discards the results in the failing one, so a short outage must not cause it. */

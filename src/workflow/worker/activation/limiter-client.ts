@@ -15,7 +15,7 @@ import {
   type StartOrderState,
   type PermitRequest,
 } from '../../limits/limit-protocol.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 
 type Dependencies = Pick<ActivationDependencies, 'clock' | 'wake'>;
 

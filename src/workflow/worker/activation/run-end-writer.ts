@@ -8,7 +8,7 @@ import { createAnswerCarryOverEvent } from '../../events/update-events.js';
 import type { Execution } from '../../replay/execution.js';
 import type { ActivationLog } from './activation-log.js';
 import type { ActivationWriter, WriteContext } from './activation-writer.js';
-import { allowsReuse, carryOverStarts, passesOnAllSignals, startsNextRun } from '../intake/id-reuse.js';
+import { allowsReuse, carryOverStarts, passesOnAllSignals, startsNextRun } from '../../intake/id-reuse.js';
 import { KEPT_SIGNAL_ID_PREFIX, type Inbox } from './inbox.js';
 import type { PendingWrite } from './pending-write.js';
 import type { WorkflowEndWrite } from './workflow-end.js';

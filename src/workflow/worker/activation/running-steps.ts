@@ -6,11 +6,11 @@ import type { Command } from '../../replay/command.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { ActivationReporter } from './activation-reporter.js';
 import { describeWaits } from '../commands/new-commands.js';
 import { StepHeartbeats } from '../commands/step-heartbeats.js';
-import { withPlugins } from '../base/step-plugins.js';
+import { withPlugins } from '../../base/step-plugins.js';
 import { StepRun } from '../commands/step-run.js';
 
 type Dependencies = Pick<ActivationDependencies, 'clock' | 'random' | 'stubFor' | 'aroundStep'>;

@@ -9,7 +9,7 @@ import {
   type WorkflowWait,
 } from '../../../core/records/workflow-journal.js';
 import type { OutgoingRow } from '../../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import { validateStoredValue } from '../../define/runnable-workflow.js';
 import type { Command } from '../../replay/command.js';
 import type { ChildWorkflowSpec } from '../../replay/command-specs.js';
@@ -18,8 +18,8 @@ import { PublishCommand } from '../../replay/commands/publish.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import { SignalCommand, SleepCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
-import type { OutboxRowBuilder } from '../base/outbox-row-builder.js';
-import type { ParentCommand } from '../intake/parent-replies.js';
+import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
+import type { ParentCommand } from '../../intake/parent-replies.js';
 import { nextAttemptAtMs, replyTimeoutEntry } from './remote-steps.js';
 import { permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
 import { nextDeadlineMs } from './workflow-timeout.js';

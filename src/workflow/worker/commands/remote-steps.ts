@@ -8,7 +8,7 @@ import { describeCommand } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
-import type { OutboxRowBuilder } from '../base/outbox-row-builder.js';
+import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import { isAnswerFor, replyRunNumberOf } from '../../events/run-identity.js';
 import { idempotencyKeyOf, messageIdOf } from '../../events/workflow-ids.js';
 import { STEP_ADDRESS_PROPERTY, type StepAddress, type StepDonePayload } from '../../../core/records/step-address.js';

@@ -11,7 +11,7 @@ import type { PendingPublish } from '../../../runtime/state/pending-settlement.j
 import { stallOfTopic, isOutage, type PublishFailure } from '../../../runtime/base/publish-failure.js';
 import type { BrokerProbe } from '../../../runtime/publish/broker-probe.js';
 import { RelaySends, type SendOnce } from './relay-sends.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import { workflowKeyString } from '../../events/workflow-ids.js';
 
 /** Rows claimed per round. */

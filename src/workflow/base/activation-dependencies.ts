@@ -1,0 +1,61 @@
+// Dependencies shared by all activations.
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { WorkflowStatusReport } from '../../ports/plugin.js';
+import type {
+  WorkflowChanges,
+  WorkflowKey,
+  WorkflowVersion,
+  WorkflowRecord,
+  WorkflowStore,
+} from '../../ports/workflow-store.js';
+import type { StepCommand } from '../replay/commands/step.js';
+import type { ExecutionDependencies } from '../replay/execution.js';
+import type { RunningStep } from '../define/definition.js';
+import type { ExecutionCache } from './execution-cache.js';
+import type { OutboxRowBuilderOptions } from './outbox-row-builder.js';
+import type { RunnableWorkflow } from '../define/runnable-workflow.js';
+import type { ProgressFeed } from './progress-feed.js';
+import type { AroundStep } from './step-plugins.js';
+import type { WorkflowTelemetry } from './workflow-telemetry.js';
+
+export interface ActivationDependencies extends ExecutionDependencies {
+  /** Calls the store with a timeout. */
+  store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
+  /** Like `store`, for calls that progress does not depend on: a failure is not reported as a stall. */
+  storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly random: () => number;
+  /** Identifies this worker as the lease owner. */
+  readonly owner: string;
+  readonly names: readonly string[];
+  /** The definitions that this worker can run. */
+  readonly registered: readonly WorkflowVersion[];
+  readonly changes: WorkflowChanges | undefined;
+  readonly leaseMs: number;
+  readonly heartbeatMs: number;
+  readonly executions: ExecutionCache;
+  readonly feed: ProgressFeed;
+  readonly telemetry: WorkflowTelemetry;
+  readonly outgoing: OutboxRowBuilderOptions;
+  workflowFor(record: Pick<WorkflowRecord, 'name' | 'version'>): RunnableWorkflow | undefined;
+  /** Returns the registered versions, newest first. */
+  versions(name: string): readonly RunnableWorkflow[];
+  /** Returns the highest registered version, which new runs use. */
+  newest(name: string): RunnableWorkflow | undefined;
+  newSeed(): string;
+  /** Returns the test stub for a step, if any. */
+  stubFor(workflow: WorkflowKey, command: StepCommand): ((context: RunningStep) => unknown) | undefined;
+  /** Undefined if no plugin wraps steps. */
+  readonly aroundStep?: AroundStep | undefined;
+  /** Undefined if no plugin has `onWorkflowStatus`. */
+  readonly reportStatus?: ((report: WorkflowStatusReport) => void) | undefined;
+  /** Called when a child workflow is started. */
+  onChild(name: string): void;
+  sendMarker(key: WorkflowKey, sentMs: number): void;
+  /** Queues a workflow or controller on this worker. */
+  wake(key: WorkflowKey, terminates: boolean): void;
+  onOutgoing(): void;
+  onEnded(key: WorkflowKey): void;
+}

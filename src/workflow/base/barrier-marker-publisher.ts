@@ -1,0 +1,56 @@
+// Publishes markers in the background. The timeout barrier repeats a marker that does not arrive.
+import { minutes } from '../../core/base/options.js';
+import { jsonCodec } from '../../core/message/codec.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { OperationStalls } from '../../ports/operation-stalls.js';
+import type { ExtensionContext } from '../../runtime/extension.js';
+import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
+import { eventTopicName } from '../events/event-message.js';
+import { createBarrierMarkerEvent } from '../events/marker-event.js';
+
+/** Bounds memory while the broker is unreachable. Further markers are dropped. */
+const MAX_PENDING_PUBLISHES = 10_000;
+
+export class BarrierMarkerPublisher {
+  readonly #context: ExtensionContext;
+  readonly #senderId: string;
+  readonly #stalls: OperationStalls;
+  #sentCount = 0;
+  #pendingCount = 0;
+
+  constructor(context: ExtensionContext, senderId: string) {
+    const { options, stalls } = context;
+    this.#context = context;
+    this.#senderId = senderId;
+    this.#stalls = new OperationStalls({
+      clock: options.clock,
+      stalls,
+      scope: { kind: 'publish' },
+      expiryMs: minutes(2),
+    });
+  }
+
+  async send({ name, id }: WorkflowKey, sentMs: number): Promise<void> {
+    if (this.#pendingCount >= MAX_PENDING_PUBLISHES) return;
+    const topic = this.#context.fullName(eventTopicName(name));
+    const payload = jsonCodec.encode(createBarrierMarkerEvent(id, sentMs, `${this.#senderId}/${++this.#sentCount}`));
+    const message = { payload, key: id, properties: {} };
+    const publish: PendingPublish = { kind: 'message', topic, message, isRelayed: true, receipt: undefined };
+    this.#pendingCount += 1;
+    const { publishers } = this.#context;
+    let failure = await publishers.publishAll([publish], undefined);
+    // A plugin that requires a caller's context must not stop timeouts.
+    if (failure?.kind === 'user-code') failure = await publishers.publishPlain(publish, undefined);
+    this.#pendingCount -= 1;
+    if (failure === undefined) this.#stalls.clear(topic);
+    else
+      this.#stalls.failed(
+        topic,
+        new Error(`workflow timeouts are delayed until ${topic} accepts messages: ${failure.error.message}`),
+      );
+  }
+
+  close(): void {
+    this.#stalls.close();
+  }
+}

@@ -1,0 +1,195 @@
+// Applies the workflow codec between the engine and a store. Everything that a store filters or sorts by stays plain.
+// Without a codec, reads still reject encoded data, so that a worker leaves it to the others instead of misreading it.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { decodeValue, encodeValue, isEncoded, type WorkflowCodec } from '../../core/records/workflow-codec.js';
+import type { JournalEntry, JournalError, WorkflowWait } from '../../core/records/workflow-journal.js';
+import type {
+  RestoredWorkflow,
+  WorkflowEvent,
+  WorkflowRecord,
+  WorkflowSnapshot,
+  WorkflowStore,
+  WorkflowWrite,
+} from '../../ports/workflow-store.js';
+import { encodeRow } from '../events/encoded-rows.js';
+import { storeBehindCodec } from '../events/stored-records.js';
+import type { PlainDataWarning } from './plain-data-warning.js';
+
+/** The fields with user data that records, new workflows and changes share. */
+interface RecordPayloads {
+  readonly input?: unknown;
+  readonly result?: unknown;
+  readonly error?: JournalError | undefined;
+  readonly waits?: readonly WorkflowWait[];
+}
+
+/** Wraps the calls. Read `changes`, `capabilities` and the time from the store itself. */
+export function withPayloadCodec(
+  store: WorkflowStore,
+  codec: WorkflowCodec | undefined,
+  plainDataWarning?: PlainDataWarning,
+): WorkflowStore {
+  const decoder = new PayloadDecoder(codec);
+  const encoder = codec && new PayloadEncoder(codec);
+  const restore = store.restore?.bind(store);
+  const remove = store.delete?.bind(store);
+  const wrapped: WorkflowStore = {
+    name: store.name,
+    open: () => store.open(),
+    close: () => store.close(),
+    renew: (...args) => store.renew(...args),
+    due: (question) => store.due(question),
+    takeOutgoing: (request) => store.takeOutgoing(request),
+    sent: (messageIds) => store.sent(messageIds),
+    count: (names) => store.count(names),
+    purge: (times) => store.purge(times),
+    start: (key, workflow, nowMs) =>
+      store.start(
+        key,
+        encoder?.encodeRecordPayloads(workflow) ?? rejectEncodedLookalike(workflow, workflow.input),
+        nowMs,
+      ),
+    append: (key, event, times) =>
+      store.append(key, encoder?.encodeEvent(event) ?? rejectEncodedLookalike(event, event.payload), times),
+    write: (key, write) => store.write(key, encoder?.encodeWrite(write) ?? write),
+    acquire: (key, lease) =>
+      store.acquire(key, lease).then((snapshot) => {
+        if (snapshot !== undefined) plainDataWarning?.checkSnapshot(snapshot);
+        return decoder.decodeSnapshot(snapshot);
+      }),
+    read: (key) => store.read(key).then(decoder.decodeSnapshot),
+    inbox: (key, afterSeq) =>
+      store.inbox(key, afterSeq).then((events) => {
+        plainDataWarning?.checkInbox(key, events);
+        return decoder.decodeEvents(events);
+      }),
+    get: (key) => store.get(key).then((record) => record && decoder.decodeRecord(record)),
+    list: async (filter) => (await store.list(filter)).map(decoder.decodeRecordOrKeepEncoded),
+    ...(remove !== undefined && { delete: remove }),
+    ...(restore !== undefined && {
+      restore: (workflow) => restore(encoder?.encodeSnapshot(workflow) ?? workflow),
+    }),
+  };
+  storeBehindCodec.set(wrapped, store);
+  return wrapped;
+}
+
+/** Another service can send any JSON. If this were stored, no worker could read the workflow again. */
+function rejectEncodedLookalike<T>(holder: T, value: unknown): T {
+  if (!isEncoded(value)) return holder;
+  throw new PulseworkError('CONFIGURATION_INVALID', 'a workflow value must not have the field "$pulsework": "encoded"');
+}
+
+function mapHeartbeatProgress(
+  waits: readonly WorkflowWait[],
+  map: (progress: unknown) => unknown,
+): readonly WorkflowWait[] {
+  return waits.map((wait) => {
+    const { heartbeat } = wait;
+    return heartbeat?.progress === undefined
+      ? wait
+      : { ...wait, heartbeat: { ...heartbeat, progress: map(heartbeat.progress) } };
+  });
+}
+
+class PayloadEncoder {
+  readonly #codec: WorkflowCodec;
+
+  constructor(codec: WorkflowCodec) {
+    this.#codec = codec;
+  }
+
+  readonly #encodeValue = (value: unknown): unknown => encodeValue(value, this.#codec);
+
+  encodeRecordPayloads<T extends object>(summary: T): T {
+    const { input, result, error, waits } = summary as RecordPayloads;
+    const message = 'the error is encoded; set the "workflowCodec" option to read it';
+    return {
+      ...summary,
+      ...(input !== undefined && { input: this.#encodeValue(input) }),
+      ...(result !== undefined && { result: this.#encodeValue(result) }),
+      ...(error !== undefined && { error: { name: 'Error', message, fields: this.#encodeValue(error) } }),
+      ...(waits !== undefined && { waits: mapHeartbeatProgress(waits, this.#encodeValue) }),
+    };
+  }
+
+  readonly encodeEvent = <T extends WorkflowEvent>(event: T): T =>
+    event.payload === undefined ? event : { ...event, payload: this.#encodeValue(event.payload) };
+
+  readonly #encodeJournalEntry = (entry: JournalEntry): JournalEntry => {
+    const { value, parsed, inputHash, error, late, note, ...plain } = entry as Readonly<Record<string, unknown>>;
+    const data = { value, parsed, inputHash, error, late, note };
+    if (Object.values(data).every((each) => each === undefined)) return entry;
+    return { ...plain, encoded: this.#encodeValue(data) } as unknown as JournalEntry;
+  };
+
+  encodeWrite(write: WorkflowWrite): WorkflowWrite {
+    const outgoing = write.outgoing.map((row) => encodeRow(row, this.#codec));
+    return {
+      ...write,
+      entries: write.entries.map(this.#encodeJournalEntry),
+      outgoing,
+      change: this.encodeRecordPayloads(write.change),
+    };
+  }
+
+  encodeSnapshot(workflow: RestoredWorkflow): RestoredWorkflow {
+    const { record, journal, inbox } = workflow;
+    return {
+      ...workflow,
+      record: this.encodeRecordPayloads(record),
+      journal: journal.map(this.#encodeJournalEntry),
+      inbox: inbox?.map(this.encodeEvent),
+    };
+  }
+}
+
+/** Copies only what is encoded, so plain data costs one check per value. */
+class PayloadDecoder {
+  readonly #codec: WorkflowCodec | undefined;
+
+  constructor(codec: WorkflowCodec | undefined) {
+    this.#codec = codec;
+  }
+
+  readonly #decodeValue = (value: unknown): unknown => decodeValue(value, this.#codec);
+
+  decodeRecord(record: WorkflowRecord): WorkflowRecord {
+    const { input, result, error, waits } = record;
+    const hasProgress = waits.some(({ heartbeat }) => isEncoded(heartbeat?.progress));
+    if (!isEncoded(input) && !isEncoded(result) && !isEncoded(error?.fields) && !hasProgress) return record;
+    return {
+      ...record,
+      ...(isEncoded(input) && { input: this.#decodeValue(input) }),
+      ...(isEncoded(result) && { result: this.#decodeValue(result) }),
+      ...(isEncoded(error?.fields) && { error: this.#decodeValue(error.fields) as JournalError }),
+      waits: mapHeartbeatProgress(waits, this.#decodeValue),
+    };
+  }
+
+  /** One unreadable workflow must not hide the others, so it is listed in its encoded form. */
+  readonly decodeRecordOrKeepEncoded = (record: WorkflowRecord): WorkflowRecord => {
+    try {
+      return this.decodeRecord(record);
+    } catch (error) {
+      return { ...record, error: record.error && { name: 'Error', message: toError(error).message } };
+    }
+  };
+
+  readonly decodeEvents = <T extends WorkflowEvent>(events: readonly T[]): readonly T[] =>
+    events.map((event) => (isEncoded(event.payload) ? { ...event, payload: this.#decodeValue(event.payload) } : event));
+
+  readonly decodeSnapshot = <T extends WorkflowSnapshot>(snapshot: T | undefined): T | undefined =>
+    snapshot && {
+      ...snapshot,
+      record: this.decodeRecord(snapshot.record),
+      journal: snapshot.journal.map(this.#decodeJournalEntry),
+      inbox: this.decodeEvents(snapshot.inbox),
+    };
+
+  readonly #decodeJournalEntry = (entry: JournalEntry): JournalEntry => {
+    if (!('encoded' in entry)) return entry;
+    const { encoded, ...plain } = entry;
+    return { ...plain, ...(this.#decodeValue(encoded) as object) };
+  };
+}

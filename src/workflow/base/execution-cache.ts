@@ -1,0 +1,51 @@
+// Caches waiting executions that have long journals, because a replay for every event would take quadratic time. An
+// entry is used only if the stored workflow is unchanged. A cache miss causes a replay.
+import type { KnownWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
+import type { Execution } from '../replay/execution.js';
+import { workflowKeyString } from '../events/workflow-ids.js';
+
+/** Shorter journals are cheap to replay. */
+const MIN_JOURNAL_ENTRIES_TO_CACHE = 100;
+/** Memory budget for the whole cache. */
+const MAX_BYTES = 32 * 2 ** 20;
+
+interface CachedExecution {
+  readonly execution: Execution;
+  readonly known: KnownWorkflow;
+}
+
+export class ExecutionCache {
+  /** Least recently used first. */
+  readonly #entries = new Map<string, CachedExecution>();
+  readonly #minJournalEntries: number;
+  #bytes = 0;
+
+  constructor(minJournalEntries = MIN_JOURNAL_ENTRIES_TO_CACHE) {
+    this.#minJournalEntries = minJournalEntries;
+  }
+
+  /** @param writeVersion the version of the write that released the lease */
+  put(key: WorkflowKey, execution: Execution, writeVersion: number): void {
+    if (execution.entries < this.#minJournalEntries || execution.bytes > MAX_BYTES) return;
+    this.take(key);
+    this.#entries.set(workflowKeyString(key), { execution, known: { seed: execution.record.seed, writeVersion } });
+    this.#bytes += execution.bytes;
+    for (const text of this.#entries.keys()) {
+      if (this.#bytes <= MAX_BYTES) return;
+      this.#remove(text);
+    }
+  }
+
+  /** Removes the entry for exclusive use. It is current only if the store reports the same version. */
+  take(key: WorkflowKey): CachedExecution | undefined {
+    return this.#remove(workflowKeyString(key));
+  }
+
+  #remove(text: string): CachedExecution | undefined {
+    const cached = this.#entries.get(text);
+    if (cached === undefined) return undefined;
+    this.#entries.delete(text);
+    this.#bytes -= cached.execution.bytes;
+    return cached;
+  }
+}

@@ -1,0 +1,193 @@
+// Acquires and renews the lease on one workflow. A lost lease is never regained. Every write carries its epoch.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import type { Timer } from '../../ports/clock.js';
+import type {
+  AcquiredWorkflow,
+  InboxEvent,
+  KnownWorkflow,
+  WorkflowKey,
+  WorkflowRecord,
+  WorkflowStore,
+  WorkflowWrite,
+  WriteAnswer,
+} from '../../ports/workflow-store.js';
+import type { ActivationDependencies } from './activation-dependencies.js';
+import { WorkflowError, describeKey } from '../define/workflow-errors.js';
+
+/** Delay before retrying a write with an unknown result. */
+const WRITE_RETRY_MS = seconds(1);
+/** How soon an active workflow notices an event that another worker stored. */
+const INBOX_POLL_INTERVAL_MS = 250;
+
+type LeasedWrite = Omit<WorkflowWrite, 'epoch' | 'expectedVersion' | 'nowMs'>;
+
+export class Lease {
+  readonly key: WorkflowKey;
+  readonly #deps: ActivationDependencies;
+  readonly #onNewEvent: () => void;
+  #acquiredWorkflow: AcquiredWorkflow | undefined;
+  #writeVersion = 0;
+  #expiresAtMs = -Infinity;
+  #inboxSeq = 0;
+  #renewalTimer: Timer | undefined;
+  #stopWatchingInbox: (() => void) | undefined;
+  #isLost = false;
+  /** Interrupts the retry delay. */
+  #onLost: (() => void) | undefined;
+
+  /** @param onNews called when an event arrives or the lease is lost */
+  constructor(key: WorkflowKey, deps: ActivationDependencies, onNews: () => void) {
+    this.key = key;
+    this.#deps = deps;
+    this.#onNewEvent = onNews;
+  }
+
+  /** The record at the time of acquisition. */
+  get record(): WorkflowRecord {
+    if (this.#acquiredWorkflow === undefined) throw new Error('the lease was not acquired');
+    return this.#acquiredWorkflow.record;
+  }
+
+  /**
+   * @param known the cached version; if it is still current, the journal is not loaded
+   * @param anyVersion also acquires a workflow that this worker has no definition for
+   */
+  async acquire(known: KnownWorkflow | undefined, anyVersion: boolean): Promise<AcquiredWorkflow | undefined> {
+    const versions = anyVersion ? undefined : this.#deps.registered;
+    const { clock, leaseMs, owner } = this.#deps;
+    const nowMs = clock.now();
+    const acquired = await this.#deps.store('acquiring a workflow', (store) =>
+      store.acquire(this.key, { owner, nowMs, leaseMs, known, versions }),
+    );
+    if (acquired === undefined) return undefined;
+    this.#acquiredWorkflow = acquired;
+    this.#writeVersion = acquired.writeVersion;
+    this.#inboxSeq = acquired.inbox.at(-1)?.seq ?? 0;
+    this.#expiresAtMs = nowMs + leaseMs;
+    this.#scheduleRenewal();
+    this.#stopWatchingInbox = this.#deps.changes?.watch(this.key, INBOX_POLL_INTERVAL_MS, ({ inboxSeq }) =>
+      clock.nextTurn(() => this.#onInboxSeq(inboxSeq)),
+    );
+    return acquired;
+  }
+
+  /** @throws WorkflowError WORKFLOW_LEASE_LOST */
+  assertHeld(): void {
+    if (!this.#isLost && this.#deps.clock.now() < this.#expiresAtMs) return;
+    this.markLost();
+    throw this.#leaseLostError();
+  }
+
+  /**
+   * Retries the write until its result is known.
+   * @param onFailure called before each retry, and may throw to prevent it
+   * @throws WorkflowError WORKFLOW_LEASE_LOST
+   */
+  async write(write: LeasedWrite, onFailure?: (error: Error) => Promise<void>): Promise<WriteAnswer> {
+    const whole = this.#withEpoch(write);
+    const answer = await this.withRetries('writing a workflow', (store) => store.write(this.key, whole), onFailure);
+    this.#writeVersion = answer.writeVersion;
+    return answer;
+  }
+
+  /** Tries a write in place of the one that is being retried. */
+  writeOnce(write: LeasedWrite): Promise<WriteAnswer> {
+    return this.#deps.storeOnce('writing a workflow', (store) => store.write(this.key, this.#withEpoch(write)));
+  }
+
+  #withEpoch(write: LeasedWrite): WorkflowWrite {
+    const epoch = this.#acquiredWorkflow?.epoch ?? 0;
+    return { epoch, expectedVersion: this.#writeVersion, nowMs: this.#deps.clock.now(), ...write };
+  }
+
+  /** Reads events after `afterSeq`. Retries, so that a failed read does not discard finished steps. */
+  readInbox(afterSeq: number): Promise<readonly InboxEvent[]> {
+    return this.withRetries('reading workflow events', (store) => store.inbox(this.key, afterSeq));
+  }
+
+  markLost(): void {
+    if (this.#isLost) return;
+    this.#isLost = true;
+    this.stopRenewing();
+    this.#onLost?.();
+    this.#onNewEvent();
+  }
+
+  /** Stops renewing the lease. */
+  stopRenewing(): void {
+    this.#stopWatchingInbox?.();
+    this.#renewalTimer?.cancel();
+    this.#renewalTimer = undefined;
+  }
+
+  #onInboxSeq(seq: number): void {
+    if (seq <= this.#inboxSeq) return;
+    this.#inboxSeq = seq;
+    this.#onNewEvent();
+  }
+
+  #scheduleRenewal(): void {
+    this.#renewalTimer = this.#deps.clock.setTimer(this.#deps.heartbeatMs, () => void this.#renew());
+  }
+
+  async #renew(): Promise<void> {
+    const { clock, leaseMs } = this.#deps;
+    const nowMs = clock.now();
+    // Abort running steps on expiry even if the renewal call hangs.
+    const tooLate = clock.setTimer(Math.max(0, this.#expiresAtMs - nowMs), () => this.markLost());
+    try {
+      const renewed = await this.#deps.storeOnce('renewing a lease', (store) =>
+        store.renew(this.key, this.#acquiredWorkflow?.epoch ?? 0, { nowMs, leaseMs }),
+      );
+      if (this.#renewalTimer === undefined) return;
+      if (renewed === undefined) {
+        this.markLost();
+        return;
+      }
+      this.#expiresAtMs = nowMs + leaseMs;
+      this.#onInboxSeq(renewed.inboxSeq);
+    } catch (error) {
+      this.#deps.logger.warn('workflow lease was not renewed', { ...this.#logFields, error: toError(error) });
+    } finally {
+      tooLate.cancel();
+    }
+    if (this.#renewalTimer === undefined) return;
+    if (clock.now() >= this.#expiresAtMs) this.markLost();
+    else this.#scheduleRenewal();
+  }
+
+  async withRetries<T>(
+    what: string,
+    call: (store: WorkflowStore) => Promise<T>,
+    onFailure?: (error: Error) => Promise<void>,
+  ): Promise<T> {
+    for (;;) {
+      this.assertHeld();
+      try {
+        return await this.#deps.store(what, call);
+      } catch (error) {
+        if (error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST') this.markLost();
+        this.#deps.logger.warn(`${what} failed`, { ...this.#logFields, error: toError(error) });
+        if (!this.#isLost) await onFailure?.(toError(error));
+      }
+      await this.#waitBeforeRetry();
+    }
+  }
+
+  #waitBeforeRetry(): Promise<void> {
+    if (this.#isLost) return Promise.resolve();
+    return new Promise((resolve) => {
+      this.#onLost = resolve;
+      this.#deps.clock.setTimer(WRITE_RETRY_MS, resolve);
+    });
+  }
+
+  get #logFields(): { readonly workflow: string; readonly id: string } {
+    return { workflow: this.key.name, id: this.key.id };
+  }
+
+  #leaseLostError(): WorkflowError {
+    return new WorkflowError('WORKFLOW_LEASE_LOST', `this worker lost its lease on workflow ${describeKey(this.key)}`);
+  }
+}

@@ -1,0 +1,42 @@
+// Opens a workflow store under the runtime's call timeout. A drain cancels the wait.
+import { PulseworkError } from '../../core/base/errors.js';
+import type { Clock } from '../../ports/clock.js';
+import type { WorkflowStore } from '../../ports/workflow-store.js';
+import { TimedCalls } from '../../runtime/base/timed-calls.js';
+import { createStoreSyncedClock } from '../../runtime/base/store-clock.js';
+import type { ExtensionContext } from '../../runtime/extension.js';
+import { internalsOf, type Runtime } from '../../runtime/runtime.js';
+
+/**
+ * @returns a function that gives an extension the store's time in place of the runtime's clock
+ * @throws PulseworkError CALL_TIMED_OUT, ILLEGAL_STATE, or the store's error
+ */
+export async function openStore(
+  runtime: Runtime,
+  store: WorkflowStore,
+): Promise<(context: ExtensionContext) => ExtensionContext> {
+  let calls: TimedCalls | undefined;
+  let options!: ExtensionContext['options'];
+  const cancel = (): void => calls?.close();
+  const opening = store.open();
+  opening.catch(() => undefined);
+  try {
+    // An extension without handlers provides the runtime's clock and reports its shutdown.
+    await internalsOf(runtime).addExtension((context) => {
+      options = context.options;
+      calls = new TimedCalls(options.clock, options.callTimeoutMs, context.stalls);
+      const stop = async (): Promise<void> => cancel();
+      return { handlers: [], start: () => undefined, drain: stop, close: stop, interrupt: cancel, destroy: cancel };
+    });
+    const open = (): Promise<Clock> => opening.then(() => createStoreSyncedClock(store, options.clock, options.logger));
+    const clock = await (calls as TimedCalls).run(`opening the workflow store "${store.name}"`, open);
+    return (context) => ({ ...context, options: { ...context.options, clock } });
+  } catch (error) {
+    // The store may still open later.
+    opening.then(() => store.close()).catch(() => undefined);
+    if (calls?.closed !== true) throw error;
+    throw new PulseworkError('ILLEGAL_STATE', 'the runtime began to shut down while the workflow store was opening');
+  } finally {
+    cancel();
+  }
+}

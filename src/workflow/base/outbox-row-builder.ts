@@ -1,0 +1,154 @@
+// Builds outgoing rows for the relay. Rejects messages that the broker would never accept, while the error can still
+// reach the workflow.
+import { encodeEventPayload } from '../../core/records/workflow-codec.js';
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { estimateMessageBytes } from '../../core/message/message-bytes.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import type { OutgoingMessage } from '../../core/message/topic.js';
+import { PreEncodedMessage, toRecordedMessage } from '../../core/records/recorded-outcome.js';
+import type { MessageProperties } from '../../core/message/properties.js';
+import { truncateToBytes } from '../../core/base/text.js';
+import { toRedactedJournalError, type JournalError } from '../../core/records/workflow-journal.js';
+import type { Clock } from '../../ports/clock.js';
+import type { OutgoingRow, WorkflowRecord } from '../../ports/workflow-store.js';
+import { encodeMessage } from '../../runtime/base/message-encoder.js';
+import type { PublishSpec } from '../replay/command-specs.js';
+import { eventTopicName, type ChildResult, type EventMessage } from '../events/event-message.js';
+import { messageIdOf } from '../events/workflow-ids.js';
+import type { EncodingContext } from '../../runtime/base/payload-encoder.js';
+
+/** Length to which an error message is truncated if the event is too large. */
+const MAX_ERROR_BYTES = 4 * 1024;
+
+export interface OutboxRowBuilderOptions {
+  readonly clock: Clock;
+  readonly audience?: EncodingContext | undefined;
+  /** Resolves a full topic name. Throws if the name is invalid. */
+  readonly fullName: (name: string) => string;
+  /** The broker's message size limit, which is known once the transport connects. */
+  readonly maxMessageBytes: () => number;
+  /** Whether a plugin in the relay may shrink a message to fit. Events are never shrunk. */
+  readonly pluginsChangePayloads?: boolean;
+}
+
+export class OutboxRowBuilder {
+  readonly #options: OutboxRowBuilderOptions;
+  readonly #withTraceContext: (properties: MessageProperties) => MessageProperties;
+  readonly #currentAttributes: () => MessageProperties;
+
+  /** @param withTraceContext adds the trace context to message properties */
+  constructor(
+    options: OutboxRowBuilderOptions,
+    withTraceContext: (properties: MessageProperties) => MessageProperties,
+    currentAttributes: () => MessageProperties = () => ({}),
+  ) {
+    this.#currentAttributes = currentAttributes;
+    this.#options = options;
+    this.#withTraceContext = withTraceContext;
+  }
+
+  /** Builds the row for `flow.publish` or a remote step. @throws PulseworkError PUBLISH_REFUSED */
+  async buildMessageRow({ topic, payload, options = {} }: PublishSpec, messageId: string): Promise<OutgoingRow> {
+    const message = await this.#encodeMessage({ topic, payload, options }, messageId);
+    return this.#buildRow(this.#resolveTopicName(topic.name), message, messageId, this.#options.pluginsChangePayloads);
+  }
+
+  /** Treats a throwing schema or plugin as a rejected publish, so that the workflow keeps its earlier progress. */
+  async #encodeMessage(outgoing: OutgoingMessage, messageId: string): Promise<EncodedMessage> {
+    const { clock, audience } = this.#options;
+    const parentProperties = audience?.creationHooks && this.#currentAttributes();
+    try {
+      return await encodeMessage(outgoing, clock, { messageId, parentProperties }, audience);
+    } catch (error) {
+      if (error instanceof PulseworkError) throw error;
+      const culprit = parentProperties === undefined ? 'its schema' : 'its schema or a plugin';
+      const text = `message for topic ${JSON.stringify(outgoing.topic.name)}: ${culprit} threw: ${toError(error).message}`;
+      throw new PulseworkError('PUBLISH_REFUSED', text, { cause: error });
+    }
+  }
+
+  /** Returns the full name of a workflow's event topic. @throws PulseworkError PUBLISH_REFUSED */
+  replyTopicOf(name: string): string {
+    return this.#resolveTopicName(eventTopicName(name));
+  }
+
+  /** An event for the workflow `name`. @throws PulseworkError PUBLISH_REFUSED */
+  buildEventRow(name: string, given: EventMessage, messageId: string): OutgoingRow {
+    const event = this.#options.audience?.creationHooks?.applyToEvent(name, given, this.#currentAttributes()) ?? given;
+    const properties = { 'pulsework-message-id': messageId };
+    const message = {
+      payload: encodeEventPayload(event, this.#options.audience?.workflowCodec),
+      key: event.id,
+      properties,
+    };
+    return this.#buildRow(this.replyTopicOf(name), message, messageId);
+  }
+
+  /**
+   * Reports a child's end to its parent, if any. An oversized result becomes a failure; an oversized error is
+   * truncated.
+   */
+  buildParentResultRows(
+    { name, id, run, seed, parent, parentSeed }: WorkflowRecord,
+    end: Pick<ChildResult, 'value' | 'error'>,
+  ): OutgoingRow[] {
+    if (parent === undefined) return [];
+    const messageId = messageIdOf({ record: { name, id, run }, idSeed: seed }, 'ended');
+    const row = (payload: ChildResult): OutgoingRow =>
+      this.buildEventRow(
+        parent.name,
+        { v: 1, id: parent.id, kind: 'child-ended', eventId: messageId, payload },
+        messageId,
+      );
+    const command = { run: parent.run, at: parent.at, seed: parentSeed };
+    try {
+      return [row({ ...command, ...end })];
+    } catch (error) {
+      return [row({ ...command, error: truncateError(end.error) ?? toRedactedJournalError(toError(error)) })];
+    }
+  }
+
+  /** Asks for a new run, in case the workflow ends with unread signals that came with a start. */
+  buildRestartEventRow({ name, id, run, seed }: WorkflowRecord): OutgoingRow {
+    const eventId = messageIdOf({ record: { name, id, run }, idSeed: seed }, 'restart');
+    return this.buildEventRow(name, { v: 1, id, kind: 'restart', eventId }, eventId);
+  }
+
+  #buildRow(topic: string, message: EncodedMessage, messageId: string, mayShrink = false): OutgoingRow {
+    const maxBytes = this.#options.maxMessageBytes();
+    const row = (sent: EncodedMessage) => ({
+      messageId,
+      message: toRecordedMessage(new PreEncodedMessage(topic, sent)),
+    });
+    const observed = { ...message, properties: this.#withTraceContext(message.properties) };
+    if (estimateMessageBytes(observed) <= maxBytes) return row(observed);
+    // Drop the trace context rather than reject the message because of it.
+    const bytes = estimateMessageBytes(message);
+    if (bytes <= maxBytes) return row(message);
+    if (mayShrink) return row(observed);
+    const rule = `a message of ${bytes} bytes, including metadata, is larger than the ${maxBytes} bytes that the broker allows`;
+    throw new PulseworkError('PUBLISH_REFUSED', `${rule}: topic ${JSON.stringify(topic)}`);
+  }
+
+  /** An invalid topic name is a permanent publish failure, like an oversized payload. */
+  #resolveTopicName(name: string): string {
+    try {
+      return this.#options.fullName(name);
+    } catch (error) {
+      const text = `cannot publish to topic ${JSON.stringify(name)}: ${toError(error).message}`;
+      throw new PulseworkError('PUBLISH_REFUSED', text, { cause: error });
+    }
+  }
+}
+
+function truncateError(error: JournalError | undefined): JournalError | undefined {
+  return (
+    error && {
+      ...error,
+      message: truncateToBytes(error.message, MAX_ERROR_BYTES),
+      stack: undefined,
+      fields: undefined,
+      cause: undefined,
+    }
+  );
+}

@@ -1,0 +1,33 @@
+// Describes a step attempt to the plugins that wrap it.
+import type { StepCall } from '../../ports/plugin.js';
+import type { RunningStep } from '../define/definition.js';
+import { fromStoredValue } from '../define/plain-value.js';
+import type { Command } from '../replay/command.js';
+import type { Execution } from '../replay/execution.js';
+
+type StepFunction = (context: RunningStep) => unknown;
+export type AroundStep = (step: StepCall, run: () => unknown) => unknown;
+
+export function withPlugins(
+  around: AroundStep | undefined,
+  { record, attributes }: Execution,
+  { name, kind }: Command,
+  run: StepFunction,
+): StepFunction {
+  if (around === undefined) return run;
+  return (context) => {
+    const step: StepCall = {
+      workflow: { name: record.name, id: record.id },
+      name,
+      isCompensation: kind === 'compensate',
+      attempt: context.attempt,
+      idempotencyKey: context.idempotencyKey,
+      signal: context.signal,
+      attributes: attributes.current,
+      get workflowInput() {
+        return fromStoredValue(record.input);
+      },
+    };
+    return around(step, () => run(context));
+  };
+}

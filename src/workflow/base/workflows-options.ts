@@ -1,0 +1,131 @@
+// Options, defaults and validation for `Workflows.start`.
+import {
+  checkOptions,
+  defaultsOf,
+  option,
+  withDefaults,
+  type OptionTable,
+  type WithDefaults,
+} from '../../core/base/option-table.js';
+import { OptionChecker, days, seconds } from '../../core/base/options.js';
+import { checkRedact, type Redact } from '../../core/outcome/redaction.js';
+import type { NondeterminismDetector } from '../../ports/nondeterminism-detector.js';
+import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowStore } from '../../ports/workflow-store.js';
+import { unsupportedByStoreError } from '../define/workflow-errors.js';
+import { permitsIdReuse } from '../events/start-requests.js';
+import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
+import { resolverOptionSpec } from '../../runtime/plan/runtime-options.js';
+import { internalsOf, type Runtime } from '../../runtime/runtime.js';
+import type { StepCommand } from '../replay/commands/step.js';
+import { DETERMINISM_GUARD_MODES, type DeterminismGuard } from '../define/determinism.js';
+import type { RunningStep } from '../define/definition.js';
+import { readDefinitions, type DefinitionOrClass, type UninstantiatedWorkflow } from '../define/workflow-plans.js';
+
+export interface WorkflowsOptions {
+  /** A running runtime. Workflow processing stops with it, and `drain()` lets running steps finish. */
+  readonly runtime: Runtime;
+  /** The store, for example `memoryWorkflowStore()` in tests. It is opened at startup and closed with the runtime. */
+  readonly store: WorkflowStore;
+  /** `@Workflow` classes and `defineWorkflow` results. May include several versions of a workflow. */
+  readonly definitions: readonly DefinitionOrClass[];
+  /** Creates class instances, for example `inversifyResolver(container)`. @default `new WorkflowClass()` */
+  readonly resolve?: HandlerResolver | undefined;
+  /**
+   * Maximum active workflows on this worker. Waiting workflows do not count. Each workflow type can always run a tenth
+   * of this number, even if other types occupy the rest.
+   * @default 100
+   */
+  readonly concurrency?: number | undefined;
+  /** How long an unresponsive worker keeps a workflow before another can take over. @default 30 s */
+  readonly leaseMs?: number | undefined;
+  /** How often to scan the store for due workflows, including those left by other workers. @default 5 s */
+  readonly scanIntervalMs?: number | undefined;
+  /** How long finished workflows are kept. Their ids can be reused afterwards. @default 30 days */
+  readonly retentionMs?: number | undefined;
+  /**
+   * Detects workflow methods that directly use `Date.now()`, `new Date()`, `Math.random()`, random ids, timers or
+   * `fetch`. `warn` logs each call site once, and `block` blocks the workflow. Both wrap these globals and slightly
+   * slow all promises in the process.
+   * @default 'off', or 'block' with `testWorkflow`
+   */
+  readonly determinismGuard?: DeterminismGuard | undefined;
+  /** Applied to the errors of workflows, steps and triggers before they are stored or logged. @default nothing is redacted */
+  readonly redact?: Redact | undefined;
+}
+
+const WORKFLOWS_OPTION_RULES = {
+  runtime: option.custom(
+    (check, name, runtime) => {
+      if ((internalsOf(runtime as Runtime) as unknown) === undefined)
+        check.problem(`"${name}" must be created by Runtime.start() from the same copy of pulsework`);
+    },
+    { required: 'a running Runtime' },
+  ),
+  store: option.methods(['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. memoryWorkflowStore()', {
+    required: 'a store such as memoryWorkflowStore()',
+  }),
+  definitions: option.checkedSeparately(),
+  resolve: resolverOptionSpec,
+  concurrency: option.positiveInteger({ default: 100 }),
+  leaseMs: option.durationMs({ minMs: seconds(1), default: seconds(30) }),
+  scanIntervalMs: option.durationMs({ minMs: 1, default: seconds(5) }),
+  retentionMs: option.durationMs({ default: days(30) }),
+  determinismGuard: option.oneOf(DETERMINISM_GUARD_MODES, { default: 'off' }),
+  redact: option.custom((check, _, value) => checkRedact(value, check)),
+} satisfies OptionTable<WorkflowsOptions>;
+
+export const DEFAULT_WORKFLOWS_OPTIONS = defaultsOf(WORKFLOWS_OPTION_RULES);
+
+/** Returns a stub for a step, or undefined to run the real step. */
+export type StepStubs = (workflow: WorkflowKey, step: StepCommand) => ((context: RunningStep) => unknown) | undefined;
+
+/** Test hook that replaces the global guard. Symbols keep test hooks out of the public options. */
+export const DETERMINISM_GUARD_TEST_HOOK: unique symbol = Symbol('pulsework.global-guard');
+/** Test hook that stubs steps. */
+export const STEP_STUBS_TEST_HOOK: unique symbol = Symbol('pulsework.step-stubs');
+/** Test hook that sets the minimum journal length for caching a waiting workflow. */
+export const MIN_CACHED_ENTRIES_TEST_HOOK: unique symbol = Symbol('pulsework.min-cached-entries');
+/** Test hook that replaces the runtime's `random`. A constant would make ids differ from one test run to the next. */
+export const RANDOM_TEST_HOOK: unique symbol = Symbol('pulsework.random');
+
+export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions, typeof WORKFLOWS_OPTION_RULES> {
+  readonly random: (() => number) | undefined;
+  /** Overrides the system guard. */
+  readonly globalGuard: NondeterminismDetector | undefined;
+  /** Overrides the execution cache's minimum journal length. */
+  readonly minJournalEntriesToCache: number | undefined;
+  readonly uninstantiatedWorkflows: readonly UninstantiatedWorkflow[];
+  readonly stepStubs: StepStubs;
+}
+
+/** @throws ConfigurationError listing every problem in the options and definitions */
+export function resolveWorkflowsOptions(
+  options: WorkflowsOptions & {
+    readonly [RANDOM_TEST_HOOK]?: (() => number) | undefined;
+    readonly [STEP_STUBS_TEST_HOOK]?: StepStubs | undefined;
+    readonly [DETERMINISM_GUARD_TEST_HOOK]?: NondeterminismDetector | undefined;
+    readonly [MIN_CACHED_ENTRIES_TEST_HOOK]?: number | undefined;
+  },
+): ResolvedWorkflowsOptions {
+  const check = new OptionChecker('workflows');
+  check.object('options', options, '{ runtime, store, definitions }');
+  check.throwIfAny();
+  checkOptions(WORKFLOWS_OPTION_RULES, options, check);
+  const unbound = readDefinitions(options.definitions, options.resolve !== undefined, check);
+  check.throwIfAny();
+  const reusable = unbound.find((workflow) => permitsIdReuse(workflow.options.idReuse));
+  if (reusable !== undefined && options.store.capabilities?.keepsEventIds !== true)
+    throw unsupportedByStoreError(
+      options.store.name,
+      `the "idReuse" option of "${reusable.name}"`,
+      'capabilities.keepsEventIds',
+    );
+  return {
+    ...withDefaults(WORKFLOWS_OPTION_RULES, options as WorkflowsOptions),
+    uninstantiatedWorkflows: unbound,
+    random: options[RANDOM_TEST_HOOK],
+    minJournalEntriesToCache: options[MIN_CACHED_ENTRIES_TEST_HOOK],
+    globalGuard: options[DETERMINISM_GUARD_TEST_HOOK],
+    stepStubs: options[STEP_STUBS_TEST_HOOK] ?? (() => undefined),
+  };
+}

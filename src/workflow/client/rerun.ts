@@ -1,0 +1,129 @@
+// Retries or forks a workflow: stores a new run whose journal begins with the results that it keeps.
+import { describeIdLimitViolation } from '../events/event-limits.js';
+import { assertValidOptions, checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
+import { OptionChecker } from '../../core/base/options.js';
+import { hasEnded, readRunOrigin } from '../../core/records/workflow-journal.js';
+import type { RestoredWorkflow, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type { ClientHost } from './client-host.js';
+import { validateStoredValue } from '../define/runnable-workflow.js';
+import {
+  invalidValueError,
+  workflowNotFoundError,
+  unsupportedByStoreError,
+  wrongStateError,
+} from '../define/workflow-errors.js';
+import { withEventIdsOf } from '../events/event-ids.js';
+import { permitsIdReuse } from '../events/start-requests.js';
+import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../replay/run-origin.js';
+import { awaitChildren } from './unfinished-children.js';
+
+export interface RetryWorkflowOptions {
+  /**
+   * The first step to run again, with everything after it. A name selects the first step, sleep, signal or child with
+   * that name, and a number is the `at` of a journal entry.
+   * @default the step that caused the failure
+   */
+  readonly from?: string | number | undefined;
+  /** The version of the definition for the new run. @default unchanged */
+  readonly version?: number | undefined;
+}
+
+export interface ForkOptions extends RetryWorkflowOptions {
+  /** The id of the new workflow. */
+  readonly id: string;
+}
+
+const RETRY_OPTIONS = {
+  from: option.satisfying('the name or number of a step', (from) => typeof from === 'string' || Number.isInteger(from)),
+  version: option.positiveInteger(),
+} satisfies OptionTable<RetryWorkflowOptions>;
+
+const FORK_OPTIONS = {
+  ...RETRY_OPTIONS,
+  id: option.nonEmptyString({ required: 'the id of the new workflow' }),
+} satisfies OptionTable<ForkOptions>;
+
+export async function retryWorkflow(host: ClientHost, key: WorkflowKey, options: RetryWorkflowOptions): Promise<void> {
+  assertValidOptions('retry', RETRY_OPTIONS, options);
+  const source = await readWorkflow(host, key);
+  const { status } = source.record;
+  if (!hasEnded(status) || status === 'completed') {
+    const remedy = status === 'stuck' ? 'resume' : 'fork';
+    throw wrongStateError(
+      key,
+      `is ${status}; only a failed, cancelled or terminated workflow can be retried, so ${remedy} it instead`,
+    );
+  }
+  await awaitChildren(host, source);
+  const next = await buildNextRunOptions(host, source, 'retry', { ...options, id: key.id });
+  // If a concurrent retry was faster, the workflow exists and is already running again.
+  if (!(await storeRerunWorkflow(host, source, buildRetriedWorkflow(source, next), options)))
+    await readWorkflow(host, key);
+}
+
+export async function forkWorkflow(host: ClientHost, key: WorkflowKey, options: ForkOptions): Promise<void> {
+  const check = new OptionChecker('fork');
+  checkOptionsArgument(FORK_OPTIONS, options, check);
+  const tooLong = typeof options.id === 'string' ? describeIdLimitViolation(options.id) : undefined;
+  if (tooLong !== undefined) check.problem(tooLong);
+  if (options.id === key.id) check.problem('"id" must differ from the id of the original workflow');
+  check.throwIfAny();
+  const source = await readWorkflow(host, key);
+  const fork = buildForkedWorkflow(source, await buildNextRunOptions(host, source, 'fork', options));
+  const record = { ...fork.record, startId: fork.record.seed };
+  if (await storeRerunWorkflow(host, source, { ...fork, record }, options)) return;
+  const target = { name: key.name, id: options.id };
+  if (readRunOrigin((await readWorkflow(host, target)).journal)?.id !== key.id)
+    throw wrongStateError(target, 'already exists; choose another id for the fork');
+}
+
+/** @throws WorkflowError WORKFLOW_NOT_FOUND */
+export async function readWorkflow(host: ClientHost, key: WorkflowKey): Promise<WorkflowSnapshot> {
+  const snapshot = await host.storeOnce('reading a workflow', (store) => store.read(key));
+  if (snapshot === undefined) throw workflowNotFoundError(key);
+  return snapshot;
+}
+
+async function buildNextRunOptions(
+  host: ClientHost,
+  { record }: WorkflowSnapshot,
+  kind: string,
+  options: ForkOptions,
+): Promise<NextRunOptions> {
+  const { id, from, version = record.version } = options;
+  const key = { name: record.name, id };
+  if (version !== record.version) {
+    const declared = host.versions(key.name).find((workflow) => workflow.options.version === version);
+    if (declared === undefined) throw invalidValueError(key, `version ${version} is not registered`);
+    const input = await validateStoredValue(declared.options.input, record.input);
+    if ('problem' in input)
+      throw invalidValueError(key, `its input does not match version ${version}: ${input.problem}`);
+  }
+  const context = host.telemetry.contextOf({}, { workflow: key.name, id, kind });
+  return {
+    from,
+    seed: host.newSeed(),
+    nowMs: host.clock.now(),
+    recordOverrides: { id, version, ...(context && { context }) },
+  };
+}
+
+async function storeRerunWorkflow(
+  host: ClientHost,
+  source: WorkflowSnapshot,
+  next: RestoredWorkflow,
+  { from }: RetryWorkflowOptions,
+): Promise<boolean> {
+  const workflow = withEventIdsOf(source, next, {
+    capabilities: host.capabilities,
+    permitsIdReuse: permitsIdReuse(host.versions(source.record.name)[0]?.options.idReuse),
+    keepsAllSignals: from === undefined,
+  });
+  const isStored = await host.storeOnce('starting a workflow', async (store) => store.restore?.(workflow));
+  if (isStored === undefined) throw unsupportedByStoreError(host.storeName, 'retry and fork', 'restore');
+  if (!isStored) return false;
+  const { name, id, run, version, runStartedMs } = workflow.record;
+  host.feed.emit({ workflow: name, id, run, atMs: runStartedMs, kind: 'started', version });
+  host.dispatch({ name, id }, false);
+  return true;
+}

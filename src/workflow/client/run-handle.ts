@@ -1,0 +1,111 @@
+// A handle that belongs to one start, including its continuations and retries, instead of following the id.
+import { isUnreadableData } from '../../core/records/workflow-codec.js';
+import type { WorkflowProgress } from '../../ports/workflow-progress.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { ClientHost } from './client-host.js';
+import { copyArgument } from '../define/plain-value.js';
+import { runReplacedError, workflowNotFoundError } from '../define/workflow-errors.js';
+import type { EventSender } from './event-sender.js';
+import { startIdOf, type RunAddress } from '../events/run-identity.js';
+import { withoutCodec } from '../events/stored-records.js';
+import { followProgress } from './follow.js';
+import { findAddressedRun } from '../intake/addressed-run.js';
+import { hasReceipt } from '../intake/call-receipts.js';
+import { awaitWorkflowResult, type HandleOf } from './workflow-handle.js';
+
+/** Keeps track of the run that took a start. */
+export class RunTracker {
+  readonly #host: ClientHost;
+  readonly #sender: EventSender;
+  readonly #key: WorkflowKey;
+  #address: RunAddress;
+  /** The call of a start that was published, for as long as it may still be on the topic. */
+  #pendingCallId: string | undefined;
+
+  constructor(host: ClientHost, sender: EventSender, key: WorkflowKey, address: RunAddress, pendingCallId?: string) {
+    this.#host = host;
+    this.#sender = sender;
+    this.#key = key;
+    this.#address = address;
+    this.#pendingCallId = pendingCallId;
+  }
+
+  /** Sends events that no other run accepts. */
+  readonly send: EventSender['send'] = (key, event) => this.#sender.send(key, { ...event, ...this.#address });
+
+  /** Restricts a handle whose events go through `send` to this run. */
+  restrict<W>(handle: HandleOf<W>): HandleOf<W> {
+    const before =
+      <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
+      (...args: Args): Promise<Result> => {
+        const copies = copyArgument(args);
+        return this.#require().then(() => call(...copies));
+      };
+    // A run never gets its id back, so a read between two checks cannot have seen another run.
+    const around = <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
+      before((...args: Args) => call(...args).then((result) => this.#require().then(() => result)));
+    return {
+      ...handle,
+      result: (options = {}) =>
+        awaitWorkflowResult(this.#host, this.#key, options, () => this.#findUnlessReplaced()) as never,
+      describe: () => this.#find(),
+      query: around(handle.query.bind(handle)),
+      history: around(() => handle.history()),
+      timeline: around(() => handle.timeline()),
+      update: before(handle.update.bind(handle)),
+      retry: before(handle.retry.bind(handle)),
+      fork: before(handle.fork.bind(handle)),
+      delete: async () => (await this.#exists()) && handle.delete(),
+    };
+  }
+
+  /** If the run ends without reading the start's signal, this goes on with the run that receives it. */
+  async *follow(signal: AbortSignal | undefined): AsyncGenerator<WorkflowProgress, undefined> {
+    for (let startId = startIdOf(await this.#require()); ;) {
+      let hasEnded = false;
+      for await (const progress of followProgress(this.#host, this.#key, signal, startId)) {
+        hasEnded = progress.kind === 'ended';
+        yield progress;
+      }
+      if (signal?.aborted === true || !this.#host.feed.isOpen) return undefined;
+      const record = await (hasEnded ? this.#find() : this.#require());
+      if (record === undefined || startIdOf(record) === startId) return undefined;
+      startId = startIdOf(record);
+    }
+  }
+
+  async #find(): Promise<WorkflowRecord | undefined> {
+    await this.#sender.storePublishedEvents(this.#key);
+    if (this.#pendingCallId !== undefined && (await hasReceipt(this.#pendingCallId, this.#host)))
+      this.#pendingCallId = undefined;
+    const record = await findAddressedRun(this.#key, this.#address, this.#host);
+    if (record === undefined) return undefined;
+    this.#address = { ...this.#address, startId: startIdOf(record) };
+    this.#pendingCallId = undefined;
+    return record;
+  }
+
+  /** Also works for a run that cannot be decoded. */
+  async #exists(): Promise<boolean> {
+    try {
+      return (await this.#find()) !== undefined;
+    } catch (error) {
+      if (!isUnreadableData(error) || this.#address.startId === undefined) throw error;
+      const record = await this.#host.storeOnce('reading a workflow', (store) => withoutCodec(store).get(this.#key));
+      return record !== undefined && startIdOf(record) === this.#address.startId;
+    }
+  }
+
+  /** @returns undefined while the start is on the topic */
+  async #findUnlessReplaced(): Promise<WorkflowRecord | undefined> {
+    const record = await this.#find();
+    if (record === undefined && this.#pendingCallId === undefined) throw runReplacedError(this.#key);
+    return record;
+  }
+
+  async #require(): Promise<WorkflowRecord> {
+    const record = await this.#findUnlessReplaced();
+    if (record === undefined) throw workflowNotFoundError(this.#key);
+    return record;
+  }
+}

@@ -1,0 +1,76 @@
+// A workflow ends without waiting for its children, which may still be running or compensating. A retry must wait for
+// them, or their work would overlap with the work of the new run.
+import { sleep } from '../../core/base/waits.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type { ClientHost } from './client-host.js';
+import { describeKey, wrongStateError } from '../define/workflow-errors.js';
+import { workflowKeyString } from '../events/workflow-ids.js';
+
+const CHILD_END_TIMEOUT_MS = 10_000;
+const CHILD_POLL_INTERVAL_MS = 200;
+
+interface UnfinishedChild {
+  readonly key: WorkflowKey;
+  /** Until this time, a child that does not exist may still have its start among the parent's unsent messages. */
+  readonly creationDeadlineMs: number;
+}
+
+/** @throws WorkflowError ILLEGAL_STATE if a child or one of its descendants does not end in time */
+export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot): Promise<void> {
+  const deadlineMs = host.clock.elapsedMs() + CHILD_END_TIMEOUT_MS;
+  const seen = new Set([workflowKeyString(workflow.record)]);
+  const parents = [workflow];
+  for (const parent of parents) {
+    for (const { key, creationDeadlineMs } of childrenWithoutResult(host, parent)) {
+      if (seen.has(workflowKeyString(key))) continue;
+      seen.add(workflowKeyString(key));
+      const child = await awaitChildEnd(host, { key, creationDeadlineMs }, parent.record, deadlineMs);
+      if (child === undefined) continue;
+      const { status } = child.record;
+      if (!hasEnded(status)) {
+        const remedy = 'wait for the child to end, or cancel or terminate it';
+        throw wrongStateError(
+          workflow.record,
+          `cannot be retried while its child ${describeKey(key)} is ${status}; ${remedy}`,
+        );
+      }
+      parents.push(child);
+    }
+  }
+}
+
+function childrenWithoutResult(
+  { names }: ClientHost,
+  { record, journal }: WorkflowSnapshot,
+): readonly UnfinishedChild[] {
+  const results = new Map(
+    journal.flatMap((entry) =>
+      entry.kind === 'completed' || entry.kind === 'failed' ? [[entry.at, entry.kind] as const] : [],
+    ),
+  );
+  return journal.flatMap((entry) => {
+    if (entry.kind !== 'command' || entry.child === undefined || results.get(entry.at) === 'completed') return [];
+    const mayAppear = !results.has(entry.at) && names.includes(entry.name);
+    const appearsByMs = mayAppear ? (record.endedMs ?? 0) + CHILD_END_TIMEOUT_MS : -Infinity;
+    return { key: { name: entry.name, id: entry.child }, creationDeadlineMs: appearsByMs };
+  });
+}
+
+/** Returns the child as it is at the deadline, or undefined if this parent has no such child. */
+async function awaitChildEnd(
+  host: ClientHost,
+  { key, creationDeadlineMs }: UnfinishedChild,
+  parent: WorkflowRecord,
+  deadlineMs: number,
+): Promise<WorkflowSnapshot | undefined> {
+  for (;;) {
+    const child = await host.storeOnce('reading a workflow', (store) => store.read(key));
+    const isLate = host.clock.elapsedMs() >= deadlineMs;
+    if (child === undefined) {
+      if (isLate || host.clock.now() >= creationDeadlineMs) return undefined;
+    } else if (child.record.parent?.name !== parent.name || child.record.parent.id !== parent.id) return undefined;
+    else if (isLate || hasEnded(child.record.status)) return child;
+    await sleep(host.clock, CHILD_POLL_INTERVAL_MS);
+  }
+}

@@ -1,0 +1,152 @@
+// Adds an event to the inbox of the run that it is for, and reports an event that reaches none.
+import { hours } from '../../core/base/options.js';
+import type { StepDonePayload } from '../../core/records/step-address.js';
+import type { MessageProperties } from '../../core/message/properties.js';
+import type { WorkflowEvent, WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
+import { mayHoldReleasedId, releasedEventId, storedEventId } from '../events/event-ids.js';
+import type { InboxMessage } from '../events/event-message.js';
+import { EARLY_CANCEL_SIGNAL_NAME, decodeEvent } from '../events/inbox-item.js';
+import { isAnswerFor, namesRun, startIdOf } from '../events/run-identity.js';
+import { createSeenIdEvent } from '../events/start-requests.js';
+import { withoutCodec } from '../events/stored-records.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { findAddressedRun, type AddressingDependencies } from './addressed-run.js';
+import { STORED_RESULT, type IntakeResult } from './intake-result.js';
+import { isStartedBy, parentCommandOf } from './parent-replies.js';
+
+/** How long a signal or cancellation is kept if it arrives before its workflow starts. */
+export const EARLY_EVENT_RETENTION_MS = hours(24);
+
+export const LATE_REPLY_WARNING =
+  'workflow ignores a late result: a remote step succeeded after it had failed or was cancelled, and is not compensated';
+
+export type AppendDependencies = AddressingDependencies & Pick<ActivationDependencies, 'logger' | 'storeOnce'>;
+type AppendAnswer = Awaited<ReturnType<WorkflowStore['append']>>;
+
+/** @param precedesStart the event is part of a start, so it is expected to come early */
+export async function appendEvent(
+  key: WorkflowKey,
+  message: InboxMessage,
+  context: MessageProperties | undefined,
+  deps: AppendDependencies,
+  precedesStart = false,
+): Promise<IntakeResult> {
+  const { kind, name, payload } = message;
+  const eventId = await chooseStoredId(key, message, deps);
+  const event = { eventId, kind, name, payload, ...(context !== undefined && { context }) };
+  const answer =
+    namesRun(message) || message.parent !== undefined
+      ? await appendToNamedRun(key, message, event, deps)
+      : await appendToCurrentOrNextRun(key, event, deps, precedesStart);
+  if (answer === 'unknown') return { kind: 'unknown' };
+  if (answer === 'added' || answer === 'known') {
+    // A later run under this id looks for the current form.
+    if (kind !== 'signal' && eventId !== storedEventId(message))
+      await append(key, createSeenIdEvent(storedEventId(message)), 0, deps);
+    return STORED_RESULT;
+  }
+  await logIgnoredEvent(key, message, answer, deps);
+  return answer === 'of another parent' ? STORED_RESULT : { kind: 'stored', ignoreReason: answer };
+}
+
+async function logIgnoredEvent(
+  key: WorkflowKey,
+  event: WorkflowEvent,
+  answer: string,
+  deps: AppendDependencies,
+): Promise<void> {
+  const item = decodeEvent(event);
+  const about = { workflow: key.name, id: key.id, event: event.kind, name: event.name, answer };
+  const why = answer === 'ended' ? 'the workflow has ended' : 'its run was replaced';
+  if (item.kind === 'signal')
+    deps.logger.warn(`workflow signal not delivered: ${why}`, { ...about, eventId: event.eventId });
+  else if (item.kind === 'step-done' && (await isUnrecordedSuccess(key, item.reply, deps)))
+    deps.logger.warn(LATE_REPLY_WARNING, { workflow: key.name, id: key.id, at: item.reply.at });
+  else if (item.kind !== 'marker') deps.logger.info('workflow event ignored', about);
+}
+
+/** Tells a late result from the duplicate of a recorded one. */
+async function isUnrecordedSuccess(
+  key: WorkflowKey,
+  reply: StepDonePayload,
+  deps: AppendDependencies,
+): Promise<boolean> {
+  if (reply.error !== undefined) return false;
+  const snapshot = await deps.storeOnce('reading a workflow', (store) => store.read(key)).catch(() => undefined);
+  if (snapshot === undefined || !isAnswerFor(snapshot.record, reply)) return false;
+  return !snapshot.journal.some((entry) => (entry.kind === 'completed' || 'late' in entry) && entry.at === reply.at);
+}
+
+/** An event keeps the id of earlier releases where one of them may have stored it, so that a repeat is recognized. */
+export async function chooseStoredId(
+  key: WorkflowKey,
+  event: WorkflowEvent,
+  deps: Pick<AppendDependencies, 'store'>,
+): Promise<string> {
+  const id = storedEventId(event);
+  // A repeated reply finds its attempt closed, whatever its id.
+  if (event.kind === 'step-done' || id === releasedEventId(event)) return id;
+  // Only the ids of signals need decoding, so other events also reach a workflow whose key is missing here.
+  const snapshot = await deps.store('reading a workflow', (store) =>
+    (event.kind === 'signal' ? store : withoutCodec(store)).read(key),
+  );
+  return snapshot !== undefined && mayHoldReleasedId(snapshot, event) ? releasedEventId(event) : id;
+}
+
+/** The stored event names the run too, in case another one takes the id before the append. */
+async function appendToNamedRun(
+  key: WorkflowKey,
+  message: InboxMessage,
+  event: WorkflowEvent,
+  deps: AppendDependencies,
+): Promise<AppendAnswer | 'replaced' | 'of another parent'> {
+  const command = parentCommandOf(message);
+  const record = await (command === undefined
+    ? findAddressedRun(key, message, deps)
+    : deps.store('reading a workflow', (store) => store.get(key)));
+  // A workflow that this worker does not register may belong to a service with another store.
+  if (record === undefined) return command === undefined && deps.versions(key.name).length > 0 ? 'replaced' : 'unknown';
+  if (command !== undefined && !isStartedBy(command, record)) return 'of another parent';
+  return append(key, { ...event, startId: startIdOf(record) }, 0, deps);
+}
+
+async function appendToCurrentOrNextRun(
+  key: WorkflowKey,
+  event: WorkflowEvent,
+  deps: AppendDependencies,
+  precedesStart: boolean,
+): Promise<AppendAnswer> {
+  const answer = await append(key, event, EARLY_EVENT_RETENTION_MS, deps);
+  if (answer === 'unknown' && event.kind === 'cancel') {
+    const early = { ...event, kind: 'signal', name: EARLY_CANCEL_SIGNAL_NAME } as const;
+    return appendToCurrentOrNextRun(key, early, deps, false);
+  }
+  // A known event may come from a write whose answer was lost.
+  if (answer !== 'ended' && event.kind === 'signal' && !precedesStart) void logIfEarly(key, event, deps);
+  return answer;
+}
+
+function append(
+  key: WorkflowKey,
+  event: WorkflowEvent,
+  keepMs: number,
+  deps: AppendDependencies,
+): Promise<AppendAnswer> {
+  const times = { nowMs: deps.clock.now(), keepMs };
+  return deps.store('storing a workflow event', (store) => store.append(key, event, times));
+}
+
+/** The answer of `append` does not tell whether it buffered the event. The caller need not wait for this read. */
+async function logIfEarly(key: WorkflowKey, event: WorkflowEvent, deps: AppendDependencies): Promise<void> {
+  const untilMs = deps.clock.now() + EARLY_EVENT_RETENTION_MS;
+  const [read] = await Promise.allSettled([deps.storeOnce('reading a workflow', (store) => store.get(key))]);
+  if (read.status === 'rejected' || read.value !== undefined) return;
+  const what = event.name === EARLY_CANCEL_SIGNAL_NAME ? { event: 'cancel' } : { event: 'signal', name: event.name };
+  deps.logger.info('workflow event buffered: it is dropped unless its workflow starts within 24 hours', {
+    workflow: key.name,
+    id: key.id,
+    ...what,
+    eventId: event.eventId,
+    untilMs,
+  });
+}

@@ -1,0 +1,139 @@
+// Stores events without sending them through the broker, which could drop them.
+import { toError } from '../../core/base/errors.js';
+import type { MessageProperties } from '../../core/message/properties.js';
+import { decodeEventPayload, encodeEventPayload, type WorkflowCodec } from '../../core/records/workflow-codec.js';
+import type { PublishRequest } from '../../ports/plugin.js';
+import { publishRefusedError } from '../../runtime/base/payload-encoder.js';
+import type { PublishFailure } from '../../runtime/base/publish-failure.js';
+import type { Publishers } from '../../runtime/publish/publishers.js';
+import { toPublishError } from '../../runtime/publish/topic-publisher.js';
+import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
+import { decodeRow, isEncodedRow } from '../events/encoded-rows.js';
+import {
+  EVENT_SUBSCRIPTION,
+  eventTopicName,
+  isNewerFormat,
+  tryParseEvent,
+  type EventMessage,
+} from '../events/event-message.js';
+import { traceOperationNameOf } from '../events/update-events.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { isStoreDown, storeEvent, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
+
+type Dependencies = IntakeDependencies & Pick<ActivationDependencies, 'names'>;
+
+interface AddressedEvent {
+  readonly name: string;
+  readonly event: EventMessage;
+}
+
+/** Version 0.0.0 sets `version` without validating the input, and never sets `parentSeed`. */
+function wasInputValidatedByParent({ version, parentSeed }: Extract<EventMessage, { kind: 'start' }>): boolean {
+  return version !== undefined && parentSeed !== undefined;
+}
+
+export class DirectEventWriter {
+  readonly #deps: Dependencies;
+  readonly #publishers: Publishers;
+  readonly #codec: WorkflowCodec | undefined;
+
+  constructor(deps: Dependencies, publishers: Publishers) {
+    this.#publishers = publishers;
+    this.#codec = publishers.audience?.workflowCodec;
+    this.#deps = deps;
+  }
+
+  /**
+   * @returns false if the event must be published: it needs a dead letter, or its workflow's start may be on the topic
+   * @throws store errors
+   */
+  async store(name: string, event: EventMessage, context: MessageProperties | undefined): Promise<boolean> {
+    const result = await storeEvent(name, event, context, this.#deps);
+    if (wakesWorkflow(event, result)) this.#deps.dispatch({ name, id: event.id }, event.kind === 'terminate');
+    if (result.kind === 'reply') return this.store(result.parent, result.reply, context);
+    return result.kind === 'stored';
+  }
+
+  /** Whether a caller's events must go through `sendWithPlugins`. */
+  get hasPlugins(): boolean {
+    return this.#publishers.hasPlugins;
+  }
+
+  /**
+   * Passes a caller's event through the publish plugins to `store`. Publishes it instead if `store` returns false, or if
+   * a plugin has changed its topic or format.
+   * @throws the errors of `publish`
+   */
+  async sendWithPlugins(
+    name: string,
+    original: EventMessage,
+    store: (event: EventMessage, context: MessageProperties | undefined) => Promise<boolean>,
+  ): Promise<void> {
+    const { outgoing, telemetry } = this.#deps;
+    const topic = outgoing.fullName(eventTopicName(name));
+    const message = { payload: encodeEventPayload(original, this.#codec), key: original.id, properties: {} };
+    const pending: PendingPublish = { kind: 'message', topic, message, receipt: undefined };
+    let isInvalid = false as boolean;
+    const failure = await this.#publishers.deliverOrPublish(pending, async (request) => {
+      if (request.topic !== topic) return false;
+      const { payload } = request.message;
+      const event = tryParseEvent(payload, this.#codec);
+      if (event === undefined) {
+        // On the topic, an invalid event would be dead-lettered after the call has succeeded.
+        isInvalid = payload === null || !isNewerFormat(decodeEventPayload(payload, this.#codec));
+        return isInvalid;
+      }
+      // Keep the caller's trace when a plugin adds unrelated properties.
+      const properties = { ...telemetry.contextOf({}), ...request.message.properties };
+      return store(
+        event,
+        telemetry.contextOf(properties, { workflow: name, id: event.id, kind: traceOperationNameOf(event) }),
+      );
+    });
+    if (failure !== undefined) throw toPublishError(topic, failure);
+    if (isInvalid) throw publishRefusedError(topic, 'an aroundPublish hook made the workflow event invalid');
+  }
+
+  /** Stores an outgoing message if it is an event between workflows, and publishes it otherwise. */
+  relay(stored: PendingPublish): Promise<PublishFailure | undefined> {
+    let pending = stored;
+    try {
+      if (isEncodedRow(stored.message)) pending = { ...stored, message: decodeRow(stored.message, this.#codec) };
+    } catch (error) {
+      return Promise.resolve({ kind: 'user-code', topic: stored.topic, error: toError(error) });
+    }
+    const original = this.#parseParentOrChildEvent(pending);
+    if (original === undefined) return this.#publishers.publishAll([pending], undefined);
+    return this.#publishers.deliverOrPublish(
+      { ...pending, initialSubscription: EVENT_SUBSCRIPTION },
+      async (request) => {
+        const addressed = this.hasPlugins ? this.#parseParentOrChildEvent(request) : original;
+        return addressed !== undefined && this.#storeOutboxEvent(addressed, request.message.properties);
+      },
+    );
+  }
+
+  #parseParentOrChildEvent({ topic, message }: PublishRequest): AddressedEvent | undefined {
+    const prefix = this.#deps.outgoing.fullName(eventTopicName(''));
+    const event = topic.startsWith(prefix) ? tryParseEvent(message.payload, this.#codec) : undefined;
+    if (event === undefined) return undefined;
+    const name = topic.slice(prefix.length);
+    // A workflow that this worker does not register may belong to a service with another store.
+    const isLocal = event.kind !== 'start' && event.eventId.startsWith('workflow/') && this.#deps.names.includes(name);
+    return isLocal || event.parent !== undefined || event.kind === 'child-ended' ? { name, event } : undefined;
+  }
+
+  async #storeOutboxEvent({ name, event }: AddressedEvent, properties: MessageProperties): Promise<boolean> {
+    const { names, telemetry } = this.#deps;
+    // A child that neither this worker nor the parent's worker registers may belong to a service with another store.
+    if (event.kind === 'start' && !names.includes(name) && !wasInputValidatedByParent(event)) return false;
+    const context = telemetry.contextOf(properties, { workflow: name, id: event.id, kind: event.kind });
+    try {
+      return await this.store(name, event, context);
+    } catch (error) {
+      // If the store rejects only this event, publish it, so that the event handler retries and dead-letters it.
+      if (await isStoreDown(error, this.#deps)) throw error;
+      return false;
+    }
+  }
+}

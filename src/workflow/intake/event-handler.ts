@@ -1,0 +1,111 @@
+// Consumes a workflow's event topic. Stores each event in the inbox and wakes the workflow; never runs steps.
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import { toError } from '../../core/base/errors.js';
+import { hours, seconds } from '../../core/base/options.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
+import { defer, dependencyDown, poison, retry, success, type Outcome } from '../../core/outcome/outcome.js';
+import type { WorkflowCodec } from '../../core/records/workflow-codec.js';
+import {
+  EVENT_SUBSCRIPTION,
+  eventTopicWithCodec,
+  eventTopic,
+  eventTopicName,
+  isNewerFormat,
+  type EventMessage,
+} from '../events/event-message.js';
+import { WAKE_ONLY_MARKER_TIME, barrierMarkerSentMs } from '../events/marker-event.js';
+import { storePublishedEvent } from './call-receipts.js';
+import { deadLetterReason, isStoreDown, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
+import { messageIdentityOf } from './trigger-handlers.js';
+
+const NEWER_FORMAT_RETRY_MS = seconds(30);
+/** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */
+const NEWER_FORMAT_MAX_WAIT_MS = hours(24);
+
+export function createEventHandler(
+  name: string,
+  deps: () => IntakeDependencies,
+  redact: Redact | undefined,
+  codec: WorkflowCodec | undefined,
+): HandlerDefinition {
+  const decodedEvents = new WeakSet<object>();
+  return defineHandler({
+    name: eventTopicName(name),
+    source: eventTopicWithCodec(name, codec, (event) => decodedEvents.add(event)),
+    subscription: EVENT_SUBSCRIPTION,
+    // Preserve the order of events for each workflow id.
+    type: 'key-shared',
+    ordering: 'key',
+    redact,
+    handle: (delivery) => {
+      const { payload, publishTimeMs } = delivery;
+      if (isNewerFormat(payload)) return deferUntilWorkerUpgrade(name, delivery, deps());
+      if (!decodedEvents.has(payload)) deps().plainDataWarning?.checkTopicEvent(name, payload, publishTimeMs);
+      return handle(name, delivery, deps(), { redact, hasCodec: codec !== undefined });
+    },
+  });
+}
+
+/** A start needs an id, so that its redelivery cannot begin another run. */
+function ensureEventId(delivery: Delivery<EventMessage>): EventMessage {
+  const { payload } = delivery;
+  return payload.eventId === undefined ? { ...payload, eventId: messageIdentityOf(delivery) } : payload;
+}
+
+function deferUntilWorkerUpgrade(
+  name: string,
+  { payload, publishTimeMs }: Delivery<EventMessage>,
+  deps: IntakeDependencies,
+): Outcome {
+  const problem = 'problem' in payload ? String(payload.problem) : undefined;
+  const reason = problem ?? `the event has format ${payload.v}, but this release reads format 1; upgrade Pulsework`;
+  if (deps.clock.now() - publishTimeMs >= NEWER_FORMAT_MAX_WAIT_MS) return poison(reason);
+  deps.logger.warn(`workflow event deferred: ${problem ?? 'it has a newer format; upgrade Pulsework'}`, {
+    workflow: name,
+    format: payload.v,
+  });
+  return defer(NEWER_FORMAT_RETRY_MS, reason);
+}
+
+async function handle(
+  name: string,
+  delivery: Delivery<EventMessage>,
+  deps: IntakeDependencies,
+  { redact, hasCodec }: { readonly redact: Redact | undefined; readonly hasCodec: boolean },
+): Promise<Outcome> {
+  const { payload, properties } = delivery;
+  const { id, kind } = payload;
+  try {
+    if (barrierMarkerSentMs(payload) !== WAKE_ONLY_MARKER_TIME) {
+      const result = await storePublishedEvent(
+        name,
+        ensureEventId(delivery),
+        deps.telemetry.contextOf(properties),
+        deps,
+      );
+      // Like `signalWithStart`, a start that carries a signal is rejected if the workflow has ended.
+      const reason =
+        kind === 'start' || result.kind === 'invalid' ? deadLetterReason(name, payload, result) : undefined;
+      if (reason !== undefined && hasCodec && result.kind === 'invalid') {
+        // A schema's message can quote the value, and the properties of a dead letter are not encoded.
+        deps.logger.warn('workflow event rejected', {
+          workflow: name,
+          id,
+          reason: redactText(reason.message, redact),
+        });
+        return poison('the event is invalid; the log line "workflow event rejected" has the cause');
+      }
+      if (reason !== undefined) return poison(reason);
+      if (result.kind === 'reply') {
+        if (wakesWorkflow(payload, result)) deps.wake({ name, id }, false);
+        return success(eventTopic(result.parent).message(result.reply, { key: result.reply.id }));
+      }
+    }
+  } catch (error) {
+    if (!(await isStoreDown(error, deps))) return retry(toError(error));
+    return dependencyDown(`workflow store ${deps.storeName}`, { reason: toError(error) });
+  }
+  deps.wake({ name, id }, kind === 'terminate');
+  return success();
+}

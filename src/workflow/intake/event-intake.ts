@@ -1,0 +1,134 @@
+// Validates an event and writes it to the store. Shared by the event topic, callers and the relay.
+import { PulseworkError, isPermanentError, toError, type ErrorCode } from '../../core/base/errors.js';
+import type { MessageProperties } from '../../core/message/properties.js';
+import type { StepDonePayload } from '../../core/records/step-address.js';
+import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
+import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import { describeKey, runReplacedError, workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
+import { describeLimitViolation } from '../events/event-limits.js';
+import type { ChildResult, EventMessage, InboxMessage } from '../events/event-message.js';
+import { namesRun } from '../events/run-identity.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { findAddressedRun } from './addressed-run.js';
+import { appendEvent } from './append-event.js';
+import { findValidationProblem } from './event-validation.js';
+import { restartIfSignalsUnread } from './id-reuse.js';
+import { STORED_RESULT, type IntakeResult } from './intake-result.js';
+import { parentCommandOf, replyToParent } from './parent-replies.js';
+import type { PlainDataWarning } from '../base/plain-data-warning.js';
+import { rejectChildStart, storeStart, type StartDependencies } from './start-intake.js';
+
+/** Errors that no single event can cause. */
+const STORE_OUTAGE_CODES: readonly ErrorCode[] = ['STORE_FULL', 'STORE_NOT_WRITABLE', 'ALREADY_CLOSED'];
+
+export interface IntakeDependencies extends StartDependencies, Pick<ActivationDependencies, 'telemetry' | 'outgoing'> {
+  /** Only a worker with a workflow codec has this. */
+  readonly plainDataWarning?: PlainDataWarning | undefined;
+  /** Queues the workflow on this worker. */
+  wake(key: WorkflowKey, terminates: boolean): void;
+}
+
+/** @throws store errors */
+export async function storeEvent(
+  name: string,
+  event: EventMessage,
+  context: MessageProperties | undefined,
+  deps: IntakeDependencies,
+): Promise<IntakeResult> {
+  const key = { name, id: event.id };
+  try {
+    const problem = describeLimitViolation(event) ?? (await findValidationProblem(key, event, deps));
+    if (problem !== undefined) {
+      const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(key)}: ${problem}`);
+      const failure = toFailureEvent(event, error);
+      if (failure !== undefined) return await appendEvent(key, failure, context, deps);
+      return rejectEvent(key, event, error, deps);
+    }
+    if (event.kind === 'start') return await storeStart(key, event, context, deps);
+    if (event.kind === 'result') return await answerResultRequest(key, event, deps);
+    if (event.kind !== 'restart') return await appendEvent(key, event, context, deps);
+    await beginRunForUnreadSignals(key, context, deps);
+    return STORED_RESULT;
+  } catch (error) {
+    if (isPermanentError(error)) return rejectEvent(key, event, toError(error), deps);
+    throw error;
+  }
+}
+
+/** @returns whether the workflow has ended with signals that begin its next run */
+export async function beginRunForUnreadSignals(
+  key: WorkflowKey,
+  context: MessageProperties | undefined,
+  deps: IntakeDependencies,
+): Promise<boolean> {
+  const previous = await deps.store('reading a workflow', (store) => store.read(key));
+  const policy = deps.versions(key.name)[0]?.options.idReuse;
+  return previous !== undefined && restartIfSignalsUnread(previous, policy, context, deps);
+}
+
+/** Whether the event may have given its workflow something to do. */
+export function wakesWorkflow(event: EventMessage, result: IntakeResult): boolean {
+  return event.kind !== 'result' && (result.kind === 'stored' || (event.kind === 'start' && event.detached === true));
+}
+
+async function answerResultRequest(
+  key: WorkflowKey,
+  request: Extract<EventMessage, { kind: 'result' }>,
+  deps: IntakeDependencies,
+): Promise<IntakeResult> {
+  const record = await (namesRun(request)
+    ? findAddressedRun(key, request, deps)
+    : deps.store('reading a workflow', (store) => store.get(key)));
+  // A workflow that this worker does not register may belong to a service with another store.
+  if (record === undefined && deps.versions(key.name).length === 0) return { kind: 'unknown' };
+  if (record !== undefined && !hasEnded(record.status)) return STORED_RESULT;
+  const end =
+    record === undefined
+      ? { error: toRedactedJournalError((namesRun(request) ? runReplacedError : workflowNotFoundError)(key)) }
+      : { value: record.result, error: record.error };
+  return replyToParent(request, 'result', end);
+}
+
+/** Returns why a message must be dead-lettered, if it must. A dead letter is the only way to tell its sender. */
+export function deadLetterReason(name: string, { id }: EventMessage, result: IntakeResult): Error | undefined {
+  if (result.kind === 'invalid') return result.error;
+  if (result.kind !== 'stored' || result.ignoreReason !== 'ended') return undefined;
+  const remedy = 'a redrive delivers it only if the workflow is retried or deleted first';
+  return wrongStateError({ name, id }, `has ended, so the signal was not delivered; ${remedy}`);
+}
+
+/** Distinguishes an outage from an event that cannot be stored, by writing a signal that expires immediately. */
+export async function isStoreDown(error: unknown, deps: IntakeDependencies): Promise<boolean> {
+  if (error instanceof PulseworkError && STORE_OUTAGE_CODES.includes(error.code)) return true;
+  const probe: WorkflowEvent = { kind: 'signal', name: 'probe', eventId: deps.newSeed() };
+  const times = { nowMs: deps.clock.now(), keepMs: 0 };
+  try {
+    await deps.storeOnce('probing the workflow store', (store) =>
+      store.append({ name: 'pulsework/probe', id: 'probe' }, probe, times),
+    );
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+/** Replaces the unacceptable result of a child or remote step with a failure, because the workflow is waiting for it. */
+function toFailureEvent(event: EventMessage, error: Error): InboxMessage | undefined {
+  if (event.kind !== 'child-ended' && event.kind !== 'step-done') return undefined;
+  const { run, at, seed, attempt, isReply } = event.payload as StepDonePayload & ChildResult;
+  const payload = {
+    run,
+    at,
+    seed,
+    isReply,
+    error: toRedactedJournalError(error),
+    ...(event.kind === 'step-done' && { attempt, retry: false }),
+  };
+  const eventId = `invalid/${run}/${at}/${payload.attempt ?? 0}@${seed}`;
+  return { v: 1, id: event.id, kind: event.kind, eventId, payload };
+}
+
+function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, deps: IntakeDependencies): IntakeResult {
+  const command = event.kind === 'start' ? parentCommandOf(event) : undefined;
+  return command === undefined ? { kind: 'invalid', error } : rejectChildStart(key, command, error, deps);
+}

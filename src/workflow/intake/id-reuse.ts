@@ -1,0 +1,116 @@
+// Starts a new run under the id of an ended workflow, if the `idReuse` option of its definition allows that.
+import {
+  hasEnded,
+  type SignalWithStartRequest,
+  type UnreadSignal,
+  type WorkflowStatus,
+} from '../../core/records/workflow-journal.js';
+import type {
+  NewWorkflow,
+  WorkflowEvent,
+  WorkflowKey,
+  WorkflowRecord,
+  WorkflowSnapshot,
+} from '../../ports/workflow-store.js';
+import type { IdReusePolicy } from '../define/definition.js';
+import { unsupportedByStoreError } from '../define/workflow-errors.js';
+import { createStartCarryOverEvent } from '../events/event-ids.js';
+import { decodeEvent } from '../events/inbox-item.js';
+import { createSignalWithStartEvent, permitsIdReuse } from '../events/start-requests.js';
+import { unreadSignals } from '../replay/run-origin.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+
+export type IdReuseDependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'newSeed' | 'feed'> & {
+  readonly storeName: string;
+};
+type UnreadSignalWithStart = UnreadSignal & { readonly start: SignalWithStartRequest };
+
+export function allowsReuse(policy: IdReusePolicy | undefined, status: WorkflowStatus): boolean {
+  return hasEnded(status) && (policy === 'after-end' || (policy === 'after-failure' && status !== 'completed'));
+}
+
+/** Whether a new run receives all unread signals that came with a start, whenever they arrived. */
+export function passesOnAllSignals(
+  policy: IdReusePolicy | undefined,
+  { status, error }: Pick<WorkflowRecord, 'status' | 'error'>,
+): boolean {
+  const wasStopped = status === 'terminated' || (status === 'cancelled' && error?.code !== 'WORKFLOW_TIMED_OUT');
+  return allowsReuse(policy, status) && !wasStopped;
+}
+
+/** The signal that began a run cannot begin another one, so code that never reads it does not restart for ever. */
+export function startsNextRun(signal: UnreadSignal, { startId }: WorkflowRecord): signal is UnreadSignalWithStart {
+  return signal.start !== undefined && signal.eventId !== startId;
+}
+
+/**
+ * Replaces the ended workflow. The new run first receives the signals that `previous` passes on, and then `request`.
+ * @returns false if another start was faster
+ */
+export async function startNextRun(
+  previous: WorkflowSnapshot,
+  policy: IdReusePolicy | undefined,
+  workflow: NewWorkflow,
+  request: WorkflowEvent | undefined,
+  deps: IdReuseDependencies,
+): Promise<boolean> {
+  const { name, id, run, seed } = previous.record;
+  const nowMs = deps.clock.now();
+  const numbers = { run: run + 1, runOffset: run, createdMs: nowMs, runStartedMs: nowMs };
+  const record = { name, id, ...workflow, ...numbers, status: 'running', waits: [] } as const;
+  const inbox = [
+    ...signalsForNextRun(previous, policy).map(createSignalWithStartEvent),
+    ...(request === undefined ? [] : [request]),
+  ];
+  const next = { record, journal: [], inbox, replacesSeed: seed, keepsEventIds: true };
+  const isStored = await deps.store('starting a workflow', async (store) => store.restore?.(next));
+  if (isStored === undefined) throw unsupportedByStoreError(deps.storeName, 'id reuse', 'restore');
+  if (isStored)
+    deps.feed.emit({ workflow: name, id, run: record.run, atMs: nowMs, kind: 'started', version: record.version });
+  return isStored;
+}
+
+/** Begins the next run if the ended workflow has signals to pass on. @returns whether it has */
+export async function restartIfSignalsUnread(
+  previous: WorkflowSnapshot,
+  policy: IdReusePolicy | undefined,
+  context: NewWorkflow['context'],
+  deps: IdReuseDependencies,
+): Promise<boolean> {
+  const [first] = signalsForNextRun(previous, policy);
+  if (first === undefined) return false;
+  const workflow = { ...first.start, seed: deps.newSeed(), startId: first.eventId, ...(context && { context }) };
+  await startNextRun(previous, policy, workflow, undefined, deps);
+  return true;
+}
+
+export function signalsForNextRun(
+  previous: WorkflowSnapshot,
+  policy: IdReusePolicy | undefined,
+): readonly UnreadSignalWithStart[] {
+  if (!allowsReuse(policy, previous.record.status)) return [];
+  const signals = unreadSignals(previous).filter((signal) => startsNextRun(signal, previous.record));
+  if (passesOnAllSignals(policy, previous.record)) return signals;
+  // A cancellation or termination applies to the signals before it. A later one begins a run, as it would after the end.
+  const stopSeq = latestStopSeq(previous) ?? Infinity;
+  return signals.filter(({ seq = 0 }) => seq > stopSeq);
+}
+
+function latestStopSeq({ journal, inbox }: WorkflowSnapshot): number | undefined {
+  const unread = inbox.findLast((event) => ['cancel', 'terminate'].includes(decodeEvent(event).kind));
+  // A later entry is the end of a grace period, which has no position.
+  return (unread ?? journal.find((entry) => entry.kind === 'cancelled'))?.seq;
+}
+
+/** Call before `continueAsNew` empties the journal, which tells handles whether their start joined this run. */
+export async function carryOverStarts(
+  key: WorkflowKey,
+  policy: IdReusePolicy | undefined,
+  deps: Pick<IdReuseDependencies, 'store' | 'clock' | 'newSeed'>,
+): Promise<void> {
+  if (!permitsIdReuse(policy)) return;
+  const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
+  const event = snapshot && createStartCarryOverEvent(snapshot, deps.newSeed());
+  const times = { nowMs: deps.clock.now(), keepMs: 0 };
+  if (event !== undefined) await deps.store('storing a workflow event', (store) => store.append(key, event, times));
+}

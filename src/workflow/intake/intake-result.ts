@@ -1,0 +1,19 @@
+// What became of an event that was given to the store.
+import type { EventMessage } from '../events/event-message.js';
+
+export interface StoredResult {
+  readonly kind: 'stored';
+  /** `replaced` means that the event names a run that no longer exists. */
+  readonly ignoreReason?: 'exists' | 'ended' | 'replaced' | undefined;
+  /** For a start: the `startId` of the run that took it, if that is known. */
+  readonly startId?: string | undefined;
+}
+
+/** `stored` includes duplicates and events that come too late. `unknown` means that the workflow does not exist. */
+export type IntakeResult =
+  | StoredResult
+  | { readonly kind: 'unknown' }
+  | { readonly kind: 'invalid'; readonly error: Error }
+  | { readonly kind: 'reply'; readonly parent: string; readonly reply: EventMessage };
+
+export const STORED_RESULT: StoredResult = { kind: 'stored' };

@@ -1,0 +1,243 @@
+// Stores a start: creates the workflow, joins its current run, or begins the next run under the same id.
+import type { MessageProperties } from '../../core/message/properties.js';
+import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
+import type {
+  NewWorkflow,
+  WorkflowEvent,
+  WorkflowKey,
+  WorkflowSnapshot,
+  WorkflowStoreCapabilities,
+} from '../../ports/workflow-store.js';
+import type { IdReusePolicy } from '../define/definition.js';
+import { WorkflowError, describeKey } from '../define/workflow-errors.js';
+import { withEventIdsOf } from '../events/event-ids.js';
+import { signalOfStartEvent, type StartEvent } from '../events/event-message.js';
+import { startIdOf } from '../events/run-identity.js';
+import {
+  createSeenIdEvent,
+  createSignalWithStartEvent,
+  createTakenStartsEvent,
+  permitsIdReuse,
+  startRequestId,
+} from '../events/start-requests.js';
+import { messageIdOf } from '../events/workflow-ids.js';
+import { buildRetriedWorkflow } from '../replay/run-origin.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { EARLY_EVENT_RETENTION_MS, appendEvent, chooseStoredId, type AppendDependencies } from './append-event.js';
+import { selectDefinitionToStart } from './event-validation.js';
+import { allowsReuse, startNextRun } from './id-reuse.js';
+import { STORED_RESULT, type IntakeResult } from './intake-result.js';
+import {
+  isChildBeforeRetry,
+  isStartedBy,
+  parentCommandOf,
+  replyToParent,
+  resendChildResult,
+  treatmentOfExistingChild,
+  type ParentCommand,
+} from './parent-replies.js';
+
+export interface StartDependencies extends AppendDependencies {
+  readonly capabilities: WorkflowStoreCapabilities;
+  /** Only a worker has redaction rules. */
+  readonly redact?: ActivationDependencies['redact'];
+}
+
+interface Start {
+  readonly key: WorkflowKey;
+  readonly event: StartEvent;
+  readonly context: MessageProperties | undefined;
+  readonly policy: IdReusePolicy | undefined;
+  /** The workflow that the start creates, if it does. */
+  readonly workflow: NewWorkflow;
+}
+
+const EXISTS_RESULT: IntakeResult = { kind: 'stored', ignoreReason: 'exists' };
+
+/** How many workflows of each name a worker or client has started in its latest millisecond. */
+const START_COUNTS_IN_LATEST_MILLISECOND = new WeakMap<
+  StartDependencies,
+  { readonly atMs: number; readonly counts: Map<string, number> }
+>();
+
+export async function storeStart(
+  key: WorkflowKey,
+  event: StartEvent,
+  context: MessageProperties | undefined,
+  deps: StartDependencies,
+): Promise<IntakeResult> {
+  const versions = deps.versions(key.name);
+  const policy = versions[0] === undefined ? event.idReuse : versions[0].options.idReuse;
+  const version = selectDefinitionToStart(event, versions)?.options.version ?? event.version ?? 0;
+  const request = permitsIdReuse(policy) ? await toStartRequest(key, event, version, deps) : undefined;
+  const { input, attributes = {}, parent, parentSeed } = event;
+  const seed = deps.newSeed();
+  const workflow = {
+    version,
+    input,
+    seed,
+    startId: request?.eventId ?? seed,
+    attributes,
+    parent,
+    ...(context !== undefined && { context }),
+    ...(parentSeed !== undefined && { parentSeed }),
+  };
+  const start = { key, event, context, policy, workflow };
+  const result = await (request === undefined
+    ? startWithoutIdReuse(start, deps)
+    : startWithIdReuse(start, { ...request, ...(context !== undefined && { context }) }, deps));
+  return result === STORED_RESULT ? confirmStart(event, request?.eventId) : result;
+}
+
+/** @param startId set if the workflow's id can be reused */
+function confirmStart(event: StartEvent, startId: string | undefined): IntakeResult {
+  const command = event.detached === true ? parentCommandOf(event) : undefined;
+  if (command !== undefined) return replyToParent(command, 'started', { startId });
+  return startId === undefined ? STORED_RESULT : { kind: 'stored', startId };
+}
+
+/** A rejected child start is reported to the waiting parent. */
+export function rejectChildStart(
+  key: WorkflowKey,
+  command: ParentCommand,
+  error: Error,
+  { logger, redact }: StartDependencies,
+): IntakeResult {
+  const about = { workflow: key.name, id: key.id, parent: describeKey(command.parent), error };
+  logger.error('child workflow could not be started', about);
+  return replyToParent(command, 'refused', { error: toRedactedJournalError(error, redact) });
+}
+
+async function toStartRequest(
+  key: WorkflowKey,
+  event: StartEvent,
+  version: number,
+  deps: StartDependencies,
+): Promise<WorkflowEvent> {
+  const { parent, parentSeed, input, attributes = {} } = event;
+  if (parent !== undefined)
+    return createSeenIdEvent(startRequestId(messageIdOf({ record: parent, idSeed: parentSeed }, parent.at)));
+  const signal = signalOfStartEvent(event);
+  if (signal === undefined) {
+    const eventId = event.eventId ?? deps.newSeed();
+    const id = startRequestId(eventId);
+    return event.hasHandle === true ? createTakenStartsEvent(eventId, [id]) : createSeenIdEvent(id);
+  }
+  const { name = '', payload } = signal;
+  const eventId = await chooseStoredId(key, signal, deps);
+  return createSignalWithStartEvent({ kind: 'signal', eventId, name, payload, start: { version, input, attributes } });
+}
+
+async function startWithoutIdReuse(start: Start, deps: StartDependencies): Promise<IntakeResult> {
+  // The store buffers an early signal, so the workflow never runs without it.
+  const signal = signalOfStartEvent(start.event);
+  const sent = signal && (await appendEvent(start.key, signal, start.context, deps, true));
+  if (sent?.kind === 'stored' && sent.ignoreReason === 'ended') return sent;
+  return (await createWorkflow(start, deps)) ? STORED_RESULT : handleExistingWorkflow(start, deps);
+}
+
+async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: StartDependencies): Promise<IntakeResult> {
+  const { key, event, policy, workflow } = start;
+  const times = { nowMs: deps.clock.now(), keepMs: EARLY_EVENT_RETENTION_MS };
+  // `previous` is read before the append that finds the request new, so two copies of a request cannot begin two runs.
+  let previous: WorkflowSnapshot | undefined;
+  let answer: string;
+  while (
+    (answer = await deps.store('storing a workflow event', (store) => store.append(key, request, times))) === 'ended'
+  ) {
+    if (previous !== undefined && hasEnded(previous.record.status)) {
+      if (event.hasHandle === true && event.signal === undefined && !allowsReuse(policy, previous.record.status))
+        return { kind: 'stored', ignoreReason: 'exists', startId: startIdOf(previous.record) };
+      if (isChildBeforeRetry(previous.record, event) || !allowsReuse(policy, previous.record.status))
+        return startWithoutIdReuse(start, deps);
+      if (await startNextRun(previous, policy, workflow, request, deps)) return STORED_RESULT;
+    }
+    previous = await deps.store('reading a workflow', (store) => store.read(key));
+  }
+  if (await createWorkflow(start, deps)) return STORED_RESULT;
+  if (event.hasHandle !== true || answer !== 'added') return handleExistingWorkflow(start, deps);
+  // The start has joined a run. One that is older than the request must be that run.
+  const record = await deps.store('reading a workflow', (store) => store.get(key));
+  const startId = record !== undefined && record.createdMs < times.nowMs ? startIdOf(record) : undefined;
+  return { kind: 'stored', ignoreReason: 'exists', startId };
+}
+
+/** Usually a duplicate start. If this parent did not start the workflow, fail the child: it would never report back. */
+async function handleExistingWorkflow(start: Start, deps: StartDependencies): Promise<IntakeResult> {
+  const { key, event } = start;
+  const command = parentCommandOf(event);
+  if (command === undefined) return EXISTS_RESULT;
+  const existing = await deps.store('reading a workflow', (store) => store.get(key));
+  if (existing === undefined) return STORED_RESULT;
+  if (isStartedBy(command, existing)) {
+    const isAnswered = hasEnded(existing.status) && event.detached !== true;
+    return isAnswered ? resendChildResult(existing, command.parent) : STORED_RESULT;
+  }
+  const treatment = treatmentOfExistingChild(existing, { ...event, ...command });
+  if (treatment !== 'reject' && (await hasParentMovedOn(command, deps))) return EXISTS_RESULT;
+  if (treatment === 'restart' && (await restartChild(start, deps))) return STORED_RESULT;
+  if (treatment === 'wait') {
+    // The child's end makes the parent send the start again.
+    const about = { workflow: key.name, id: key.id, parent: describeKey(command.parent) };
+    const earlier = isChildBeforeRetry(existing, event)
+      ? 'its run from before the retry'
+      : 'the run of a deleted parent';
+    deps.logger.warn(`child workflow starts again once ${earlier} has ended`, about);
+    return EXISTS_RESULT;
+  }
+  const rule = `workflow ${describeKey(key)} already exists and was not started by this parent; use a different child id`;
+  return rejectChildStart(key, command, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), deps);
+}
+
+/** A late copy of an earlier parent's start must not take over the child of the current parent. */
+async function hasParentMovedOn({ parent, parentSeed }: ParentCommand, deps: StartDependencies): Promise<boolean> {
+  const record = await deps.store('reading a workflow', (store) => store.get({ name: parent.name, id: parent.id }));
+  return record !== undefined && parentSeed !== undefined && record.seed !== parentSeed;
+}
+
+/** Runs a left-over child again. @returns false if the store cannot do that */
+async function restartChild(start: Start, deps: StartDependencies): Promise<boolean> {
+  const source = await deps.store('reading a workflow', (store) => store.read(start.key));
+  if (source === undefined) return createWorkflow(start, deps);
+  const { input, attributes, version, parent, parentSeed, seed, startId } = start.workflow;
+  const { record } = source;
+  if (record.parentSeed === parentSeed) return true;
+  // A child that has continued as new no longer has the input that started it.
+  const isSameInput = record.run > 1 && start.event.hasSameInput === true;
+  const resumes =
+    start.event.retry === 'resume' && (isSameInput || JSON.stringify(input) === JSON.stringify(record.input));
+  const fresh = { input, attributes, version, retries: record.run, runOffset: record.run };
+  const isReusable = permitsIdReuse(start.policy);
+  const recordOverrides = { parent, parentSeed, ...((!resumes || isReusable) && { startId }), ...(!resumes && fresh) };
+  const retried = buildRetriedWorkflow(resumes ? source : { record, journal: [], inbox: [] }, {
+    seed,
+    nowMs: deps.clock.now(),
+    recordOverrides,
+  });
+  const rules = { capabilities: deps.capabilities, permitsIdReuse: isReusable, keepsAllSignals: true };
+  const workflow = resumes ? withEventIdsOf(source, retried, rules) : { ...retried, keepsEventIds: isReusable };
+  // If the store returns false, a duplicate of this event was faster.
+  return (await deps.store('starting a workflow', async (store) => store.restore?.(workflow))) !== undefined;
+}
+
+/** @returns whether the workflow was created */
+async function createWorkflow({ key, workflow }: Start, deps: StartDependencies): Promise<boolean> {
+  const { version } = workflow;
+  const atMs = deps.clock.now();
+  const startRank = nextStartOrderTiebreaker(key.name, atMs, deps);
+  const ranked = startRank > 0 ? { ...workflow, startRank } : workflow;
+  const isNew = await deps.store('starting a workflow', (store) => store.start(key, ranked, atMs));
+  if (!isNew || !deps.feed.hasListeners) return isNew;
+  const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;
+  deps.feed.emit(progress);
+  return true;
+}
+
+/** Limits admit workflows in the order of their starts, which the time alone does not settle. */
+function nextStartOrderTiebreaker(name: string, atMs: number, deps: StartDependencies): number {
+  const latest = START_COUNTS_IN_LATEST_MILLISECOND.get(deps);
+  const counts = latest?.atMs === atMs ? latest.counts : new Map<string, number>();
+  const rank = counts.get(name) ?? 0;
+  START_COUNTS_IN_LATEST_MILLISECOND.set(deps, { atMs, counts: counts.set(name, rank + 1) });
+  return rank;
+}

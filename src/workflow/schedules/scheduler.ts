@@ -1,0 +1,173 @@
+// The controller of one schedule. A workflow's id and its start's event id contain the tick, so repeating a start has no effect.
+import { minutes } from '../../core/base/options.js';
+import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
+import type { LogFields } from '../../ports/logger.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { nextPollAtMs, type Controller, type ControllerResult } from '../events/controller-record.js';
+import type { EventMessage } from '../events/event-message.js';
+import { startIdOf } from '../events/run-identity.js';
+import { withoutCodec } from '../events/stored-records.js';
+import { storeEvent, type IntakeDependencies } from '../intake/event-intake.js';
+import {
+  MAX_QUEUED_TICKS,
+  SCHEDULE_ID_SEARCH_ATTRIBUTE,
+  SCHEDULE_RECORD_PREFIX,
+  applyCommand,
+  firstTickAfterCatchUp,
+  queueDueTicks,
+  applyOverlapPolicy,
+  workflowIdForTick,
+  withScheduledStarts,
+  type ScheduleCommand,
+  type ScheduleState,
+} from './schedule-state.js';
+
+/** `running` is listed twice, so that a workflow that is resumed between two queries is not missed. */
+const UNFINISHED_STATUSES_TO_LIST = ['running', 'blocked', 'stuck', 'running'] as const;
+/** Further workflows are found once these have ended. */
+const MAX_LISTED_WORKFLOWS = 100;
+
+type Dependencies = IntakeDependencies & { readonly leaseMs: number };
+
+export function createScheduleController(
+  key: WorkflowKey,
+  deps: Dependencies,
+): Controller<ScheduleState, ScheduleCommand> {
+  const own = new Scheduler(key, deps);
+  return (state, commands) => own.runIteration(state, commands);
+}
+
+class Scheduler {
+  readonly #workflowName: string;
+  readonly #scheduleId: string;
+  readonly #deps: Dependencies;
+
+  constructor({ name, id }: WorkflowKey, deps: Dependencies) {
+    this.#workflowName = name.slice(SCHEDULE_RECORD_PREFIX.length);
+    this.#scheduleId = id;
+    this.#deps = deps;
+  }
+
+  async runIteration(
+    stored: ScheduleState,
+    commands: readonly ScheduleCommand[],
+  ): Promise<ControllerResult<ScheduleState>> {
+    // Read the time first: a pause that arrives during the starts must still prevent later ticks.
+    const nowMs = this.#deps.clock.now();
+    const commanded = commands.reduce(
+      (state, command) => this.#applyCommand(state, command),
+      await this.#startDueWorkflows(stored),
+    );
+    const state = await this.#enforceOverlapPolicy(queueDueTicks(this.#applyCatchUpPolicy(commanded, nowMs), nowMs));
+    const { starting, queued, nextMs } = state;
+    if (starting.length > 0) return { state, nextRunAt: 'now' };
+    if (queued[0] === undefined) return { state, nextRunAt: nextMs };
+    const pollMs = nextPollAtMs(state.lastStartMs ?? queued[0], nowMs);
+    return { state, nextRunAt: queued.length < MAX_QUEUED_TICKS ? Math.min(pollMs, nextMs ?? Infinity) : pollMs };
+  }
+
+  #applyCommand(state: ScheduleState, command: ScheduleCommand): ScheduleState {
+    const { kind, atMs } = command;
+    const fromMs = state.queued[0] ?? state.nextMs ?? Infinity;
+    if ((kind === 'pause' || kind === 'delete') && fromMs < atMs)
+      this.#deps.logger.warn('schedule dropped due ticks: it was paused or deleted before they started', {
+        ...this.#logFields,
+        fromMs,
+        beforeMs: atMs,
+      });
+    return applyCommand(state, command);
+  }
+
+  async #startDueWorkflows(state: ScheduleState): Promise<ScheduleState> {
+    if (state.starting.length === 0) return state;
+    let error: Error | undefined;
+    for (const { id, input, attributes } of state.starting) {
+      error = await this.#send({
+        v: 1,
+        kind: 'start',
+        id,
+        eventId: id,
+        input,
+        attributes: { ...attributes, [SCHEDULE_ID_SEARCH_ATTRIBUTE]: this.#scheduleId },
+      });
+      if (error !== undefined)
+        this.#deps.logger.error('schedule could not start its workflow; correct it with schedules.set()', {
+          ...this.#logFields,
+          error,
+        });
+    }
+    return {
+      ...state,
+      starting: [],
+      lastStartMs: this.#deps.clock.now(),
+      error: error && toRedactedJournalError(error, this.#deps.redact).message,
+    };
+  }
+
+  #applyCatchUpPolicy(state: ScheduleState, nowMs: number): ScheduleState {
+    // A takeover after a crash delays ticks by a lease, which must not count as missing them.
+    const nextMs = firstTickAfterCatchUp(state, nowMs - Math.max(minutes(1), 2 * this.#deps.leaseMs), nowMs);
+    if (nextMs !== state.nextMs)
+      this.#deps.logger.warn('schedule skipped missed ticks; set catchUp to "all" to run them', {
+        ...this.#logFields,
+        fromMs: state.nextMs,
+        beforeMs: nextMs,
+      });
+    return { ...state, nextMs };
+  }
+
+  async #enforceOverlapPolicy(state: ScheduleState): Promise<ScheduleState> {
+    // A triggered workflow has to exist before a tick can overlap with it.
+    if (state.queued.length === 0 || state.starting.length > 0) return state;
+    const overlap = state.options?.overlap ?? 'allow';
+    const busy = overlap === 'allow' ? [] : await this.#listUnfinishedWorkflows(state.lastId);
+    if (overlap === 'replace')
+      for (const record of busy) {
+        const eventId = `replace-${record.retries ?? 0}-${record.runOffset ?? 0}`;
+        await this.#send({ v: 1, kind: 'cancel', id: record.id, eventId, startId: startIdOf(record) });
+      }
+    const { start, keep } = applyOverlapPolicy(state, busy.length > 0);
+    const ticks = state.queued.length - start.length - keep.length;
+    if (ticks > 0)
+      this.#deps.logger.warn('schedule skipped ticks: its previous workflow has not ended', {
+        ...this.#logFields,
+        ticks,
+        id: busy[0]?.id,
+      });
+    return withScheduledStarts(
+      { ...state, queued: keep },
+      start.map((tickMs) => workflowIdForTick(this.#scheduleId, tickMs)),
+    );
+  }
+
+  /** Includes triggered, retried and forked workflows. The latest one may have removed its search attribute. */
+  async #listUnfinishedWorkflows(lastId: string | undefined): Promise<readonly WorkflowRecord[]> {
+    const filter = {
+      name: this.#workflowName,
+      attributes: { [SCHEDULE_ID_SEARCH_ATTRIBUTE]: this.#scheduleId },
+      limit: MAX_LISTED_WORKFLOWS,
+    };
+    const found = await this.#deps.store('listing workflows', async (decoding) => {
+      const store = withoutCodec(decoding);
+      const records = lastId === undefined ? [] : [await store.get({ name: this.#workflowName, id: lastId })];
+      for (const status of UNFINISHED_STATUSES_TO_LIST) records.push(...(await store.list({ ...filter, status })));
+      return records;
+    });
+    const unfinished = found.flatMap((record) => (record === undefined || hasEnded(record.status) ? [] : record));
+    return [...new Map(unfinished.map((record) => [record.id, record])).values()];
+  }
+
+  /** @returns the reason if the event is rejected */
+  async #send(event: EventMessage): Promise<Error | undefined> {
+    const { id, kind } = event;
+    const context = this.#deps.telemetry.contextOf({}, { workflow: this.#workflowName, id, kind });
+    const result = await storeEvent(this.#workflowName, event, context, this.#deps);
+    if (result.kind === 'invalid') return result.error;
+    this.#deps.dispatch({ name: this.#workflowName, id }, false);
+    return undefined;
+  }
+
+  get #logFields(): LogFields {
+    return { workflow: this.#workflowName, schedule: this.#scheduleId };
+  }
+}

@@ -1,0 +1,27 @@
+// The controllers that a worker runs for each of its workflow types.
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
+import { createStartOrderController, hasNoRunningWorkflow } from '../limits/start-order.js';
+import { createLimiterController, isLimiterUnused } from '../limits/limiter.js';
+import { SCHEDULE_RECORD_PREFIX, isScheduleDeleted } from '../schedules/schedule-state.js';
+import { createScheduleController } from '../schedules/scheduler.js';
+import type { IntakeDependencies } from '../intake/event-intake.js';
+import { ControllerActivation, type ControllerDependencies } from './controller-activation.js';
+
+type AnyControllerActivation = Pick<ControllerActivation<never, never>, keyof ControllerActivation<never, never>>;
+
+/** Returns undefined if the key belongs to a workflow. */
+export function createControllerActivation(
+  key: WorkflowKey,
+  deps: ControllerDependencies & IntakeDependencies,
+): AnyControllerActivation | undefined {
+  if (key.name.startsWith(SCHEDULE_RECORD_PREFIX))
+    return new ControllerActivation(key, deps, createScheduleController(key, deps), isScheduleDeleted);
+  if (key.name.startsWith(LIMITER_RECORD_PREFIX))
+    return new ControllerActivation(key, deps, createLimiterController(key, deps), isLimiterUnused);
+  if (key.name.startsWith(START_ORDER_RECORD_PREFIX))
+    return new ControllerActivation(key, deps, createStartOrderController(key, deps), () =>
+      hasNoRunningWorkflow(key, deps),
+    );
+  return undefined;
+}

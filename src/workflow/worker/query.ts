@@ -1,0 +1,96 @@
+// Answers a query by replaying the workflow's journal and then its pending events. No commands are performed.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { endsWithin } from '../../core/base/waits.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import { Execution, type ExecutionDependencies } from '../replay/execution.js';
+import { parseQueryResult, queryError, type QueryCall } from '../client/query-call.js';
+import { normalizeQuerySchemas } from '../define/decorated-methods.js';
+import { toStoredValue } from '../define/plain-value.js';
+import { validateStoredValue, type DeclaredWorkflow } from '../define/runnable-workflow.js';
+import { WorkflowError, describeKey, workflowNotFoundError } from '../define/workflow-errors.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { Inbox } from './activation/inbox.js';
+import { immediateResultEntry } from './commands/new-commands.js';
+
+const MAX_SIMULATED_COMMAND_RESULTS = 1_000;
+
+export type QueryDependencies = ExecutionDependencies &
+  Pick<ActivationDependencies, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
+
+export async function runQuery(machine: QueryDependencies, call: QueryCall): Promise<unknown> {
+  const { workflow, value } = await computeStoredQueryAnswer(machine, call);
+  return parseQueryResult(workflow, call, value);
+}
+
+/** Returns the answer in its stored form, and the definition that gave it. */
+export async function computeStoredQueryAnswer(
+  machine: QueryDependencies,
+  call: QueryCall,
+  storeCall: QueryDependencies['storeOnce'] = (what, read) => machine.storeOnce(what, read),
+): Promise<{ readonly workflow: DeclaredWorkflow; readonly value: unknown }> {
+  const { key, name, timeoutMs = Infinity } = call;
+  const snapshot = await storeCall('reading a workflow', (store) => store.read(key));
+  const about = { workflow: key };
+  if (snapshot === undefined) throw workflowNotFoundError(key);
+  const workflow = machine.workflowFor(snapshot.record);
+  if (workflow === undefined) {
+    const message = `no definition of workflow ${JSON.stringify(key.name)} version ${snapshot.record.version} is registered on this worker`;
+    throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
+  }
+  const input = await validateStoredValue(normalizeQuerySchemas(workflow.options.queries?.[name]).input, call.input);
+  if ('problem' in input) throw queryError(call, `was rejected: ${input.problem}`);
+  const execution = new Execution(workflow, snapshot.record, machine);
+  await execution.replay(snapshot.journal);
+  if (execution.problem !== undefined) throw execution.problem;
+  await applyPendingEvents(
+    execution,
+    new Inbox(snapshot.record, hasEnded(snapshot.record.status) ? [] : snapshot.inbox),
+    machine,
+  );
+  const answer: ((input: unknown) => unknown) | undefined = execution.queryHandlers.get(name);
+  if (answer === undefined) {
+    const known = [...execution.queryHandlers.keys()].join(', ') || 'none';
+    const message = `workflow ${describeKey(key)} has no query ${JSON.stringify(name)}; registered queries: ${known}`;
+    throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
+  }
+  const answering = (async () => toStoredValue(await answer(input.value), 'it'))();
+  // The replay goes no further, so a handler that awaits an open operation of the workflow never returns.
+  if (!(await endsWithin(machine.clock, Promise.allSettled([answering]), timeoutMs))) {
+    const message = `query ${JSON.stringify(name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; its handler must not wait for the workflow's operations`;
+    throw new PulseworkError('CALL_TIMED_OUT', message);
+  }
+  try {
+    return { workflow, value: await answering };
+  } catch (error) {
+    throw queryError(call, `cannot be answered: ${toError(error).message}`, { cause: error });
+  }
+}
+
+/** Makes a signal visible to its sender before a worker has recorded it. */
+async function applyPendingEvents(
+  execution: Execution,
+  inbox: Inbox,
+  { clock, random }: QueryDependencies,
+): Promise<void> {
+  if (inbox.has('terminate')) return;
+  // The limit stops a workflow that publishes in an endless loop.
+  for (let assumed = 0; !execution.isOver && assumed < MAX_SIMULATED_COMMAND_RESULTS;) {
+    const nowMs = clock.now();
+    // A worker completes a publish without waiting, before it takes the next event.
+    const publish = execution.open.find(({ kind }) => kind === 'publish');
+    if (publish !== undefined) {
+      assumed += 1;
+      await execution.apply({ kind: 'completed', at: publish.at, atMs: nowMs });
+      continue;
+    }
+    const ready = immediateResultEntry(execution, nowMs);
+    if (ready !== undefined) {
+      assumed += 1;
+      await execution.apply(ready);
+      continue;
+    }
+    const taken = await inbox.takeNextApplicable(execution, { nowMs, random });
+    if (taken === undefined) return;
+    if (taken.entry !== undefined) await execution.apply(execution.annotate(taken.entry));
+  }
+}

@@ -1,0 +1,89 @@
+// A worker's hourly pass over the records of its own workflow types. Other services may share the store.
+import { toError } from '../../core/base/errors.js';
+import { days, hours } from '../../core/base/options.js';
+import type { WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
+import { controllerIdleLimitMs } from './controller-activation.js';
+import { WAITER_PAGE_RECORD_NAME, waiterPagesOf } from '../limits/waiter-queue.js';
+import { listStoredRecords, removeRecord, type CallStore } from '../events/stored-records.js';
+import { controllerNamesOf, queryNameOf, recordNamesOf } from '../client/record-names.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+
+/** Finished workflows may outlive `retentionMs` by this much. */
+const UPKEEP_INTERVAL_MS = hours(1);
+const PURGE_BATCH_SIZE = 1_000;
+/** Nobody waits for a query of this age. */
+const ABANDONED_RECORD_AGE_MS = days(1);
+
+type Dependencies = Pick<ActivationDependencies, 'storeOnce' | 'clock' | 'logger' | 'names' | 'wake' | 'turn'> & {
+  readonly retentionMs: number;
+};
+
+export class StoreUpkeep {
+  readonly #deps: Dependencies;
+  #nextPassMs = -Infinity;
+  #isStopped = false;
+  readonly #callStore: CallStore = (what, call) =>
+    this.#isStopped ? Promise.reject(new Error('the worker has stopped')) : this.#deps.storeOnce(what, call);
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+  }
+
+  /** Call with each scan. Never rejects. */
+  async runIfDue(): Promise<void> {
+    const { clock, logger, names } = this.#deps;
+    const nowMs = clock.now();
+    if (nowMs < this.#nextPassMs) return;
+    this.#nextPassMs = Infinity;
+    try {
+      await this.#purgeFinished(nowMs);
+      for (const name of names) {
+        await this.#wakeIdleControllers(name, nowMs);
+        await this.#removeAbandonedRecords(name, nowMs);
+      }
+      this.#nextPassMs = nowMs + UPKEEP_INTERVAL_MS;
+    } catch (error) {
+      if (!this.#isStopped) logger.warn('expired workflow records were not deleted', { error: toError(error) });
+      this.#nextPassMs = nowMs;
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  async #purgeFinished(nowMs: number): Promise<void> {
+    const { names: own, retentionMs } = this.#deps;
+    // Nothing reads a page that has ended, and older releases do not mark its type.
+    const names = [...own.flatMap(recordNamesOf), WAITER_PAGE_RECORD_NAME];
+    const request = { names, nowMs, endedBeforeMs: nowMs - retentionMs, limit: PURGE_BATCH_SIZE };
+    while ((await this.#callStore('purging finished workflows', (store) => store.purge(request))) >= PURGE_BATCH_SIZE)
+      await this.#deps.turn();
+  }
+
+  /** A turn deletes an unused controller, and encodes the state of any other with the current key. */
+  async #wakeIdleControllers(workflow: string, nowMs: number): Promise<void> {
+    const beforeMs = nowMs - controllerIdleLimitMs(this.#deps.retentionMs);
+    for (const name of controllerNamesOf(workflow))
+      for await (const page of listStoredRecords(this.#callStore, { name, status: 'running' }))
+        for (const { id, runStartedMs } of page) if (runStartedMs <= beforeMs) this.#deps.wake({ name, id }, false);
+  }
+
+  /** A query for a version that no worker has stays unanswered, and a crash can leave a page that no limiter knows. */
+  async #removeAbandonedRecords(workflow: string, nowMs: number): Promise<void> {
+    const old = { status: 'running', createdBeforeMs: nowMs - ABANDONED_RECORD_AGE_MS } as const;
+    const remove = (key: WorkflowKey): Promise<unknown> =>
+      this.#callStore('deleting a record', async (store) => store.delete && removeRecord(store, key, nowMs));
+    const removeAll = async (filter: Partial<WorkflowFilter>, isInUse?: () => Promise<boolean>): Promise<void> => {
+      for await (const page of listStoredRecords(this.#callStore, { ...filter, ...old })) {
+        if (page.length === 0 || (await isInUse?.()) === true) return;
+        for (const { name, id } of page) await remove({ name, id });
+      }
+    };
+    await removeAll({ name: queryNameOf(workflow) });
+    await removeAll(
+      waiterPagesOf(workflow),
+      async () => (await this.#callStore('counting workflows', (store) => store.count([workflow]))).length > 0,
+    );
+  }
+}
