@@ -72,15 +72,15 @@ export type { DeadLetterChoice, RedeliveryStrategy, Settlement } from './core/ou
 export type { Redact } from './core/outcome/redaction.js';
 export { days, hours, minutes, seconds } from './core/base/options.js';
 
-export { NegativeAckTracker } from './redelivery/negative-ack-tracker.js';
-export type { HeldMessage, NackedMessage } from './redelivery/negative-ack-tracker.js';
-export type { NegativeAckTrackerOptions } from './redelivery/negative-ack-options.js';
-export { KeyGuards } from './redelivery/key-guards.js';
-export type { KeyedMessage } from './redelivery/key-guards.js';
-export { OrderedAdmission } from './redelivery/ordered-admission.js';
-export type { Admission, OrderedAdmissionOptions, ReturnReason } from './redelivery/ordered-admission.js';
-export { AckTimeoutTracker } from './redelivery/ack-timeout-tracker.js';
-export type { AckTimeoutTrackerOptions } from './redelivery/ack-timeout-tracker.js';
+export { NegativeAckTracker } from './messaging/redelivery/negative-ack-tracker.js';
+export type { HeldMessage, NackedMessage } from './messaging/redelivery/negative-ack-tracker.js';
+export type { NegativeAckTrackerOptions } from './messaging/redelivery/negative-ack-options.js';
+export { KeyGuards } from './messaging/redelivery/key-guards.js';
+export type { KeyedMessage } from './messaging/redelivery/key-guards.js';
+export { OrderedAdmission } from './messaging/redelivery/ordered-admission.js';
+export type { Admission, OrderedAdmissionOptions, ReturnReason } from './messaging/redelivery/ordered-admission.js';
+export { AckTimeoutTracker } from './messaging/redelivery/ack-timeout-tracker.js';
+export type { AckTimeoutTrackerOptions } from './messaging/redelivery/ack-timeout-tracker.js';
 
 // errors
 export { ConfigurationError, ERROR_CODES, PulseworkError, TransportError } from './core/base/errors.js';
@@ -132,8 +132,8 @@ export type {
   TransportObserver,
 } from './ports/transport.js';
 export { consoleLogger } from './system/console-logger.js';
-export { pinoLogger } from './system/pino-logger.js';
-export type { PinoLike } from './system/pino-logger.js';
+export { pinoLogger } from './reporting/pino-logger.js';
+export type { PinoLike } from './reporting/pino-logger.js';
 export { currentDelivery } from './system/current-delivery.js';
 export { systemClock } from './system/system-clock.js';
 export type { ConsoleLoggerOptions, LogLevel } from './system/console-logger.js';

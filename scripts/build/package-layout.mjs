@@ -6,7 +6,7 @@ import { ROOT } from '../step.mjs';
 export const DIST = join(ROOT, 'dist');
 export const COMMONJS = join(DIST, 'cjs');
 /** The folder of shared chunks. `src/operations/installed-codec.ts` relies on its depth. */
-export const CHUNKS = 'src/chunks';
+export const CHUNKS = 'src/messaging/chunks';
 export const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
 
 /** @param {string} path */

@@ -6,7 +6,7 @@ import { RuntimeRef } from '../runtime/runtime-ref.js';
 import { Runtime, type ApplicationLifecycleHooks } from '../runtime/runtime.js';
 import { consoleLogger } from '../system/console-logger.js';
 import { systemEnvironment } from '../system/environment.js';
-import { safeLogger } from '../system/safe-logger.js';
+import { safeLogger } from '../reporting/safe-logger.js';
 import { systemClock } from '../system/system-clock.js';
 import { WorkflowsRef } from '../workflow/workflows-ref.js';
 import { Workflows } from '../workflow/workflows.js';

@@ -5,7 +5,7 @@ import { isClosedError } from '../core/base/errors.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { Clock } from '../ports/clock.js';
 import type { Subscription } from '../ports/transport.js';
-import type { StallRegistry } from '../system/stall-registry.js';
+import type { StallRegistry } from '../reporting/stall-registry.js';
 import type { TimedCalls } from './base/timed-calls.js';
 import { ProducerBatchDrain } from './producer-batch-drain.js';
 import { ConsumerLoop } from './consumer-loop.js';

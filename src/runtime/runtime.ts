@@ -10,7 +10,7 @@ import { redactedError } from '../core/outcome/redacted-error.js';
 import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
-import { StallRegistry } from '../system/stall-registry.js';
+import { StallRegistry } from '../reporting/stall-registry.js';
 import {
   RefCountedResolvers,
   type ExtensionContext,

@@ -6,7 +6,7 @@ import type { Clock } from '../ports/clock.js';
 import type { PauseReason, StallHealth } from '../ports/runtime-view.js';
 import type { RuntimeStall } from '../ports/operation-stall-tracker.js';
 import type { SubscriptionState } from '../ports/transport.js';
-import type { StallRegistry } from '../system/stall-registry.js';
+import type { StallRegistry } from '../reporting/stall-registry.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
 import { STORE_RETRY_DELAY_MS } from './invoke/attempt-recorder.js';
 import type { HandlerPlan } from './plan/handler-plan.js';

@@ -5,7 +5,7 @@ import { checkOptions, option, type OptionTable } from '../core/base/option-tabl
 import { OptionChecker } from '../core/base/options.js';
 import type { LogFields, Logger } from '../ports/logger.js';
 import { systemEnvironment } from './environment.js';
-import { UNREADABLE_VALUE_TEXT, copyFieldsSafely } from './log-fields.js';
+import { UNREADABLE_VALUE_TEXT, copyFieldsSafely } from '../reporting/log-fields.js';
 import { systemClock } from './system-clock.js';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';

@@ -9,7 +9,7 @@ import { BATCH_OPTIONS } from '../../src/core/handler/batch-handler.js';
 import { DELIVERY_PAUSE_OPTIONS } from '../../src/core/handler/delivery-pause.js';
 import { DEFAULT_TRANSACTIONAL_OPTIONS } from '../../src/core/handler/transactional-options.js';
 import { deadLetterTopicName, defineHandler, retryTopicName, success, type HandlerOptions } from '../../src/index.js';
-import { NEGATIVE_ACK_TRACKER_DEFAULTS } from '../../src/redelivery/negative-ack-options.js';
+import { NEGATIVE_ACK_TRACKER_DEFAULTS } from '../../src/messaging/redelivery/negative-ack-options.js';
 import { HANDLER_OPTIONS } from '../../src/runtime/plan/handler-options.js';
 import { planHandler, type HandlerPlan } from '../../src/runtime/plan/handler-plan.js';
 import { RUNTIME_OPTIONS, resolveRuntimeOptions } from '../../src/runtime/plan/runtime-options.js';

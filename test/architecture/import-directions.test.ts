@@ -17,8 +17,9 @@ const BELOW_OPERATIONS = [
   'src/plugins',
   'src/schemas',
   'src/runtime',
-  'src/chunks',
+  'src/messaging/chunks',
   'src/system',
+  'src/reporting',
   'src/ports',
   'src/core',
 ];
@@ -27,21 +28,28 @@ const BELOW_OPERATIONS = [
 const RULES: Readonly<Record<string, Rule>> = {
   'src/core': { parts: [], packages: [SCHEMA] },
   'src/ports': { parts: ['src/core'], packages: [] },
-  'src/system': { parts: ['src/ports', 'src/core'], packages: ['node:'] },
-  'src/redelivery': { parts: ['src/ports', 'src/core'], packages: [] },
-  'src/chunks': { parts: ['src/ports', 'src/core'], packages: [] },
-  'src/transactions': { parts: ['src/ports', 'src/core'], packages: [] },
-  'src/subscriptions': { parts: ['src/transactions', 'src/ports', 'src/core'], packages: [] },
+  'src/reporting': { parts: ['src/ports', 'src/core'], packages: [] },
+  'src/messaging/publishing': { parts: ['src/system', 'src/ports', 'src/core'], packages: [] },
+  'src/system': { parts: ['src/reporting', 'src/ports', 'src/core'], packages: ['node:'] },
+  'src/messaging/redelivery': { parts: ['src/ports', 'src/core'], packages: [] },
+  'src/messaging/chunks': { parts: ['src/ports', 'src/core'], packages: [] },
+  'src/messaging/transactions': { parts: ['src/ports', 'src/core'], packages: [] },
+  'src/messaging/subscriptions': { parts: ['src/messaging/transactions', 'src/ports', 'src/core'], packages: [] },
   'src/broker': { parts: ['src/ports', 'src/core'], packages: [] },
-  'src/runtime': { parts: ['src/redelivery', 'src/system', 'src/ports', 'src/core'], packages: [SCHEMA] },
+  'src/runtime': {
+    parts: ['src/messaging/redelivery', 'src/system', 'src/reporting', 'src/ports', 'src/core'],
+    packages: [SCHEMA],
+  },
   'src/transports/embedded': {
     parts: [
       'src/broker',
-      'src/subscriptions',
-      'src/chunks',
-      'src/transactions',
-      'src/redelivery',
+      'src/messaging/subscriptions',
+      'src/messaging/chunks',
+      'src/messaging/transactions',
+      'src/messaging/redelivery',
       'src/system',
+      'src/messaging/publishing',
+      'src/reporting',
       'src/ports',
       'src/core',
     ],
@@ -49,18 +57,27 @@ const RULES: Readonly<Record<string, Rule>> = {
   },
   'src/transports/wire': {
     parts: [
-      'src/subscriptions',
-      'src/chunks',
-      'src/transactions',
-      'src/redelivery',
+      'src/messaging/subscriptions',
+      'src/messaging/chunks',
+      'src/messaging/transactions',
+      'src/messaging/redelivery',
       'src/system',
+      'src/messaging/publishing',
+      'src/reporting',
       'src/ports',
       'src/core',
     ],
     packages: ['node:', 'snappyjs', '@hpcc-js/wasm-zstd'],
   },
   'src/transports/pulsar': {
-    parts: ['src/subscriptions', 'src/system', 'src/ports', 'src/core'],
+    parts: [
+      'src/messaging/subscriptions',
+      'src/system',
+      'src/messaging/publishing',
+      'src/reporting',
+      'src/ports',
+      'src/core',
+    ],
     packages: ['pulsar-client'],
   },
   'src/schemas': {
@@ -110,7 +127,7 @@ const RULES: Readonly<Record<string, Rule>> = {
       'src/stores/memory',
       'src/runtime',
       'src/broker',
-      'src/redelivery',
+      'src/messaging/redelivery',
       'src/system',
       'src/ports',
       'src/core',
@@ -119,7 +136,15 @@ const RULES: Readonly<Record<string, Rule>> = {
   },
   // Entry points re-export the parts they stand for.
   'src/index.ts': {
-    parts: ['src/runtime', 'src/redelivery', 'src/stores/memory', 'src/system', 'src/ports', 'src/core'],
+    parts: [
+      'src/runtime',
+      'src/messaging/redelivery',
+      'src/stores/memory',
+      'src/system',
+      'src/reporting',
+      'src/ports',
+      'src/core',
+    ],
     packages: [],
   },
   // It also picks where the transactions of a broker in memory are kept: brokers and transports know only ports.
@@ -178,8 +203,8 @@ function partOf(path: string): string {
   if (ENTRY_FILES.includes(path)) return path;
   const folders = path.split('/').slice(0, -1);
   if (folders[0] !== 'src') return folders[0] ?? '';
-  const hasAdapters = folders[1] === 'transports' || folders[1] === 'stores';
-  return folders.slice(0, hasAdapters ? 3 : 2).join('/');
+  const hasParts = ['transports', 'stores', 'messaging'].includes(folders[1] ?? '');
+  return folders.slice(0, hasParts ? 3 : 2).join('/');
 }
 
 function mayImport(part: string, imported: string): boolean {

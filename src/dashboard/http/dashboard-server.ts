@@ -6,7 +6,7 @@ import { extname } from 'node:path';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Logger } from '../../ports/logger.js';
-import { LimitedLogger } from '../../system/limited-logger.js';
+import { LimitedLogger } from '../../reporting/limited-logger.js';
 import { systemClock } from '../../system/system-clock.js';
 import { DEFAULT_HOST, DEFAULT_PORT, type DashboardOptions } from '../dashboard-options.js';
 import { previewText } from '../value-preview.js';

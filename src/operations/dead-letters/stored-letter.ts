@@ -1,5 +1,5 @@
 // Interprets the properties of a dead letter, whichever client wrote it. Fields are computed on demand to keep scans fast.
-import { ENTRY_METADATA_PROPERTY } from '../../chunks/unreadable-message.js';
+import { ENTRY_METADATA_PROPERTY } from '../../messaging/chunks/unreadable-message.js';
 import { formatMessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';

@@ -4,7 +4,7 @@ import { isError } from '../../core/base/errors.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { Clock } from '../../ports/clock.js';
 import type { LogLineLevel, LogFields, Logger } from '../../ports/logger.js';
-import { LimitedLogger } from '../../system/limited-logger.js';
+import { LimitedLogger } from '../../reporting/limited-logger.js';
 
 export interface HandlerLogOptions {
   readonly logger: Logger;

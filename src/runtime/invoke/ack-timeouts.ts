@@ -4,7 +4,7 @@ import { PulseworkError, toError } from '../../core/base/errors.js';
 import { retryAfter } from '../../core/outcome/outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import { dueTimeAfter } from '../../redelivery/negative-ack-tracker.js';
+import { dueTimeAfter } from '../../messaging/redelivery/negative-ack-tracker.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';

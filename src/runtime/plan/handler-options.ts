@@ -10,7 +10,7 @@ import { isTopic } from '../../core/message/topic.js';
 import { checkRedact } from '../../core/outcome/redaction.js';
 import { suggestBackoffCall, checkRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import { DEAD_LETTER_CHOICES } from '../../core/outcome/settlement.js';
-import { MIN_ACK_TIMEOUT_MS } from '../../redelivery/ack-timeout-tracker.js';
+import { MIN_ACK_TIMEOUT_MS } from '../../messaging/redelivery/ack-timeout-tracker.js';
 import { Effects } from '../effects/effects.js';
 import { Idempotency } from '../effects/idempotent.js';
 

@@ -4,7 +4,7 @@ import { evictOldest } from '../../core/base/bounded.js';
 import { EntryMap } from '../../core/client/entry-map.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock } from '../../ports/clock.js';
-import { NegativeAckTracker } from '../../redelivery/negative-ack-tracker.js';
+import { NegativeAckTracker } from '../../messaging/redelivery/negative-ack-tracker.js';
 import type { StallCause } from '../base/publish-failure.js';
 import type { ArrivedMessage } from './arrived-message.js';
 import { BatchEntry } from './batch-entry.js';

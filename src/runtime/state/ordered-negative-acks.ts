@@ -5,7 +5,7 @@ import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Subscription } from '../../ports/transport.js';
-import { KeyGuards, orderKeyUnlessChunked } from '../../redelivery/key-guards.js';
+import { KeyGuards, orderKeyUnlessChunked } from '../../messaging/redelivery/key-guards.js';
 import { canBeNackedIndividually } from './individual-nack.js';
 import type { TopicConnections } from './topic-connections.js';
 

@@ -1,5 +1,5 @@
 // Publishes an oversized message as one entry per chunk, each with the same metadata.
-import { MAX_CHUNKS_PER_MESSAGE, chunkUuid, chunkedMessagePosition } from '../../chunks/chunk.js';
+import { MAX_CHUNKS_PER_MESSAGE, chunkUuid, chunkedMessagePosition } from '../../messaging/chunks/chunk.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { ProducerHandle } from '../../broker/clients/producer-handle.js';

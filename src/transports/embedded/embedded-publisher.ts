@@ -1,7 +1,7 @@
 // A publisher on the embedded broker: a producer for each partition, and the choice of the partition. The receipt comes when
 // the broker's store has the message.
 import { alreadyClosed } from '../../broker/base/broker-errors.js';
-import { newChunkUuidSuffix } from '../../chunks/chunk.js';
+import { newChunkUuidSuffix } from '../../messaging/chunks/chunk.js';
 import { isClosedError, toError } from '../../core/base/errors.js';
 import { Fifo } from '../../core/base/fifo.js';
 import { Alarm } from '../../core/base/timers.js';
@@ -17,7 +17,7 @@ import { transactionKey } from '../../core/message/transaction-id.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Publisher } from '../../ports/transport.js';
 import { systemEnvironment } from '../../system/environment.js';
-import { transactionFromOptions, type OpenTransaction } from '../../transactions/open-transaction.js';
+import { transactionFromOptions, type OpenTransaction } from '../../messaging/transactions/open-transaction.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import type { ProducerHandle } from '../../broker/clients/producer-handle.js';
 import { partitionFor } from '../../broker/topics/routing.js';

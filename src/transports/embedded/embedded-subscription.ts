@@ -5,9 +5,9 @@ import type { InitialPosition, SubscriptionSpec } from '../../core/message/subsc
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { PrefetchControl } from '../../ports/prefetch-control.js';
 import type { TransportObserver } from '../../ports/transport.js';
-import { ExtendedSubscription, type ExtendedChannel } from '../../subscriptions/extended-subscription.js';
-import { PermitFlow } from '../../subscriptions/permit-flow.js';
-import type { ChannelFlow } from '../../subscriptions/topic-channel.js';
+import { ExtendedSubscription, type ExtendedChannel } from '../../messaging/subscriptions/extended-subscription.js';
+import { PermitFlow } from '../../messaging/subscriptions/permit-flow.js';
+import type { ChannelFlow } from '../../messaging/subscriptions/topic-channel.js';
 import { TopicAttachment } from './topic-attachment.js';
 import type { TopicSource } from './topic-source.js';
 

@@ -2,7 +2,7 @@
 // idempotent (T-35, T-36).
 import type { BrokerTransactions } from '../../broker/transactions/broker-transactions.js';
 import { ConflictingEndError, hasTransactionEndedCode } from '../../broker/transactions/transaction-errors.js';
-import type { CoordinatorClient } from '../../transactions/open-transaction.js';
+import type { CoordinatorClient } from '../../messaging/transactions/open-transaction.js';
 
 export function createCoordinatorClient(transactions: BrokerTransactions): CoordinatorClient {
   return {

@@ -23,9 +23,9 @@ import type { Capability, PublisherRequest, TopicReader, Transport, TransportObs
 import type { MetadataStore } from '../../ports/metadata-store.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import { keepAlive } from '../../system/keep-alive.js';
-import { safeLogger } from '../../system/safe-logger.js';
+import { safeLogger } from '../../reporting/safe-logger.js';
 import { systemClock } from '../../system/system-clock.js';
-import { TransportReporter } from '../../system/transport-reporter.js';
+import { TransportReporter } from '../../reporting/transport-reporter.js';
 import { warnVisibly } from '../../system/process-warning.js';
 import { alreadyClosed, notSupported } from '../../broker/base/broker-errors.js';
 import type { BrokerOptions } from '../../broker/base/broker-options.js';
@@ -33,10 +33,10 @@ import type { BrokerStore, DurableBrokerStore } from '../../ports/broker-store.j
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { resolveCoordinatorOptions, type CoordinatorOptions } from '../../broker/transactions/coordinator-options.js';
 import { isNonPersistentName } from '../../broker/topics/non-persistent-topic.js';
-import { checkChunking, resolveMaxChunkBytes } from '../../chunks/chunk-options.js';
-import { transactionsUnavailableError } from '../../transactions/transaction-errors.js';
-import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
-import { OpenTransaction } from '../../transactions/open-transaction.js';
+import { checkChunking, resolveMaxChunkBytes } from '../../messaging/chunks/chunk-options.js';
+import { transactionsUnavailableError } from '../../messaging/transactions/transaction-errors.js';
+import { resolveTransactionOptions } from '../../messaging/transactions/transaction-options.js';
+import { OpenTransaction } from '../../messaging/transactions/open-transaction.js';
 import { createCoordinatorClient } from './embedded-transaction.js';
 import { EmbeddedPublisher } from './embedded-publisher.js';
 import { EmbeddedReader } from './embedded-reader.js';

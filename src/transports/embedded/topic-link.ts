@@ -12,7 +12,7 @@ import type { SeekTarget } from '../../core/client/topic-parts.js';
 import { transactionKey } from '../../core/message/transaction-id.js';
 import { unackedLimitError, type UnackedScope } from '../../core/client/unacked-limit.js';
 import type { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
-import type { OpenTransaction } from '../../transactions/open-transaction.js';
+import type { OpenTransaction } from '../../messaging/transactions/open-transaction.js';
 import { BatchAckTracker } from './batch-ack-tracker.js';
 import type { ChunkedMessages } from './chunked-messages.js';
 

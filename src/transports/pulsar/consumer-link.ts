@@ -7,7 +7,7 @@ import { supportsIndividualRedelivery, type SubscriptionSpec } from '../../core/
 import { isMessageIdTarget, type SeekTarget } from '../../core/client/topic-parts.js';
 import { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
 import type { Stall, SubscriptionState } from '../../ports/transport.js';
-import type { TopicChannel } from '../../subscriptions/topic-channel.js';
+import type { TopicChannel } from '../../messaging/subscriptions/topic-channel.js';
 import { ReconnectingConsumer } from './reconnecting-consumer.js';
 import { NEGATIVE_ACK_DELAY_MS, NegativeAckQueue } from './negative-ack-queue.js';
 import type {

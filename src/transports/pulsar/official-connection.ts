@@ -3,8 +3,8 @@
 import { toError } from '../../core/base/errors.js';
 import { releaseOnArrival } from '../../core/base/waits.js';
 import { partitionOf } from '../../core/message/topic-name.js';
-import { safeLogger } from '../../system/safe-logger.js';
-import { TransportReporter } from '../../system/transport-reporter.js';
+import { safeLogger } from '../../reporting/safe-logger.js';
+import { TransportReporter } from '../../reporting/transport-reporter.js';
 import { ClientLog } from './client-log.js';
 import { createClient, hasTokenSupplier } from './create-client.js';
 import { preventGarbageCollection, keepFirstClientAlive, allowGarbageCollection } from './retained-objects.js';

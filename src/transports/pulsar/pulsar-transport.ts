@@ -20,7 +20,7 @@ import type {
   Transport,
   TransportObserver,
 } from '../../ports/transport.js';
-import { safeLogger } from '../../system/safe-logger.js';
+import { safeLogger } from '../../reporting/safe-logger.js';
 import { closeAll, type Closable } from './open-close-all.js';
 import { NEGATIVE_ACK_DELAY_MS } from './negative-ack-queue.js';
 import { OfficialConnection } from './official-connection.js';

@@ -3,7 +3,7 @@
 import { toError } from '../../core/base/errors.js';
 import type { Logger } from '../../ports/logger.js';
 import { collectGarbage } from '../../system/garbage-collection.js';
-import { safeLogger } from '../../system/safe-logger.js';
+import { safeLogger } from '../../reporting/safe-logger.js';
 
 export type TokenSupplier = () => string | Promise<string>;
 

@@ -18,7 +18,7 @@ import {
 import { alreadyClosedError, connectionLostError, requiredSubscriptionPrefix } from './network/server-errors.js';
 import { NamedTopicSource, PatternTopicSource } from './cluster/topic-source.js';
 import { fetchSchema, toSchemaData, toSchemaInfo, type TopicSchema } from './cluster/topic-schema.js';
-import { resolveTransactionOptions } from '../../transactions/transaction-options.js';
+import { resolveTransactionOptions } from '../../messaging/transactions/transaction-options.js';
 import { WireTransactions } from './cluster/wire-transactions.js';
 import { DeadLetterRouter } from './standalone/dead-letter-policy.js';
 import { WireConsumer } from './standalone/wire-consumer.js';

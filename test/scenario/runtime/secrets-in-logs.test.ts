@@ -5,7 +5,7 @@ import { postgresOutbox } from 'pulsework/postgres';
 import { pulsar } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { expect, it, onTestFinished } from 'vitest';
-import { safeLogger } from '../../../src/system/safe-logger.js';
+import { safeLogger } from '../../../src/reporting/safe-logger.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 const SECRET = 'hunter2';

@@ -1,5 +1,5 @@
 // Locates the transaction coordinators of scalable topics. They are separate from the classic ones.
-import { transactionsUnavailableError } from '../../../transactions/transaction-errors.js';
+import { transactionsUnavailableError } from '../../../messaging/transactions/transaction-errors.js';
 import type { Connection } from '../network/connection.js';
 import { connectionLostError, serverError } from '../network/server-errors.js';
 import { advertisedHost } from '../network/service-url.js';

@@ -10,8 +10,11 @@ import {
   toTransactionIdFields,
   type TransactionAction,
 } from '../protocol/transaction-commands.js';
-import type { CoordinatorClient } from '../../../transactions/open-transaction.js';
-import { outcomeUnknownError, transactionsUnavailableError } from '../../../transactions/transaction-errors.js';
+import type { CoordinatorClient } from '../../../messaging/transactions/open-transaction.js';
+import {
+  outcomeUnknownError,
+  transactionsUnavailableError,
+} from '../../../messaging/transactions/transaction-errors.js';
 import { connectToScalableCoordinator, fetchScalableCoordinatorCount } from './scalable-coordinators.js';
 import type { WireContext } from './wire-context.js';
 

@@ -1,6 +1,6 @@
 // State shared by all producers and consumers of a client.
-import { PublishByteBudget } from '../../../system/publish-queue.js';
-import { TransportReporter } from '../../../system/transport-reporter.js';
+import { PublishByteBudget } from '../../../messaging/publishing/publish-queue.js';
+import { TransportReporter } from '../../../reporting/transport-reporter.js';
 import { ConnectionPool } from '../network/connection-pool.js';
 import { SegmentLayoutWatches } from './segment-layout-watches.js';
 import { Lookup } from './lookup.js';

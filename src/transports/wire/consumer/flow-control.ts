@@ -6,7 +6,7 @@ import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { PrefetchControl } from '../../../ports/prefetch-control.js';
-import { PermitFlow } from '../../../subscriptions/permit-flow.js';
+import { PermitFlow } from '../../../messaging/subscriptions/permit-flow.js';
 import { AdaptivePrefetch } from './dispatch/adaptive-prefetch.js';
 import { SurplusPrefetchMonitor } from './surplus-prefetch-monitor.js';
 import type { ConsumerSpec } from './subscribe-command.js';

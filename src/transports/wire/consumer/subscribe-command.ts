@@ -7,7 +7,7 @@ import {
 } from '../../../core/message/subscription-spec.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import type { CommandBody } from '../protocol/commands.js';
-import type { ChunkLimits } from '../../../chunks/chunk.js';
+import type { ChunkLimits } from '../../../messaging/chunks/chunk.js';
 import type { KeyValue, MessageIdData } from '../protocol/message-metadata.js';
 import type { SchemaData } from '../protocol/schema-commands.js';
 

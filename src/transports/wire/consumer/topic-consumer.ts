@@ -1,6 +1,6 @@
 // The wire channel of one topic or partition. Turns entries into messages and settles them, across the registrations
 // that its registrar creates.
-import { DEFAULT_CHUNK_LIMITS, MAX_CHUNKS_PER_MESSAGE } from '../../../chunks/chunk.js';
+import { DEFAULT_CHUNK_LIMITS, MAX_CHUNKS_PER_MESSAGE } from '../../../messaging/chunks/chunk.js';
 import { TransportError, catchIfPromise, toError } from '../../../core/base/errors.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
@@ -8,10 +8,10 @@ import { supportsIndividualRedelivery } from '../../../core/message/subscription
 import { partitionOf } from '../../../core/message/topic-name.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
-import type { ExtendedChannel } from '../../../subscriptions/extended-subscription.js';
-import type { PermitChannel } from '../../../subscriptions/permit-flow.js';
-import { isInEntriesOf, type ChannelOwner } from '../../../subscriptions/topic-channel.js';
-import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+import type { ExtendedChannel } from '../../../messaging/subscriptions/extended-subscription.js';
+import type { PermitChannel } from '../../../messaging/subscriptions/permit-flow.js';
+import { isInEntriesOf, type ChannelOwner } from '../../../messaging/subscriptions/topic-channel.js';
+import type { OpenTransaction } from '../../../messaging/transactions/open-transaction.js';
 import type { WireContext } from '../cluster/wire-context.js';
 import { alreadyClosedError, connectionLostError } from '../network/server-errors.js';
 import type { CommandBody } from '../protocol/commands.js';

@@ -1,9 +1,9 @@
 // Limits the repeated log lines of a wire client.
 import type { Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
-import { LimitedLogger } from '../../../system/limited-logger.js';
-import { OutageLogger, maskVariableText } from '../../../system/outage-logger.js';
-import { safeLogger } from '../../../system/safe-logger.js';
+import { LimitedLogger } from '../../../reporting/limited-logger.js';
+import { OutageLogger, maskVariableText } from '../../../reporting/outage-logger.js';
+import { safeLogger } from '../../../reporting/safe-logger.js';
 
 /** Similar lines allowed per 10 s. The limit is client-wide, because a cluster outage affects every topic. */
 const MAX_LOG_REPEATS = 10;

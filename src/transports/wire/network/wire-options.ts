@@ -12,7 +12,7 @@ import { OptionChecker, minutes, seconds } from '../../../core/base/options.js';
 import { CLOCK_METHODS, type Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
 import { systemEnvironment } from '../../../system/environment.js';
-import type { LimitedLogger } from '../../../system/limited-logger.js';
+import type { LimitedLogger } from '../../../reporting/limited-logger.js';
 import { systemClock } from '../../../system/system-clock.js';
 import type { Authentication } from '../authentication/authentication.js';
 import { resolveKeyRing } from '../encryption/key-ring.js';

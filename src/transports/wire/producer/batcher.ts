@@ -7,7 +7,7 @@ import { OutgoingBatch } from './outgoing-batch.js';
 import type { PendingMessage } from './pending-message.js';
 import type { BatchWriter } from '../protocol/batch.js';
 import type { ResolvedBatching } from '../../../core/message/producer-options.js';
-import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+import type { OpenTransaction } from '../../../messaging/transactions/open-transaction.js';
 
 /** Caps the writer pool, because key-based batching can open one batch per key. */
 const MAX_POOLED_BATCH_WRITERS = 16;

@@ -1,5 +1,5 @@
 // Splits a large message into chunks that fit the broker's limit. Every chunk carries the full metadata.
-import { MAX_CHUNKED_MESSAGE_BYTES, MAX_CHUNKS_PER_MESSAGE, chunkUuid } from '../../../chunks/chunk.js';
+import { MAX_CHUNKED_MESSAGE_BYTES, MAX_CHUNKS_PER_MESSAGE, chunkUuid } from '../../../messaging/chunks/chunk.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import {
   compressIfSmaller,

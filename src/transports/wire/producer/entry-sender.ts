@@ -1,7 +1,7 @@
 // Writes a producer's queued entries to its connection, strictly in order. An entry that has to wait holds back all later
 // ones, to keep their order and because deduplication drops lower sequence ids.
 import { catchIfPromise, toError } from '../../../core/base/errors.js';
-import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+import type { OpenTransaction } from '../../../messaging/transactions/open-transaction.js';
 import type { Connection } from '../network/connection.js';
 import { isEndOfMessage, type PendingEntries, type PendingEntry } from './pending-entries.js';
 import { transactionEndedBeforeSendError } from './publish-errors.js';

@@ -6,7 +6,7 @@ import { messageFieldsOf } from '../protocol/message-fields.js';
 import { defensiveCopy, sizeOf, type PendingMessage } from './pending-message.js';
 import { PendingReceipts } from './pending-receipts.js';
 import { BatchWriter, decodeBatch } from '../protocol/batch.js';
-import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+import type { OpenTransaction } from '../../../messaging/transactions/open-transaction.js';
 
 /** Placeholder for an empty batch. */
 const PLACEHOLDER_MESSAGE: EncodedMessage = { payload: null, properties: {} };

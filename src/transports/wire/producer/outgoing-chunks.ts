@@ -1,5 +1,5 @@
 // Tracks the chunks of an outgoing message, which counts as stored once every chunk has a receipt.
-import { chunkedMessagePosition } from '../../../chunks/chunk.js';
+import { chunkedMessagePosition } from '../../../messaging/chunks/chunk.js';
 import { encodeChunkFrames, type ChunkSizes } from './chunk-encoder.js';
 import type { ProducerContext } from './entry-encoder.js';
 import type { OutgoingBatch } from './outgoing-batch.js';

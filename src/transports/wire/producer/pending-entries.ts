@@ -2,7 +2,7 @@
 // arrive in that order, so a receipt for any entry but the oldest means that an entry or receipt was lost.
 import { Fifo } from '../../../core/base/fifo.js';
 import type { StoredPosition, PendingReceipts } from './pending-receipts.js';
-import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+import type { OpenTransaction } from '../../../messaging/transactions/open-transaction.js';
 
 /** Identifies an entry as a chunk of a message. */
 export interface OutgoingChunk {

@@ -1,7 +1,7 @@
 // A published message on its way to a producer, its size and its copy.
 import type { EncodedMessage } from '../../../core/message/message.js';
 import { NO_PROPERTIES, copyProperties, type MessageProperties } from '../../../core/message/properties.js';
-import type { OpenTransaction } from '../../../transactions/open-transaction.js';
+import type { OpenTransaction } from '../../../messaging/transactions/open-transaction.js';
 
 export interface PendingMessage {
   /** The caller's message, or a copy if it has to wait for capacity. */

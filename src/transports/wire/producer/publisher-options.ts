@@ -10,7 +10,7 @@ import type { AccessMode } from '../../../core/message/access-mode.js';
 import { ConfigurationError } from '../../../core/base/errors.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
 import { OptionChecker, seconds } from '../../../core/base/options.js';
-import { checkChunking, resolveMaxChunkBytes } from '../../../chunks/chunk-options.js';
+import { checkChunking, resolveMaxChunkBytes } from '../../../messaging/chunks/chunk-options.js';
 import {
   checkMetadataProperties,
   checkDiscoveryInterval,

@@ -29,7 +29,7 @@ import {
   messageIdOutOfRangeError,
 } from './publish-errors.js';
 import { ACCESS_MODE_NUMBERS, type ResolvedPublisherOptions } from './publisher-options.js';
-import { SendTimeout } from '../../../system/send-timeout.js';
+import { SendTimeout } from '../../../messaging/publishing/send-timeout.js';
 import {
   SERVER_ERROR_NUMBERS,
   alreadyClosedError,

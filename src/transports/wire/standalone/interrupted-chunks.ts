@@ -3,7 +3,7 @@
 import { comparePositions } from '../../../core/client/entry-order.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import type { ReceiveQueueObserver } from '../../../subscriptions/multi-topic-subscription.js';
+import type { ReceiveQueueObserver } from '../../../messaging/subscriptions/multi-topic-subscription.js';
 
 export class InterruptedChunks implements ReceiveQueueObserver {
   /** `connection` is the last one that lost a chunk. */

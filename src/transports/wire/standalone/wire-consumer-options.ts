@@ -10,14 +10,14 @@ import type {
   SubscriptionType,
 } from '../../../core/message/subscription-spec.js';
 import { fullTopicName, isScalableTopic } from '../../../core/message/topic-name.js';
-import { MIN_ACK_TIMEOUT_MS } from '../../../redelivery/ack-timeout-tracker.js';
+import { MIN_ACK_TIMEOUT_MS } from '../../../messaging/redelivery/ack-timeout-tracker.js';
 import {
   checkMetadataProperties,
   checkDiscoveryInterval,
   toMetadataKeyValues,
   resolveDiscoveryIntervalMs,
 } from '../cluster/producer-consumer-options.js';
-import { DEFAULT_CHUNK_LIMITS, type ChunkLimits } from '../../../chunks/chunk.js';
+import { DEFAULT_CHUNK_LIMITS, type ChunkLimits } from '../../../messaging/chunks/chunk.js';
 import { checkDeadLetterPolicy, type DeadLetterPolicy } from './dead-letter-policy.js';
 import type { ConsumerSpec } from '../consumer/subscribe-command.js';
 import { checkSubscriptionSpec, type ExtraOptionChecks } from './subscription-checks.js';

@@ -4,10 +4,10 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import { sameEntry, type MessageId } from '../../../core/message/message-id.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
-import { KeyGuards, type KeyedMessage } from '../../../redelivery/key-guards.js';
-import { OrderedAdmission, type Admission } from '../../../redelivery/ordered-admission.js';
+import { KeyGuards, type KeyedMessage } from '../../../messaging/redelivery/key-guards.js';
+import { OrderedAdmission, type Admission } from '../../../messaging/redelivery/ordered-admission.js';
 import type { ConsumerRedelivery } from './wire-consumer-redelivery.js';
-import type { ReceiveQueueObserver } from '../../../subscriptions/multi-topic-subscription.js';
+import type { ReceiveQueueObserver } from '../../../messaging/subscriptions/multi-topic-subscription.js';
 import type { WireSubscription } from '../consumer/wire-subscription.js';
 
 export interface ConsumerKeyOrderingDependencies {

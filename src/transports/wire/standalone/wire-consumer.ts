@@ -7,15 +7,15 @@ import type { ReceivedMessage } from '../../../core/message/message.js';
 import { checkMessageId, type MessageId } from '../../../core/message/message-id.js';
 import { StateListener } from '../../../core/client/state-listener.js';
 import type { Subscription, SubscriptionState } from '../../../ports/transport.js';
-import type { Admission } from '../../../redelivery/ordered-admission.js';
-import { checkBeforeSending, transactionFromOptions } from '../../../transactions/open-transaction.js';
+import type { Admission } from '../../../messaging/redelivery/ordered-admission.js';
+import { checkBeforeSending, transactionFromOptions } from '../../../messaging/transactions/open-transaction.js';
 import type { ConsumerKeyOrdering } from './wire-consumer-order.js';
 import type { ConsumerRedelivery, NackedDelivery } from './wire-consumer-redelivery.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import type { InTransaction } from '../../../ports/transaction.js';
 import type { WireSubscription } from '../consumer/wire-subscription.js';
 
-export type { Admission, ReturnReason } from '../../../redelivery/ordered-admission.js';
+export type { Admission, ReturnReason } from '../../../messaging/redelivery/ordered-admission.js';
 
 export interface WireConsumerDependencies {
   readonly redelivery: ConsumerRedelivery;

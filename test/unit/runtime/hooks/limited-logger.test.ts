@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { LimitedLogger } from '../../../../src/system/limited-logger.js';
-import { maskVariableText } from '../../../../src/system/outage-logger.js';
+import { LimitedLogger } from '../../../../src/reporting/limited-logger.js';
+import { maskVariableText } from '../../../../src/reporting/outage-logger.js';
 import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 
 test('the "suppressed repeated log lines" summary quotes the first of the similar lines verbatim, without masking names', () => {

@@ -1,7 +1,7 @@
 // When the adapter reports stalls, in virtual time.
 import { FakeClock } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import { STALL_GRACE_MS } from '../../../../src/system/stall-registry.js';
+import { STALL_GRACE_MS } from '../../../../src/reporting/stall-registry.js';
 import { specOf, take } from '../../../support/pulsar-client/message-kit.js';
 import { observedTransport } from '../../../support/pulsar-client/observed-transport.js';
 import { ScriptedClient, arrival, moduleMaking } from '../../../support/pulsar-client/scripted-client.js';

@@ -1,7 +1,7 @@
 // Maps message ids to the units that the broker settles: an entry, part of a batch, or the chunks of a message.
 import type { EntryPosition, MessageId } from '../../../../core/message/message-id.js';
 import { BatchAcks, ackItemToIdData, type AckItem as BatchAckItem } from './batch-acks.js';
-import { ChunkedMessageAckTracker, ChunkedMessage } from '../../../../chunks/chunked-message-ack-tracker.js';
+import { ChunkedMessageAckTracker, ChunkedMessage } from '../../../../messaging/chunks/chunked-message-ack-tracker.js';
 import type { MessageIdData } from '../../protocol/message-metadata.js';
 import type { SeekTarget } from '../../../../core/client/topic-parts.js';
 

@@ -4,7 +4,7 @@ import { minutes } from '../../../../core/base/options.js';
 import type { SubscriptionSpec } from '../../../../core/message/subscription-spec.js';
 import type { Clock } from '../../../../ports/clock.js';
 import type { Logger } from '../../../../ports/logger.js';
-import { LimitedLogger } from '../../../../system/limited-logger.js';
+import { LimitedLogger } from '../../../../reporting/limited-logger.js';
 import type { Connection } from '../../network/connection.js';
 import type { CommandBody } from '../../protocol/commands.js';
 import type { MessageIdData } from '../../protocol/message-metadata.js';

@@ -9,7 +9,7 @@ import type { Connection } from '../../network/connection.js';
 import type { EntryAcks } from './entry-acks.js';
 import { ACK_TYPE_NUMBERS, type PendingAcks } from './pending-acks.js';
 import type { MessageIdData } from '../../protocol/message-metadata.js';
-import type { OpenTransaction } from '../../../../transactions/open-transaction.js';
+import type { OpenTransaction } from '../../../../messaging/transactions/open-transaction.js';
 
 interface AckRequest {
   readonly ackType: number;

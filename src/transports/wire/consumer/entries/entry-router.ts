@@ -8,10 +8,10 @@ import type { EntryPosition } from '../../../../core/message/message-id.js';
 import { isNonPersistentTopic } from '../../../../core/message/topic-name.js';
 import type { Clock } from '../../../../ports/clock.js';
 import type { Logger } from '../../../../ports/logger.js';
-import type { ChunkLimits } from '../../../../chunks/chunk.js';
-import { ChunkJoiner, type AddChunkResult } from '../../../../chunks/chunk-joiner.js';
-import { ChunkedMessage } from '../../../../chunks/chunked-message-ack-tracker.js';
-import { UnreadableEntries } from '../../../../chunks/unreadable-entries.js';
+import type { ChunkLimits } from '../../../../messaging/chunks/chunk.js';
+import { ChunkJoiner, type AddChunkResult } from '../../../../messaging/chunks/chunk-joiner.js';
+import { ChunkedMessage } from '../../../../messaging/chunks/chunked-message-ack-tracker.js';
+import { UnreadableEntries } from '../../../../messaging/chunks/unreadable-entries.js';
 import type { BatchAckState } from '../acks/batch-acks.js';
 import type { EntryAcks } from '../acks/entry-acks.js';
 import {
