@@ -155,8 +155,14 @@ export type JournalEntry =
       readonly causes?: readonly number[] | undefined;
     };
 
-/** The format of new runs. */
-export const JOURNAL_FORMAT_VERSION = 4;
+/** The newest format that this release reads. */
+export const JOURNAL_FORMAT_VERSION = 5;
+
+/**
+ * The format of new runs. A run moves to format 5 only with an entry that release 1.1 would misread, so workers of
+ * that release can take over all other runs in a rolling upgrade or a rollback.
+ */
+export const INITIAL_JOURNAL_FORMAT = 4;
 
 export type CommandEntry = Extract<JournalEntry, { kind: 'command' }>;
 
@@ -361,7 +367,7 @@ export function createFormatVersionEntry(format: number, atMs: number): CommandE
 /** Notes exist since format 2. They are stored on markers, so they do not affect the numbering of commands. */
 export function createNoteEntry(note: JournalNote, atMs: number): CommandEntry {
   // An origin is the first entry of its run, and so determines the run's format.
-  return { ...createFormatVersionEntry(note.kind === 'origin' ? JOURNAL_FORMAT_VERSION : 2, atMs), note };
+  return { ...createFormatVersionEntry(note.kind === 'origin' ? INITIAL_JOURNAL_FORMAT : 2, atMs), note };
 }
 
 export function createPatchEntry(name: string, turn: number, atMs: number): CommandEntry {
@@ -375,12 +381,6 @@ export function createInputEntry(parsed: ParsedValue | undefined, atMs: number):
 /** False for format markers, which only look like commands. */
 export function isCommandEntry(entry: JournalEntry): entry is CommandEntry & { readonly format?: undefined } {
   return entry.kind === 'command' && entry.format === undefined;
-}
-
-export function isPatchEntry(
-  entry: JournalEntry,
-): entry is CommandEntry & { readonly format: number; readonly turn: number } {
-  return entry.kind === 'command' && entry.format !== undefined && entry.turn !== undefined;
 }
 
 export function noteOf(entry: JournalEntry | undefined): JournalNote | undefined {

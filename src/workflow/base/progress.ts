@@ -1,5 +1,6 @@
 // Converts journal entries to progress events, without side effects.
-import { isPatchEntry, type CommandKind, type JournalEntry } from '../../core/records/workflow-journal.js';
+import { decodeEntry } from '../../core/records/decoded-entry.js';
+import { type CommandKind, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 
@@ -31,7 +32,7 @@ export function progressOf(
   switch (entry.kind) {
     case 'command': {
       const { at, command, name, dueMs, format } = entry;
-      if (format !== undefined && !isPatchEntry(entry)) return undefined;
+      if (format !== undefined && decodeEntry(entry).kind !== 'patch') return undefined;
       return { ...about, kind: 'asked', at, command, name, ...(dueMs !== undefined && { untilMs: dueMs }) };
     }
     case 'cancelled':

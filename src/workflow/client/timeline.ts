@@ -1,9 +1,8 @@
 // Formats a journal as a timeline, with one line per event and times relative to the start of the run.
 import { formatDuration } from '../../core/base/format-duration.js';
+import { decodeMarker } from '../../core/records/decoded-entry.js';
 import {
   hasEnded,
-  isPatchEntry,
-  noteOf,
   type JournalError,
   type JournalNote,
   type WorkflowWait,
@@ -63,9 +62,9 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
       subject,
       detail,
     });
-    const note = noteOf(entry);
-    if (note !== undefined) return describeJournalNote(note, record).map(line);
-    if (isPatchEntry(entry)) return [line([describeWait(entry), 'taken'])];
+    const marker = decodeMarker(entry);
+    if (marker?.kind === 'note') return describeJournalNote(marker.note, record).map(line);
+    if (marker?.kind === 'patch') return [line([`patch ${JSON.stringify(marker.name)}`, 'taken'])];
     if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
       return [line(['timed out', describeTimeout(entry.timeoutMs, entry.graceMs)])];
     const flag: WithIsCondition = 'at' in entry && awaits.get(entry.at) === 'condition' ? { isCondition: true } : {};

@@ -1,10 +1,10 @@
 // Runs a workflow method against a journal. After each entry the method gets one turn to run as far as it can. Replayed
 // and new entries take the same path, so both behave alike. The activation performs the requested commands.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { decodeMarker } from '../../core/records/decoded-entry.js';
 import {
   JOURNAL_FORMAT_VERSION,
   readFormatVersion,
-  noteOf,
   readRunOrigin,
   type CommandEntry,
   type HandledSignal,
@@ -419,10 +419,10 @@ export class Execution {
   #apply(entry: JournalEntry): Promise<void> | undefined {
     this.resultsFromEarlierRun?.applied(entry);
     if (startsTurn(entry)) this.#rules?.randomValues.beginTurn(++this.turn, this.#rules.keptTurns?.turn);
-    const format = readFormatVersion(entry);
-    if (format !== undefined) {
-      this.#format.applyFormatMarker(format);
-      return this.#applyJournalNote(noteOf(entry), entry.atMs);
+    const marker = decodeMarker(entry);
+    if (marker !== undefined) {
+      this.#format.applyFormatMarker(marker.format);
+      return marker.kind === 'note' ? this.#applyJournalNote(marker.note, marker.atMs) : undefined;
     }
     this.#entryCount += 1;
     if (entry.kind === 'completed' && entry.value !== undefined)
@@ -522,8 +522,7 @@ export class Execution {
     return ('keptMs' in entry ? entry.keptMs : undefined) ?? keptTurns?.turn?.keptMs ?? entry.atMs;
   }
 
-  #applyJournalNote(note: JournalNote | undefined, atMs: number): Promise<void> | undefined {
-    if (note === undefined) return undefined;
+  #applyJournalNote(note: JournalNote, atMs: number): Promise<void> | undefined {
     this.#entryCount += 1;
     this.#estimatedPayloadBytes += JSON.stringify(note).length;
     if (note.kind === 'answers') this.updates.recorded(note.answers);

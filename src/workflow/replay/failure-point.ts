@@ -1,10 +1,6 @@
 // Finds where a run went wrong: at `from`, or else at its cancellation or the operation whose error it threw.
-import {
-  isCommandEntry,
-  isPatchEntry,
-  type JournalEntry,
-  type JournalError,
-} from '../../core/records/workflow-journal.js';
+import { decodeEntry } from '../../core/records/decoded-entry.js';
+import { isCommandEntry, type JournalEntry, type JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { stepFailedError } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
@@ -31,7 +27,8 @@ export function findFailurePoint(run: Run, from: string | number | undefined): F
 
 function pointOfCommand({ record, journal }: Run, from: string | number): FailurePoint {
   const named = journal
-    .filter((entry) => isPatchEntry(entry) || isCommandEntry(entry))
+    .filter((entry) => entry.kind === 'command')
+    .filter((entry) => ['patch', 'command'].includes(decodeEntry(entry).kind))
     .filter(({ command }) => command !== 'compensate');
   const first = named.find(({ name, at }) => from === name || (from === at && at >= 0));
   if (first === undefined) {

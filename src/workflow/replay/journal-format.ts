@@ -1,6 +1,6 @@
 // Tracks which replay rules apply to a journal. A journal has format 1 up to its first format marker.
 import {
-  JOURNAL_FORMAT_VERSION,
+  INITIAL_JOURNAL_FORMAT,
   createFormatVersionEntry,
   readFormatVersion,
   type JournalEntry,
@@ -68,7 +68,7 @@ export class JournalFormat {
 
   constructor([first]: readonly JournalEntry[]) {
     this.#isJournalEmpty = first === undefined;
-    this.#initialFormat = first === undefined ? JOURNAL_FORMAT_VERSION : (readFormatVersion(first) ?? 1);
+    this.#initialFormat = first === undefined ? INITIAL_JOURNAL_FORMAT : (readFormatVersion(first) ?? 1);
     this.#currentFormat = this.#initialFormat;
   }
 

@@ -4,7 +4,8 @@
 // Class instances cannot be stored. The schema creates them again on replay, and they receive their recorded fields.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../../core/base/errors.js';
-import type { CommandEntry, JournalEntry, ParsedValue } from '../../core/records/workflow-journal.js';
+import { entriesOfKind, type EntryOfKind } from '../../core/records/decoded-entry.js';
+import type { JournalEntry, ParsedValue } from '../../core/records/workflow-journal.js';
 import { fromStoredValue, toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type ValidationResult } from '../define/runnable-workflow.js';
 
@@ -55,8 +56,8 @@ function withMissingFields(stored: unknown, parsed: unknown): unknown {
   return Array.isArray(parsed) || '$pulsework' in parsed ? stored : { ...parsed, ...mapFields(stored, fill) };
 }
 
-export function findInputEntry(journal: readonly JournalEntry[]): CommandEntry | undefined {
-  return journal.findLast((entry): entry is CommandEntry => entry.kind === 'command' && entry.isInput === true);
+export function findInputEntry(journal: readonly JournalEntry[]): EntryOfKind<'input'> | undefined {
+  return entriesOfKind(journal, 'input').at(-1);
 }
 
 /** Returns a new copy of the value that the workflow code received. */

@@ -1,11 +1,7 @@
 // Answers `flow.patched`. A patch applies unless the code has already finished the turn without it. The journal names
 // each patch and its turn, so one patch can be removed without affecting another.
-import {
-  createPatchEntry,
-  isPatchEntry,
-  type CommandEntry,
-  type JournalEntry,
-} from '../../core/records/workflow-journal.js';
+import { entriesOfKind } from '../../core/records/decoded-entry.js';
+import { createPatchEntry, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type { KeptTurns } from './kept-turns.js';
 import { lastFinishedTurn } from './turns.js';
 
@@ -46,7 +42,7 @@ export class RecordedPatches implements Patches {
     this.#host = host;
     this.#keptTurns = keptTurns;
     this.#lastFinishedTurn = lastFinishedTurn(journal, isBlocked);
-    for (const entry of journal) if (isPatchEntry(entry)) this.#turnByRecordedName.set(entry.name, entry.turn);
+    for (const { name, turn } of entriesOfKind(journal, 'patch')) this.#turnByRecordedName.set(name, turn);
   }
 
   get ignored(): readonly string[] {

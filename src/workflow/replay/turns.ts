@@ -1,8 +1,8 @@
 // Divides a journal into turns. A turn is one event, and everything that the workflow code does until it waits again.
 // Turn 0 is the start of the method. Patches and random values belong to turns, so neither depends on command numbers.
+import { decodeEntry } from '../../core/records/decoded-entry.js';
 import {
   isCommandEntry,
-  isPatchEntry,
   noteOf,
   readFormatVersion,
   readRunOrigin,
@@ -40,10 +40,10 @@ export function splitIntoTurns(journal: readonly JournalEntry[]): readonly Recor
   const turns: RecordedTurn[] = [{ index: -1, event: undefined, commands: [], patches: [] }];
   for (const [index, entry] of journal.entries()) {
     if (startsTurn(entry) && entry !== inherited) turns.push({ index, event: entry, commands: [], patches: [] });
-    if (entry.kind !== 'command') continue;
-    const turn = turns[entry.turn ?? turns.length - 1];
-    if (isPatchEntry(entry)) turn?.patches.push(entry.name);
-    else if (isCommandEntry(entry)) turn?.commands.push(entry);
+    const decoded = decodeEntry(entry);
+    const turn = turns.at(-1);
+    if (decoded.kind === 'patch') turns[decoded.turn]?.patches.push(decoded.name);
+    else if (decoded.kind === 'command') turns[decoded.turn ?? turns.length - 1]?.commands.push(decoded);
     else if (turn !== undefined && isWrittenAfterTurn(entry)) turn.hasNotes = true;
   }
   return turns;

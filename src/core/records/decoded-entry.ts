@@ -1,0 +1,39 @@
+// Gives notes, patches and inputs their own types. The store holds them as format markers, which look like commands
+// so that every release can read them.
+import type { JournalEntry, JournalNote, ParsedValue } from './workflow-journal.js';
+
+type MarkerContent =
+  | { readonly kind: 'note'; readonly note: JournalNote }
+  /** `flow.patched(name)` first returned true in `turn`. */
+  | { readonly kind: 'patch'; readonly name: string; readonly turn: number }
+  /** The workflow's input, as its code received it. */
+  | { readonly kind: 'input'; readonly parsed: ParsedValue | undefined }
+  | { readonly kind: 'format' };
+
+/** `format` is the journal format that a worker must know to replay the entry. */
+export type Marker = MarkerContent & { readonly format: number; readonly atMs: number };
+
+/** A decoded entry of kind `command` is always an operation of the workflow. */
+export type DecodedEntry = JournalEntry | Marker;
+
+export type EntryOfKind<Kind extends DecodedEntry['kind']> = Extract<DecodedEntry, { kind: Kind }>;
+
+export function decodeEntry(entry: JournalEntry): DecodedEntry {
+  return decodeMarker(entry) ?? entry;
+}
+
+export function decodeMarker(entry: JournalEntry): Marker | undefined {
+  if (entry.kind !== 'command' || entry.format === undefined) return undefined;
+  const { format, atMs, note, name, turn, parsed } = entry;
+  if (note !== undefined) return { kind: 'note', note, format, atMs };
+  if (turn !== undefined) return { kind: 'patch', name, turn, format, atMs };
+  if (entry.isInput === true) return { kind: 'input', parsed, format, atMs };
+  return { kind: 'format', format, atMs };
+}
+
+export function entriesOfKind<Kind extends DecodedEntry['kind']>(
+  journal: readonly JournalEntry[],
+  kind: Kind,
+): readonly EntryOfKind<Kind>[] {
+  return journal.map(decodeEntry).filter((entry): entry is EntryOfKind<Kind> => entry.kind === kind);
+}
