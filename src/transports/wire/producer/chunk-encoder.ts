@@ -49,7 +49,7 @@ export function encodeChunkFrames(
   );
   const room = Math.min(maxChunkBytes, maxEntryBytes - headBytes - BOOKKEEPER_HEADROOM_BYTES);
   // Consumers may reject an unchunked entry that exceeds the limit after decompression.
-  const isSmall = payload.length <= room && (body.uncompressedSize ?? 0) <= maxEntryBytes;
+  const isSmall = payload.length <= room && body.uncompressedSize <= maxEntryBytes;
   if (isSmall) return [encodeSendFrame(origin, { producerId, sequenceId, ...inTransaction }, whole, payload)];
   if (room < Math.min(headBytes, maxChunkBytes) || payload.length > MAX_CHUNKED_MESSAGE_BYTES) return undefined;
   const bytes = payload.length > room ? room : Math.ceil(payload.length / 2);

@@ -132,14 +132,15 @@ export function batchSequenceId({ lowestSequenceId, highestSequenceId }: Outgoin
 export interface CompressedPayload {
   readonly payload: Uint8Array;
   readonly compression?: number;
-  readonly uncompressedSize?: number;
+  /** Also set without compression, because compaction recognizes a tombstone by a size of 0. */
+  readonly uncompressedSize: number;
 }
 
 /** Compresses a payload, unless that would not make it smaller. */
 export function compressIfSmaller(payload: Uint8Array, { compression }: ProducerContext): CompressedPayload {
-  if (compression === undefined || payload.length === 0) return { payload };
+  if (compression === undefined || payload.length === 0) return { payload, uncompressedSize: payload.length };
   const smaller = compression.codec.compress(payload);
-  if (smaller.length >= payload.length) return { payload };
+  if (smaller.length >= payload.length) return { payload, uncompressedSize: payload.length };
   return { payload: smaller, compression: compression.number, uncompressedSize: payload.length };
 }
 
