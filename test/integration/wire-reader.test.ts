@@ -128,3 +128,34 @@ test('a reader of a partitioned topic reads all partitions and leaves no subscri
 
   expect(await eventually(subscriptions, (now) => Object.keys(now).length === 0)).toEqual({});
 });
+
+test('a reader at latest receives no history, and shows no backlog for the messages it has read', async ({
+  pulsar,
+}) => {
+  const topic = pulsar.newTopic();
+  await produce(pulsar, topic, names(20));
+  const reader = await readerOf(pulsar, { topic, start: 'latest' });
+  await produce(pulsar, topic, names(6), 3);
+
+  expect(await rest(reader)).toEqual(names(6));
+  await expect
+    .poll(async () => Object.values((await pulsar.admin.stats(topic)).subscriptions))
+    .toMatchObject([{ msgOutCounter: 6, msgBacklog: 0 }]);
+});
+
+test('a compacted reader returns the latest value of each key, without the deleted keys', async ({ pulsar }) => {
+  const topic = pulsar.newTopic();
+  const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl }));
+  const publisher = await client.publisher(topic, { batching: false });
+  for (const [key, text] of [['a', 'old'], ['b', 'kept'], ['a', 'new'], ['c', 'deleted'], ['c']])
+    await publisher.publish({ key, payload: text === undefined ? null : Buffer.from(text), properties: {} });
+  const compaction = `/${topic.replace('://', '/')}/compaction`;
+  await pulsar.admin.call('PUT', compaction);
+  await expect.poll(() => pulsar.admin.call('GET', compaction)).toMatchObject({ status: 'SUCCESS' });
+  await pulsar.admin.unload(topic);
+  await pulsar.admin.trim(topic);
+
+  for (const start of ['earliest', new Date(1)] as const)
+    expect(await rest(await client.reader({ topic, start, readCompacted: true }))).toEqual(['kept', 'new']);
+  expect(await rest(await client.reader({ topic, start: 'latest', readCompacted: true }))).toEqual([]);
+});

@@ -71,6 +71,11 @@ export class ReceiveQueue {
     return this.#items.filter((message): message is ReceivedMessage => message !== undefined && wanted(message));
   }
 
+  some(wanted: (message: ReceivedMessage) => boolean): boolean {
+    for (let i = this.#head; i < this.#items.length; i++) if (wanted(this.#items[i] as ReceivedMessage)) return true;
+    return false;
+  }
+
   /** Removes and returns the matching messages. */
   remove(drop: (message: ReceivedMessage) => boolean): ReceivedMessage[] {
     const dropped: ReceivedMessage[] = [];

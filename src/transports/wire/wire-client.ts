@@ -138,7 +138,7 @@ export class WireClient {
   }
 
   /**
-   * Reads a topic without a durable subscription. A reader acknowledges nothing and leaves no state on the broker.
+   * Reads a topic without a durable subscription. A reader affects no other subscription and leaves no state on the broker.
    * @throws ConfigurationError; TransportError, see `Transport.subscribe`.
    * @example
    * const reader = await client.reader({ topic: 'orders', start: 'earliest' });

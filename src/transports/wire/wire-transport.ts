@@ -100,8 +100,8 @@ export class WireTransport implements Transport {
   }
 
   /** @internal */
-  async reader(topic: string, start: 'earliest' | Date, prefetch?: number): Promise<TopicReader> {
-    return (await this.client.reader({ topic, start, prefetch })).acknowledgeReads();
+  reader(topic: string, start: 'earliest' | Date, prefetch?: number): Promise<TopicReader> {
+    return this.client.reader({ topic, start, prefetch });
   }
 
   /** @internal */

@@ -52,7 +52,8 @@ export function buildSubscribeCommand(
     subType: SUBSCRIPTION_TYPE_NUMBERS[type],
     consumerId,
     consumerName,
-    initialPosition: INITIAL_POSITION_NUMBERS[initialPosition],
+    // For a reader, the broker uses this only if the start id lies after the last message, as the id for `latest` does.
+    initialPosition: INITIAL_POSITION_NUMBERS[startOf === undefined ? initialPosition : 'latest'],
     priorityLevel,
     readCompacted,
     replicateSubscriptionState,

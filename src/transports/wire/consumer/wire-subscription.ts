@@ -231,6 +231,16 @@ export class WireSubscription extends ExtendedSubscription {
     return this.queue.filter(wanted);
   }
 
+  /** @internal */
+  hasQueued(wanted: (message: ReceivedMessage) => boolean): boolean {
+    return this.queue.some(wanted);
+  }
+
+  /** @internal */
+  consumerOf(topic: string): TopicConsumer | undefined {
+    return this.#consumers.get(topic);
+  }
+
   protected get channels(): PerTopicMap<ExtendedChannel> {
     return this.#consumers;
   }

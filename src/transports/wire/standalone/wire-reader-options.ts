@@ -4,7 +4,7 @@ import { checkMessageId, type MessageId } from '../../../core/message/message-id
 import { assertValidOptions, option, type OptionTable } from '../../../core/base/option-table.js';
 import type { OptionChecker } from '../../../core/base/options.js';
 import type { SubscriptionSpec } from '../../../core/message/subscription-spec.js';
-import { fullTopicName, partitionOf } from '../../../core/message/topic-name.js';
+import { fullTopicName, isNonPersistentTopic, partitionOf } from '../../../core/message/topic-name.js';
 import {
   checkMetadataProperties,
   checkDiscoveryInterval,
@@ -25,6 +25,8 @@ export interface WireReaderOptions {
   readonly start: 'earliest' | 'latest' | MessageId | Date;
   /** Whether to include the `start` message, or the current last message for `latest`. @default false */
   readonly startInclusive?: boolean | undefined;
+  /** Reads only the latest message of each key from the compacted part of the topic. @default false */
+  readonly readCompacted?: boolean | undefined;
   /** How many messages to buffer ahead of the application. @default 1000, as in the Java client */
   readonly prefetch?: number | undefined;
   /** Returns an entry that cannot be read as a message with `unreadable` set, instead of skipping it. @default false */
@@ -56,6 +58,7 @@ const READER_OPTIONS = {
     required: 'earliest, latest, a message id or a Date',
   }),
   startInclusive: option.boolean(),
+  readCompacted: option.boolean(),
   prefetch: option.positiveInteger(),
   deliverUnreadable: option.boolean(),
   readerName: option.nonEmptyString(),
@@ -67,6 +70,8 @@ const READER_OPTIONS = {
 export function resolveReaderOptions(options: WireReaderOptions, random: () => number): ResolvedReaderOptions {
   assertValidOptions('reader', READER_OPTIONS, options);
   const topic = resolveTopic(options);
+  if (options.readCompacted === true && isNonPersistentTopic(topic))
+    throw new ConfigurationError([`reader: "readCompacted" needs a persistent topic, got ${topic}`]);
   const name = `pulsework-reader-${random().toString(36).slice(2, 12)}`;
   const spec: Omit<SubscriptionSpec, 'schema'> = {
     topics: [topic],
@@ -74,6 +79,7 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
     type: 'exclusive',
     initialPosition: 'earliest',
     prefetch: options.prefetch ?? DEFAULT_PREFETCH,
+    readCompacted: options.readCompacted,
     deliverUnreadable: options.deliverUnreadable,
     consumerName: options.readerName ?? name,
   };

@@ -1,28 +1,23 @@
 // Reads a topic without a durable cursor. After a reconnect it resumes from the last message it returned.
-import { ConfigurationError } from '../../../core/base/errors.js';
+import { ConfigurationError, catchIfPromise } from '../../../core/base/errors.js';
+import { Alarm } from '../../../core/base/timers.js';
 import { comparePositions } from '../../../core/client/entry-order.js';
-import { compareMessageIds, sameEntry, type MessageId } from '../../../core/message/message-id.js';
+import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import { isNonPersistentTopic } from '../../../core/message/topic-name.js';
+import { isNonPersistentTopic, partitionOf } from '../../../core/message/topic-name.js';
 import type { LastMessageIdResponse } from '../consumer/dispatch/last-message.js';
-import type { MessageIdData } from '../protocol/message-metadata.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
-import { EARLIEST_MESSAGE_ID, LATEST_MESSAGE_ID } from '../consumer/dispatch/seek-position.js';
+import { LATEST_MESSAGE_ID } from '../consumer/dispatch/seek-position.js';
 import type { ConsumerSpec } from '../consumer/subscribe-command.js';
 import { NamedTopicSource } from '../cluster/topic-source.js';
 import type { WireContext } from '../cluster/wire-context.js';
 import { InterruptedChunks } from './interrupted-chunks.js';
+import { FROM_EARLIEST, entryAt, isUnread, startEntryOf, type ReadPosition } from './read-position.js';
 import type { ResolvedReaderOptions } from './wire-reader-options.js';
 import { WireSubscription } from '../consumer/wire-subscription.js';
 
-/** The read position in one topic. */
-type ReadPosition =
-  | { readonly from: 'earliest' }
-  /** The first message published at or after `minPublishTimeMs`. Messages up to `skippedThrough` are known to be too early. */
-  | { readonly from: 'time'; readonly minPublishTimeMs: number; readonly skippedThrough?: MessageId }
-  | { readonly from: 'message'; readonly id: MessageId; readonly inclusive: boolean };
-
-const FROM_EARLIEST: ReadPosition = { from: 'earliest' };
+/** As in the Java client. */
+const ACK_GROUP_MS = 100;
 
 export class WireReader {
   readonly #subscription: WireSubscription;
@@ -37,11 +32,15 @@ export class WireReader {
   /** A non-persistent topic has only the messages that arrive from now on, and gives them all the same id. */
   readonly #hasPositions: boolean;
   readonly #onClosed: (closed: WireReader) => void;
-  #acknowledgesReads = false;
+  readonly #isCompacted: boolean;
+  /** By topic, the last message taken since the previous acknowledgement. */
+  readonly #unacknowledgedByTopic = new Map<string, ReceivedMessage>();
+  readonly #ackAlarm: Alarm;
 
   private constructor(
+    context: WireContext,
     subscription: WireSubscription,
-    topic: string,
+    { topic, spec }: ResolvedReaderOptions,
     positions: Map<string, ReadPosition>,
     interruptedChunks: InterruptedChunks,
     forget: (closed: WireReader) => void,
@@ -51,6 +50,8 @@ export class WireReader {
     this.#positionByTopic = positions;
     this.#interruptedChunks = interruptedChunks;
     this.#onClosed = forget;
+    this.#isCompacted = spec.readCompacted === true;
+    this.#ackAlarm = new Alarm(context.options.clock, () => this.#acknowledge());
     subscription.watchMessages(interruptedChunks);
   }
 
@@ -63,19 +64,22 @@ export class WireReader {
     const { topic, start, startInclusive: inclusive } = options;
     const positions = new Map<string, ReadPosition>();
     if (typeof start === 'object' && !(start instanceof Date)) {
-      positions.set(topic, { from: 'message', id: { ...start, topic }, inclusive });
+      positions.set(topic, { id: { ...start, topic }, inclusive });
     }
     // Partitions and segments that appear later hold only new messages.
     let isPositioned = false;
     const interrupted = new InterruptedChunks();
     const spec: ConsumerSpec = {
       ...options.spec,
-      startOf: (name) => startMessageIdOf(positions.get(name), isPositioned ? 'earliest' : start, interrupted),
+      startOf: (name) =>
+        start === 'latest' && !isPositioned && !positions.has(name)
+          ? LATEST_MESSAGE_ID
+          : startEntryOf(positions.get(name) ?? FROM_EARLIEST, interrupted),
       onChunksLost: (name, connection, chunks) => interrupted.recordLost(name, connection, chunks),
     };
     const source = new NamedTopicSource(context, [topic], options);
     const subscription = await WireSubscription.open(context, spec, { source, forget: () => undefined, paused: true });
-    const reader = new WireReader(subscription, topic, positions, interrupted, forget);
+    const reader = new WireReader(context, subscription, options, positions, interrupted, forget);
     try {
       await reader.#pinStartPosition(options);
       isPositioned = true;
@@ -101,32 +105,20 @@ export class WireReader {
       if (message === undefined) return undefined;
       // If the seek fails, the broker will not send this message again.
       while (this.#pendingSeekCount > 0) await this.#lastSeek;
-      if (this.#acknowledgesReads) void this.#subscription.acknowledgeCumulative(message.id).catch(() => undefined);
-      if (!this.#shouldSkip(message)) {
-        this.#positionByTopic.set(message.id.topic, { from: 'message', id: message.id, inclusive: false });
-        this.#interruptedChunks.recordRead(message);
-        return message;
-      }
-      this.#recordSkipped(message);
+      const isWanted = this.#isWanted(message);
+      if (!this.#predatesSeek(message)) this.#advance(message, isWanted);
+      if (isWanted) return message;
     }
   }
 
   /**
-   * For a reader that stays open. A backlog quota counts the messages behind a reader's cursor too.
-   * @internal
-   */
-  acknowledgeReads(): this {
-    this.#acknowledgesReads = true;
-    return this;
-  }
-
-  /**
-   * Asks the broker whether there is a message that `read` has not returned yet.
+   * Whether there is a message that `read` has not returned yet. Asks the broker only if none is prefetched.
    * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED.
    */
   async hasMessageAvailable(): Promise<boolean> {
-    if (!this.#hasPositions) return this.#subscription.queued(() => true).length > 0;
-    return this.#hasUnread(await this.#subscription.lastMessages());
+    // The last message id is not cached, because compaction or retention may remove that message before it is read.
+    if (this.#subscription.hasQueued((message) => this.#isWanted(message))) return true;
+    return this.#hasPositions && this.#hasUnread(await this.#subscription.lastMessages());
   }
 
   /**
@@ -157,21 +149,21 @@ export class WireReader {
   /** Closes the reader. Idempotent. */
   close(): Promise<void> {
     this.#onClosed(this);
+    this.#ackAlarm.cancel();
     return this.#subscription.close();
   }
 
   #hasUnread(ends: ReadonlyMap<string, LastMessageIdResponse>): boolean {
-    return [...ends].some(
-      ([topic, { last, markDeletePosition }]) =>
-        last !== undefined && isUnread(last, this.#positionByTopic.get(topic) ?? FROM_EARLIEST, markDeletePosition),
-    );
+    return [...ends].some(([topic, { last }]) => last !== undefined && isUnread(last, this.#positionOf(topic)));
+  }
+
+  #positionOf(topic: string): ReadPosition {
+    return this.#positionByTopic.get(topic) ?? FROM_EARLIEST;
   }
 
   async #seek(to: SeekTarget): Promise<void> {
     const positions = await this.#resolveSeekPositions(to);
-    const before = [...positions.keys()].map(
-      (topic) => [topic, this.#positionByTopic.get(topic) ?? FROM_EARLIEST] as const,
-    );
+    const before = [...positions.keys()].map((topic) => [topic, this.#positionOf(topic)] as const);
     const generations = new Map(this.#subscription.states().map(({ topic, connection }) => [topic, connection]));
     // Update first, so that a reconnect during the seek starts at the new position.
     for (const [topic, position] of positions) {
@@ -179,13 +171,30 @@ export class WireReader {
       this.#staleConnectionGenerationByTopic.set(topic, generations.get(topic) ?? 0);
     }
     try {
-      await this.#subscription.seek(to);
+      if (to === 'latest') await Promise.all([...positions].map(([topic, { id }]) => this.#moveCursorAfter(topic, id)));
+      // The broker's search by time misses the messages that only the compacted view still has.
+      else await this.#subscription.seek(this.#isCompacted && isValidDate(to) ? 'earliest' : to);
     } catch (error) {
       for (const [topic, position] of before) {
         this.#positionByTopic.set(topic, position);
         this.#staleConnectionGenerationByTopic.delete(topic);
       }
       throw error;
+    }
+    // If this fails, the reader still skips by time.
+    if (to instanceof Date && !this.#isCompacted) await this.#pinTimeToCursor().catch(() => undefined);
+  }
+
+  async #moveCursorAfter(topic: string, id: MessageId | undefined): Promise<void> {
+    await this.#subscription.consumerOf(topic)?.seek(id === undefined ? 'earliest' : entryAt(id, 1));
+  }
+
+  /** Records where the broker's search by time ended, so that a reconnect does not start at the oldest message. */
+  async #pinTimeToCursor(): Promise<void> {
+    for (const [topic, { markDeletePosition: cursor }] of await this.#subscription.lastMessages()) {
+      if (cursor === undefined || cursor.ledgerId < 0) continue;
+      const id = entryAt({ ...cursor, topic, partition: partitionOf(topic), batchIndex: -1, batchSize: 0 }, 1);
+      this.#positionByTopic.set(topic, { ...this.#positionOf(topic), id, inclusive: true });
     }
   }
 
@@ -202,88 +211,68 @@ export class WireReader {
   }
 
   async #pinStartToLatest(inclusive: boolean): Promise<void> {
-    const last = await this.#subscription.lastMessageIds();
-    for (const [topic, id] of last) this.#positionByTopic.set(topic, positionAfter(id));
-    if (!inclusive) return;
-    for (const id of last.values()) if (id !== undefined) await this.seek(id);
+    const ends = await this.#subscription.lastMessages();
+    for (const [topic, { last }] of ends) this.#positionByTopic.set(topic, { id: last });
+    const moves = [...ends].map(async ([topic, { last, markDeletePosition: cursor }]) => {
+      if (inclusive && last !== undefined) return this.seek(last);
+      // The cursor starts after the messages that an open transaction holds back, although they are still to come.
+      const isCursorAhead =
+        cursor !== undefined && cursor.entryId >= 0 && (last === undefined || comparePositions(last, cursor) < 0);
+      if (isCursorAhead) await this.#moveCursorAfter(topic, last);
+    });
+    await Promise.all(moves);
   }
 
   async #resolveSeekPositions(to: SeekTarget): Promise<ReadonlyMap<string, ReadPosition>> {
     const topics = this.topics();
     if (to === 'latest') {
-      return new Map([...(await this.#subscription.lastMessageIds())].map(([topic, id]) => [topic, positionAfter(id)]));
+      return new Map([...(await this.#subscription.lastMessageIds())].map(([topic, id]) => [topic, { id }]));
     }
     if (to === 'earliest') return new Map(topics.map((topic) => [topic, FROM_EARLIEST]));
-    if (to instanceof Date)
-      return new Map(topics.map((topic) => [topic, { from: 'time', minPublishTimeMs: to.getTime() }]));
+    if (to instanceof Date) return new Map(topics.map((topic) => [topic, { minPublishTimeMs: to.getTime() }]));
     // The subscription rejects an invalid target.
     if (typeof to !== 'object' || (to as unknown) === null) return new Map();
     const topic = to.topic === '' ? (topics[0] ?? '') : to.topic;
-    return new Map([[topic, { from: 'message', id: { ...to, topic }, inclusive: true }]]);
+    return new Map([[topic, { id: { ...to, topic }, inclusive: true }]]);
   }
 
   #predatesSeek({ id, connection }: ReceivedMessage): boolean {
     return connection <= (this.#staleConnectionGenerationByTopic.get(id.topic) ?? 0);
   }
 
-  /** Detects messages to skip. The broker resumes with the whole entry that was last read. */
-  #shouldSkip(message: ReceivedMessage): boolean {
-    if (this.#predatesSeek(message)) return true;
-    const { id, publishTimeMs } = message;
-    const position = this.#positionByTopic.get(id.topic) ?? FROM_EARLIEST;
-    if (position.from === 'earliest') return false;
-    if (position.from === 'time') return publishTimeMs < position.minPublishTimeMs;
-    if (!this.#hasPositions) return false;
-    const order = compareToPosition(id, position.id);
-    return order < 0 || (order === 0 && !position.inclusive);
+  /** The broker resumes with the whole entry that was last read, so some messages arrive twice. */
+  #isWanted(message: ReceivedMessage): boolean {
+    const position = this.#positionOf(message.id.topic);
+    if (this.#predatesSeek(message) || message.publishTimeMs < (position.minPublishTimeMs ?? -Infinity)) return false;
+    return !this.#hasPositions || isUnread(message.id, position);
   }
 
-  /** Records progress past messages published before the target time. */
-  #recordSkipped(message: ReceivedMessage): void {
+  #advance(message: ReceivedMessage, isReturned: boolean): void {
     const { id } = message;
-    const position = this.#positionByTopic.get(id.topic);
-    if (position?.from !== 'time' || this.#predatesSeek(message)) return;
-    this.#positionByTopic.set(id.topic, { ...position, skippedThrough: id });
+    const position = this.#positionOf(id.topic);
+    if (isReturned) {
+      this.#positionByTopic.set(id.topic, { id });
+      this.#interruptedChunks.recordRead(message);
+    } else if (isUnread(id, position))
+      this.#positionByTopic.set(id.topic, { id, minPublishTimeMs: position.minPublishTimeMs });
+    if (!this.#hasPositions) return;
+    this.#unacknowledgedByTopic.set(id.topic, message);
+    if (!this.#ackAlarm.isSet) this.#ackAlarm.set(ACK_GROUP_MS);
+  }
+
+  /** The broker's statistics and backlog quotas count the messages that a reader has not acknowledged. */
+  #acknowledge(): void {
+    for (const [topic, { id, connection }] of this.#unacknowledgedByTopic) {
+      const consumer = this.#subscription.consumerOf(topic);
+      const entry = entryAt(id, id.batchIndex < id.batchSize - 1 ? -1 : 0);
+      // A later registration may start further back, and would skip everything up to this entry.
+      if (consumer?.state.connection === connection && entry.entryId >= 0)
+        catchIfPromise(consumer.acknowledgeCumulative(entry));
+    }
+    this.#unacknowledgedByTopic.clear();
   }
 }
 
-/** Whether the topic's last message is still unread. @param markDeletePosition the mark-delete position, if known. */
-function isUnread(
-  last: MessageId,
-  position: ReadPosition,
-  markDeletePosition: LastMessageIdResponse['markDeletePosition'],
-): boolean {
-  if (position.from === 'earliest') return true;
-  if (position.from === 'time') {
-    const skippedThrough =
-      position.skippedThrough ?? (markDeletePosition && { ...last, ...markDeletePosition, batchIndex: -1 });
-    return skippedThrough === undefined || compareToPosition(last, skippedThrough) > 0;
-  }
-  const order = compareToPosition(last, position.id);
-  return order > 0 || (order === 0 && position.inclusive);
-}
-
-/** A position without a batch index covers the whole entry. */
-function compareToPosition(id: MessageId, position: MessageId): number {
-  return position.batchIndex < 0 && sameEntry(id, position) ? 0 : compareMessageIds(id, position);
-}
-
-/** The position after a topic's last message. */
-function positionAfter(last: MessageId | undefined): ReadPosition {
-  return last === undefined ? FROM_EARLIEST : { from: 'message', id: last, inclusive: false };
-}
-
-/** The inclusive start entry for SUBSCRIBE. Until `latest` is resolved to an id, it means the end of the topic. */
-function startMessageIdOf(
-  position: ReadPosition | undefined,
-  start: SeekTarget,
-  interrupted: InterruptedChunks,
-): MessageIdData {
-  if (position === undefined) return start === 'latest' ? LATEST_MESSAGE_ID : EARLIEST_MESSAGE_ID;
-  if (position.from !== 'message') return EARLIEST_MESSAGE_ID;
-  const { id, inclusive } = position;
-  const entry = id.firstChunk ?? id;
-  // An inclusive position is the target of a seek, so no earlier message is wanted.
-  const { ledgerId, entryId } = inclusive ? entry : interrupted.resumePosition(id.topic, entry);
-  return { ledgerId, entryId };
+function isValidDate(to: SeekTarget): boolean {
+  return to instanceof Date && !Number.isNaN(to.getTime());
 }

@@ -255,9 +255,11 @@ describe('a reader', () => {
     expect(await last.reader.hasMessageAvailable()).toBe(true);
   });
 
-  it('reports no message available if nothing was published at or after its start time', async () => {
-    let behind = 5;
-    const { reader } = await open(
+  it.each([
+    [5, false],
+    [4, true],
+  ])('whose start time follows entry %i of 5 reports a message available: %s', async (behind, isAvailable) => {
+    const { reader, server } = await open(
       topicWith(5, {
         GET_LAST_MESSAGE_ID: ({ requestId }, peer) => {
           const lastMessageId = { ledgerId: 1, entryId: 5 };
@@ -268,9 +270,21 @@ describe('a reader', () => {
       { start: new Date(1_006) },
     );
 
-    expect(await reader.hasMessageAvailable()).toBe(false);
-    behind = 4;
+    expect(await reader.hasMessageAvailable()).toBe(isAvailable);
+    server.peers.at(-1)?.cut();
+    expect(await server.command('SUBSCRIBE', 3)).toMatchObject({
+      startMessageId: { ledgerId: 1, entryId: behind + 1 },
+    });
+  });
+
+  it('does not ask the broker whether a message is available while one is prefetched', async () => {
+    const { reader, read, server } = await open(topicWith(5));
+    await read(1);
+    server.peers[0]?.send('PING', {});
+    await server.command('PONG');
+
     expect(await reader.hasMessageAvailable()).toBe(true);
+    expect(server.received.map(({ name }) => name)).not.toContain('GET_LAST_MESSAGE_ID');
   });
 
   it('reports no message available after a read has skipped all messages as older than the start time', async () => {
