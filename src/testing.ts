@@ -24,6 +24,11 @@ export type { ConformanceWorld } from './testing/conformance/transport/conforman
 export { TestRuntime, testRuntime } from './testing/runtime/test-runtime.js';
 export type { TestRuntimeOptions } from './testing/runtime/test-runtime-options.js';
 export type { TestDeadLetter, TestMessage, TestOutcome } from './testing/runtime/test-topic-reader.js';
+export { TestFleet, testFleet } from './testing/fleet/test-fleet.js';
+export type { FleetDeployOptions, TestFleetOptions } from './testing/fleet/test-fleet.js';
+export type { FleetProcess, FleetRelease } from './testing/fleet/fleet-process.js';
+export type { FleetWorker } from './testing/fleet/fleet-worker.js';
+export type { FleetLogLine } from './testing/fleet/fleet-world.js';
 export type { InjectedFaults } from './broker/clients/broker-faults.js';
 export type { FaultName, FaultOptions, FaultRule, FaultTime } from './broker/clients/fault-options.js';
 export { RecordingTelemetry } from './testing/runtime/recording-telemetry.js';

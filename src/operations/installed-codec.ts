@@ -6,6 +6,9 @@ import { autoCodec, type AutoCodec } from '../schemas/auto-codec.js';
 import { jsonFormatWithoutDefaults } from '../schemas/json-schema-codec.js';
 import { loadedFormatBySchemaType, type SchemaFormat } from '../schemas/schema-codec.js';
 
+/** Each import is tried once, so that later calls need no I/O. */
+const importErrorByPath: Map<string, unknown> = new Map();
+
 export async function loadAutoCodec(): Promise<AutoCodec> {
   return autoCodec(
     jsonFormatWithoutDefaults,
@@ -31,9 +34,11 @@ export function writesJsonSchema(declared: Codec): boolean {
  * chunks are one folder below the entry points, as this file is.
  */
 async function loadSchemaFormat(type: string, path: string, packageName: string): Promise<SchemaFormat> {
-  let cause: unknown;
-  if (!loadedFormatBySchemaType.has(type))
-    await import(/* webpackIgnore: true */ /* @vite-ignore */ path).catch((error: unknown) => (cause = error));
+  if (!loadedFormatBySchemaType.has(type) && !importErrorByPath.has(path))
+    await import(/* webpackIgnore: true */ /* @vite-ignore */ path).catch((error: unknown) =>
+      importErrorByPath.set(path, error),
+    );
+  const cause = importErrorByPath.get(path);
   const missing: SchemaFormat = (schema) => {
     if (schema.type !== type) return undefined;
     const remedy = `run "npm install ${packageName}" (a bundle must also use the format's codec)`;

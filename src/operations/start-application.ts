@@ -38,8 +38,17 @@ export async function startApplication(config: PulseworkConfig, transport: Trans
   return assembleApplication(config, transport);
 }
 
+/** How the test kit runs an application as one of several simulated processes. */
+interface Simulation extends Pick<ApplicationLifecycleHooks, 'connectStore'> {
+  readonly hasCrashed?: () => boolean;
+}
+
 /** `startApplication` for the command and the test kit, which decide the namespace themselves. */
-export async function assembleApplication(config: PulseworkConfig, transport: Transport): Promise<RunningApplication> {
+export async function assembleApplication(
+  config: PulseworkConfig,
+  transport: Transport,
+  { connectStore, hasCrashed }: Simulation = {},
+): Promise<RunningApplication> {
   const { resolve } = defineConfig(config);
   // The explicit clock keeps the virtual time of another test from failing this startup.
   const references = {
@@ -50,11 +59,12 @@ export async function assembleApplication(config: PulseworkConfig, transport: Tr
   let stop: (() => Promise<void>) | undefined;
   let isClosed = false;
   const steps: ApplicationLifecycleHooks = {
+    connectStore,
     async beforeOpen() {
       await bindRuntimeAndWorkflowsRefs(config, {
         runtime: () => references.runtime.get(),
         workflows: () => references.workflows.get(),
-        isClosed: () => isClosed,
+        isClosed: () => isClosed || hasCrashed?.() === true,
         isFallback: false,
       });
       stop = await runStartHook(config);

@@ -37,6 +37,7 @@ import {
 } from './publish/runtime-transactions.js';
 import { Shutdown } from './base/shutdown.js';
 import { planAdditionalHandlers, planStart, type StartPlan } from './plan/start-checks.js';
+import { withConnectedStores, type ConnectStore } from './plan/store-connections.js';
 import { StatusReporter } from './status/status-reporter.js';
 import { WorkerActivity } from './status/worker-activity.js';
 import type { SubscriptionHandle } from './subscription-handle.js';
@@ -90,6 +91,7 @@ export interface ApplicationLifecycleHooks {
   readonly beforeHandlersStart?: (runtime: Runtime) => Promise<void>;
   /** Runs after everything is closed, also if startup fails. */
   readonly afterClose?: () => Promise<void>;
+  readonly connectStore?: ConnectStore | undefined;
 }
 
 const INTERNALS: unique symbol = Symbol('pulsework.runtime-internals');
@@ -117,7 +119,7 @@ export class Runtime {
 
   /** For `startApplication`. @internal */
   static async startWithHooks(options: RuntimeOptions, steps: ApplicationLifecycleHooks): Promise<Runtime> {
-    const runtime = new Runtime(planStart(options), options.resolve, steps);
+    const runtime = new Runtime(withConnectedStores(planStart(options), steps.connectStore), options.resolve, steps);
     await runtime.#reportAsStartingDuring(() => runtime.#start());
     return runtime;
   }
@@ -188,6 +190,7 @@ export class Runtime {
         ...parts,
         publishers: this.#publishers,
         store: outbox.store,
+        connectStore: steps.connectStore,
         transport,
         clock,
         logger,

@@ -3,6 +3,7 @@ import { RedactingLogger } from '../runtime/hooks/handler-log.js';
 import { PulseworkError, toError } from '../core/base/errors.js';
 import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
+import { pollTimersByStore } from '../ports/poll-timers.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
 import { TimedCalls } from '../runtime/base/timed-calls.js';
 import type { ActivationDependencies } from './base/activation-dependencies.js';
@@ -169,6 +170,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       deps: this,
       concurrency,
       scanIntervalMs,
+      scanTimers: pollTimersByStore.get(this.#options.store),
       onScanForDueWorkflows,
       createControllerTask: (key) => createControllerActivation(key, this) ?? createQueryTask(key, this),
     });

@@ -107,7 +107,12 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** Replaces the default scope for a minified class. @internal */
   withStableScope(scope: string): Effects<Tx, P> {
     if (this.#options.scope !== undefined) return this;
-    const copy = new Effects({ ...this.#options, store: rescopeEffectStore(this.#options.store, scope) }, this.topics);
+    return this.withStore((store) => rescopeEffectStore(store, scope));
+  }
+
+  /** @internal */
+  withStore(wrap: (store: EffectStore<Tx>) => EffectStore<Tx>): Effects<Tx, P> {
+    const copy = new Effects({ ...this.#options, store: wrap(this.#options.store) }, this.topics);
     // The handler calls `transaction` on the original.
     copy.#transactionByRun = this.#transactionByRun;
     return copy;

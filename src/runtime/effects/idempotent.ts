@@ -182,10 +182,12 @@ export class Idempotency<P = unknown> {
   /** Replaces the default scope for a minified class. @internal */
   withStableScope(scope: string): Idempotency<P> {
     if (this.#options.scope !== undefined) return this;
-    return new Idempotency(
-      { ...this.#options, store: rescopeIdempotencyStore(this.#options.store, scope) },
-      this.#source,
-    );
+    return this.withStore((store) => rescopeIdempotencyStore(store, scope));
+  }
+
+  /** @internal */
+  withStore(wrap: (store: IdempotencyStore) => IdempotencyStore): Idempotency<P> {
+    return new Idempotency({ ...this.#options, store: wrap(this.#options.store) }, this.#source);
   }
 
   /**

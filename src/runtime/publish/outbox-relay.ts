@@ -8,6 +8,7 @@ import { outboxRecordBytes } from '../../core/records/outbox-size.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OutboxLead, OutboxStore, OutboxSummary } from '../../ports/outbox-store.js';
+import { pollTimersByStore } from '../../ports/poll-timers.js';
 import type { OutboxHealth } from '../../ports/runtime-view.js';
 import { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
 import { observerByOutboxStore } from '../effects/outbox-observers.js';
@@ -30,6 +31,8 @@ const storeErrorBackoff = exponentialBackoff({ minMs: 200, maxMs: seconds(10), j
 export interface OutboxRelayDependencies extends OutboxSenderDependencies {
   readonly telemetry: TelemetryHost;
   readonly store: OutboxStore;
+  /** Set by the test kit. */
+  readonly connectStore?: ((store: OutboxStore) => OutboxStore) | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: () => number;
@@ -64,8 +67,8 @@ export class OutboxRelay {
   #backlogSummary = EMPTY_SUMMARY;
 
   constructor(deps: OutboxRelayDependencies) {
-    this.#deps = deps;
-    this.#sleepLimit = new Alarm(deps.clock, () => this.#endSleep?.());
+    this.#deps = { ...deps, store: deps.connectStore?.(deps.store) ?? deps.store };
+    this.#sleepLimit = new Alarm(pollTimersByStore.get(this.#deps.store) ?? deps.clock, () => this.#endSleep?.());
     this.#storeStall = new OperationStallTracker(deps.calls.stalls, { kind: 'storage' });
     this.#brokerStall = new OperationStallTracker(deps.calls.stalls, { kind: 'connection' });
     this.#probe = new BrokerProbe(deps.transport, deps.clock);

@@ -50,14 +50,15 @@ export function planTestRuntime(
   given: unknown,
   kit: Omit<RuntimeOptions, 'handlers' | 'plugins'>,
   plugin: object,
+  kitName: string,
 ): ResolvedTestRuntimeOptions {
-  const check = new OptionChecker('testRuntime');
+  const check = new OptionChecker(kitName);
   const options = toOptionsObject(given, check);
   const known = CONFIG_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));
   const accepted = [...known, 'partitions', 'workflowStore', 'realStores'];
   check.unknownOptions(options, [...accepted, ...RESERVED_OPTIONS], '', accepted);
   for (const name of RESERVED_OPTIONS)
-    if (options[name] !== undefined) check.problem(`"${name}" is set by testRuntime; remove it`);
+    if (options[name] !== undefined) check.problem(`"${name}" is set by ${kitName}; remove it`);
   const own = Object.fromEntries(known.map((name) => [name, options[name]]));
   const plugins = appendPlugin(own['plugins'], plugin);
   const { transport, ...defaults } = kit;

@@ -2,7 +2,7 @@
 // due workflows. Those that become due before the next scan get a timer.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
-import { Alarm } from '../../core/base/timers.js';
+import { Alarm, type Timers } from '../../core/base/timers.js';
 import type { Timer } from '../../ports/clock.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { Activation } from './activation/activation.js';
@@ -29,6 +29,8 @@ export interface ActivationSchedulerOptions {
   readonly deps: ActivationDependencies;
   readonly concurrency: number;
   readonly scanIntervalMs: number;
+  /** @default the clock */
+  readonly scanTimers?: Timers | undefined;
   readonly onScanForDueWorkflows: () => void;
   /** Returns undefined if the key is that of a workflow. */
   readonly createControllerTask?: (key: WorkflowKey) => ActivationTask | undefined;
@@ -48,7 +50,7 @@ export class ActivationScheduler {
 
   constructor(options: ActivationSchedulerOptions) {
     this.#options = options;
-    this.#nextScan = new Alarm(options.deps.clock, () => void this.#scanForDueWorkflows());
+    this.#nextScan = new Alarm(options.scanTimers ?? options.deps.clock, () => void this.#scanForDueWorkflows());
     this.#queue = new ActivationQueue(options.concurrency);
     void this.#runDispatchLoop();
   }

@@ -1,0 +1,16 @@
+// Wraps every method of an object, including those of a class with private fields.
+
+export type MethodInterceptor = (method: string, call: () => unknown, args: readonly unknown[]) => unknown;
+
+/** @param overrides replaces properties of the target. */
+export function interceptMethods<T extends object>(target: T, intercept: MethodInterceptor, overrides: object = {}): T {
+  return new Proxy(target, {
+    get(_, name) {
+      if (Object.hasOwn(overrides, name)) return Reflect.get(overrides, name) as unknown;
+      const value: unknown = Reflect.get(target, name);
+      if (typeof value !== 'function' || name === 'constructor') return value;
+      if (typeof name === 'symbol') return value.bind(target) as unknown;
+      return (...args: unknown[]) => intercept(name, () => value.apply(target, args), args);
+    },
+  });
+}

@@ -1,0 +1,102 @@
+// Puts stores behind connections, as a database server does. A connection fails during an outage, and the locks of a
+// lost connection are released.
+import { PulseworkError } from '../../core/base/errors.js';
+import { minutes } from '../../core/base/options.js';
+import type { Clock } from '../../ports/clock.js';
+import type { EffectAnswer } from '../../ports/effect-store.js';
+import type { OutboxLead, OutboxSummary } from '../../ports/outbox-store.js';
+import { pollTimersByStore } from '../../ports/poll-timers.js';
+import type { DueQuestion, WorkflowStore } from '../../ports/workflow-store.js';
+import type { CrashableClock } from './crashable-clock.js';
+import { IdlePolls } from './idle-polls.js';
+import { interceptMethods } from './intercept-methods.js';
+
+/** These methods do not wait for a server. */
+const LOCAL_METHODS: ReadonlySet<string> = new Set(['close', 'onNews', 'end', 'rollback', 'abort']);
+/** These methods create no work for another worker. */
+const PASSIVE_METHODS = /^(?:due|get|read|list|count|inbox|now|lead|purge)/;
+/** Covers the leases of outgoing messages, which only a poll finds expired. */
+const RECOVERY_MS = minutes(2);
+
+export class SimulatedDatabase {
+  readonly polls: IdlePolls;
+  readonly #workflowStore: WorkflowStore | undefined;
+  readonly #scannedNames = new Set<string>();
+  /** Each function ends an open transaction or an outbox leadership. A process is identified by its clock. */
+  readonly #processByRelease = new Map<() => Promise<void>, CrashableClock>();
+  #isDown = false;
+
+  constructor(clock: Clock, workflowStore?: WorkflowStore) {
+    this.#workflowStore = workflowStore;
+    this.polls = new IdlePolls(clock, (beforeMs) => this.#findNextDueMs(beforeMs));
+  }
+
+  /** Returns the store as the process sees it. */
+  connect<S extends { readonly name: string }>(store: S, process: CrashableClock): S {
+    const connection = this.#guard(store, process);
+    // The leader of any other outbox must poll to keep its lease.
+    if (store.name === 'memory' || Object.is(store, this.#workflowStore))
+      pollTimersByStore.set(connection, { setTimer: (ms, poll) => this.polls.setTimer(process, ms, poll) });
+    return connection;
+  }
+
+  setDown(isDown: boolean): void {
+    this.#isDown = isDown;
+    if (isDown) this.disconnect();
+    this.polls.keepPolling(RECOVERY_MS);
+  }
+
+  /** Releases the locks of one process, or of all. */
+  disconnect(process?: CrashableClock): void {
+    for (const [release, owner] of this.#processByRelease)
+      if (process === undefined || owner === process) {
+        this.#processByRelease.delete(release);
+        void release();
+      }
+    this.polls.keepPolling(RECOVERY_MS);
+  }
+
+  /** @param release ends the lock that `target` stands for. */
+  #guard<T extends object>(target: T, process: CrashableClock, release?: () => Promise<void>): T {
+    if (release !== undefined) this.#processByRelease.set(release, process);
+    // A lock can arrive after the crash of the process that waited for it.
+    if (process.hasCrashed) this.disconnect(process);
+    return interceptMethods(target, (method, call, args) => {
+      if (process.hasCrashed) return new Promise(() => undefined);
+      const isLost = this.#isDown || (release !== undefined && !this.#processByRelease.has(release));
+      if (release !== undefined && ['end', 'commit', 'rollback'].includes(method))
+        this.#processByRelease.delete(release);
+      if (isLost || LOCAL_METHODS.has(method)) this.polls.keepPolling();
+      // The test keeps a store open, because a crashed process would never close it.
+      if (method === 'close' || (method === 'open' && !isLost && target === this.#workflowStore))
+        return Promise.resolve();
+      if (LOCAL_METHODS.has(method)) return call();
+      if (isLost) return Promise.reject(new PulseworkError('STORE_FAILED', 'simulated database outage'));
+      if (method === 'due') for (const name of (args[0] as DueQuestion).names) this.#scannedNames.add(name);
+      return Promise.resolve(call()).then((result) => {
+        if (showsActivity(method, result)) this.polls.keepPolling();
+        return this.#guardLock(method, result, process);
+      });
+    });
+  }
+
+  #guardLock(method: string, result: unknown, process: CrashableClock): unknown {
+    if (method === 'lead') {
+      const lead = result as OutboxLead | undefined;
+      return lead && this.#guard(lead, process, () => lead.end());
+    }
+    const answer = method === 'begin' ? (result as EffectAnswer<object>) : undefined;
+    if (answer?.kind !== 'begun') return result;
+    return { ...answer, transaction: this.#guard(answer.transaction, process, () => answer.transaction.rollback()) };
+  }
+
+  async #findNextDueMs(beforeMs: number): Promise<number> {
+    const due = await this.#workflowStore?.due({ names: [...this.#scannedNames], beforeMs, limit: 1 });
+    return due?.[0]?.wakeMs ?? beforeMs;
+  }
+}
+
+function showsActivity(method: string, result: unknown): boolean {
+  if (method === 'summary') return (result as OutboxSummary).waiting > 0;
+  return !PASSIVE_METHODS.test(method) && !(Array.isArray(result) && result.length === 0);
+}

@@ -1,0 +1,73 @@
+// A worker of a test fleet. Its name and its attempt store survive a restart.
+import { PulseworkError } from '../../core/base/errors.js';
+import type { RunningApplication } from '../../operations/start-application.js';
+import type { DrainReport, Runtime } from '../../runtime/runtime.js';
+import { AttemptMemory } from '../../stores/memory/memory-attempt-store.js';
+import type { Workflows } from '../../workflow/workflows.js';
+import { SimulatedProcess, type FleetRelease } from './fleet-process.js';
+import type { FleetWorld } from './fleet-world.js';
+
+/** One worker or service of a `TestFleet`. */
+export class FleetWorker {
+  /** Such as `worker-2`. */
+  readonly name: string;
+  readonly #world: FleetWorld;
+  readonly #disk = new AttemptMemory();
+  #release: FleetRelease;
+  #process: SimulatedProcess | undefined;
+  #application: RunningApplication | undefined;
+
+  /** @internal */
+  constructor(world: FleetWorld, name: string, release: FleetRelease) {
+    this.#world = world;
+    this.name = name;
+    this.#release = release;
+  }
+
+  /** The release that the worker was last started with. */
+  get release(): FleetRelease {
+    return this.#release;
+  }
+
+  /** False after a stop, a crash, a failed start or a handler's `fatal`. */
+  get isRunning(): boolean {
+    return this.#application !== undefined && this.#process?.hasExited === false;
+  }
+
+  /** Pass the promises of its methods to `fleet.run`. @throws PulseworkError ILLEGAL_STATE unless the worker runs. */
+  get runtime(): Runtime {
+    return this.#running.runtime;
+  }
+
+  /** The workflow API. The clock runs while a call is awaited. @throws PulseworkError ILLEGAL_STATE */
+  get workflows(): Workflows {
+    const { workflows } = this.#running;
+    if (workflows !== undefined) return this.#world.driver.drive(workflows);
+    throw new PulseworkError('ILLEGAL_STATE', `the config of ${this.name} has no "workflows"`);
+  }
+
+  /** Ends the process at once. Nothing is finished or released, and the worker stays down until it is restarted. */
+  crash(): void {
+    this.#process?.exit();
+  }
+
+  /** Shuts down gracefully, as on SIGTERM, and advances the clock until the process has exited. */
+  async stop(options?: Parameters<Runtime['drain']>[0]): Promise<DrainReport> {
+    return this.#world.driver.run(this.runtime.drain(options), `the shutdown of ${this.name}`);
+  }
+
+  /** Stops the worker if it is running, and starts it again. @throws the errors of `startApplication`. */
+  async restart(release: FleetRelease = this.#release): Promise<void> {
+    const process = new SimulatedProcess(this.#world, this.name, release, this.#disk);
+    if (this.isRunning) await this.stop();
+    this.#release = release;
+    this.#process = process;
+    this.#application = undefined;
+    this.#application = await process.start();
+  }
+
+  get #running(): RunningApplication {
+    if (this.isRunning && this.#application !== undefined) return this.#application;
+    throw new PulseworkError('ILLEGAL_STATE', `${this.name} is not running; call its restart() first`);
+  }
+}

@@ -1,0 +1,74 @@
+// Advances a virtual clock while a test awaits a call, so that no call hangs.
+import { PulseworkError } from '../../core/base/errors.js';
+import { isPromise } from '../../core/base/is-promise.js';
+import { days } from '../../core/base/options.js';
+import { sleepOneRealMs } from '../../system/real-event-loop.js';
+import type { FakeClock } from '../faults/fake-clock.js';
+import { interceptMethods } from '../faults/intercept-methods.js';
+
+const MAX_WAIT_MS = days(1);
+
+export class ClockDriver {
+  readonly #clock: FakeClock;
+  readonly #settle: () => Promise<void>;
+  /** Concurrent calls share each step, so that they take no more virtual time than one call. */
+  #step: Promise<unknown> | undefined;
+
+  constructor(clock: FakeClock, settle: () => Promise<void>) {
+    this.#clock = clock;
+    this.#settle = settle;
+  }
+
+  /**
+   * Advances from timer to timer until `work` ends.
+   * @param realMs how long to wait for real I/O first.
+   * @throws PulseworkError CALL_TIMED_OUT after a virtual day.
+   */
+  async run<T>(work: PromiseLike<T>, what: string, realMs: number = 0): Promise<T> {
+    const state = { isDone: false, isOverdue: false };
+    const finish = (): void => void (state.isDone = true);
+    work.then(finish, finish);
+    const limit = this.#clock.setTimer(MAX_WAIT_MS, () => (state.isOverdue = true));
+    await this.#settle();
+    for (let waitedMs = 0; !state.isDone && waitedMs < realMs; waitedMs++) await sleepOneRealMs().then(this.#settle);
+    while (!state.isDone && !state.isOverdue)
+      await (this.#step ??= this.#clock.advanceToNextTimer().finally(() => (this.#step = undefined)));
+    limit.cancel();
+    if (state.isDone) return work;
+    throw new PulseworkError(
+      'CALL_TIMED_OUT',
+      `${what} did not end within a day of virtual time; check what it waits for, or call advanceBy() first`,
+    );
+  }
+
+  /** Wraps a workflow API, its schedules and its handles, so that the clock runs while their calls are awaited. */
+  drive<T extends object>(api: T): T {
+    const overrides = 'schedules' in api ? { schedules: this.drive(api.schedules as object) } : {};
+    const driveIfHandle = (value: unknown): unknown => (isHandleOrIterator(value) ? this.drive(value) : value);
+    const driven: T = interceptMethods(
+      api,
+      (method, call) => {
+        const result = call();
+        if (!isPromise(result)) return driveIfHandle(result);
+        const work = result.then(driveIfHandle);
+        return whenAwaited(work, () => this.run(work, `${method}()`));
+      },
+      Symbol.asyncIterator in api ? { [Symbol.asyncIterator]: () => driven } : overrides,
+    );
+    return driven;
+  }
+}
+
+function isHandleOrIterator(value: unknown): value is object {
+  if (typeof value !== 'object' || value === null) return false;
+  return Symbol.asyncIterator in value || typeof Reflect.get(value, 'result') === 'function';
+}
+
+/** Returns a promise that calls `run` on its first use. A test can thus begin a call and await it later. */
+function whenAwaited<T>(work: Promise<T>, run: () => Promise<T>): Promise<T> {
+  let running: Promise<T> | undefined;
+  work.catch(() => undefined);
+  const then: Promise<T>['then'] = (onValue, onError) => (running ??= run()).then(onValue, onError);
+  // `await` skips the `then` method of a promise whose constructor is `Promise`.
+  return Object.assign(new Promise<T>(() => undefined), { constructor: undefined, then });
+}

@@ -1,0 +1,103 @@
+// What `testRuntime` and `testFleet` share: publishing, advancing time and reading the results.
+import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import type { MessageOptions } from '../../core/message/message.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import { isTopic, topic as topicNamed, type Topic } from '../../core/message/topic.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import type { SettlementReport } from '../../ports/telemetry.js';
+import { encodeMessage } from '../../runtime/base/message-encoder.js';
+import type { FakeClock } from '../faults/fake-clock.js';
+import type { TestTopicReader, TestDeadLetter, TestMessage, TestOutcome } from './test-topic-reader.js';
+
+/** Idle event loop turns after which the runtime counts as settled. A handler may wait for one or two. */
+const IDLE_TURNS_UNTIL_SETTLED = 3;
+
+export interface TestKitDependencies {
+  readonly clock: FakeClock;
+  readonly broker: EmbeddedBroker;
+  readonly topicReader: TestTopicReader;
+  readonly reports: readonly SettlementReport[];
+  readonly fullTopicName: (name: string) => string;
+  /** Returns a counter that increases with any activity. */
+  readonly getActivityCount: () => number;
+}
+
+export async function settle({ clock, getActivityCount }: TestKitDependencies): Promise<void> {
+  for (let quiet = 0; quiet < IDLE_TURNS_UNTIL_SETTLED; quiet++) {
+    const before = getActivityCount();
+    await clock.advanceBy(0);
+    if (getActivityCount() !== before) quiet = -1;
+  }
+}
+
+export abstract class TestKit {
+  readonly clock: FakeClock;
+  /** The underlying broker, for `inject`, `unload`, `stats` and batches. */
+  readonly broker: EmbeddedBroker;
+  readonly #deps: TestKitDependencies;
+
+  /** @internal */
+  constructor(deps: TestKitDependencies) {
+    this.clock = deps.clock;
+    this.broker = deps.broker;
+    this.#deps = deps;
+  }
+
+  /**
+   * Publishes to any topic as an external service would, bypassing the runtime, plugins and injected faults. A
+   * `topic()` validates the payload against its schema. A topic name accepts anything that the handler's codec (or
+   * JSON) can encode, so you can test invalid input. Await `settled` before checking results.
+   * @throws PulseworkError PUBLISH_REFUSED; TransportError.
+   */
+  publish(topic: string, payload: unknown, options?: MessageOptions): Promise<MessageId>;
+  publish<In>(topic: Topic<In>, payload: In, options?: MessageOptions): Promise<MessageId>; // Keep last: compiler errors describe the last overload.
+  async publish(topic: string | Topic<never>, payload: unknown, options: MessageOptions = {}): Promise<MessageId> {
+    const name = this.#fullTopicName(topic);
+    const target = isTopic(topic) ? topic : topicNamed(topic, { codec: this.#deps.topicReader.codecOf(name) });
+    return this.broker.publish(name, await encodeMessage({ topic: target, payload, options }, this.clock));
+  }
+
+  /** Resolves when no more work can happen without advancing the clock. */
+  settled(): Promise<void> {
+    return settle(this.#deps);
+  }
+
+  /**
+   * Advances time and runs all work that becomes due.
+   * @param ms Non-negative milliseconds.
+   * @throws ConfigurationError
+   */
+  async advanceBy(ms: number): Promise<void> {
+    await this.settled();
+    await this.clock.advanceBy(ms);
+    await this.settled();
+  }
+
+  /** The outcome of each delivery so far, in settlement order. Includes failures that are waiting for a retry. */
+  outcomes(): readonly TestOutcome[] {
+    return this.#deps.reports.map((report) => this.#deps.topicReader.toTestOutcome(report));
+  }
+
+  /**
+   * The dead letters of all handlers of a topic, in the order in which they were stored.
+   * @throws ConfigurationError when no handler listens to the topic.
+   */
+  deadLetters(topic: string | Topic<never>): readonly TestDeadLetter[] {
+    return this.#deps.topicReader.readDeadLetters(this.#fullTopicName(topic));
+  }
+
+  /**
+   * All messages ever published to the topic, by handlers or by the test.
+   * @throws ConfigurationError if the topic has no messages and no handler subscribes to it or lists it in `publishes`.
+   */
+  published(topic: string | Topic<never>): readonly TestMessage[] {
+    return this.#deps.topicReader.readPublishedMessages(
+      this.#fullTopicName(topic),
+      isTopic(topic) ? topic.codec : undefined,
+    );
+  }
+
+  #fullTopicName(topic: string | Topic<never>): string {
+    return withoutPartition(this.#deps.fullTopicName(isTopic(topic) ? topic.name : topic));
+  }
+}

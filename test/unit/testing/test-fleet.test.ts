@@ -1,0 +1,143 @@
+import { RuntimeRef, days, defineHandler, minutes, poison, seconds, success, topic } from 'pulsework';
+import { DeadLetters } from 'pulsework/operations';
+import { memoryOutbox, testFleet, testRuntime, type FleetProcess } from 'pulsework/testing';
+import { defineWorkflow } from 'pulsework/workflow';
+import { describe, expect, it, vi } from 'vitest';
+import { z } from 'zod';
+import { running, startFleet } from '../../stories/story.js';
+
+const orders = topic<string>('orders');
+const billing = { name: 'billing', subscription: 'billing', source: orders };
+const nap = defineWorkflow({
+  name: 'nap',
+  version: 1,
+  input: z.number(),
+  async run(flow, ms) {
+    flow.query('length', () => ms);
+    await flow.sleep('nap', ms);
+    return flow.now();
+  },
+});
+
+describe('testFleet', () => {
+  it('replaces one worker at a time, and rolls back only the replaced workers', async () => {
+    const events: string[] = [];
+    const release = (version: string) => (process: FleetProcess) => ({
+      handlers: [],
+      onStart: () => events.push(`+${version} ${process.name}`),
+      onStop: () => events.push(`-${version} ${process.name}`),
+    });
+    const a = release('a');
+    const fleet = await startFleet(a);
+    expect(events.splice(0)).toEqual(['+a worker-1', '+a worker-2', '+a worker-3']);
+    await fleet.deploy(release('b'), { workers: 2 });
+    expect(events.splice(0)).toEqual(['-a worker-1', '+b worker-1', '-a worker-2', '+b worker-2']);
+    await fleet.deploy(a);
+    expect(events.splice(0)).toEqual(['-b worker-1', '+a worker-1', '-b worker-2', '+a worker-2']);
+    fleet.worker(3).crash();
+    await fleet.scale(1);
+    expect(events).toEqual(['-a worker-2']);
+  });
+
+  it('stops a rollout at the first worker that cannot start', async () => {
+    const fleet = await startFleet({ handlers: [] });
+    const broken = { handlers: [], onStart: () => Promise.reject(new Error('no secret')) };
+    await expect(fleet.deploy(broken)).rejects.toThrow('no secret');
+    expect(fleet.workers.map(({ isRunning }) => isRunning)).toEqual([false, true, true]);
+  });
+
+  it('moves the step of a crashed worker to another worker when its lease expires', async () => {
+    const fleet = await startFleet(({ name, sleep }) =>
+      running(
+        defineWorkflow({
+          name: 'copy',
+          version: 1,
+          input: z.null(),
+          run: (flow) => flow.step('copy', () => sleep(seconds(5)).then(() => name)),
+        }),
+      ),
+    );
+    const startMs = fleet.clock.now();
+    await fleet.workflows.start('copy', { id: 'a', input: null });
+    fleet.worker(1).crash();
+    expect(await fleet.workflows.handle('copy', 'a').result()).toMatch(/worker-[23]/);
+    expect(fleet.clock.now() - startMs).toBeGreaterThanOrEqual(seconds(35));
+    expect(fleet.clock.now() - startMs).toBeLessThan(seconds(45));
+  });
+
+  it('skips the polls of idle days, and still wakes a workflow on time', async () => {
+    const fleet = await startFleet({ ...running(nap), outbox: memoryOutbox() });
+    const timers = vi.spyOn(fleet.clock, 'setTimer');
+    const dueMs = fleet.clock.now() + days(3) + 1_234;
+    const handle = await fleet.workflows.start(nap, { id: 'a', input: days(3) + 1_234 });
+    await fleet.advanceBy(days(4));
+    expect(await handle.result()).toBe(dueMs);
+    expect(timers.mock.calls.length).toBeLessThan(15_000);
+  });
+
+  it('serves a client whose handle outlives all workers, and runs the clock only for awaited calls', async () => {
+    const fleet = await startFleet(running(nap));
+    const client = await fleet.connectClient([nap]);
+    const startMs = fleet.clock.now();
+    await fleet.scale(0);
+    const handle = await client.start(nap, { id: 'a', input: minutes(10) });
+    const result = handle.result();
+    await fleet.scale(2);
+    expect(await handle.query('length')).toBe(minutes(10));
+    expect(fleet.clock.now() - startMs).toBeLessThan(minutes(1));
+    expect(await result).toBe(startMs + minutes(10));
+  });
+
+  it('runs an operation with the config of the latest deploy', async () => {
+    const fleet = await startFleet({ handlers: [defineHandler({ ...billing, handle: () => poison('bug') })] });
+    await fleet.publish(orders, 'a');
+    await fleet.deploy({ handlers: [defineHandler({ ...billing, handle: () => success() })] });
+    expect(fleet.logs.map(({ message }) => message)).toEqual(['delivery dead-lettered']);
+    await fleet.operate((config, transport) => new DeadLetters({ ...config, transport }).redrive());
+    expect(fleet.outcomes().map(({ outcome }) => outcome)).toEqual(['poison', 'success']);
+  });
+
+  it('delivers nothing during a broker outage', async () => {
+    const fleet = await startFleet({ handlers: [defineHandler({ ...billing, handle: () => success() })] });
+    const endOutage = fleet.isolateBroker();
+    await fleet.publish(orders, 'a');
+    await expect(fleet.run(fleet.worker(1).runtime.publisher(orders).publish('b'))).rejects.toThrow('broker outage');
+    await fleet.advanceBy(minutes(1));
+    expect(fleet.outcomes()).toEqual([]);
+    endOutage();
+    await fleet.advanceBy(seconds(2));
+    expect(fleet.outcomes().map(({ payload }) => payload)).toEqual(['a']);
+  });
+
+  it('points a shared reference at a worker that has not crashed', async () => {
+    const reference = new RuntimeRef();
+    const fleet = await startFleet({ handlers: [], references: [reference] });
+    fleet.worker(3).crash();
+    expect(await reference.get()).toBe(fleet.worker(2).runtime);
+  });
+
+  it('fails a call that never ends, and rejects invalid arguments', async () => {
+    const fleet = await startFleet({ handlers: [] });
+    await expect(fleet.run(new Promise(() => undefined))).rejects.toThrow('did not end within a day');
+    await expect(fleet.scale(-1)).rejects.toThrow('"workers"');
+    await expect(testFleet({ handlers: [] }, { workers: 0 })).rejects.toThrow('"workers"');
+    expect(() => fleet.worker(0)).toThrow('it has worker-1, worker-2, worker-3');
+  });
+});
+
+describe('testRuntime', () => {
+  it('skips the polls of an idle outbox, and still relays a later message at once', async () => {
+    const outbox = memoryOutbox();
+    await using kit = await testRuntime({ outbox });
+    const timers = vi.spyOn(kit.clock, 'setTimer');
+    await kit.advanceBy(days(3) + minutes(7));
+    expect(timers.mock.calls.length).toBeLessThan(1_000);
+    const tx = outbox.begin();
+    outbox.add(tx, orders.message('a'));
+    tx.commit();
+    await kit.settled();
+    expect(kit.published(orders)).toHaveLength(1);
+    await kit.advanceBy(seconds(1));
+    expect(kit.runtime.outboxHealth()).toMatchObject({ waiting: 0, relayed: 1 });
+  });
+});
