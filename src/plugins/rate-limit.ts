@@ -5,6 +5,7 @@ import { OptionChecker } from '../core/base/options.js';
 import { TokenBucket, type TokenRate } from '../core/base/token-bucket.js';
 import { Alarm } from '../core/base/timers.js';
 import type { Delivery } from '../core/handler/delivery.js';
+import { waitUntimed } from '../core/handler/untimed-wait.js';
 import type { Outcome } from '../core/outcome/outcome.js';
 import type { Clock } from '../ports/clock.js';
 import type { Plugin } from '../ports/plugin.js';
@@ -40,9 +41,9 @@ const RATE_LIMIT_OPTIONS = {
 /**
  * Creates a plugin that limits how many handler runs start per second.
  *
- * A waiting run occupies a `concurrency` slot and uses up its `timeoutMs`. Keep the longest wait, `concurrency /
- * perSecond` seconds, well below the timeout. The shutdown deadline ends a wait without counting an attempt. Each
- * delivery of a batch needs a token, so a `burst` below `maxMessages` can produce smaller batches.
+ * A waiting run occupies a `concurrency` slot, but the wait counts towards neither `timeoutMs` nor `ackTimeoutMs`. The
+ * shutdown deadline ends a wait without counting an attempt. Each delivery of a batch needs a token, so a `burst` below
+ * `maxMessages` can produce smaller batches.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
  * const plugins = [rateLimit({ perSecond: 50 })];
@@ -82,21 +83,12 @@ class RateLimit implements Plugin {
   aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome> {
     if (this.#limitedHandlerNames?.has(delivery.handler) === false) return next();
     const queue = this.#queueFor(delivery.handler);
-    return queue.tryTake() ? next() : queue.take(delivery.signal, this.#abortErrorFactory(delivery)).then(next);
+    return queue.tryTake() ? next() : waitUntimed(delivery, queue.take(delivery.signal)).then(next);
   }
 
   onClose(): void {
     for (const queue of this.#queues.values()) queue.close();
     this.#queues.clear();
-  }
-
-  /** Builds the error for an aborted wait. A timeout is attributed to the rate limit, not the handler. */
-  #abortErrorFactory({ handler }: Delivery): (reason: unknown, waitedMs: number) => Error {
-    return (reason, waitedMs) => {
-      if (!(reason instanceof PulseworkError) || reason.code !== 'HANDLER_TIMED_OUT') return toError(reason);
-      const waited = `it timed out after waiting ${waitedMs} ms for the rate limit ${JSON.stringify(this.name)}; raise "timeoutMs" or lower "concurrency"`;
-      return new PulseworkError('HANDLER_TIMED_OUT', `handler ${JSON.stringify(handler)} was not called: ${waited}`);
-    };
   }
 
   #queueFor(handler: string): TokenQueue {
@@ -135,9 +127,8 @@ class TokenQueue {
     return this.#waiters.size === 0 && this.#tryTakeFromBucket();
   }
 
-  /** Waits for a token. If `signal` aborts, rejects with the error from `abortError`. */
-  take(signal: AbortSignal, abortError: (reason: unknown, waitedMs: number) => Error): Promise<void> {
-    const begunMs = this.#clock.now();
+  /** Waits for a token. If `signal` aborts, rejects with its reason. */
+  take(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const abort = (): void => waiting.reject(signal.reason);
       const leave = (): void => {
@@ -151,7 +142,7 @@ class TokenQueue {
         },
         reject: (reason) => {
           leave();
-          reject(abortError(reason, this.#clock.now() - begunMs));
+          reject(toError(reason));
         },
       };
       if (signal.aborted) return abort();

@@ -163,7 +163,17 @@ export function createPipeline(plan: HandlerPlan, subscription: Subscription, co
     settler,
     outcomeCounter,
     attemptRecorder:
-      store && new AttemptRecorder({ store, plan, calls, stalls: stalls.attemptStoreStalls, clock, logger, gate }),
+      store &&
+      new AttemptRecorder({
+        store,
+        plan,
+        calls,
+        stalls: stalls.attemptStoreStalls,
+        isolationStalls: stalls.crashIsolationStalls,
+        clock,
+        logger,
+        gate,
+      }),
     startProducerBatchDrain: (deadlineMs) =>
       new ProducerBatchDrain({ plan, registry, receiver, scheduler, slots, pauses, clock, logger, wake }, deadlineMs),
     onFatal,
@@ -279,10 +289,17 @@ function createInvoker(
     random,
   };
   // The subscription pauses while abandoned runs exceed `concurrency`, so that they do not pile up.
-  const onAbandoned = (count: number): void => {
-    if (!pauses.set('abandoned-runs', count > plan.concurrency)) return;
+  let abandonedCount = 0;
+  const countAbandonedRuns = (change: 1 | -1): void => {
+    abandonedCount += change;
+    if (!pauses.set('abandoned-runs', abandonedCount > plan.concurrency)) return;
     if (pauses.has('abandoned-runs')) outage.releaseProbes();
     wake();
+  };
+  const trackAbandonedRun = (ended: Promise<unknown>): number => {
+    countAbandonedRuns(1);
+    void ended.then(() => countAbandonedRuns(-1));
+    return abandonedCount;
   };
   // Both kinds of timeout report hanging runs themselves.
   const warnsOfBusySlots = !isExtensionHandler && timeoutMs === undefined && ackTimeoutMs === undefined;
@@ -300,11 +317,11 @@ function createInvoker(
     timeouts:
       timeoutMs === undefined
         ? undefined
-        : new RunTimeouts({ plan, timeoutMs, telemetry, clock, logger, onAbandonedCountChanged: onAbandoned }),
+        : new RunTimeouts({ plan, timeoutMs, telemetry, clock, logger, trackAbandonedRun }),
     ackTimeouts:
       ackTimeoutMs === undefined
         ? undefined
-        : new AckTimeouts({ plan, timeoutMs: ackTimeoutMs, registry, clock, random, logger }),
+        : new AckTimeouts({ plan, timeoutMs: ackTimeoutMs, registry, clock, random, logger, trackAbandonedRun }),
     stuckSlotDetector: warnsOfBusySlots
       ? new StuckSlotDetector({ handler: plan.name, concurrencyLimit: limit, clock, logger })
       : undefined,
@@ -363,7 +380,7 @@ function createSettler(state: PipelineSharedState, context: RunnerContext, { lim
         telemetry,
         clock,
       }),
-    retryLetters: plan.retry && new RetryLetterPublisher(plan.retry, publishers, clock),
+    retryLetters: plan.retry && new RetryLetterPublisher(plan.retry, publishers, clock, registry.retryTopicFailures),
   });
 }
 

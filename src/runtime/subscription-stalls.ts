@@ -37,6 +37,7 @@ const peersByRegistry: WeakMap<StallRegistry, Set<SubscriptionStalls>> = new Wea
 
 export class SubscriptionStalls {
   readonly attemptStoreStalls: OperationStalls;
+  readonly crashIsolationStalls: OperationStalls;
   /** The handler's idempotency or effect store. */
   readonly idempotencyOrEffectStoreStalls: OperationStalls;
   readonly #receiveStalls: OperationStalls;
@@ -63,6 +64,7 @@ export class SubscriptionStalls {
       });
     this.#disconnectedTopics = ofKind('connection');
     this.#pauses = ofKind('paused');
+    this.crashIsolationStalls = ofKind('paused');
     this.attemptStoreStalls = ofKind('storage', STORE_RETRY_DELAY_MS);
     this.idempotencyOrEffectStoreStalls = ofKind('storage', ASSUMED_STORE_RETRY_INTERVAL_MS);
     this.#receiveStalls = ofKind('connection', RECEIVE_RETRY_MS);
@@ -115,6 +117,7 @@ export class SubscriptionStalls {
     this.#peers.delete(this);
     this.#disconnectedTopics.close();
     this.#pauses.close();
+    this.crashIsolationStalls.close();
     this.attemptStoreStalls.close();
     this.idempotencyOrEffectStoreStalls.close();
     this.#receiveStalls.close();

@@ -15,17 +15,12 @@ import { bytesWithoutProperties, propertyBytes } from '../message/message-bytes.
 import { copyForRepublish, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import { copyProperties } from '../message/properties.js';
 import type { Redact } from './redaction.js';
-import { ORIGIN_SEGMENT_PROPERTY } from './retry-letter.js';
+import { FIRST_PUBLISH_TIME_PROPERTY, ORIGIN_SEGMENT_PROPERTY, type MessageOrigin } from '../message/origin.js';
 import { truncateToBytes } from '../base/text.js';
 import { VERSION } from '../base/version.js';
 
-export interface DeadLetterDetails {
-  /** Full name of the original topic, without a partition. */
+export interface DeadLetterDetails extends MessageOrigin {
   readonly originTopic: string;
-  /** The original message id, in the Java client's format. */
-  readonly originId: string;
-  /** The id of the original segment, if the original topic is scalable. */
-  readonly originSegment?: number | undefined;
   readonly cause: DeadLetterCause;
   readonly failure: Failure;
   readonly handler: string;
@@ -103,6 +98,7 @@ export function buildDeadLetterMessage(message: ReceivedMessage, facts: DeadLett
   // Set by the first dead letter or retry letter of a message and kept by later ones, as Java does (D-11).
   properties['REAL_TOPIC'] ??= facts.originTopic;
   properties['ORIGIN_MESSAGE_ID'] ??= facts.originId;
+  if (facts.publishTimeMs !== undefined) properties[FIRST_PUBLISH_TIME_PROPERTY] ??= String(facts.publishTimeMs);
   // Internal properties of an earlier dead letter, or from a producer, would be taken for facts about this letter.
   const stale = [
     ...PROPERTY_DROP_ORDER,

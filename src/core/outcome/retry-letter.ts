@@ -1,18 +1,20 @@
 // Builds and reads retry letters: the original message, its attempt count and its due time. Property names match the
 // Java client (D-21), so each can read the other's letters.
 import { copyForRepublish, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
-import { formatMessageId, parseMessageId, type MessageId } from '../message/message-id.js';
+import {
+  ORIGIN_SEGMENT_PROPERTY,
+  PUBLISH_TIME_PROPERTY,
+  originOf,
+  originProperties,
+  parseNaturalNumber,
+  readOrigin,
+  type MessageOrigin,
+  type MessageWithOrigin,
+} from '../message/origin.js';
 import { copyProperties, type MessageProperties } from '../message/properties.js';
-import { fullTopicOrSegmentName, segmentIdOf, withoutPartition } from '../message/topic-name.js';
 
 /** Metadata read from a retry letter. */
-export interface RetryLetter {
-  /** The original message id, in the Java client's format. */
-  readonly originId: string;
-  /** Full name of the original topic, without a partition, if recorded. */
-  readonly originTopic: string | undefined;
-  /** The id of the original segment, if the original topic is scalable. */
-  readonly originSegment?: number | undefined;
+export interface RetryLetter extends MessageOrigin {
   /** The subscription whose handler failed, if recorded. */
   readonly subscription?: string | undefined;
   /** Set if another client wrote the letter. Java keeps the origin and the subscription that a message already has. */
@@ -23,8 +25,6 @@ export interface RetryLetter {
   readonly republished: number;
   /** Earliest time of the next run, in epoch milliseconds; 0 if not recorded. */
   readonly dueMs: number;
-  /** Time of the first failure, in epoch milliseconds, if recorded. */
-  readonly firstFailureMs: number | undefined;
 }
 
 export interface RetryDetails {
@@ -36,9 +36,6 @@ export interface RetryDetails {
   readonly now: number;
   readonly firstFailureMs: number | undefined;
 }
-
-/** Keeps `Delivery.position` the same on retry and dead letters. */
-export const ORIGIN_SEGMENT_PROPERTY = 'pulsework-origin-segment';
 
 /** Added to each letter and removed before the handler sees it. */
 const RETRY_LETTER_PROPERTIES = [
@@ -54,6 +51,7 @@ const RETRY_LETTER_PROPERTIES = [
   'pulsework-first-failure-time',
   'pulsework-deliver-at',
   ORIGIN_SEGMENT_PROPERTY,
+  PUBLISH_TIME_PROPERTY,
 ] as const;
 
 /** Prefix that preserves original properties with conflicting names, as on a replayed dead letter. */
@@ -61,7 +59,7 @@ const ORIGINAL_PROPERTY_PREFIX = 'pulsework-original.';
 
 /** Builds the message for the retry topic. @param letter its metadata, if it arrived as a retry letter. */
 export function buildRetryLetterMessage(
-  message: ReceivedMessage,
+  message: MessageWithOrigin,
   letter: RetryLetter | undefined,
   facts: RetryDetails,
 ): EncodedMessage {
@@ -75,10 +73,8 @@ export function buildRetryLetterMessage(
   // Readers expect integers, and a handler may pass any number to `retryAfter` or `defer`.
   const delayMs = Math.ceil(facts.delayMs);
   const dueMs = facts.now + delayMs;
-  properties['REAL_TOPIC'] = letter?.originTopic ?? withoutPartition(message.id.topic);
-  properties['ORIGIN_MESSAGE_ID'] = letter?.originId ?? formatMessageId(message.id);
-  const segment = originSegmentOf(message.id, letter);
-  if (segment !== undefined) properties[ORIGIN_SEGMENT_PROPERTY] = String(segment);
+  const origin = { ...originOf({ ...message, letter }), firstFailureMs: facts.firstFailureMs };
+  Object.assign(properties, originProperties(origin));
   if (facts.subscription !== undefined) properties['REAL_SUBSCRIPTION'] = facts.subscription;
   const republished = String((letter?.republished ?? 0) + 1);
   properties['RECONSUMETIMES'] = republished;
@@ -86,8 +82,6 @@ export function buildRetryLetterMessage(
   properties['DELAY_TIME'] = String(delayMs);
   properties['pulsework-attempt'] = String(facts.failedAttemptCount);
   properties['pulsework-not-before'] = String(dueMs);
-  if (facts.firstFailureMs !== undefined)
-    properties['pulsework-first-failure-time'] = new Date(facts.firstFailureMs).toISOString();
   return { ...copyForRepublish(message, properties), deliverAtMs: dueMs };
 }
 
@@ -99,49 +93,16 @@ export function readRetryLetter(message: ReceivedMessage): {
   const stored = message.properties;
   const republished = parseCount(stored['RECONSUMETIMES']);
   const retriesByOtherClients = Math.max(0, republished - parseCount(stored['pulsework-republished']));
-  const firstFailureMs = Date.parse(stored['pulsework-first-failure-time'] ?? '');
   const letter = {
-    originId: stored['ORIGIN_MESSAGE_ID'] ?? formatMessageId(message.id),
-    originTopic: parseTopicNameIfValid(stored['REAL_TOPIC']),
-    originSegment: readOriginSegment(stored),
+    ...readOrigin(message),
     subscription: stored['REAL_SUBSCRIPTION'],
     isFromOtherClient: retriesByOtherClients > 0 || undefined,
     // Add the retries made by Java clients, which update only RECONSUMETIMES. Our own letters may be deferrals.
     attempts: parseCount(stored['pulsework-attempt']) + retriesByOtherClients,
     republished,
     dueMs: parseCount(stored['pulsework-not-before']),
-    firstFailureMs: Number.isNaN(firstFailureMs) ? undefined : firstFailureMs,
   };
   return { letter, properties: originalProperties(stored) };
-}
-
-/** The id of the original message. Undefined if the letter's text is not an id. */
-export function originalIdOf({ originId }: RetryLetter): MessageId | undefined {
-  try {
-    // Java writes the id of a chunked message as `first;last`.
-    return parseMessageId(originId.slice(originId.lastIndexOf(';') + 1));
-  } catch {
-    return undefined;
-  }
-}
-
-/** The segment that a message was first stored in. @param letter its metadata, if it arrived as a letter. */
-export function originSegmentOf(id: MessageId, letter: RetryLetter | undefined): number | undefined {
-  return letter === undefined ? segmentIdOf(id.topic) : letter.originSegment;
-}
-
-export function readOriginSegment(properties: MessageProperties): number | undefined {
-  const text = properties[ORIGIN_SEGMENT_PROPERTY];
-  return text === undefined ? undefined : parseCount(text);
-}
-
-/** Ignores an invalid name, because retry and dead letter topic names are derived from it. */
-function parseTopicNameIfValid(name: string | undefined): string | undefined {
-  try {
-    return name === undefined ? undefined : withoutPartition(fullTopicOrSegmentName(name));
-  } catch {
-    return undefined;
-  }
 }
 
 function originalProperties(stored: MessageProperties): MessageProperties {
@@ -161,5 +122,5 @@ function originalProperties(stored: MessageProperties): MessageProperties {
 
 /** Parses a non-negative integer. Returns 0 for anything else. */
 function parseCount(text: string | undefined): number {
-  return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : 0;
+  return parseNaturalNumber(text) ?? 0;
 }

@@ -4,7 +4,7 @@ import { formatMessageId, type MessageId } from '../../core/message/message-id.j
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { ReceiveQueue } from '../../core/client/receive-queue.js';
 import { isScalableTopic } from '../../core/message/topic-name.js';
-import type { RetryLetter } from '../../core/outcome/retry-letter.js';
+import type { MessageOrigin } from '../../core/message/origin.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState } from '../../ports/transport.js';
@@ -41,7 +41,7 @@ export class RedriveSubscription implements Subscription {
   /** Resolves once the outgoing messages or the new dead letter are confirmed. */
   async deliverToHandler(
     message: Omit<ReceivedMessage, 'connection' | 'redeliveryCount'>,
-    origin: Pick<RetryLetter, 'originId' | 'originTopic' | 'originSegment'>,
+    origin: MessageOrigin,
     source: Subscription,
   ): Promise<LetterOutcome> {
     if (this.#isClosed) return 'unprocessed';
@@ -49,7 +49,7 @@ export class RedriveSubscription implements Subscription {
     if (!this.#topicsReportedConnected.has(topic))
       this.#stateListener?.({ topic, connection: CONNECTION_GENERATION, state: 'connected' });
     this.#topicsReportedConnected.add(topic);
-    const letter = { ...origin, attempts: 0, republished: 0, dueMs: 0, firstFailureMs: undefined };
+    const letter = { ...origin, attempts: 0, republished: 0, dueMs: 0 };
     const arrived: ArrivedMessage = { ...message, letter, connection: CONNECTION_GENERATION, redeliveryCount: 0 };
     return new Promise((end) => {
       this.#inFlightLetters.set(formatMessageId(message.id), {

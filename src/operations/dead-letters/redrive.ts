@@ -1,5 +1,5 @@
 // Chooses the route of each letter and builds its replacement.
-import { ORIGIN_SEGMENT_PROPERTY, readOriginSegment } from '../../core/outcome/retry-letter.js';
+import { originProperties, sourceRedriveProperties } from '../../core/message/origin.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { retryTopicName } from '../../core/message/topic-name.js';
 import { STEP_ADDRESS_PROPERTY, parseStepAddress } from '../../core/records/step-address.js';
@@ -40,7 +40,7 @@ export class Redrive {
 
   async #prepareTask(route: RedriveRoute, letter: StoredLetter, cursor: BacklogCursor): Promise<LetterTask | string> {
     const { payloadCodec, options, scan } = this.#deps;
-    const { handlerPlan, originTopic, originId } = letter;
+    const { handlerPlan, originTopic, origin } = letter;
     const original = await payloadCodec.loadDecodablePayload(letter);
     if (typeof original === 'string') return original;
     if (originTopic === undefined) return 'the letter does not record its original topic; export and publish it';
@@ -52,16 +52,18 @@ export class Redrive {
     if (route === 'retry-topic') return this.#prepareRetryTopicTask(letter, originTopic, message);
     if (route === 'source') {
       const destination = await findSourceDestination(letter, originTopic, scan.topicDirectory);
-      return typeof destination === 'string' ? destination : this.#preparePublishTask(destination.topic, message);
+      if (typeof destination === 'string') return destination;
+      const properties = { ...message.properties, ...sourceRedriveProperties(origin) };
+      return this.#preparePublishTask(destination.topic, { ...message, properties });
     }
     if (handlerPlan === undefined || letter.payloadReader === undefined) return NO_HANDLER_SKIP_REASON;
     const problem = this.#handlers.reasonCannotRun(handlerPlan);
     if (problem !== undefined) return problem;
     if (options.dryRun === true) return NOOP_TASK;
     const feed = await this.#handlers.waitForIdleSubscription(handlerPlan);
-    const { id, publishTimeMs, properties } = letter.message;
-    const origin = { originId, originTopic, originSegment: readOriginSegment(properties) };
-    return () => feed.deliverToHandler({ ...message, id, publishTimeMs }, origin, cursor.subscription);
+    const { id } = letter.message;
+    return () =>
+      feed.deliverToHandler({ ...message, id, publishTimeMs: scan.clock.now() }, origin, cursor.subscription);
   }
 
   async #prepareRetryTopicTask(
@@ -79,11 +81,7 @@ export class Redrive {
     if (!isConsumed) return `subscription "${subscription}" has no retry topic for ${originTopic}; use another route`;
     const outdated = describeOutdatedRetryTopic(letter, originTopic, topic);
     if (outdated !== undefined) return outdated;
-    const segment = letter.message.properties[ORIGIN_SEGMENT_PROPERTY];
-    const origin = {
-      ...{ REAL_TOPIC: originTopic, ORIGIN_MESSAGE_ID: letter.originId, RECONSUMETIMES: '0' },
-      ...(segment !== undefined && { [ORIGIN_SEGMENT_PROPERTY]: segment }),
-    };
+    const origin = { ...originProperties(letter.origin), RECONSUMETIMES: '0' };
     return this.#preparePublishTask(
       topic,
       { ...message, properties: { ...message.properties, ...origin } },

@@ -3,6 +3,13 @@ import { ENTRY_METADATA_PROPERTY } from '../../messaging/chunks/unreadable-messa
 import { formatMessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
+import {
+  FIRST_PUBLISH_TIME_PROPERTY,
+  REDRIVEN_FROM_PROPERTY,
+  findByOrigin,
+  readOrigin,
+  type MessageOrigin,
+} from '../../core/message/origin.js';
 import { copyProperties, type MessageProperties } from '../../core/message/properties.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import { deadLetterTopicName, withoutPartition } from '../../core/message/topic-name.js';
@@ -29,6 +36,7 @@ const PROPERTIES_DROPPED_ON_REDRIVE: ReadonlySet<string> = new Set([
   ...DEAD_LETTER_PROPERTIES,
   ...MOVE_AND_IMPORT_PROPERTIES,
   SCHEMA_PROPERTY,
+  REDRIVEN_FROM_PROPERTY,
 ]);
 
 export class StoredLetter {
@@ -121,13 +129,19 @@ export class StoredLetter {
     return isDedicated || recorded === undefined ? withoutPartition(only) : recorded;
   }
 
+  /** The origin of a redriven copy. */
+  get origin(): MessageOrigin {
+    const { originId, originTopic } = this;
+    return { originId, originTopic, originSegment: readOrigin(this.message).originSegment };
+  }
+
   /** Undefined unless the handler reads the original topic. */
   get payloadReader(): PayloadReader | undefined {
     const { handlerPlan, originTopic } = this;
-    const named = [...(handlerPlan?.readers ?? [])].find(([topic]) => withoutPartition(topic) === originTopic);
+    const named = handlerPlan && findByOrigin(handlerPlan.readers, this.origin);
     const isForeign =
       handlerPlan !== undefined && originTopic !== undefined && !consumesTopic(handlerPlan, originTopic);
-    return named?.[1] ?? (isForeign ? undefined : handlerPlan?.patternReader);
+    return named ?? (isForeign ? undefined : handlerPlan?.patternReader);
   }
 
   /** Why the payload is not the one that the producer sent. */
@@ -192,6 +206,7 @@ export class StoredLetter {
     for (const [name, value] of Object.entries(readRetryLetter(this.message).properties))
       if (!PROPERTIES_DROPPED_ON_REDRIVE.has(name)) properties[name] = value;
     properties[REDRIVE_COUNT_PROPERTY] = String(readRedriveCount(properties) + 1);
+    properties[FIRST_PUBLISH_TIME_PROPERTY] ??= String(this.message.publishTimeMs);
     return properties;
   }
 
@@ -199,7 +214,7 @@ export class StoredLetter {
     const { message } = this;
     const source = message.properties[SOURCE_TOPIC_PROPERTY];
     const recorded = source === undefined ? message : { ...message, properties: { REAL_TOPIC: source } };
-    return readRetryLetter(recorded).letter.originTopic;
+    return readOrigin(recorded).originTopic;
   }
 
   get #recordedSubscription(): string | undefined {

@@ -20,11 +20,14 @@ export interface AckTimeoutsOptions {
   readonly clock: Clock;
   readonly random: () => number;
   readonly logger: Logger;
+  /** Counts an abandoned run until `ended` resolves. */
+  readonly trackAbandonedRun: (ended: Promise<unknown>) => void;
 }
 
 interface WatchedRun {
   readonly record: DeliveryRecord;
   readonly run: HandlerRun;
+  readonly running: Promise<RunResult>;
   readonly resolve: (result: RunResult) => void;
   /** The attempt that the next timeout ends. */
   attempt: number;
@@ -40,12 +43,16 @@ export class AckTimeouts {
     this.#options = options;
   }
 
-  /** Time spent waiting for a handler's batch to fill does not count. */
+  /** Time spent waiting for a batch, a rate limit or a store does not count. */
   applyTimeout(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
     return new Promise((resolve, reject) => {
-      const watch: WatchedRun = { record, run, resolve, attempt: record.attempt, lastNackedCopy: undefined };
-      run.onBatchWaitChange((collecting) => (collecting ? this.#stopTimer(watch) : this.#startTimer(watch)));
-      if (!run.isAwaitingBatch) this.#startTimer(watch);
+      const watch: WatchedRun = { record, run, running, resolve, attempt: record.attempt, lastNackedCopy: undefined };
+      run.onTimeoutChange((isActive) => {
+        if (run.interruption !== undefined) return;
+        if (isActive) this.#startTimer(watch);
+        else this.#stopTimer(watch);
+      });
+      if (run.isTimeoutActive) this.#startTimer(watch);
       running.finally(() => this.#stopTimer(watch)).then(resolve, reject);
     });
   }
@@ -91,7 +98,7 @@ export class AckTimeouts {
   }
 
   /** Frees the slot. Only the worker that has the message may fail it, because another may have completed it. */
-  #abandonRun({ record, run, resolve }: WatchedRun, ownsMessage: boolean): void {
+  #abandonRun({ record, run, running, resolve, attempt }: WatchedRun, ownsMessage: boolean): void {
     const { plan, timeoutMs: ackTimeoutMs, registry, logger } = this.#options;
     const text = `handler ${JSON.stringify(plan.name)} exceeded its ack timeout of ${ackTimeoutMs} ms`;
     const error = new PulseworkError('HANDLER_TIMED_OUT', text);
@@ -100,9 +107,9 @@ export class AckTimeouts {
       ackTimeoutMs,
     });
     run.interrupt(error);
-    run.abandon();
+    if (run.abandon()) this.#options.trackAbandonedRun(running);
     if (ownsMessage) return resolve(retryAfter(0, error));
-    record.restoreAttempts(record.attempt);
+    record.restoreAttempts(Math.max(record.attempt, attempt));
     // Drop the record now, so that a copy that arrives before the settlement starts a new delivery.
     registry.leaveUnacked(record);
     resolve('reassigned');

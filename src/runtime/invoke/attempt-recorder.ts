@@ -5,7 +5,7 @@ import { toError } from '../../core/base/errors.js';
 import { processCrashedOutcome, type Outcome } from '../../core/outcome/outcome.js';
 import { attemptKey } from '../../core/records/attempt-records.js';
 import type { AttemptRecord, AttemptStore } from '../../ports/attempt-store.js';
-import type { Clock } from '../../ports/clock.js';
+import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OperationStalls } from '../../ports/operation-stalls.js';
 import { ResultOrder } from '../base/result-order.js';
@@ -18,12 +18,16 @@ import { crashIsolationGateOf, type RunPermit, type CrashIsolationGate } from '.
 const STORE_DESCRIPTION = 'the attempt store';
 /** Retry interval for a failing store. Handlers cannot run until it recovers. */
 export const STORE_RETRY_DELAY_MS = 5_000;
+/** How long the reruns after a crash may stop unrelated messages. */
+const MAX_ISOLATION_WAIT_MS = 10_000;
+const UNSUSPECTED_GROUP = '';
 
 export interface AttemptRecorderOptions {
   readonly store: AttemptStore;
   readonly plan: HandlerPlan;
   readonly calls: TimedCalls;
   readonly stalls: OperationStalls;
+  readonly isolationStalls: OperationStalls;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly gate: { mayStart(record: DeliveryRecord): boolean };
@@ -80,7 +84,7 @@ export class AttemptRecorder {
           recordAttemptEnd: (disposition) => void this.recordEnd(record, disposition),
         };
     }
-    return this.#recordStart(record, key, known?.suspect ?? false);
+    return this.#recordStart(record, key, known);
   }
 
   /** Resets the attempt count of a message that an operator released. */
@@ -88,11 +92,45 @@ export class AttemptRecorder {
     return this.recordEnd(record, { kind: 'settled' });
   }
 
-  async #recordStart(record: DeliveryRecord, key: string, alone: boolean): Promise<AttemptStartDecision> {
+  #acquirePermit(record: DeliveryRecord, key: string, known: AttemptRecord | undefined): Promise<RunPermit> {
+    const { clock, isolationStalls } = this.#options;
+    return new Promise((resolve) => {
+      const wait: { isOver: boolean; timer?: Timer } = { isOver: false };
+      const onAdmitted = (permit: RunPermit): void => {
+        wait.isOver = true;
+        wait.timer?.cancel();
+        isolationStalls.removeWaiter(wait);
+        resolve(permit);
+      };
+      this.#crashSuspectGate.requestPermit(key, known?.suspect ?? false, onAdmitted, this.#groupOf(record, known));
+      if (wait.isOver) return;
+      wait.timer = clock.setTimer(MAX_ISOLATION_WAIT_MS, () => {
+        const error = new Error('messages wait while those that were in flight at a crash are retried one at a time');
+        isolationStalls.addWaiter(wait, { name: 'crash isolation', error });
+        this.#crashSuspectGate.relax();
+      });
+    });
+  }
+
+  /** See `CrashIsolationGate.requestPermit`. */
+  #groupOf({ attempt }: DeliveryRecord, known: AttemptRecord | undefined): string | undefined {
+    const { name, batch, policy } = this.#options.plan;
+    // The later messages of a batch handler are already in progress, and must not overtake its suspects.
+    if (known?.suspect !== true) return batch === undefined ? UNSUSPECTED_GROUP : name;
+    // Another message's crash may cost a suspect one attempt, but never a second one or its last.
+    return known.deaths > 0 || attempt >= policy.maxDeliveries ? undefined : name;
+  }
+
+  async #recordStart(
+    record: DeliveryRecord,
+    key: string,
+    known: AttemptRecord | undefined,
+  ): Promise<AttemptStartDecision> {
     const { store, calls, stalls, gate, clock } = this.#options;
-    const permit = await new Promise<RunPermit>((admitted) =>
-      this.#crashSuspectGate.requestPermit(key, alone, admitted),
-    );
+    const alone = known?.suspect ?? false;
+    // No other message can join its batch, so it must not wait for one.
+    if (alone) record.limitBatchSize(1);
+    const permit = await this.#acquirePermit(record, key, known);
     if (!gate.mayStart(record)) {
       permit.release();
       return { postponement: POSTPONED_DISPOSITION };

@@ -1,5 +1,6 @@
 // Runs a message that may have crashed the worker alone, so that another crash can be attributed to it. Admission is
-// first come, first served, so neither suspects nor other messages starve.
+// first come, first served, so neither suspects nor other messages starve. Long runs would stop the whole worker, so the
+// gate can be relaxed: a suspect then excludes only the messages of its own group.
 import type { AttemptStore } from '../../ports/attempt-store.js';
 
 /** A place in the gate: waiting, then running. */
@@ -10,16 +11,16 @@ export interface RunPermit {
 
 /** One gate per process and AttemptStore. It cannot hold back runtimes that do not use the store. */
 export class CrashIsolationGate {
-  /** Places that run now: any number of ordinary ones, or one suspect. */
   readonly #runningPermits = new Set<QueuedPermit>();
   /** Waiting permits and their callbacks, oldest first. */
   readonly #waitingPermits = new Map<QueuedPermit, (permit: RunPermit) => void>();
-  #runningSuspectPermit: QueuedPermit | undefined;
+  readonly #runningSuspects = new Set<QueuedPermit>();
+  #isRelaxed = false;
   #isAdmitting = false;
 
   /** The key of the suspect that runs alone now; undefined when none does. */
   get runningSuspectKey(): string | undefined {
-    return this.#runningSuspectPermit?.attemptKey;
+    return [...this.#runningSuspects][0]?.attemptKey;
   }
 
   /** Number of waiting permits. */
@@ -32,59 +33,82 @@ export class CrashIsolationGate {
    * record is ended or deleted.
    * @param key the attempt key, for reports.
    * @param suspect whether the message must run alone.
+   * @param group applies while the gate is relaxed. A message without a group belongs to all groups.
    */
-  requestPermit(key: string, suspect: boolean, start: (permit: RunPermit) => void): RunPermit {
-    const permit = new QueuedPermit(this, key, suspect);
+  requestPermit(key: string, suspect: boolean, start: (permit: RunPermit) => void, group?: string): RunPermit {
+    const permit = new QueuedPermit(this, key, suspect, group);
     if (this.#waitingPermits.size === 0 && this.#mayRun(permit)) {
       this.#markRunning(permit);
       start(permit);
     } else {
       this.#waitingPermits.set(permit, start);
+      if (this.#isRelaxed) this.#admitWaiting();
     }
     return permit;
   }
 
-  /** @internal */
-  onPermitReleased(permit: QueuedPermit): void {
-    if (this.#runningPermits.delete(permit)) {
-      if (this.#runningSuspectPermit === permit) this.#runningSuspectPermit = undefined;
-    } else {
-      this.#waitingPermits.delete(permit);
-    }
+  /** Lets the groups run beside each other until no suspect is left. */
+  relax(): void {
+    if (this.#isRelaxed) return;
+    this.#isRelaxed = true;
     this.#admitWaiting();
   }
 
-  #mayRun({ isCrashSuspect }: QueuedPermit): boolean {
-    return this.#runningSuspectPermit === undefined && (!isCrashSuspect || this.#runningPermits.size === 0);
+  /** @internal */
+  onPermitReleased(permit: QueuedPermit): void {
+    if (this.#runningPermits.delete(permit)) this.#runningSuspects.delete(permit);
+    else this.#waitingPermits.delete(permit);
+    this.#admitWaiting();
+    if (this.#runningSuspects.size + this.#waitingPermits.size === 0) this.#isRelaxed = false;
+  }
+
+  #mayRun({ isCrashSuspect, group }: QueuedPermit): boolean {
+    for (const other of isCrashSuspect ? this.#runningPermits : this.#runningSuspects)
+      if (!this.#isRelaxed || group === undefined || (other.group ?? group) === group) return false;
+    return true;
   }
 
   #markRunning(permit: QueuedPermit): void {
     this.#runningPermits.add(permit);
-    if (permit.isCrashSuspect) this.#runningSuspectPermit = permit;
+    if (permit.isCrashSuspect) this.#runningSuspects.add(permit);
   }
 
   /** A callback may re-enter this method. The outer call then does the work. */
   #admitWaiting(): void {
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;
-    // Map iteration includes entries added during the loop.
-    for (const [permit, start] of this.#waitingPermits) {
-      if (!this.#mayRun(permit)) break;
+    for (let next = this.#findAdmissible(); next !== undefined; next = this.#findAdmissible()) {
+      const [permit, start] = next;
       this.#waitingPermits.delete(permit);
       this.#markRunning(permit);
       start(permit);
     }
     this.#isAdmitting = false;
   }
+
+  /** No permit overtakes an earlier one of its group. */
+  #findAdmissible(): readonly [QueuedPermit, (permit: RunPermit) => void] | undefined {
+    const blockedGroups: string[] = [];
+    for (const [permit, start] of this.#waitingPermits) {
+      const { group } = permit;
+      if (group !== undefined && blockedGroups.includes(group)) continue;
+      if (this.#mayRun(permit)) return [permit, start];
+      if (!this.#isRelaxed || group === undefined) break;
+      blockedGroups.push(group);
+    }
+    return undefined;
+  }
 }
 
 class QueuedPermit implements RunPermit {
   readonly attemptKey: string;
   readonly isCrashSuspect: boolean;
+  readonly group: string | undefined;
   readonly #gate: CrashIsolationGate;
   #isReleased = false;
 
-  constructor(gate: CrashIsolationGate, key: string, suspect: boolean) {
+  constructor(gate: CrashIsolationGate, key: string, suspect: boolean, group: string | undefined) {
+    this.group = group;
     this.#gate = gate;
     this.attemptKey = key;
     this.isCrashSuspect = suspect;

@@ -2,11 +2,12 @@
 // handlers read `signal` and it costs more than the rest of a run.
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
+import { WAIT_UNTIMED } from '../../core/handler/untimed-wait.js';
 import { copyToOwnBuffer } from '../../core/message/copy-bytes.js';
 import { formatSortablePosition, type MessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import { copyUnlessFrozen, type MessageProperties } from '../../core/message/properties.js';
-import { originSegmentOf, originalIdOf } from '../../core/outcome/retry-letter.js';
+import { originSegmentOf, originalIdOf } from '../../core/message/origin.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 
@@ -51,7 +52,7 @@ export class HandlerRun {
     return this.#batch?.size ?? 1;
   }
 
-  /** Whether the timeout applies. It does not during batch collection or a database begin or commit. */
+  /** Whether the timeouts apply. They do not while the run waits for its batch, a rate limit or a store. */
   get isTimeoutActive(): boolean {
     return this.#isTimeoutActive;
   }
@@ -72,7 +73,11 @@ export class HandlerRun {
 
   /** Calls `changed` with each change of `isTimeoutActive`. */
   onTimeoutChange(changed: (isTimeoutActive: boolean) => void): void {
-    this.#onTimeoutChange = changed;
+    const earlier = this.#onTimeoutChange;
+    this.#onTimeoutChange = (isTimeoutActive) => {
+      earlier?.(isTimeoutActive);
+      changed(isTimeoutActive);
+    };
   }
 
   /** Restarts or suspends the timeout. */
@@ -148,7 +153,7 @@ export class HandlerDelivery implements Delivery {
   readonly #redact: HandlerPlan['redact'];
 
   constructor(record: DeliveryRecord, plan: HandlerPlan, payload: unknown, run: HandlerRun) {
-    const { id, key, orderingKey, properties, publishTimeMs, eventTimeMs, redeliveryCount } = record.message;
+    const { id, key, orderingKey, properties, publishTimeMs, eventTimeMs, redeliveryCount, letter } = record.message;
     this.payload = payload;
     this.id = { ...id };
     this.topic = record.originTopic;
@@ -157,7 +162,7 @@ export class HandlerDelivery implements Delivery {
     this.key = keyAsString(key);
     this.orderingKey = orderingKey && copyToOwnBuffer(orderingKey);
     this.properties = copyUnlessFrozen(properties);
-    this.publishTimeMs = publishTimeMs;
+    this.publishTimeMs = letter?.publishTimeMs ?? publishTimeMs;
     this.eventTimeMs = eventTimeMs;
     this.attempt = record.attempt;
     this.maxDeliveries = plan.policy.maxDeliveries;
@@ -191,5 +196,11 @@ export class HandlerDelivery implements Delivery {
 
   get signal(): AbortSignal {
     return this.#run.signal;
+  }
+
+  [WAIT_UNTIMED](wait: Promise<void>): Promise<void> {
+    if (this.#run.interruption !== undefined) return wait;
+    this.#run.limit(false);
+    return wait.then(() => this.#run.limit(true));
   }
 }

@@ -1,6 +1,7 @@
 // Turns the message of a delivery into the payload that its handler receives.
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
+import { findByOrigin } from '../../core/message/origin.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Logger } from '../../ports/logger.js';
 import { DecodeFailure, andThen, decodePayload, type PayloadReader } from '../base/payload.js';
@@ -82,7 +83,11 @@ export class PayloadDecoder {
     const { readers, patternReader } = this.#plan;
     const { id, letter } = record.message;
     const reader =
-      patternReader ?? readers.get(id.topic) ?? readers.get(record.originTopic) ?? (letter && [...readers.values()][0]);
+      patternReader ??
+      readers.get(id.topic) ??
+      (letter === undefined
+        ? readers.get(record.originTopic)
+        : (findByOrigin(readers, letter) ?? [...readers.values()][0]));
     if (reader === undefined) throw new Error(`no payload reader for topic ${id.topic}`);
     return reader;
   }

@@ -16,15 +16,14 @@ export interface RunTimeoutsOptions {
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Called when the number of abandoned runs that are still executing changes. */
-  readonly onAbandonedCountChanged: (count: number) => void;
+  /** Counts an abandoned run until `ended` resolves. @returns how many are still executing. */
+  readonly trackAbandonedRun: (ended: Promise<unknown>) => number;
 }
 
 export class RunTimeouts {
   readonly #options: RunTimeoutsOptions;
   readonly #timeouts: FixedDurationTimeouts;
   readonly #abandonDeadlines: FixedDurationTimeouts;
-  #abandonedCount = 0;
 
   constructor(options: RunTimeoutsOptions) {
     this.#options = options;
@@ -38,12 +37,10 @@ export class RunTimeouts {
    */
   applyTimeout(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
     return new Promise((resolve) => {
-      let isCounted = false;
       let deadline: Deadline | undefined;
       const abandon = (): void => {
         record.abandonRun(running);
-        isCounted = run.abandon();
-        if (isCounted) this.#reportAbandoned(record);
+        if (run.abandon()) this.#reportAbandoned(record, this.#options.trackAbandonedRun(running));
         resolve(retry(this.#timeoutError()));
       };
       const expired = (): void => {
@@ -59,7 +56,6 @@ export class RunTimeouts {
       if (run.isTimeoutActive) deadline = this.#timeouts.add(expired);
       void running.then((result) => {
         deadline?.remove();
-        if (isCounted) this.#options.onAbandonedCountChanged(--this.#abandonedCount);
         const isLate = run.isInterruptedBy('HANDLER_TIMED_OUT') && !isRetryWithTimeoutError(result);
         resolve(isLate ? retry(this.#timeoutError()) : result);
       });
@@ -71,14 +67,13 @@ export class RunTimeouts {
     this.#abandonDeadlines.clear();
   }
 
-  #reportAbandoned(record: DeliveryRecord): void {
-    const { plan, timeoutMs, telemetry, logger, onAbandonedCountChanged } = this.#options;
-    onAbandonedCountChanged(++this.#abandonedCount);
+  #reportAbandoned(record: DeliveryRecord, abandoned: number): void {
+    const { plan, timeoutMs, telemetry, logger } = this.#options;
     logger.error('abandoned a handler that kept running after its timeout; make it stop when delivery.signal aborts', {
       ...record.lineFields(plan.name),
       ...telemetry.logFields(record.observer),
       timeoutMs,
-      abandoned: this.#abandonedCount,
+      abandoned,
     });
   }
 

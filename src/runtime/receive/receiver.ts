@@ -2,6 +2,7 @@
 // messages that arrive before their delivery time.
 import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
+import { readSourceRedrive } from '../../core/message/origin.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -110,7 +111,7 @@ export class Receiver {
   admitBufferedMessage(): AdmissionResult | undefined {
     const message = this.#bufferedMessage;
     this.#bufferedMessage = undefined;
-    return message && this.#admit(message);
+    return message && this.#admit(readSourceRedrive(message));
   }
 
   stop(): void {

@@ -1,5 +1,6 @@
 // Attaches the writer's schema to received messages. A failed lookup fails `receive`, which the receiver reports as a stall
 // and retries. The message waits here meanwhile, so it keeps its place and uses no attempt.
+import { findByOrigin } from '../../core/message/origin.js';
 import { isPromise } from '../../core/base/is-promise.js';
 import { PulseworkError, isClosedError, toError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
@@ -52,7 +53,9 @@ function handlerSchemaFor(
   { readers, patternReader }: HandlerPlan,
 ): SchemaInfo | undefined {
   const reader =
-    patternReader ?? readers.get(id.topic) ?? readers.get(letter?.originTopic ?? withoutPartition(id.topic));
+    patternReader ??
+    readers.get(id.topic) ??
+    (letter === undefined ? readers.get(withoutPartition(id.topic)) : findByOrigin(readers, letter));
   return reader?.codec.pulsar?.schema;
 }
 

@@ -156,8 +156,10 @@ export class OutageController implements DependencyWatcher {
       this.#setConcurrencyLimit(this.#concurrencyLimit * 2);
     if (record === this.#trialDelivery) this.#endTrialDelivery(outcome);
     if (record.probes > 0 && outcome.kind === 'success') this.#falseOutageDetector.clear();
-    if (this.#probeByDependency.size > 0) this.#stopProbingWith(record, down);
-    if (outcome.kind !== 'dependency-down' || outcome.scope === 'key' || this.#isAnyDependencyDown) return outcome;
+    // A probe that fails only for its own key must not keep the other keys waiting.
+    const isGeneralOutage = outcome.kind === 'dependency-down' && outcome.scope !== 'key';
+    if (this.#probeByDependency.size > 0) this.#stopProbingWith(record, isGeneralOutage ? down : undefined);
+    if (!isGeneralOutage || this.#isAnyDependencyDown) return outcome;
     return this.#falseOutageDetector.isFailureCausedByMessage(record)
       ? retry(outcome.failure.error ?? outcome.failure.reason)
       : outcome;

@@ -1,6 +1,6 @@
 // Publishes dead letters. The Settler acknowledges the original only after the receipt. A failure is logged and the
 // original stays unacknowledged, unless `onDeadLetterRefused` decides otherwise.
-import { originSegmentOf } from '../../core/outcome/retry-letter.js';
+import { originOf } from '../../core/message/origin.js';
 import { buildDeadLetterMessage } from '../../core/outcome/dead-letter.js';
 import { isClosedError, toError } from '../../core/base/errors.js';
 import { copyMessage } from '../../core/message/copy-bytes.js';
@@ -153,9 +153,7 @@ export class DeadLetterPublisher {
     const { plan, clock, environment, maxMessageBytes } = this.#options;
     const now = clock.now();
     return buildDeadLetterMessage(record.message, {
-      originTopic: record.originTopic,
-      originId: record.originId,
-      originSegment: originSegmentOf(record.message.id, record.message.letter),
+      ...originOf(record.message),
       cause,
       failure,
       handler: plan.name,

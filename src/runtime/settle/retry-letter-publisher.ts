@@ -7,14 +7,17 @@ import type { RetryPlan } from '../plan/handler-plan.js';
 import type { Publishers } from '../publish/publishers.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
+import type { RetryTopicFailures } from '../state/retry-topic-failures.js';
 import { DeadOrRetryLetterSender } from './dead-or-retry-letter-sender.js';
 
 export class RetryLetterPublisher {
   readonly #retryPlan: RetryPlan;
   readonly #sender: DeadOrRetryLetterSender;
   readonly #clock: Clock;
+  readonly #failures: RetryTopicFailures;
 
-  constructor(retryPlan: RetryPlan, publishers: Publishers, clock: Clock) {
+  constructor(retryPlan: RetryPlan, publishers: Publishers, clock: Clock, failures: RetryTopicFailures) {
+    this.#failures = failures;
     this.#retryPlan = retryPlan;
     this.#sender = new DeadOrRetryLetterSender(publishers);
     this.#clock = clock;
@@ -45,12 +48,14 @@ export class RetryLetterPublisher {
   ): ReturnType<typeof buildRetryLetterMessage> {
     const now = this.#clock.now();
     const { message, attempt, history } = record;
+    const firstFailureMs = history.firstFailureMs ?? (spendsAttempt ? now : undefined);
+    if (firstFailureMs !== undefined) this.#failures.add(firstFailureMs, now + delayMs);
     return buildRetryLetterMessage(message, message.letter, {
       subscription: this.#retryPlan.spec.subscription,
       failedAttemptCount: spendsAttempt ? attempt : attempt - 1,
       delayMs,
       now,
-      firstFailureMs: history.firstFailureMs ?? (spendsAttempt ? now : undefined),
+      firstFailureMs,
     });
   }
 }

@@ -1,5 +1,6 @@
 // The state of a message from its arrival until it is settled or handed to the NegativeAckTracker.
 import { formatMessageId } from '../../core/message/message-id.js';
+import { originIdOf } from '../../core/message/origin.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { DeadLetterCause, Failure } from '../../core/outcome/failure-report.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
@@ -118,14 +119,14 @@ export class DeliveryRecord {
     return this.#holdsConcurrencySlot;
   }
 
-  /** The largest batch in which the handler may get this message. Undefined unless a batch timed out. */
+  /** The largest batch in which the handler may get this message. Undefined unless it timed out or crashed. */
   get maxBatchSize(): number | undefined {
     return this.#maxHandlerBatchSize;
   }
 
-  /** The id of the original message. Stable across attempts and retry topics. */
+  /** The id of the original message. Stable across attempts, retry topics and redrives. */
   get originId(): string {
-    return this.message.letter?.originId ?? formatMessageId(this.message.id);
+    return originIdOf(this.message);
   }
 
   /** Full name of the original topic, without the partition suffix. */

@@ -11,6 +11,7 @@ import { BatchEntry } from './batch-entry.js';
 import { DeliveryRecord } from './delivery-record.js';
 import { DuplicateFilter } from './duplicate-filter.js';
 import { FailureHistories, NO_FAILURES } from './failure-histories.js';
+import { RetryTopicFailures } from './retry-topic-failures.js';
 import { SuspendedDeliveries, type SuspendedDelivery } from './suspended-deliveries.js';
 
 /**
@@ -73,6 +74,7 @@ export interface DeliveryRegistryOptions {
 
 export class DeliveryRegistry {
   readonly failureHistories: FailureHistories = new FailureHistories((id) => this.isUnsettled(id));
+  readonly retryTopicFailures: RetryTopicFailures = new RetryTopicFailures();
   readonly #clock: Clock;
   readonly #trustsBrokerRedeliveryCount: boolean;
   readonly #isConnected: (message: ArrivedMessage) => boolean;
@@ -135,7 +137,7 @@ export class DeliveryRegistry {
    * of the run is used.
    */
   get oldestFailureAtMs(): number | undefined {
-    let oldestMs = Infinity;
+    let oldestMs = this.retryTopicFailures.oldestAtMs(this.#clock.now());
     for (const { history, pending } of this.#records())
       oldestMs = Math.min(oldestMs, history.firstFailureMs ?? pending?.startedMs ?? Infinity);
     for (const { id } of this.#delayedNacks())

@@ -1,4 +1,5 @@
 // Consumes the topics in a workflow's `triggers`. A message is acknowledged once its events are stored.
+import { FIRST_PUBLISH_TIME_PROPERTY } from '../../core/message/origin.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -129,7 +130,8 @@ function payloadOf({ payload }: Delivery): unknown {
 
 /** Includes the publish time, because a recreated topic can reuse message ids. */
 export function messageIdentityOf({ topic, properties, originId, publishTimeMs }: Delivery): string {
-  return `${topic}/${properties['pulsework-message-id'] ?? `${originId}/${publishTimeMs}`}`;
+  const firstPublishTime = properties[FIRST_PUBLISH_TIME_PROPERTY] ?? publishTimeMs;
+  return `${topic}/${properties['pulsework-message-id'] ?? `${originId}/${firstPublishTime}`}`;
 }
 
 function requireString(name: string, value: unknown): void {

@@ -58,7 +58,11 @@ it('an import restores purged dead letters with their ids and schema, and they c
   expect(withoutMoveMarks(await listAll(letters))).toEqual(withoutMoveMarks(before));
   await letters.redrive();
   expect(numbersOf(world.runs)).toEqual([0, 1, 2]);
-  expect(Object.keys(world.runs[0]!.properties)).toEqual(['tenant', 'pulsework-redrives']);
+  expect(Object.keys(world.runs[0]!.properties)).toEqual([
+    'tenant',
+    'pulsework-first-publish-time',
+    'pulsework-redrives',
+  ]);
 });
 
 it('a dead letter import restores a binary key, an ordering key, the event time and a null payload', async () => {

@@ -91,7 +91,11 @@ it('a redrive restarts a dead letter at attempt 1 and preserves its trace id', a
   await letters.redrive({ maxDeliveries: 1 });
 
   expect(world.runs.map(({ attempt }) => attempt)).toEqual([1, 2, 3, 1]);
-  expect(world.runs[0]?.properties).toEqual({ ...trace, 'pulsework-redrives': '1' });
+  expect(world.runs[0]?.properties).toEqual({
+    ...trace,
+    'pulsework-first-publish-time': expect.stringMatching(/^\d{13}$/),
+    'pulsework-redrives': '1',
+  });
   expect(await listAll(letters)).toMatchObject([{ traceId, cause: 'redeliveries-exhausted' }]);
 });
 

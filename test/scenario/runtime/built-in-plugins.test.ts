@@ -130,21 +130,21 @@ describe('the rateLimit plugin', () => {
     expect(world.clock.pendingTimers).toEqual([]);
   });
 
-  it('fails a message with HANDLER_TIMED_OUT if it waits for the limit longer than timeoutMs', async () => {
-    await start(() => success(), [rateLimit({ perSecond: 0.1 })], { timeoutMs: seconds(2) });
+  it.each(['timeoutMs', 'ackTimeoutMs'])('does not count the wait towards %s', async (option) => {
+    const options = { [option]: seconds(2), redelivery: { maxDeliveries: 1 } };
+    await start(() => after(seconds(1)), [rateLimit({ perSecond: 0.1 })], options);
+    await publish(3);
+    await world.clock.advanceBy(seconds(30));
+    expect(world.reports.map(({ outcome }) => outcome)).toEqual(['success', 'success', 'success']);
+  });
+
+  it('applies timeoutMs to the handler after the wait', async () => {
+    const options = { timeoutMs: seconds(2), redelivery: { maxDeliveries: 1 } };
+    await start(() => after(seconds(3)), [rateLimit({ perSecond: 0.1 })], options);
     await publish(2);
-    await world.clock.advanceBy(seconds(3));
-    expect(world.reports.map(({ outcome, failure }) => [outcome, failure?.error])).toMatchObject([
-      ['success', undefined],
-      [
-        'retry',
-        {
-          code: 'HANDLER_TIMED_OUT',
-          message:
-            'handler "h" was not called: it timed out after waiting 2000 ms for the rate limit "rate-limit"; raise "timeoutMs" or lower "concurrency"',
-        },
-      ],
-    ]);
+    await world.clock.advanceBy(seconds(30));
+    const timedOut = { code: 'HANDLER_TIMED_OUT' };
+    expect(world.reports.map(({ failure }) => failure?.error)).toMatchObject([timedOut, timedOut]);
   });
 });
 

@@ -68,6 +68,7 @@ describe('a retry topic message', () => {
       RECONSUMETIMES: '1',
       DELAY_TIME: '900000',
       'pulsework-attempt': '2',
+      'pulsework-publish-time': '6',
       'pulsework-republished': '1',
       'pulsework-not-before': String(FIRST + 901_000),
       'pulsework-first-failure-time': '2026-01-01T00:00:00.000Z',
@@ -83,6 +84,7 @@ describe('a retry topic message', () => {
     expect({ ...properties }).toEqual(original);
     expect(letter).toEqual({
       originId: '7:3:2',
+      publishTimeMs: 6,
       originTopic: 'persistent://a/b/orders',
       attempts: 2,
       republished: 1,
