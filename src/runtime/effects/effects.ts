@@ -104,6 +104,11 @@ export class Effects<Tx extends object = object, P = unknown> {
     return this.#options.store;
   }
 
+  /** @internal */
+  get scope(): string | undefined {
+    return this.#options.scope;
+  }
+
   /** Replaces the default scope for a minified class. @internal */
   withStableScope(scope: string): Effects<Tx, P> {
     if (this.#options.scope !== undefined) return this;

@@ -4,6 +4,7 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import { PulseworkError, describeValue, isPermanentError, toError, isError } from '../../core/base/errors.js';
 import { checkOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
+import { sleep } from '../../core/base/waits.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
 import { isTopic, type OutgoingMessage, type Topic } from '../../core/message/topic.js';
@@ -105,6 +106,10 @@ export function outcomeForStoreFailure(
 const DEFAULT_LEASE_MS = seconds(30);
 /** A shorter lease would need constant renewal and expire during garbage collection. */
 const MIN_LEASE_MS = 100;
+const FIRST_RECORD_RETRY_MS = 100;
+const MAX_RECORD_RETRY_MS = seconds(5);
+/** A store that renews the claim but fails to record this often is reachable, and rejects this particular outcome. */
+const MAX_RECORD_REJECTIONS = 10;
 
 /** Keeps owner ids unique even with seeded randomness. */
 let claimCounter = 0;
@@ -177,6 +182,11 @@ export class Idempotency<P = unknown> {
   /** @internal */
   get store(): IdempotencyStore {
     return this.#options.store;
+  }
+
+  /** @internal */
+  get scope(): string | undefined {
+    return this.#options.scope;
   }
 
   /** Replaces the default scope for a minified class. @internal */
@@ -253,7 +263,7 @@ function outcomeForDuplicate(answer: Exclude<ClaimAnswer, { readonly kind: 'clai
 async function recordOutcome(
   claim: IdempotencyKeyLease,
   outcome: FinalOutcome,
-  { prepare, redact }: IdempotencyContext,
+  { prepare, redact, run }: IdempotentRunContext,
 ): Promise<Outcome> {
   let messages: readonly PreEncodedMessage[] = [];
   try {
@@ -265,6 +275,8 @@ async function recordOutcome(
   }
   const recorded = toRecordedOutcome(outcome, messages, redact);
   const done = outcome.kind === 'success' ? success(...messages) : outcome;
+  // The work is done, so a slow store must not make the run time out.
+  if (run.interruption === undefined) run.limit(false);
   if (await claim.record(recorded)) return done;
   const answer = await claim.acquire();
   if (answer.kind !== 'claimed') return outcomeForDuplicate(answer);
@@ -310,12 +322,25 @@ class IdempotencyKeyLease {
     return answer;
   }
 
-  record(outcome: Parameters<IdempotencyStore['record']>[2]): Promise<boolean> {
+  /** Retries through an outage of the store, because a failed run would repeat finished work. */
+  async record(outcome: Parameters<IdempotencyStore['record']>[2]): Promise<boolean> {
     // Ignore the result of any renewal in flight.
     this.stopRenewing();
     const { store, ttlMs } = this.#options;
-    const times = { nowMs: this.#context.clock.now(), ttlMs };
-    return this.#callStore('recording', () => store.record(this.#key, this.#ownerId, outcome, times));
+    const { clock } = this.#context;
+    const { signal } = this.#delivery;
+    for (let failures = 0, rejections = 0; ; failures++) {
+      try {
+        const times = { nowMs: clock.now(), ttlMs };
+        return await this.#callStore('recording', () => store.record(this.#key, this.#ownerId, outcome, times));
+      } catch (error) {
+        if (signal.aborted) throw error;
+        const isReachable = (await this.#extendLease()) !== undefined;
+        if (isReachable && ++rejections >= MAX_RECORD_REJECTIONS) throw error;
+      }
+      const maxDelayMs = Math.min(MAX_RECORD_RETRY_MS, this.#leaseTimes().leaseMs / 3);
+      await sleep(clock, Math.min(FIRST_RECORD_RETRY_MS * 2 ** failures, maxDelayMs), signal);
+    }
   }
 
   /** Never rejects: a claim that cannot be released ends with its lease. */
@@ -343,10 +368,7 @@ class IdempotencyKeyLease {
   async #renew(): Promise<void> {
     if (this.#delivery.signal.aborted) return;
     const owner = this.#ownerId;
-    const { store } = this.#options;
-    const held = await this.#callStore('renewing', () => store.renew(this.#key, owner, this.#leaseTimes())).catch(
-      () => true,
-    );
+    const held = (await this.#extendLease()) ?? true;
     if (this.#isRenewalStopped || owner !== this.#ownerId) return;
     if (held) this.#scheduleRenewal();
     else
@@ -354,6 +376,12 @@ class IdempotencyKeyLease {
         'warn',
         'another run took over the idempotency key, so the work may be done twice; consider raising leaseMs',
       );
+  }
+
+  /** @returns whether the run still has its claim, or undefined if the store failed. */
+  #extendLease(): Promise<boolean | undefined> {
+    const renew = (): Promise<boolean> => this.#options.store.renew(this.#key, this.#ownerId, this.#leaseTimes());
+    return this.#callStore('renewing', renew).catch(() => undefined);
   }
 
   #leaseTimes(): { readonly nowMs: number; readonly leaseMs: number } {

@@ -108,14 +108,14 @@ it.for([
   expect(await finalOutput()).toBe('a1 a2 a3 a4 a5');
 });
 
-it('messages that wait for the idempotency record of an earlier one do not time out with it', async () => {
+it('a slow idempotency record times out neither its message nor those that wait for it', async () => {
   const options = { ...ONE_AT_A_TIME, timeoutMs: 100, idempotent: idempotentWithSlow('record', 500) };
   await world.startBatches(forward, options);
 
   await world.publishAll('a1 a2 a3');
   await world.clock.advanceBy(seconds(10));
 
-  expect(world.settled.filter((settled) => settled === 'success#1')).toHaveLength(2);
+  expect(world.settled.filter((settled) => settled === 'success#1')).toHaveLength(3);
   expect(world.backlog('orders', 's')).toBe(0);
 });
 

@@ -102,7 +102,13 @@ describe('an idempotency store that fails', () => {
     });
   });
 
-  it('to save the outcome makes the attempt fail with STORE_FAILED; the key is freed and an error is logged', async () => {
+  async function errorAfterRetries(work: () => Outcome) {
+    const ended = world.run(work).catch((error: unknown) => error);
+    await world.clock.advanceBy(25_000);
+    return ended;
+  }
+
+  it('to save the outcome ten times makes the attempt fail with STORE_FAILED; the key is freed and an error is logged', async () => {
     let runs = 0;
     world.store = brokenStore('record', down);
     const work = (): Outcome => {
@@ -110,10 +116,10 @@ describe('an idempotency store that fails', () => {
       return success();
     };
 
-    await expect(world.run(work)).rejects.toMatchObject({ code: 'STORE_FAILED' });
-    await expect(world.run(work)).rejects.toMatchObject({ code: 'STORE_FAILED' });
+    expect(await errorAfterRetries(work)).toMatchObject({ code: 'STORE_FAILED' });
+    expect(await errorAfterRetries(work)).toMatchObject({ code: 'STORE_FAILED' });
     expect(runs).toBe(2);
-    expect(failures()).toEqual(['recording an idempotency key failed', 'recording an idempotency key failed']);
+    expect(failures()).toEqual(Array(20).fill('recording an idempotency key failed'));
   });
 
   it('after saving the outcome makes the attempt fail, and the retry returns the saved outcome without calling the handler', async () => {
@@ -128,7 +134,7 @@ describe('an idempotency store that fails', () => {
       },
     };
 
-    await expect(world.run(() => skip('done'))).rejects.toMatchObject({ code: 'STORE_FAILED' });
+    expect(await errorAfterRetries(() => skip('done'))).toMatchObject({ code: 'STORE_FAILED' });
     expect(await world.run(() => expect.unreachable('it must not run again'))).toEqual(skip('done'));
   });
 
