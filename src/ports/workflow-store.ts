@@ -15,6 +15,7 @@ import type {
   WorkflowEndStatus,
   WorkflowStatus,
   WorkflowWait,
+  Acceptance,
 } from '../core/records/workflow-journal.js';
 import type { WorkflowCount } from './workflow-progress.js';
 
@@ -29,8 +30,18 @@ export interface WorkflowParent extends WorkflowKey {
   readonly at: number;
 }
 
+/** Facts about a start, which a store copies to the record. */
+interface StartFacts {
+  /** The tick of the schedule that started the workflow, in epoch milliseconds. */
+  readonly scheduledMs?: number | undefined;
+  /** The `eventId` of the start, if the process that stored it knew no `idReuse` option. */
+  readonly startEventId?: string | undefined;
+  /** Proof that the schema accepted the input of the run with this seed. Only workers read it. */
+  readonly acceptedInput?: (Acceptance & { readonly seed: string }) | undefined;
+}
+
 /** The initial data of a workflow. @advanced */
-export interface NewWorkflow {
+export interface NewWorkflow extends StartFacts {
   /** The version of the workflow definition. */
   readonly version: number;
   readonly input?: unknown;
@@ -58,6 +69,8 @@ export interface WorkflowEvent {
   readonly name?: string | undefined;
   /** The signal payload, or the result of a child or remote step. */
   readonly payload?: unknown;
+  /** The versions whose schemas accepted the signal. */
+  readonly accepted?: readonly Acceptance[] | undefined;
   /** Restricts the event to the run of this start. The worker checks it. */
   readonly startId?: string | undefined;
   /** Telemetry context, such as a trace context. */
@@ -72,7 +85,7 @@ export interface InboxEvent extends WorkflowEvent {
 }
 
 /** A summary of a workflow's state. */
-export interface WorkflowRecord extends WorkflowKey {
+export interface WorkflowRecord extends WorkflowKey, StartFacts {
   readonly version: number;
   readonly status: WorkflowStatus;
   /** Starts at 1 and increases with each `continueAsNew` and each retry. */

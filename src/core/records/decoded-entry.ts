@@ -1,11 +1,16 @@
 // Gives notes, patches and inputs their own types. The store holds them as format markers, which look like commands
 // so that every release can read them.
-import type { JournalEntry, JournalNote, ParsedValue } from './workflow-journal.js';
+import type { JournalEntry, JournalNote, ParsedValue, CommandEntry } from './workflow-journal.js';
 
 type MarkerContent =
   | { readonly kind: 'note'; readonly note: JournalNote }
   /** `flow.patched(name)` first returned true in `turn`. */
-  | { readonly kind: 'patch'; readonly name: string; readonly turn: number }
+  | {
+      readonly kind: 'patch';
+      readonly name: string;
+      readonly turn: number;
+      readonly declared?: CommandEntry['declared'];
+    }
   /** The workflow's input, as its code received it. */
   | { readonly kind: 'input'; readonly parsed: ParsedValue | undefined }
   | { readonly kind: 'format' };
@@ -26,7 +31,7 @@ export function decodeMarker(entry: JournalEntry): Marker | undefined {
   if (entry.kind !== 'command' || entry.format === undefined) return undefined;
   const { format, atMs, note, name, turn, parsed } = entry;
   if (note !== undefined) return { kind: 'note', note, format, atMs };
-  if (turn !== undefined) return { kind: 'patch', name, turn, format, atMs };
+  if (turn !== undefined) return { kind: 'patch', name, turn, declared: entry.declared, format, atMs };
   if (entry.isInput === true) return { kind: 'input', parsed, format, atMs };
   return { kind: 'format', format, atMs };
 }

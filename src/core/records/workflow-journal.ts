@@ -61,6 +61,8 @@ export type JournalEntry =
       readonly place?: number | undefined;
       /** How many events the code had received. A format marker with a turn records the patch `name`. */
       readonly turn?: number | undefined;
+      /** How the `patches` option of the definition listed this patch, if it has that option. */
+      readonly declared?: 'current' | 'retired' | undefined;
       /** A hash of the child's input. */
       readonly inputHash?: string | undefined;
       /** Set on a format marker that records the workflow's input as `parsed`. */
@@ -153,6 +155,8 @@ export type JournalEntry =
       readonly error?: JournalError | undefined;
       /** The `at` of each command whose error the method threw, directly or as a cause. */
       readonly causes?: readonly number[] | undefined;
+      /** The `idReuse` option of the run's definition, for callers whose contract lacks it. */
+      readonly idReuse?: 'never' | 'after-failure' | 'after-end' | undefined;
     };
 
 /** The newest format that this release reads. */
@@ -171,8 +175,16 @@ export interface ParsedValue {
   readonly value?: unknown;
   /** `value` has placeholders for class instances. */
   readonly hasInstances?: true | undefined;
+  /** The paths at which the schema returned one of the application's constant objects. */
+  readonly constants?: readonly (readonly string[])[] | undefined;
   /** The schema has yet to run. `value` is then the output of an earlier version's schema, if any. */
   readonly isUnrecorded?: true | undefined;
+}
+
+/** Proof that the schema of a version accepted a value when it arrived. */
+export interface Acceptance {
+  readonly version: number;
+  readonly parsed?: ParsedValue | undefined;
 }
 
 export type JournalNote =
@@ -199,6 +211,7 @@ export interface UnreadSignal {
   readonly eventId: string;
   readonly name: string;
   readonly payload?: unknown;
+  readonly accepted?: readonly Acceptance[] | undefined;
   /** The start that came with the signal, if the workflow's id can be reused. */
   readonly start?: SignalWithStartRequest | undefined;
   /** The position of such a signal in the inbox. */
@@ -206,6 +219,8 @@ export interface UnreadSignal {
 }
 
 export interface SignalWithStartRequest {
+  /** Set if the seed of the run derives from a trigger message. */
+  readonly seed?: string | undefined;
   readonly version: number;
   readonly input?: unknown;
   readonly attributes: Readonly<Record<string, string>>;
@@ -340,6 +355,8 @@ export interface WorkflowWait {
   readonly heartbeat?: StepHeartbeat | undefined;
   /** Set if the workflow is queued behind one of its limits, which `name` describes. */
   readonly limiter?: string | undefined;
+  /** Set if the workflow waits for a worker of another release, which `name` describes. */
+  readonly handover?: { readonly sinceMs: number; readonly offeredUntilMs: number } | undefined;
 }
 
 export interface StepHeartbeat {

@@ -2,7 +2,7 @@
 // Without a codec, reads still reject encoded data, so that a worker leaves it to the others instead of misreading it.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { decodeValue, encodeValue, isEncoded, type WorkflowCodec } from '../../core/records/workflow-codec.js';
-import type { JournalEntry, JournalError, WorkflowWait } from '../../core/records/workflow-journal.js';
+import type { JournalEntry, JournalError, WorkflowWait, Acceptance } from '../../core/records/workflow-journal.js';
 import type {
   RestoredWorkflow,
   WorkflowEvent,
@@ -13,6 +13,7 @@ import type {
 } from '../../ports/workflow-store.js';
 import { encodeRow } from '../events/encoded-rows.js';
 import { storeBehindCodec } from '../events/stored-records.js';
+import { inputAcceptanceOf, withoutInputAcceptance } from '../replay/accepted-values.js';
 import type { PlainDataWarning } from './plain-data-warning.js';
 
 /** The fields with user data that records, new workflows and changes share. */
@@ -21,6 +22,7 @@ interface RecordPayloads {
   readonly result?: unknown;
   readonly error?: JournalError | undefined;
   readonly waits?: readonly WorkflowWait[];
+  readonly acceptedInput?: Acceptance | undefined;
 }
 
 /** Wraps the calls. Read `changes`, `capabilities` and the time from the store itself. */
@@ -63,8 +65,9 @@ export function withPayloadCodec(
         plainDataWarning?.checkInbox(key, events);
         return decoder.decodeEvents(events);
       }),
-    get: (key) => store.get(key).then((record) => record && decoder.decodeRecord(record)),
-    list: async (filter) => (await store.list(filter)).map(decoder.decodeRecordOrKeepEncoded),
+    get: (key) => store.get(key).then((record) => record && decoder.decodeRecord(withoutInputAcceptance(record))),
+    list: async (filter) =>
+      (await store.list(filter)).map(withoutInputAcceptance).map(decoder.decodeRecordOrKeepEncoded),
     ...(remove !== undefined && { delete: remove }),
     ...(restore !== undefined && {
       restore: (workflow) => restore(encoder?.encodeSnapshot(workflow) ?? workflow),
@@ -92,6 +95,19 @@ function mapHeartbeatProgress(
   });
 }
 
+function mapParsed<T extends Acceptance>(acceptance: T, map: (value: unknown) => unknown): T {
+  return acceptance.parsed === undefined ? acceptance : { ...acceptance, parsed: map(acceptance.parsed) };
+}
+
+function mapEventPayloads<T extends WorkflowEvent>(event: T, map: (value: unknown) => unknown): T {
+  const { payload, accepted } = event;
+  return {
+    ...event,
+    ...(payload !== undefined && { payload: map(payload) }),
+    ...(accepted && { accepted: accepted.map((each) => mapParsed(each, map)) }),
+  };
+}
+
 class PayloadEncoder {
   readonly #codec: WorkflowCodec;
 
@@ -102,10 +118,11 @@ class PayloadEncoder {
   readonly #encodeValue = (value: unknown): unknown => encodeValue(value, this.#codec);
 
   encodeRecordPayloads<T extends object>(summary: T): T {
-    const { input, result, error, waits } = summary as RecordPayloads;
+    const { input, result, error, waits, acceptedInput } = summary as RecordPayloads;
     const message = 'the error is encoded; set the "workflowCodec" option to read it';
     return {
       ...summary,
+      ...(acceptedInput && { acceptedInput: mapParsed(acceptedInput, this.#encodeValue) }),
       ...(input !== undefined && { input: this.#encodeValue(input) }),
       ...(result !== undefined && { result: this.#encodeValue(result) }),
       ...(error !== undefined && { error: { name: 'Error', message, fields: this.#encodeValue(error) } }),
@@ -114,7 +131,7 @@ class PayloadEncoder {
   }
 
   readonly encodeEvent = <T extends WorkflowEvent>(event: T): T =>
-    event.payload === undefined ? event : { ...event, payload: this.#encodeValue(event.payload) };
+    event.payload === undefined && event.accepted === undefined ? event : mapEventPayloads(event, this.#encodeValue);
 
   readonly #encodeJournalEntry = (entry: JournalEntry): JournalEntry => {
     const { value, parsed, inputHash, error, late, note, ...plain } = entry as Readonly<Record<string, unknown>>;
@@ -177,15 +194,23 @@ class PayloadDecoder {
   };
 
   readonly decodeEvents = <T extends WorkflowEvent>(events: readonly T[]): readonly T[] =>
-    events.map((event) => (isEncoded(event.payload) ? { ...event, payload: this.#decodeValue(event.payload) } : event));
+    events.map((event) =>
+      isEncoded(event.payload) || event.accepted ? mapEventPayloads(event, this.#decodeValue) : event,
+    );
 
   readonly decodeSnapshot = <T extends WorkflowSnapshot>(snapshot: T | undefined): T | undefined =>
     snapshot && {
       ...snapshot,
-      record: this.decodeRecord(snapshot.record),
+      record: this.#decodeInputAcceptance(this.decodeRecord(snapshot.record)),
       journal: snapshot.journal.map(this.#decodeJournalEntry),
       inbox: this.decodeEvents(snapshot.inbox),
     };
+
+  /** The acceptance of an earlier run stays encoded, because its key may have been retired. */
+  #decodeInputAcceptance(record: WorkflowRecord): WorkflowRecord {
+    const acceptance = inputAcceptanceOf(record);
+    return acceptance?.parsed ? { ...record, acceptedInput: mapParsed(acceptance, this.#decodeValue) } : record;
+  }
 
   readonly #decodeJournalEntry = (entry: JournalEntry): JournalEntry => {
     if (!('encoded' in entry)) return entry;

@@ -4,6 +4,7 @@ import { assertValidOptions, checkOptionsArgument, option, type OptionTable } fr
 import { OptionChecker } from '../../core/base/options.js';
 import { hasEnded, readRunOrigin } from '../../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { idReuseOf } from '../intake/id-reuse.js';
 import type { ClientHost } from './client-host.js';
 import { validateStoredValue } from '../define/runnable-workflow.js';
 import {
@@ -116,7 +117,7 @@ async function storeRerunWorkflow(
 ): Promise<boolean> {
   const workflow = withEventIdsOf(source, next, {
     capabilities: host.capabilities,
-    permitsIdReuse: permitsIdReuse(host.versions(source.record.name)[0]?.options.idReuse),
+    permitsIdReuse: permitsIdReuse(idReuseOf(source, host.versions(source.record.name))),
     keepsAllSignals: from === undefined,
   });
   const isStored = await host.storeOnce('starting a workflow', async (store) => store.restore?.(workflow));

@@ -36,6 +36,9 @@ import {
   type WorkflowResult,
 } from '../define/definition.js';
 import { getRecordOrOutline, withoutCodec } from '../events/stored-records.js';
+import { takesSignal } from '../intake/event-validation.js';
+import { anyVersionPermitsIdReuse, allowsReuse, idReuseOf } from '../intake/id-reuse.js';
+import { withoutInputAcceptance } from '../replay/accepted-values.js';
 import { purgeWorkflows } from './purge.js';
 import { createQueryCall, type QueryCall } from './query-call.js';
 import { isInternalRecord } from './record-names.js';
@@ -61,7 +64,7 @@ import { readContracts } from '../define/workflow-plans.js';
 import { forkWorkflow, readWorkflow, retryWorkflow, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
 import { storedEventId } from '../events/event-ids.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
-import { permitsIdReuse, startRequestId } from '../events/start-requests.js';
+import { startRequestId } from '../events/start-requests.js';
 import { RunTracker } from './run-handle.js';
 import { beginRunForUnreadSignals } from '../intake/event-intake.js';
 import { Schedules } from '../schedules/schedules.js';
@@ -195,7 +198,7 @@ export class WorkflowClient {
       store: (what, call) => host.storeOnce(what, call),
       now: () => host.clock.now(),
       newId: () => host.newSeed(),
-      inputSchema: (workflow, id) => host.versions(this.handle(workflow, id).name)[0]?.options.input,
+      newest: (workflow, id) => host.versions(this.handle(workflow, id).name)[0],
       // A client wakes workers through a workflow's event topic, and a schedule has none.
       wake: (key) => (host instanceof StandaloneClientHost ? undefined : host.wake(key, false)),
     });
@@ -292,7 +295,7 @@ export class WorkflowClient {
   /**
    * Sends a signal to `flow.signal`. Resolves once it is durable, like `start`. A signal that arrives before the workflow
    * starts is kept for 24 hours. A signal that arrives after it ends is dropped.
-   * @throws WorkflowError WORKFLOW_VALUE_INVALID if the newest definition rejects the signal name or payload
+   * @throws WorkflowError WORKFLOW_VALUE_INVALID if the version of the run rejects the signal name or payload
    * @example
    * await workflows.signal(checkout, 'order-1', 'packed', { by: 'dock-3' });
    */
@@ -469,6 +472,11 @@ export class WorkflowClient {
     return this.#host.storeOnce('reading a workflow', (store) => store.get(key));
   }
 
+  /** Whether a start would replace this run. @internal */
+  allowsIdReuse(record: WorkflowRecord): boolean {
+    return allowsReuse(idReuseOf({ record }, this.#host.versions(record.name)), record.status);
+  }
+
   /** Like `describe`, but also finds a workflow that cannot be decoded. @internal */
   async describeOrOutline(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
     const key = validateWorkflowKey(this.#host, workflow, id);
@@ -479,7 +487,7 @@ export class WorkflowClient {
   async history(workflow: WorkflowReference, id: string): Promise<WorkflowHistory> {
     const key = validateWorkflowKey(this.#host, workflow, id);
     const { record, journal } = await readWorkflow(this.#host, key);
-    return { format: 'pulsework-workflow-history', v: 1, record, journal };
+    return { format: 'pulsework-workflow-history', v: 1, record: withoutInputAcceptance(record), journal };
   }
 
   /** Lists workflows by creation time, 100 by default. Pass the last record as `after` to get the next page. */
@@ -542,7 +550,7 @@ export class WorkflowClient {
   }
 
   #permitsIdReuse({ name }: WorkflowKey): boolean {
-    return permitsIdReuse(this.#host.versions(name)[0]?.options.idReuse);
+    return anyVersionPermitsIdReuse(this.#host.versions(name));
   }
 
   async #createSignal(
@@ -556,14 +564,24 @@ export class WorkflowClient {
     check.nonEmptyString('name', name);
     checkOptionsArgument(SIGNAL_OPTIONS, options, check);
     check.throwIfAny();
-    const signals = this.#host.versions(key.name)[0]?.options.signals;
-    if (signals !== undefined && !Object.hasOwn(signals, name))
+    const versions = this.#host.versions(key.name);
+    const eventId = options.eventId ?? this.#newId();
+    // The version of the run decides when the event is stored. Here any version may accept it.
+    const results = await Promise.all(
+      versions
+        .filter((workflow) => takesSignal(workflow, name))
+        .map((workflow) =>
+          toValidatedStoredValue(workflow.options.signals?.[name], payload, `signal ${JSON.stringify(name)}`),
+        ),
+    );
+    const checked = results.find((result) => 'value' in result) ?? results[0];
+    if (checked === undefined) {
+      const declared = new Set(versions.flatMap((workflow) => Object.keys(workflow.options.signals ?? {})));
       throw invalidValueError(
         key,
-        `its definition does not declare the signal ${JSON.stringify(name)}; declared signals: ${Object.keys(signals).join(', ')}`,
+        `its definition does not declare the signal ${JSON.stringify(name)}; declared signals: ${[...declared].join(', ')}`,
       );
-    const eventId = options.eventId ?? this.#newId();
-    const checked = await toValidatedStoredValue(signals?.[name], payload, `signal ${JSON.stringify(name)}`);
+    }
     if ('problem' in checked) throw invalidValueError(key, `signal ${JSON.stringify(name)}: ${checked.problem}`);
     return { eventId, name, payload: checked.value };
   }

@@ -19,6 +19,18 @@ export interface RunnableWorkflow extends DeclaredWorkflow {
   readonly watch?: RunWithDeterminismGuard | undefined;
 }
 
+export function findVersion<W extends DeclaredWorkflow>(
+  versions: readonly W[],
+  version: number | undefined,
+): W | undefined {
+  return versions.find(({ options }) => options.version === version);
+}
+
+/** False for the contracts of a client, which may leave out options that the workers have. */
+export function isRunnable(workflow: DeclaredWorkflow): workflow is RunnableWorkflow {
+  return 'method' in workflow;
+}
+
 export type ValidationResult = { readonly value: unknown } | { readonly problem: string };
 
 /** Like `validateValue`, for a value in its stored form. The result shares nothing with `stored`. */

@@ -11,6 +11,7 @@ import {
   type WorkflowCodec,
 } from '../../core/records/workflow-codec.js';
 import { topic, type Topic } from '../../core/message/topic.js';
+import type { Acceptance } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent, WorkflowParent } from '../../ports/workflow-store.js';
 import { isWorkflowName, type IdReusePolicy } from '../define/definition.js';
 import { isJournalError, isStepDonePayload } from '../../core/records/step-address.js';
@@ -51,6 +52,13 @@ export type EventMessage = {
         /** The version that validated the input. @default the newest version on the receiving worker */
         readonly version?: number | undefined;
         readonly input?: unknown;
+        /** Without `version`: if the newest version rejects the input, older ones down to this one may take it. */
+        readonly oldestVersion?: number | undefined;
+        /** The tick or trigger message behind the start. After a database restore, it gives the run its earlier seed. */
+        readonly pulseworkCause?: string | undefined;
+        readonly pulseworkTickMs?: number | undefined;
+        /** Set by validation. */
+        readonly acceptedInput?: Acceptance | undefined;
         /** Identifies the start, if the workflow's id can be reused. @default the identity of the message */
         readonly eventId?: string | undefined;
         /** Set by a parent, because a worker without the child's definition may store the start. */
@@ -68,7 +76,14 @@ export type EventMessage = {
         /** The parent waits for a confirmation of the start, and not for the result. */
         readonly detached?: boolean | undefined;
         /** A signal for the workflow, whether or not this event creates it. */
-        readonly signal?: { readonly eventId: string; readonly name: string; readonly payload?: unknown } | undefined;
+        readonly signal?:
+          | {
+              readonly eventId: string;
+              readonly name: string;
+              readonly payload?: unknown;
+              readonly accepted?: WorkflowEvent['accepted'];
+            }
+          | undefined;
       }
     /** Asks for the workflow's result. If it has ended, `parent` receives a reply. */
     | { readonly kind: 'result'; readonly eventId: string; readonly parent: WorkflowParent }
@@ -84,7 +99,17 @@ export type StartEvent = Extract<EventMessage, { kind: 'start' }>;
 export type InboxMessage = Extract<EventMessage, WorkflowEvent>;
 
 export function signalOfStartEvent({ id, signal }: StartEvent): InboxMessage | undefined {
-  return signal && { v: 1, id, kind: 'signal', eventId: signal.eventId, name: signal.name, payload: signal.payload };
+  return (
+    signal && {
+      v: 1,
+      id,
+      kind: 'signal',
+      eventId: signal.eventId,
+      name: signal.name,
+      payload: signal.payload,
+      accepted: signal.accepted,
+    }
+  );
 }
 
 /** @param name the workflow name */
@@ -161,7 +186,7 @@ export function tryParseEvent(payload: Uint8Array | null, codec: WorkflowCodec |
 
 function findEventProblems(value: unknown): readonly string[] {
   if (typeof value !== 'object' || value === null) return [`an event must be an object, got ${describeValue(value)}`];
-  const { v, id, kind, eventId, name, version, attributes, payload, parent, signal } = value as Readonly<
+  const { v, id, kind, eventId, name, version, oldestVersion, attributes, payload, parent, signal } = value as Readonly<
     Record<string, unknown>
   >;
   const problems: string[] = [];
@@ -175,7 +200,7 @@ function findEventProblems(value: unknown): readonly string[] {
   if (kind === 'result' && parent === undefined) problems.push('"parent" is required in a request for a result');
   return [
     ...problems,
-    ...findStartFieldProblems({ version, attributes, parent, signal }),
+    ...findStartFieldProblems({ version: version === undefined ? oldestVersion : version, attributes, parent, signal }),
     ...findPayloadProblems(kind, payload),
   ];
 }

@@ -43,7 +43,15 @@ export function decodeEvent(event: WorkflowEvent): InboxItem {
       // The ids of callers' signals contain a slash, so a caller cannot send answers.
       if (name === CARRIED_ANSWERS_SIGNAL_NAME && !eventId.includes('/'))
         return { ...(payload as CarriedUpdateAnswers), kind: 'answers' };
-      return decodeStartRequest(event) ?? { kind, eventId, name, payload };
+      return (
+        decodeStartRequest(event) ?? {
+          kind,
+          eventId,
+          name,
+          payload,
+          ...(event.accepted && { accepted: event.accepted }),
+        }
+      );
     }
     case 'child-ended': {
       const sentMs = barrierMarkerSentMs(event);

@@ -36,8 +36,14 @@ export function createTakenStartsEvent(eventId: string, startIds: readonly strin
 }
 
 /** The start stays with the signal, so that the signal can begin the next run if this one ends without reading it. */
-export function createSignalWithStartEvent({ eventId, name, payload, start }: UnreadSignal): WorkflowEvent {
-  return { kind: 'signal', name: SIGNAL_WITH_START_PREFIX + name, eventId, payload: { payload, start } };
+export function createSignalWithStartEvent({ eventId, name, payload, start, accepted }: UnreadSignal): WorkflowEvent {
+  return {
+    kind: 'signal',
+    name: SIGNAL_WITH_START_PREFIX + name,
+    eventId,
+    payload: { payload, start },
+    ...(accepted && { accepted }),
+  };
 }
 
 /** Returns undefined for any other event. */
@@ -46,6 +52,7 @@ export function decodeStartRequest({
   name = '',
   payload,
   seq,
+  accepted,
 }: WorkflowEvent & { readonly seq?: number }): UnreadSignal | StartItem | undefined {
   if (name === START_REQUEST_SIGNAL_NAME) {
     const { startIds } = (payload ?? {}) as Partial<StartItem>;
@@ -54,5 +61,13 @@ export function decodeStartRequest({
   if (!name.startsWith(SIGNAL_WITH_START_PREFIX)) return undefined;
   const given = (payload ?? {}) as { readonly payload?: unknown; readonly start?: SignalWithStartRequest };
   const signal = name.slice(SIGNAL_WITH_START_PREFIX.length);
-  return { kind: 'signal', eventId, name: signal, payload: given.payload, start: given.start, seq };
+  return {
+    kind: 'signal',
+    eventId,
+    name: signal,
+    payload: given.payload,
+    start: given.start,
+    seq,
+    ...(accepted && { accepted }),
+  };
 }

@@ -1,5 +1,6 @@
 // Unique ids for a workflow's messages and steps. They are stable across retries and replays.
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { sha256 } from '../../system/sha256.js';
 
 interface RunIdentity {
   readonly record: Pick<WorkflowRecord, 'name' | 'id' | 'run'>;
@@ -40,4 +41,9 @@ function seedSuffix(idSeed: string | undefined): string {
 export function randomSeed(random: () => number): string {
   const part = (): string => Math.floor(random() * 2 ** 32).toString(36);
   return `${part()}${part()}`;
+}
+
+/** A run that begins again for the same cause after a database restore gets the same seed, and so the same keys. */
+export function derivedSeed(...cause: readonly (string | number)[]): string {
+  return BigInt(`0x${sha256(JSON.stringify(cause)).slice(0, 16)}`).toString(36);
 }

@@ -5,7 +5,13 @@ import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { recordsEventIds, takenStartIds } from '../events/event-ids.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { createSeenIdEvent, isStartRequestId } from '../events/start-requests.js';
-import { allowsReuse, restartIfSignalsUnread, signalsForNextRun, type IdReuseDependencies } from './id-reuse.js';
+import {
+  allowsReuse,
+  restartIfSignalsUnread,
+  signalsForNextRun,
+  idReuseOf,
+  type IdReuseDependencies,
+} from './id-reuse.js';
 
 export interface AddressingDependencies extends IdReuseDependencies {
   /** Returns the registered versions of a workflow, newest first. */
@@ -31,7 +37,7 @@ export async function findAddressedRun(
   if (record.startId === requestId || (isKnownRun && !hasEnded(record.status))) return record;
   const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
   if (snapshot === undefined) return undefined;
-  const policy = deps.versions(key.name)[0]?.options.idReuse;
+  const policy = idReuseOf(snapshot, deps.versions(key.name));
   if (signalsForNextRun(snapshot, policy).some(({ eventId }) => eventId === requestId)) {
     await restartIfSignalsUnread(snapshot, policy, undefined, deps);
     deps.dispatch(key, false);
@@ -44,14 +50,15 @@ export async function findAddressedRun(
 
 /** An older history does not record its starts, and a workflow whose id cannot be reused stores no new ones. */
 async function standsForStart(
-  { record: { name, id, status, createdMs }, journal }: WorkflowSnapshot,
+  { record, journal }: WorkflowSnapshot,
   requestId: string,
   requestMs: number,
   deps: AddressingDependencies,
 ): Promise<boolean> {
+  const { name, id, status, createdMs } = record;
   if (!recordsEventIds(journal)) return true;
   if (createdMs >= requestMs) return false;
-  const policy = deps.versions(name)[0]?.options.idReuse;
+  const policy = idReuseOf({ record, journal }, deps.versions(name));
   if (!isStartRequestId(requestId) || status !== 'completed' || allowsReuse(policy, status)) return false;
   const [probe, times] = [createSeenIdEvent(requestId), { nowMs: deps.clock.now(), keepMs: 0 }];
   return (

@@ -31,9 +31,16 @@ export async function appendEvent(
   deps: AppendDependencies,
   precedesStart = false,
 ): Promise<IntakeResult> {
-  const { kind, name, payload } = message;
+  const { kind, name, payload, accepted } = message;
   const eventId = await chooseStoredId(key, message, deps);
-  const event = { eventId, kind, name, payload, ...(context !== undefined && { context }) };
+  const event = {
+    eventId,
+    kind,
+    name,
+    payload,
+    ...(accepted && { accepted }),
+    ...(context !== undefined && { context }),
+  };
   const answer =
     namesRun(message) || message.parent !== undefined
       ? await appendToNamedRun(key, message, event, deps)

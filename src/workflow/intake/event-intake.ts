@@ -11,8 +11,8 @@ import { namesRun } from '../events/run-identity.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { findAddressedRun } from './addressed-run.js';
 import { appendEvent } from './append-event.js';
-import { findValidationProblem } from './event-validation.js';
-import { restartIfSignalsUnread } from './id-reuse.js';
+import { validateEvent } from './event-validation.js';
+import { restartIfSignalsUnread, idReuseOf } from './id-reuse.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
 import { parentCommandOf, replyToParent } from './parent-replies.js';
 import type { PlainDataWarning } from '../base/plain-data-warning.js';
@@ -21,7 +21,7 @@ import { rejectChildStart, storeStart, type StartDependencies } from './start-in
 /** Errors that no single event can cause. */
 const STORE_OUTAGE_CODES: readonly ErrorCode[] = ['STORE_FULL', 'STORE_NOT_WRITABLE', 'ALREADY_CLOSED'];
 
-export interface IntakeDependencies extends StartDependencies, Pick<ActivationDependencies, 'telemetry' | 'outgoing'> {
+export interface IntakeDependencies extends StartDependencies, Pick<ActivationDependencies, 'telemetry'> {
   /** Only a worker with a workflow codec has this. */
   readonly plainDataWarning?: PlainDataWarning | undefined;
   /** Queues the workflow on this worker. */
@@ -37,16 +37,18 @@ export async function storeEvent(
 ): Promise<IntakeResult> {
   const key = { name, id: event.id };
   try {
-    const problem = describeLimitViolation(event) ?? (await findValidationProblem(key, event, deps));
-    if (problem !== undefined) {
-      const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(key)}: ${problem}`);
+    const tooLarge = describeLimitViolation(event);
+    const checked = tooLarge === undefined ? await validateEvent(key, event, deps) : { problem: tooLarge };
+    if ('problem' in checked) {
+      const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(key)}: ${checked.problem}`);
       const failure = toFailureEvent(event, error);
       if (failure !== undefined) return await appendEvent(key, failure, context, deps);
       return rejectEvent(key, event, error, deps);
     }
-    if (event.kind === 'start') return await storeStart(key, event, context, deps);
-    if (event.kind === 'result') return await answerResultRequest(key, event, deps);
-    if (event.kind !== 'restart') return await appendEvent(key, event, context, deps);
+    const valid = checked.event;
+    if (valid.kind === 'start') return await storeStart(key, valid, context, deps);
+    if (valid.kind === 'result') return await answerResultRequest(key, valid, deps);
+    if (valid.kind !== 'restart') return await appendEvent(key, valid, context, deps);
     await beginRunForUnreadSignals(key, context, deps);
     return STORED_RESULT;
   } catch (error) {
@@ -62,7 +64,7 @@ export async function beginRunForUnreadSignals(
   deps: IntakeDependencies,
 ): Promise<boolean> {
   const previous = await deps.store('reading a workflow', (store) => store.read(key));
-  const policy = deps.versions(key.name)[0]?.options.idReuse;
+  const policy = previous && idReuseOf(previous, deps.versions(key.name));
   return previous !== undefined && restartIfSignalsUnread(previous, policy, context, deps);
 }
 

@@ -13,10 +13,16 @@ import type {
   WorkflowSnapshot,
 } from '../../ports/workflow-store.js';
 import type { IdReusePolicy } from '../define/definition.js';
+import { findVersion, isRunnable, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { unsupportedByStoreError } from '../define/workflow-errors.js';
 import { createStartCarryOverEvent } from '../events/event-ids.js';
 import { decodeEvent } from '../events/inbox-item.js';
-import { createSignalWithStartEvent, permitsIdReuse } from '../events/start-requests.js';
+import {
+  createSignalWithStartEvent,
+  permitsIdReuse,
+  createSeenIdEvent,
+  startRequestId,
+} from '../events/start-requests.js';
 import { unreadSignals } from '../replay/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
@@ -24,6 +30,21 @@ export type IdReuseDependencies = Pick<ActivationDependencies, 'store' | 'clock'
   readonly storeName: string;
 };
 type UnreadSignalWithStart = UnreadSignal & { readonly start: SignalWithStartRequest };
+
+/** The policy of the run's version. If that version sets none, the newest version may allow reuse. */
+export function idReuseOf(
+  { record, journal = [] }: Pick<WorkflowSnapshot, 'record'> & Partial<WorkflowSnapshot>,
+  versions: readonly DeclaredWorkflow[],
+): IdReusePolicy | undefined {
+  const own = findVersion(versions, record.version);
+  const recorded = own && isRunnable(own) ? undefined : journal.findLast((entry) => entry.kind === 'ended')?.idReuse;
+  return own?.options.idReuse ?? recorded ?? versions[0]?.options.idReuse;
+}
+
+/** Whether a start may meet a run whose id can be reused. */
+export function anyVersionPermitsIdReuse(versions: readonly DeclaredWorkflow[]): boolean {
+  return versions.some(({ options }) => permitsIdReuse(options.idReuse));
+}
 
 export function allowsReuse(policy: IdReusePolicy | undefined, status: WorkflowStatus): boolean {
   return hasEnded(status) && (policy === 'after-end' || (policy === 'after-failure' && status !== 'completed'));
@@ -54,11 +75,12 @@ export async function startNextRun(
   request: WorkflowEvent | undefined,
   deps: IdReuseDependencies,
 ): Promise<boolean> {
-  const { name, id, run, seed } = previous.record;
+  const { name, id, run, seed, startEventId } = previous.record;
   const nowMs = deps.clock.now();
   const numbers = { run: run + 1, runOffset: run, createdMs: nowMs, runStartedMs: nowMs };
   const record = { name, id, ...workflow, ...numbers, status: 'running', waits: [] } as const;
   const inbox = [
+    ...(startEventId === undefined ? [] : [createSeenIdEvent(startRequestId(startEventId))]),
     ...signalsForNextRun(previous, policy).map(createSignalWithStartEvent),
     ...(request === undefined ? [] : [request]),
   ];
@@ -79,7 +101,12 @@ export async function restartIfSignalsUnread(
 ): Promise<boolean> {
   const [first] = signalsForNextRun(previous, policy);
   if (first === undefined) return false;
-  const workflow = { ...first.start, seed: deps.newSeed(), startId: first.eventId, ...(context && { context }) };
+  const workflow = {
+    ...first.start,
+    seed: first.start.seed ?? deps.newSeed(),
+    startId: first.eventId,
+    ...(context && { context }),
+  };
   await startNextRun(previous, policy, workflow, undefined, deps);
   return true;
 }

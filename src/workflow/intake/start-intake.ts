@@ -8,10 +8,10 @@ import type {
   WorkflowSnapshot,
   WorkflowStoreCapabilities,
 } from '../../ports/workflow-store.js';
-import type { IdReusePolicy } from '../define/definition.js';
+import { findVersion, isRunnable } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 import { withEventIdsOf } from '../events/event-ids.js';
-import { signalOfStartEvent, type StartEvent } from '../events/event-message.js';
+import { signalOfStartEvent, eventTopicName, type StartEvent } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
 import {
   createSeenIdEvent,
@@ -20,12 +20,12 @@ import {
   permitsIdReuse,
   startRequestId,
 } from '../events/start-requests.js';
-import { messageIdOf } from '../events/workflow-ids.js';
+import { withoutCodec } from '../events/stored-records.js';
+import { messageIdOf, derivedSeed } from '../events/workflow-ids.js';
 import { buildRetriedWorkflow } from '../replay/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { EARLY_EVENT_RETENTION_MS, appendEvent, chooseStoredId, type AppendDependencies } from './append-event.js';
-import { selectDefinitionToStart } from './event-validation.js';
-import { allowsReuse, startNextRun } from './id-reuse.js';
+import { allowsReuse, startNextRun, anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
 import {
   isChildBeforeRetry,
@@ -37,7 +37,7 @@ import {
   type ParentCommand,
 } from './parent-replies.js';
 
-export interface StartDependencies extends AppendDependencies {
+export interface StartDependencies extends AppendDependencies, Pick<ActivationDependencies, 'outgoing'> {
   readonly capabilities: WorkflowStoreCapabilities;
   /** Only a worker has redaction rules. */
   readonly redact?: ActivationDependencies['redact'];
@@ -47,7 +47,7 @@ interface Start {
   readonly key: WorkflowKey;
   readonly event: StartEvent;
   readonly context: MessageProperties | undefined;
-  readonly policy: IdReusePolicy | undefined;
+  readonly mayReuseId: boolean;
   /** The workflow that the start creates, if it does. */
   readonly workflow: NewWorkflow;
 }
@@ -67,22 +67,59 @@ export async function storeStart(
   deps: StartDependencies,
 ): Promise<IntakeResult> {
   const versions = deps.versions(key.name);
-  const policy = versions[0] === undefined ? event.idReuse : versions[0].options.idReuse;
-  const version = selectDefinitionToStart(event, versions)?.options.version ?? event.version ?? 0;
-  const request = permitsIdReuse(policy) ? await toStartRequest(key, event, version, deps) : undefined;
-  const { input, attributes = {}, parent, parentSeed } = event;
-  const seed = deps.newSeed();
+  const mayReuseId = versions.length === 0 ? permitsIdReuse(event.idReuse) : anyVersionPermitsIdReuse(versions);
+  const result = await createOrJoin({ key, event, context, mayReuseId }, deps);
+  const isIgnored = result.kind === 'stored' && result.ignoreReason !== undefined;
+  if (mayReuseId || !isIgnored || !(await hasEndedWithReusableId(key, event, deps))) return result;
+  return createOrJoin({ key, event, context, mayReuseId: true }, deps);
+}
+
+/** The run may have an `idReuse` option that this process does not know, because it has only a contract or another version. */
+async function hasEndedWithReusableId(
+  key: WorkflowKey,
+  { eventId }: StartEvent,
+  deps: StartDependencies,
+): Promise<boolean> {
+  const record = await deps.store('reading a workflow', (store) => withoutCodec(store).get(key));
+  if (record === undefined || !hasEnded(record.status)) return false;
+  const versions = deps.versions(key.name);
+  const isRepeat = eventId !== undefined && eventId === record.startEventId;
+  if (isRepeat || findVersion(versions.filter(isRunnable), record.version) !== undefined) return false;
+  const run = await deps.store('reading a workflow', (store) => withoutCodec(store).read(key));
+  return run !== undefined && allowsReuse(idReuseOf(run, versions), run.record.status);
+}
+
+/** Returns undefined for a caller's start, which is a new decision each time. */
+function seedFromCause(
+  { name, id }: WorkflowKey,
+  { pulseworkCause, parent, parentSeed }: StartEvent,
+  { outgoing }: StartDependencies,
+): string | undefined {
+  const cause = parent && parentSeed !== undefined ? `${parentSeed}/${parent.run}/${parent.at}` : pulseworkCause;
+  // The event topic names the application's namespace and the workflow.
+  return cause === undefined ? undefined : derivedSeed(outgoing.fullName(eventTopicName(name)), id, cause);
+}
+
+async function createOrJoin(given: Omit<Start, 'workflow'>, deps: StartDependencies): Promise<IntakeResult> {
+  const { key, event, context, mayReuseId } = given;
+  const { version = 0, eventId, input, attributes = {}, parent, parentSeed, acceptedInput, pulseworkTickMs } = event;
+  const request = mayReuseId ? await toStartRequest(key, event, version, deps) : undefined;
+  const unique = deps.newSeed();
+  const seed = seedFromCause(key, event, deps) ?? unique;
   const workflow = {
     version,
     input,
     seed,
-    startId: request?.eventId ?? seed,
+    startId: request?.eventId ?? unique,
+    ...(!mayReuseId && eventId !== undefined && { startEventId: eventId }),
+    ...(acceptedInput && { acceptedInput: { ...acceptedInput, seed } }),
+    ...(typeof pulseworkTickMs === 'number' && { scheduledMs: pulseworkTickMs }),
     attributes,
     parent,
     ...(context !== undefined && { context }),
     ...(parentSeed !== undefined && { parentSeed }),
   };
-  const start = { key, event, context, policy, workflow };
+  const start = { ...given, workflow };
   const result = await (request === undefined
     ? startWithoutIdReuse(start, deps)
     : startWithIdReuse(start, { ...request, ...(context !== undefined && { context }) }, deps));
@@ -123,9 +160,17 @@ async function toStartRequest(
     const id = startRequestId(eventId);
     return event.hasHandle === true ? createTakenStartsEvent(eventId, [id]) : createSeenIdEvent(id);
   }
-  const { name = '', payload } = signal;
+  const { name = '', payload, accepted } = signal;
+  const seed = seedFromCause(key, event, deps);
   const eventId = await chooseStoredId(key, signal, deps);
-  return createSignalWithStartEvent({ kind: 'signal', eventId, name, payload, start: { version, input, attributes } });
+  return createSignalWithStartEvent({
+    kind: 'signal',
+    eventId,
+    name,
+    payload,
+    accepted,
+    start: { version, input, attributes, ...(seed !== undefined && { seed }) },
+  });
 }
 
 async function startWithoutIdReuse(start: Start, deps: StartDependencies): Promise<IntakeResult> {
@@ -137,7 +182,8 @@ async function startWithoutIdReuse(start: Start, deps: StartDependencies): Promi
 }
 
 async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: StartDependencies): Promise<IntakeResult> {
-  const { key, event, policy, workflow } = start;
+  const { key, event, workflow } = start;
+  const versions = deps.versions(key.name);
   const times = { nowMs: deps.clock.now(), keepMs: EARLY_EVENT_RETENTION_MS };
   // `previous` is read before the append that finds the request new, so two copies of a request cannot begin two runs.
   let previous: WorkflowSnapshot | undefined;
@@ -146,6 +192,7 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Star
     (answer = await deps.store('storing a workflow event', (store) => store.append(key, request, times))) === 'ended'
   ) {
     if (previous !== undefined && hasEnded(previous.record.status)) {
+      const policy = idReuseOf(previous, versions) ?? (versions.length === 0 ? event.idReuse : undefined);
       if (event.hasHandle === true && event.signal === undefined && !allowsReuse(policy, previous.record.status))
         return { kind: 'stored', ignoreReason: 'exists', startId: startIdOf(previous.record) };
       if (isChildBeforeRetry(previous.record, event) || !allowsReuse(policy, previous.record.status))
@@ -207,7 +254,7 @@ async function restartChild(start: Start, deps: StartDependencies): Promise<bool
   const resumes =
     start.event.retry === 'resume' && (isSameInput || JSON.stringify(input) === JSON.stringify(record.input));
   const fresh = { input, attributes, version, retries: record.run, runOffset: record.run };
-  const isReusable = permitsIdReuse(start.policy);
+  const isReusable = start.mayReuseId;
   const recordOverrides = { parent, parentSeed, ...((!resumes || isReusable) && { startId }), ...(!resumes && fresh) };
   const retried = buildRetriedWorkflow(resumes ? source : { record, journal: [], inbox: [] }, {
     seed,

@@ -96,9 +96,9 @@ function buildNextRunRecord(
   { record, journal }: SourceRun,
   { seed, nowMs }: NextRunOptions,
 ): RestoredWorkflow['record'] {
-  const { name, id, version, input, attributes } = record;
+  const { name, id, version, input, attributes, scheduledMs } = record;
   const run = flowRunNumber(record, new JournalFormat(journal));
-  const times = { createdMs: nowMs, runStartedMs: nowMs };
+  const times = { createdMs: nowMs, runStartedMs: nowMs, ...(scheduledMs !== undefined && { scheduledMs }) };
   return { name, id, version, input, attributes, seed, run, status: 'running', waits: [], ...times };
 }
 

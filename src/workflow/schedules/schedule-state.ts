@@ -9,9 +9,14 @@ export const SCHEDULE_ID_SEARCH_ATTRIBUTE = 'pulsework.schedule';
 /** Further ticks stay due until there is room, and are then subject to the catch-up policy. */
 export const MAX_QUEUED_TICKS = 100;
 
+interface StoredScheduleOptions extends ScheduleOptions {
+  /** The version that accepted the input. Earlier releases do not set it, but keep it with the options. */
+  readonly version?: number | undefined;
+}
+
 export interface ScheduleState {
   /** Absent once the schedule is deleted. */
-  readonly options?: ScheduleOptions | undefined;
+  readonly options?: StoredScheduleOptions | undefined;
   readonly paused: boolean;
   /** The first tick that has not been handled. */
   readonly nextMs?: number | undefined;
@@ -28,12 +33,12 @@ export interface ScheduleState {
   readonly error?: string | undefined;
 }
 
-export interface ScheduledStart extends Pick<ScheduleOptions, 'input' | 'attributes'> {
+export interface ScheduledStart extends Pick<StoredScheduleOptions, 'input' | 'attributes' | 'version'> {
   readonly id: string;
 }
 
 export type ScheduleAction =
-  | { readonly kind: 'set'; readonly options: ScheduleOptions }
+  | { readonly kind: 'set'; readonly options: StoredScheduleOptions }
   | { readonly kind: 'trigger'; readonly workflowId: string }
   | { readonly kind: 'pause' | 'resume' | 'delete' };
 
@@ -111,8 +116,8 @@ function nextTickAcrossTimingChanges(state: ScheduleState, options: ScheduleOpti
 }
 
 export function withScheduledStarts(state: ScheduleState, ids: readonly string[]): ScheduleState {
-  const { input, attributes } = state.options ?? {};
-  const starting = [...state.starting, ...ids.map((id) => ({ id, input, attributes }))];
+  const { input, attributes, version } = state.options ?? {};
+  const starting = [...state.starting, ...ids.map((id) => ({ id, input, attributes, version }))];
   return { ...state, starting, lastId: ids.at(-1) ?? state.lastId };
 }
 

@@ -18,6 +18,7 @@ import {
   applyOverlapPolicy,
   workflowIdForTick,
   withScheduledStarts,
+  scheduledTime,
   type ScheduleCommand,
   type ScheduleState,
 } from './schedule-state.js';
@@ -81,12 +82,17 @@ class Scheduler {
   async #startDueWorkflows(state: ScheduleState): Promise<ScheduleState> {
     if (state.starting.length === 0) return state;
     let error: Error | undefined;
-    for (const { id, input, attributes } of state.starting) {
+    const newest = this.#deps.versions(this.#workflowName)[0]?.options.version ?? 0;
+    for (const { id, input, attributes, version = 1 } of state.starting) {
       error = await this.#send({
         v: 1,
         kind: 'start',
         id,
         eventId: id,
+        // The run of a version that this worker lacks is stored for the workers that have it.
+        ...(version > newest ? { version } : { oldestVersion: version }),
+        pulseworkCause: 'tick',
+        pulseworkTickMs: scheduledTime({ id })?.getTime(),
         input,
         attributes: { ...attributes, [SCHEDULE_ID_SEARCH_ATTRIBUTE]: this.#scheduleId },
       });

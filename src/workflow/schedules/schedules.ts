@@ -1,5 +1,4 @@
 // The public API for schedules. Changes are stored as commands, and reads include those that no worker has applied yet.
-import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { isUnreadableData } from '../../core/records/workflow-codec.js';
@@ -8,7 +7,7 @@ import { sendCommand } from '../events/controller-commands.js';
 import { listStoredRecords, removeRecord } from '../events/stored-records.js';
 import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
 import { copyArgument, toStoredValue, fromStoredValue } from '../define/plain-value.js';
-import { validateStoredValue, validateValue } from '../define/runnable-workflow.js';
+import { validateStoredValue, validateValue, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkScheduleOptions, type ScheduleOptions } from './schedule-options.js';
 import {
@@ -45,7 +44,7 @@ export interface SchedulesDependencies {
   /** Returns random letters and digits. */
   newId(): string;
   /** @throws WorkflowError WORKFLOW_NOT_FOUND if the workflow is not registered */
-  inputSchema(workflow: WorkflowReference, id: string): StandardSchemaV1 | undefined;
+  newest(workflow: WorkflowReference, id: string): DeclaredWorkflow | undefined;
   /** Runs the schedule now, if this process can. Otherwise a worker finds it with its next scan. */
   wake(key: WorkflowKey): void;
 }
@@ -73,7 +72,7 @@ export class Schedules {
     const nowMs = this.#deps.now();
     checkScheduleOptions(id, options, nowMs);
     const what = `the input of ${describeSchedule(key)}`;
-    const schema = this.#deps.inputSchema(workflow, id);
+    const { input: schema, version } = this.#deps.newest(workflow, id)?.options ?? {};
     const copy = copyArgument(options);
     const given = await validateValue(schema, copy.input);
     // Each tick validates the stored form, in which a class instance is a plain object.
@@ -84,7 +83,7 @@ export class Schedules {
     const stored = { ...copy, overlap, catchUp, input: toStoredValue(copy.input, what) };
     if (JSON.stringify(stored).length > MAX_OPTIONS_JSON_LENGTH)
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; pass a reference to the data`);
-    await this.#sendCommand(key, { kind: 'set', options: stored });
+    await this.#sendCommand(key, { kind: 'set', options: { ...stored, version } });
   }
 
   /** Stops future ticks and drops queued ones. Running workflows continue. @throws WorkflowError WORKFLOW_NOT_FOUND */
@@ -186,8 +185,9 @@ function describeSnapshot(
       .map(({ payload }) => payload as ScheduleCommand)
       .reduce(applyCommand, record.input as ScheduleState);
     if (options === undefined) return undefined;
+    const { version: _version, ...given } = options;
     const status = { paused, nextMs, queued: queued.length, lastWorkflowId: lastId, error };
-    return { workflow: workflowOf(key), id: key.id, ...options, input: fromStoredValue(options.input), ...status };
+    return { workflow: workflowOf(key), id: key.id, ...given, input: fromStoredValue(options.input), ...status };
   } catch (error) {
     return toError(error);
   }
