@@ -112,12 +112,7 @@ function readRoutes(operations: WorkflowOperations, reads: ReadCache, { clock }:
     getRoute('workflows/show', async (request) => {
       const name = request.text('name');
       const record = await requireRecordOrOutline(operations.clientFor(name), { name, id: request.text('id') });
-      return workflowView(
-        record,
-        operations.signalNamesOf(record.name),
-        request,
-        operations.redactRuleFor(record.name),
-      );
+      return workflowView(record, operations.signalNamesOf(record), request, operations.redactRuleFor(record.name));
     }),
     getRoute('workflows/timeline', async (request): Promise<TimelineView> => {
       const { name, run, runStartedMs, endedMs, spans } = await spansOf(request);

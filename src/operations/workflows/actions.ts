@@ -82,8 +82,10 @@ async function start(
   { name, id }: WorkflowKey,
   { input, attributes }: Extract<WorkflowAction, { kind: 'start' }>,
 ): Promise<ActionResult> {
-  const { status } = (await client.describe(name, id)) ?? {};
-  if (status === undefined) return { handle: await client.start(name, { id, input, attributes }), outcome: 'started' };
+  const record = await client.describe(name, id);
+  if (record === undefined || client.allowsIdReuse(record))
+    return { handle: await client.start(name, { id, input, attributes }), outcome: 'started' };
+  const { status } = record;
   throw wrongStateError(
     { name, id },
     `already exists and is ${status}; use another id${canRetry(status) ? ', or retry it with "pulsework workflows retry"' : ''}`,

@@ -4,6 +4,7 @@ import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import { findVersion } from '../../workflow/define/runnable-workflow.js';
 import { notRegisteredError } from '../../workflow/define/workflow-errors.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
 import {
@@ -78,8 +79,8 @@ export class WorkflowOperations {
   }
 
   /** The declared signals, or undefined if any name is accepted. */
-  signalNamesOf(name: string): readonly string[] | undefined {
-    const signals = this.#registrationOf(name).host.versions(name)[0]?.options.signals;
+  signalNamesOf({ name, version }: WorkflowRecord): readonly string[] | undefined {
+    const signals = findVersion(this.#registrationOf(name).host.versions(name), version)?.options.signals;
     return signals && Object.keys(signals);
   }
 

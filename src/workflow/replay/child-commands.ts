@@ -1,10 +1,16 @@
 // Validates the arguments of the flow calls that concern other workflows.
-import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue } from '../../core/base/errors.js';
 import { checkOptionsArgument, option } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { classMetadataOf, isContract, isDefinition, isWorkflowName, workflowNameOf } from '../define/definition.js';
+import {
+  classMetadataOf,
+  isContract,
+  isDefinition,
+  isWorkflowName,
+  workflowNameOf,
+  type WorkflowOptions,
+} from '../define/definition.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { isStringMap } from '../events/event-message.js';
 import type { Command } from './command.js';
@@ -45,9 +51,10 @@ export function buildChildCommand(
     name,
     id: own,
     input: stored,
+    version: declaredOptionsOf(workflow)?.version,
     attributes: { ...options.attributes },
     earlier: own === earlier?.id ? { hasSameInput: earlier.hasInput(stored) } : undefined,
-    resultSchema: awaits === undefined ? resultSchemaOf(workflow) : undefined,
+    resultSchema: awaits === undefined ? declaredOptionsOf(workflow)?.result : undefined,
     awaits,
     compensate: options.compensate && resolveCompensation(options.compensate),
   };
@@ -107,7 +114,7 @@ export function buildAwaitResultCommand(
       input: undefined,
       attributes: {},
       awaits: 'result',
-      resultSchema: resultSchemaOf(workflow),
+      resultSchema: declaredOptionsOf(workflow)?.result,
     },
   };
 }
@@ -119,10 +126,10 @@ export function buildSignalEvent(name: unknown, payload: unknown): SendEventSpec
 }
 
 /** A name has no type, and therefore no schema. */
-function resultSchemaOf(workflow: unknown): StandardSchemaV1 | undefined {
-  if (isDefinition(workflow)) return workflow.options.result;
-  if (typeof workflow === 'function') return classMetadataOf(workflow)?.options.result;
-  return isContract(workflow) ? workflow.result : undefined;
+function declaredOptionsOf(workflow: unknown): WorkflowOptions | undefined {
+  if (isDefinition(workflow)) return workflow.options;
+  if (typeof workflow === 'function') return classMetadataOf(workflow)?.options;
+  return isContract(workflow) ? workflow : undefined;
 }
 
 function requireWorkflowName(method: string, workflow: unknown): string {

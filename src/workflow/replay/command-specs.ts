@@ -35,6 +35,8 @@ export interface ChildWorkflowSpec {
   readonly id: string;
   readonly input: unknown;
   readonly attributes: Readonly<Record<string, string>>;
+  /** The version of the definition that the parent passed, unless it passed a name. */
+  readonly version?: number | undefined;
   /** Set if the run that this one retries started the child too, so that the child is retried instead of started. */
   readonly earlier?: { readonly hasSameInput: boolean | undefined } | undefined;
   readonly resultSchema?: StandardSchemaV1 | undefined;

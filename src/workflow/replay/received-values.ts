@@ -14,6 +14,7 @@ import {
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type ValidationResult } from '../define/runnable-workflow.js';
+import { orAccepted, inputAcceptanceOf } from './accepted-values.js';
 import type { Command } from './command.js';
 import type { JournalFormat } from './journal-format.js';
 import { findInputEntry, parseKept, parseOnce, readParsed, type ParseResult } from './parsed-values.js';
@@ -80,7 +81,7 @@ export class ReceivedValues {
     const hasRun = journal.some((entry) => isCommandEntry(entry) || entry.kind === 'ended');
     const isParsed = hasRun || (recorded !== undefined && recorded.parsed?.isUnrecorded !== true);
     if (isParsed) return readParsed(schema, stored, recorded?.parsed);
-    const checked = await parseKept(schema, stored, recorded?.parsed);
+    const checked = orAccepted(await parseKept(schema, stored, recorded?.parsed), inputAcceptanceOf(this.#host.record));
     if ('problem' in checked) return checked;
     this.#unrecordedInput = { ...checked, isImplied: checked.parsed === undefined && recorded === undefined };
     return readParsed(schema, stored, checked.parsed);

@@ -3,7 +3,7 @@
 import { redactText } from '../../../core/outcome/redaction.js';
 import type { WorkflowChange } from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import { allowsReuse } from '../../intake/id-reuse.js';
+import { allowsReuse, idReuseOf } from '../../intake/id-reuse.js';
 import { Inbox } from './inbox.js';
 import type { Lease } from '../../base/lease.js';
 import type { LimiterClient } from './limiter-client.js';
@@ -82,7 +82,7 @@ export class FailingWrite {
   #buildTermination(nowMs: number): WorkflowEndWrite {
     const { record } = this.#lease;
     const end = buildEndWithoutRunningCode('terminated', record, this.#rows, nowMs);
-    if (!allowsReuse(this.#deps.newest(record.name)?.options.idReuse, 'terminated')) return end;
+    if (!allowsReuse(idReuseOf({ record }, this.#deps.versions(record.name)), 'terminated')) return end;
     return { ...end, outgoing: [...end.outgoing, this.#rows.buildRestartEventRow(record)] };
   }
 

@@ -12,6 +12,7 @@ import type { ChildResult } from '../../events/event-message.js';
 import { decodeEventFor, itemsOfKind, outlivesRun, type InboxItem } from '../../events/inbox-item.js';
 import { isAnswerFor } from '../../events/run-identity.js';
 import { messageIdPrefix } from '../../events/workflow-ids.js';
+import { orAccepted } from '../../replay/accepted-values.js';
 import type { Command } from '../../replay/command.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
 import { isStep } from '../../replay/commands/step.js';
@@ -183,7 +184,7 @@ function effectOfCancel(
 }
 
 async function effectOfSignal(
-  { eventId, name, payload }: UnreadSignal,
+  { eventId, name, payload, accepted }: UnreadSignal,
   execution: Execution,
   atMs: number,
 ): Promise<InboxEffect | undefined> {
@@ -191,8 +192,12 @@ async function effectOfSignal(
   const waiting = execution.signalWait(name);
   if (waiting === undefined && !(execution.signalHandlers.handlers.has(name) && execution.acceptsUpdates))
     return undefined;
-  const schema = waiting === undefined ? execution.workflow.options.signals?.[name] : waiting.resultSchema;
-  const checked = await execution.parse(schema, payload);
+  const { signals, version } = execution.workflow.options;
+  const schema = waiting === undefined ? signals?.[name] : waiting.resultSchema;
+  // The schema of a single wait has never accepted the signal, and older journals parse it again on each replay.
+  const staysAccepted = schema === signals?.[name] && execution.has('recordsDecisions');
+  const acceptance = staysAccepted ? accepted?.find((each) => each.version === version) : undefined;
+  const checked = orAccepted(await execution.parse(schema, payload), acceptance);
   if ('problem' in checked) return { dropReason: checked.problem };
   const value = { eventId, ...(payload !== undefined && { value: payload }), ...checked };
   if (waiting === undefined) return { entry: createNoteEntry({ kind: 'signal', name, ...value }, atMs) };

@@ -8,7 +8,7 @@ import { createAnswerCarryOverEvent } from '../../events/update-events.js';
 import type { Execution } from '../../replay/execution.js';
 import type { ActivationLog } from './activation-log.js';
 import type { ActivationWriter, WriteContext } from './activation-writer.js';
-import { allowsReuse, carryOverStarts, passesOnAllSignals, startsNextRun } from '../../intake/id-reuse.js';
+import { allowsReuse, carryOverStarts, passesOnAllSignals, startsNextRun, idReuseOf } from '../../intake/id-reuse.js';
 import { KEPT_SIGNAL_ID_PREFIX, type Inbox } from './inbox.js';
 import type { PendingWrite } from './pending-write.js';
 import type { WorkflowEndWrite } from './workflow-end.js';
@@ -33,7 +33,7 @@ export class RunEndWriter {
     this.#context = writer.context;
     this.#inbox = inbox;
     this.#log = log;
-    this.#idReuse = deps.newest(lease.key.name)?.options.idReuse;
+    this.#idReuse = idReuseOf(lease, deps.versions(lease.key.name));
   }
 
   async continueAsNew(change: WorkflowChange, execution: Execution): Promise<Release> {
@@ -84,7 +84,9 @@ export class RunEndWriter {
     const { deps, lease, rows, reporter } = this.#context;
     const last = this.#writer.pending.copy();
     if (signals.length > 0) last.add(createNoteEntry({ kind: 'unread', signals }, deps.clock.now()));
-    for (const entry of entries) last.add(entry, reporter.progressFor(entry, undefined));
+    const policy = this.#idReuse && { idReuse: this.#idReuse };
+    for (const entry of entries)
+      last.add(entry.kind === 'ended' ? { ...entry, ...policy } : entry, reporter.progressFor(entry, undefined));
     last.outgoing.push(...outgoing);
     if (change.status !== 'continued' && allowsReuse(this.#idReuse, change.status))
       last.outgoing.push(rows.buildRestartEventRow(lease.record));

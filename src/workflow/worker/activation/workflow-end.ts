@@ -4,6 +4,7 @@ import { minutes } from '../../../core/base/options.js';
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import { derivedSeed } from '../../events/workflow-ids.js';
 import type { Execution } from '../../replay/execution.js';
 import type { RunEnding } from '../../replay/run-state.js';
 import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
@@ -12,7 +13,7 @@ import { toJournalError } from '../../define/recorded-error.js';
 import { validateStoredValue, validateValue } from '../../define/runnable-workflow.js';
 import { replayDivergedError, timedOutError } from '../../define/workflow-errors.js';
 
-type Dependencies = Pick<ActivationDependencies, 'clock' | 'newSeed' | 'versions' | 'redact'>;
+type Dependencies = Pick<ActivationDependencies, 'clock' | 'versions' | 'redact'>;
 
 /** Retry delay for blocked workflows. Workers also retry them at startup; this covers overlapping deploys. */
 export const BLOCKED_RETRY_MS: number = minutes(10);
@@ -56,7 +57,11 @@ export async function buildRunEnd(
     case 'continued': {
       const { input } = ending;
       const version = await versionOfNextRun(execution, input, deps);
-      return { change: { status: 'continued', input, seed: deps.newSeed(), version }, entries: [], outgoing: [] };
+      return {
+        change: { status: 'continued', input, seed: derivedSeed(execution.record.seed), version },
+        entries: [],
+        outgoing: [],
+      };
     }
     case 'failed':
     case 'cancelled': {

@@ -238,6 +238,7 @@ async function buildOutboxRow(
     child.name,
     {
       ...start,
+      ...(version === undefined && { oldestVersion: child.version ?? 1 }),
       ...retryFieldsOf(execution, child),
       idReuse: local?.idReuse,
       ...(child.awaits && { detached: true }),
