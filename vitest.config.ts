@@ -39,12 +39,19 @@ const LONG = [
   'test/unit/plugins/check-plugin.test.ts',
 ];
 /** Tests that `npm test` runs on a sample, and the integration tests run in full. */
-const SAMPLED = ['test/unit', 'test/scenario', 'test/conformance']
-  .flatMap((folder) =>
-    readdirSync(at(folder), { recursive: true, encoding: 'utf8' }).map((path) => `${folder}/${path}`),
-  )
-  .filter((path) => path.endsWith('.test.ts') && readFileSync(at(path), 'utf8').includes('/support/sample.js'))
-  .map((path) => path.replaceAll('\\', '/'));
+const SAMPLED = testsContaining(/\/support\/sample\.js/, ['test/unit', 'test/scenario', 'test/conformance']);
+/** `npm test` runs the memory and SQLite variants of these tests, and the integration tests run the PostgreSQL variant. */
+const EVERY_STORE = testsContaining(/\b(?:onEveryStore|inVirtualTime)\(/, ['test/postgres']);
+const ONLY_POSTGRES = testsContaining(/^/, ['test/postgres']).filter((path) => !EVERY_STORE.includes(path));
+
+function testsContaining(text: RegExp, folders: readonly string[]): string[] {
+  return folders
+    .flatMap((folder) =>
+      readdirSync(at(folder), { recursive: true, encoding: 'utf8' }).map((path) => `${folder}/${path}`),
+    )
+    .filter((path) => path.endsWith('.test.ts') && text.test(readFileSync(at(path), 'utf8')))
+    .map((path) => path.replaceAll('\\', '/'));
+}
 
 export default defineConfig({
   // Legacy decorators, stated here too: the bundler reads the flag only for files that a tsconfig includes.
@@ -72,7 +79,7 @@ export default defineConfig({
         test: {
           name: 'framework',
           include: ['test/**/*.test.ts', 'examples/**/*.test.ts'],
-          exclude: ['**/node_modules/**', ...UNIT, ...TOOLCHAIN, ...POSTGRES, ...PULSAR, ...LONG],
+          exclude: ['**/node_modules/**', ...UNIT, ...TOOLCHAIN, ...ONLY_POSTGRES, ...PULSAR, ...LONG],
         },
       },
       { extends: true, test: { name: 'long', include: [...LONG, ...SAMPLED], env: { PULSEWORK_FULL_SAMPLES: '1' } } },

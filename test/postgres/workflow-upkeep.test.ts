@@ -16,6 +16,7 @@ import { sendCommand } from '../../src/workflow/events/controller-commands.js';
 import { removeRecord } from '../../src/workflow/events/stored-records.js';
 import { storeWith } from '../support/workflow/store-with.js';
 import { storedRecord } from '../support/workflow/stored-workflows.js';
+import { isPostgresRun } from '../support/workflow/every-store.js';
 import { inVirtualTime, type VirtualFleet } from '../support/workflow/virtual-fleet.js';
 
 const base = { version: 1, input: z.string() };
@@ -230,19 +231,20 @@ inVirtualTime('a schedule ticks although its previous workflow is unreadable', a
   expect(await workflows.list()).toMatchObject([{ status: 'completed' }, { id: 'daily@2026-01-01T04:00:00.000Z' }]);
 });
 
-test('doctor finds an old key behind many finished workflows that do not need it', async () => {
-  const store = memoryWorkflowStore();
-  await store.open();
-  for (let n = 0; n < 600; n++) await store.restore!({ record: storedRecord('payment', n), journal: [] });
-  const later = storedRecord('payment', days(1), { input: 'x' });
-  await withPayloadCodec(store, codecOf('k1', 1)).restore!({ record: later, journal: [] });
-  const keys = { k1: new Uint8Array(32).fill(1), k2: new Uint8Array(32).fill(2) };
-  const workflowCodec = aesGcmCodec({ keys, encryptWith: 'k2' });
+if (!isPostgresRun())
+  test('doctor finds an old key behind many finished workflows that do not need it', async () => {
+    const store = memoryWorkflowStore();
+    await store.open();
+    for (let n = 0; n < 600; n++) await store.restore!({ record: storedRecord('payment', n), journal: [] });
+    const later = storedRecord('payment', days(1), { input: 'x' });
+    await withPayloadCodec(store, codecOf('k1', 1)).restore!({ record: later, journal: [] });
+    const keys = { k1: new Uint8Array(32).fill(1), k2: new Uint8Array(32).fill(2) };
+    const workflowCodec = aesGcmCodec({ keys, encryptWith: 'k2' });
 
-  expect(await workflowKeyFindings({ workflowCodec, workflows: { store, definitions: [payment] } })).toMatchObject([
-    { status: 'warning', message: expect.stringContaining('"k1" is still needed') },
-  ]);
-});
+    expect(await workflowKeyFindings({ workflowCodec, workflows: { store, definitions: [payment] } })).toMatchObject([
+      { status: 'warning', message: expect.stringContaining('"k1" is still needed') },
+    ]);
+  });
 
 inVirtualTime('a record can be removed while a worker holds its lease', async (fleet) => {
   const store = await openStore(fleet);

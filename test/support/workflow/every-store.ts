@@ -13,7 +13,7 @@ import {
   type WorkflowStore,
   type WorkflowsOptions,
 } from 'pulsework/workflow';
-import { describe, expect } from 'vitest';
+import { describe, expect, inject } from 'vitest';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { test } from '../servers/postgres/postgres-test.js';
 
@@ -57,8 +57,16 @@ export class Fleet {
   }
 }
 
+/** Two projects load each file that uses `onEveryStore`. Guard its other tests with this, so that they run once. */
+export const isPostgresRun = () => (inject('postgres') as unknown) !== undefined;
+
 export function onEveryStore(title: string, body: (fleet: Fleet) => Promise<void>): void {
   describe(title, () => {
+    if (isPostgresRun()) {
+      test('PostgreSQL', ({ postgres }) =>
+        new Fleet(() => postgresWorkflowStore({ pool: postgres.pool, schema: postgres.schema })).run(body));
+      return;
+    }
     test('memory', () => {
       const store = memoryWorkflowStore();
       return new Fleet(() => store).run(body);
@@ -68,7 +76,5 @@ export function onEveryStore(title: string, body: (fleet: Fleet) => Promise<void
       onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
       return new Fleet(() => sqliteWorkflowStore({ path: join(dir, 'workflows.db') })).run(body);
     });
-    test('PostgreSQL', ({ postgres }) =>
-      new Fleet(() => postgresWorkflowStore({ pool: postgres.pool, schema: postgres.schema })).run(body));
   });
 }
