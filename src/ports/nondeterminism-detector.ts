@@ -23,6 +23,8 @@ export interface PromiseScope {
   leaf<T>(create: () => T, promiseOf: (created: T) => Promise<unknown>): T;
   /** Creates a promise that settles with the first of `entries`. */
   race<T>(entries: readonly unknown[], create: () => Promise<T>): Promise<T>;
+  /** Calls `listener` each time that this scope's code awaits, chains or combines the promise while it is pending. */
+  onAwait(promise: Promise<unknown>, listener: () => void): void;
   /** Whether only decided races and rejected `all` calls wait for the promise. */
   hasLostRace(promise: Promise<unknown>): boolean;
   /**

@@ -23,6 +23,7 @@ export class PromiseNode {
   /** The promise of a `flow` operation. */
   isLeaf = false;
   isSettled = false;
+  onAwait: (() => void) | undefined;
   /** Once the function behind this promise has returned another promise: the subscription to that promise. */
   adoptedPromise: PromiseNode | undefined;
   /** Reading a stack is slow, so it stays unread until a decision needs it. */
@@ -94,6 +95,7 @@ export class PromiseGraph {
         this.#asyncCallsBeforeFirstAwait.push(source.callerPromise);
       source.hasSuspendedCaller = false;
       source.dependentPromises.push(node);
+      if (!source.isSettled) source.onAwait?.();
     }
     node.isChainedPromise = true;
     // The only microtask that runs for a promise without a parent adopts the promise that it was resolved with.

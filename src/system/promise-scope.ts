@@ -88,6 +88,10 @@ export class SystemPromiseScope implements PromiseScope {
     return promise;
   }
 
+  onAwait(promise: Promise<unknown>, listener: () => void): void {
+    for (const node of trackedNodesOf([promise])) node.onAwait = listener;
+  }
+
   hasLostRace(promise: Promise<unknown>): boolean {
     return trackedNodesOf([promise]).some(hasLostRace);
   }

@@ -13,6 +13,8 @@ type MarkerContent =
     }
   /** The workflow's input, as its code received it. */
   | { readonly kind: 'input'; readonly parsed: ParsedValue | undefined }
+  | { readonly kind: 'rejected-step'; readonly name: string }
+  | { readonly kind: 'extended-timeout'; readonly at: number; readonly dueMs: number }
   | { readonly kind: 'format' };
 
 /** `format` is the journal format that a worker must know to replay the entry. */
@@ -33,6 +35,9 @@ export function decodeMarker(entry: JournalEntry): Marker | undefined {
   if (note !== undefined) return { kind: 'note', note, format, atMs };
   if (turn !== undefined) return { kind: 'patch', name, turn, declared: entry.declared, format, atMs };
   if (entry.isInput === true) return { kind: 'input', parsed, format, atMs };
+  if (entry.rejectedStep !== undefined) return { kind: 'rejected-step', name: entry.rejectedStep, format, atMs };
+  if (entry.extendedStep !== undefined)
+    return { kind: 'extended-timeout', at: entry.extendedStep, dueMs: entry.dueMs ?? atMs, format, atMs };
   return { kind: 'format', format, atMs };
 }
 

@@ -76,6 +76,10 @@ export type JournalEntry =
       readonly admitted?: true | undefined;
       /** Set only on a format marker: the starts that joined this run, and whose handles therefore belong to it. */
       readonly startIds?: readonly string[] | undefined;
+      /** Set only on a format marker: the name of a step that a cancellation kept from running. */
+      readonly rejectedStep?: string | undefined;
+      /** Set only on a format marker: the `at` of a remote step whose timeout an outage has moved to `dueMs`. */
+      readonly extendedStep?: number | undefined;
     }
   /**
    * A step attempt is starting. Its result is unknown until a later entry records it. `sent` marks a remote step, whose
@@ -108,6 +112,8 @@ export type JournalEntry =
       readonly value?: unknown;
       readonly parsed?: ParsedValue | undefined;
       readonly timedOut?: true | undefined;
+      /** The names of the getters that `value` lacks, by a hash of the field names of their object. */
+      readonly lostGetters?: Readonly<Record<string, readonly string[]>> | undefined;
       /** The stored id of the signal. */
       readonly eventId?: string | undefined;
       /** The command's scope had stopped it, or the timer had lost a race. */
@@ -140,6 +146,10 @@ export type JournalEntry =
       readonly timeoutMs?: number | undefined;
       /** Set if this grace period is over. The run then ends, whatever its code catches. */
       readonly graceMs?: number | undefined;
+      /** A later cancellation or timeout rejects the waits of code that catches this one. */
+      readonly isRepeatable?: true | undefined;
+      /** The run was blocked, so whatever its code does after the last recorded command does not count. */
+      readonly wasBlocked?: true | undefined;
       /** The position of the cancel event in the inbox. */
       readonly seq?: number | undefined;
     }

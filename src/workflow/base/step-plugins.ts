@@ -22,7 +22,9 @@ export function withPlugins(
       isCompensation: kind === 'compensate',
       attempt: context.attempt,
       idempotencyKey: context.idempotencyKey,
-      signal: context.signal,
+      get signal() {
+        return context.signal;
+      },
       attributes: attributes.current,
       get workflowInput() {
         return fromStoredValue(record.input);

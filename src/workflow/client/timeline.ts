@@ -65,6 +65,10 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
     const marker = decodeMarker(entry);
     if (marker?.kind === 'note') return describeJournalNote(marker.note, record).map(line);
     if (marker?.kind === 'patch') return [line([`patch ${JSON.stringify(marker.name)}`, 'taken'])];
+    if (marker?.kind === 'rejected-step')
+      return [line([`step ${JSON.stringify(marker.name)}`, 'rejected by the cancellation'])];
+    if (marker?.kind === 'extended-timeout')
+      return [line(['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`])];
     if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
       return [line(['timed out', describeTimeout(entry.timeoutMs, entry.graceMs)])];
     const flag: WithIsCondition = 'at' in entry && awaits.get(entry.at) === 'condition' ? { isCondition: true } : {};

@@ -235,10 +235,11 @@ export interface StepOptions<Done> extends StepPolicy {
     | undefined;
   /**
    * What happens if a local step throws after a cancellation has aborted its signal. `stop` cancels the step without
-   * compensating it. `rerun` runs it again to its end, so that its result can be compensated.
+   * compensating it. `rerun` runs it again to its end, so that its result can be compensated. `finish` is for
+   * cleanup: no cancellation rejects or aborts the step, and only `graceMs` or a termination stops it.
    * @default 'stop'
    */
-  readonly onCancel?: 'stop' | 'rerun' | undefined;
+  readonly onCancel?: 'stop' | 'rerun' | 'finish' | undefined;
 }
 
 /** A step that a message handler runs, in this process or another one. */
@@ -402,9 +403,8 @@ export interface Flow {
   /** Waits for all entries, like `Promise.all`. Rejects on the first failure. */
   all<const T extends readonly unknown[]>(these: T): Promise<{ -readonly [I in keyof T]: Awaited<T[I]> }>;
   /**
-   * Settles with the first entry that settles. Losing scopes, sleeps and signal waits are cancelled; a signal that arrives
-   * later goes to the next `flow.signal` call. Losing steps and children keep running, and the workflow waits for them
-   * before it ends.
+   * Settles with the first entry that settles. Losing scopes are cancelled. Losing sleeps, signal waits and conditions stop
+   * until they are awaited again. Losing steps and children keep running, and the workflow waits for them before it ends.
    */
   race<Entries extends Readonly<Record<string, PromiseLike<unknown>>>>(entries: Entries): Promise<RaceResult<Entries>>;
 

@@ -2,6 +2,7 @@
 // the journal. A type that JSON lacks is stored as `{ "$pulsework": type, "value": ... }`.
 import { describeValue, isError, toError } from '../../core/base/errors.js';
 import { WorkflowError } from './workflow-errors.js';
+import { watchingPrototypes } from './lost-getters.js';
 
 const TYPE_TAG_KEY = '$pulsework';
 
@@ -60,7 +61,10 @@ export function deepCopyData<T>(value: T, above: readonly unknown[] = []): T {
   if (value instanceof Map) return new Map([...value].map(copy) as never) as T;
   if (value instanceof Set) return new Set([...value].map(copy)) as T;
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value) as T;
-  return isPlainObject(value) ? (mapFields(value, copy) as T) : value;
+  if (!isPlainObject(value)) return value;
+  const [fields, prototype] = [mapFields(value, copy), Reflect.getPrototypeOf(value)];
+  if (prototype !== null && watchingPrototypes.has(prototype)) Reflect.setPrototypeOf(fields, prototype);
+  return fields as T;
 }
 
 /** Copies an argument that is read after an `await`, by when the caller may have changed it. */

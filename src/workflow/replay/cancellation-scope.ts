@@ -19,6 +19,7 @@ export class CancellationScope {
   deadline: { state: 'open' | 'settled' | 'withdrawn' } | undefined;
   /** Whether the scope has `graceMs`. Its timers then outlive a cancellation or failure. */
   isBounded = false;
+  isGracePeriodOver = false;
   /** Set once the deadline has passed. */
   timeout: { readonly atMs: number; readonly timeoutMs: number; readonly hasGracePeriod: boolean } | undefined;
   /** The workflow was cancelled while the scope was open, and the code that awaits the scope must learn of it. */
@@ -32,6 +33,10 @@ export class CancellationScope {
 
   get acceptsCommands(): boolean {
     return (this.phase === 'running' || this.phase === 'completed') && this.parent?.acceptsCommands !== false;
+  }
+
+  get acceptsCleanup(): boolean {
+    return !this.isGracePeriodOver && this.parent?.acceptsCleanup !== false;
   }
 
   /** This scope or an enclosing one, if it accepts no commands. */

@@ -8,6 +8,11 @@ import { StepCommand } from './commands/step.js';
 import type { JournalFormat } from './journal-format.js';
 import type { CancellationScope } from './cancellation-scope.js';
 import { MAX_REJECTED_CALLS_PER_TURN } from './scopes.js';
+import type { EntryOfKind } from '../../core/records/decoded-entry.js';
+import { createFormatVersionEntry, type CommandEntry } from '../../core/records/workflow-journal.js';
+
+/** Per run, because a fan-out may have thousands of steps. */
+const MAX_REPORTED_REJECTIONS = 20;
 
 export class Cancellation {
   /** The code has not seen the cancellation, so new operations reject and the method cannot complete. */
@@ -15,6 +20,14 @@ export class Cancellation {
   /** The cancellation prevented `continueAsNew`, so the run has no result of its own. */
   hasPreventedContinueAsNew = false;
   isRequested = false;
+  /** Whether a later cancellation or timeout has an effect. It has none in a run that an older release cancelled. */
+  isRepeatable = false;
+  hasTimedOut = false;
+  /** The inbox position of the latest cancel event that took effect. */
+  lastSeq: number | undefined;
+  /** How many of the rejected steps the journal names. */
+  recordedRejections = 0;
+  readonly #rejectedSteps: string[] = [];
   readonly #controller = new AbortController();
   readonly #format: Pick<JournalFormat, 'has'>;
   #commandsToReject: Command[] = [];
@@ -27,6 +40,24 @@ export class Cancellation {
 
   get signal(): AbortSignal {
     return this.#controller.signal;
+  }
+
+  /** Call for each entry, before `request`. */
+  onEntry({ seq, timeoutMs, isRepeatable }: EntryOfKind<'cancelled'>): void {
+    this.lastSeq = seq ?? this.lastSeq;
+    this.hasTimedOut ||= timeoutMs !== undefined;
+    if (!this.isRequested) this.isRepeatable = isRepeatable === true;
+  }
+
+  /** The step may have been the code's cleanup, so its name goes into the log and the timeline. */
+  onStepRejected(name: string): void {
+    if (this.#rejectedSteps.length < MAX_REPORTED_REJECTIONS) this.#rejectedSteps.push(name);
+  }
+
+  newRejectionEntries(atMs: number): readonly CommandEntry[] {
+    return this.#rejectedSteps
+      .slice(this.recordedRejections)
+      .map((rejectedStep) => ({ ...createFormatVersionEntry(2, atMs), rejectedStep }));
   }
 
   /** @param commands the number of commands issued so far */

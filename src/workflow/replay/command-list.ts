@@ -24,6 +24,9 @@ export class CommandList {
   /** Settled commands are pruned on each read. */
   #mayBeOpen: Command[] = [];
   #firstUnrecorded = 0;
+  #hasMismatch = false;
+  /** In a run that was ended while it was blocked: how many commands its code had issued. */
+  #countWhenBlocked = Infinity;
 
   constructor(host: CommandListHost) {
     this.#host = host;
@@ -43,6 +46,18 @@ export class CommandList {
 
   expect(journal: readonly JournalEntry[]): void {
     this.recorded = journal.filter(isCommandEntry);
+    const end = journal.findIndex((entry) => entry.kind === 'cancelled' && entry.wasBlocked === true);
+    if (end >= 0) this.#countWhenBlocked = journal.slice(0, end).filter(isCommandEntry).length;
+  }
+
+  /** Whether the replay of such a run has found all its compensations. Nothing else that the code does counts then. */
+  get isCodeCutOff(): boolean {
+    return this.all.length >= this.#countWhenBlocked && !this.#hasMismatch;
+  }
+
+  reopen(wait: Command): void {
+    this.#mayBeOpen = [...this.open, wait].toSorted((one, other) => one.at - other.at);
+    wait.state = 'open';
   }
 
   /** Returns a command that is not part of the run. */
@@ -83,6 +98,7 @@ export class CommandList {
   #compare(command: Command, recorded: CommandEntry): void {
     const isSameName = recorded.command === command.kind && recorded.name === command.name;
     if (isSameName && (recorded.awaits === command.awaits || !this.#host.has('comparesAwaits'))) return;
+    this.#hasMismatch = true;
     const call = (awaits: CommandEntry['awaits']): string =>
       isSameName ? ` from ${describeCall(command.kind, awaits)}` : '';
     const was = describeCommand({ kind: recorded.command, name: recorded.name }) + call(recorded.awaits);

@@ -52,9 +52,19 @@ export class CommandSettler {
       this.#cancelChild(command);
       if (action === 'await') this.#cancellation.deferUntilSettled(command);
       if (action !== 'reject') continue;
+      if (isStep(command) && !command.isSent) this.#cancellation.onStepRejected(command.name);
       this.#cancellation.isPendingDelivery = false;
       this.fail(command, workflowCancelledError());
     }
+  }
+
+  /**
+   * The waits that a repeated cancellation rejects. There are none while any work is open, because that work is cleanup,
+   * and the rejection of a wait beside it could end the run.
+   */
+  get waitsToCancelAgain(): readonly Command[] {
+    const open = this.#host.open.filter(({ isDeadline, isAbandoned }) => !isDeadline && !isAbandoned);
+    return open.every(({ kind }) => kind === 'sleep' || kind === 'signal') ? open : [];
   }
 
   /** Stops a command of a cancelled or failed scope. */

@@ -24,6 +24,8 @@ export interface StepSpec extends ResolvedStepPolicy {
   readonly run?: ((context: RunningStep) => unknown) | undefined;
   readonly remote?: RemoteStepSpec | undefined;
   readonly rerunsOnCancel?: boolean | undefined;
+  /** Set by `onCancel: 'finish'`. */
+  readonly isCleanup?: boolean | undefined;
   readonly compensate: ResolvedCompensation | undefined;
 }
 

@@ -45,6 +45,8 @@ export abstract class Command {
   stopReason: Error | undefined;
   /** The promise has rejected, but the command stays open until its result is recorded. */
   isAbandoned = false;
+  /** `flow.race` has withdrawn the wait, which opens again if the code awaits it again. */
+  hasLostRace = false;
   /** The command outlived a cancellation, which the code that awaits it must still receive. */
   owesCancellation = false;
   #resolve!: (value: unknown) => void;
@@ -115,6 +117,11 @@ export abstract class Command {
 
   /** Whether the command can be withdrawn without side effects. */
   get isWait(): boolean {
+    return false;
+  }
+
+  /** Whether the command starts and finishes in spite of any cancellation. */
+  get isCleanup(): boolean {
     return false;
   }
 

@@ -10,10 +10,10 @@ import {
   buildSignalEvent,
   type ChildStartOptions,
 } from './child-commands.js';
-import { Command, describeCommand } from './command.js';
+import type { Command } from './command.js';
 import type { WorkflowCommandSpec, SendEventSpec } from './command-specs.js';
 import type { CancellationScope } from './cancellation-scope.js';
-import { currentAsyncContext, type CancellationScopes } from './scopes.js';
+import { currentAsyncContext } from './scopes.js';
 import type { SignalHandlers } from './signal-handlers.js';
 import {
   workflowNameOf,
@@ -28,15 +28,15 @@ import { HashedValues, type RandomValues } from './run-values.js';
 import { createStepSpec, type StepArgument } from './step-command.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkSchema } from '../define/workflow-plans.js';
-import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import type { EarlierRun } from './earlier-run.js';
 import type { Patches } from './patches.js';
 import type { UpdateHandler, Updates } from './updates.js';
+import { linkToParts, race, type RaceHost } from './races.js';
 
 /** The part of an execution that a `Flow` uses. */
-interface FlowExecution {
+interface FlowExecution extends RaceHost {
   readonly workflow: RunnableWorkflow;
   readonly record: WorkflowRecord;
   readonly commands: readonly Command[];
@@ -45,33 +45,24 @@ interface FlowExecution {
   readonly runNumber: number;
   readonly nowMs: number;
   readonly cancellationSignal: AbortSignal;
-  readonly promises: PromiseScope;
   readonly isInWorkflowCode: boolean;
   readonly updates: Updates;
   readonly signalHandlers: SignalHandlers;
-  readonly scopes: CancellationScopes;
   readonly resultsFromEarlierRun: EarlierRun | undefined;
-  reusedWait: Command | undefined;
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
   randomValues(): RandomValues;
   issue(name: string, work: WorkflowCommandSpec): Command;
   continueAsNew(input: unknown): Promise<never>;
   block(reason: string): void;
+  blockOnMisuse(reason: string): void;
 }
-
-type CommandOrScope = Command | CancellationScope;
-
-/** The waits and scopes behind each flow promise, so that a race can cancel its losers. */
-const OPERATIONS_BY_PROMISE = new WeakMap<object, readonly CommandOrScope[]>();
-/** The waits that a condition or `flow.all` cannot resolve without. */
-const REQUIRED_WAITS_BY_PROMISE = new WeakMap<object, readonly Command[]>();
 
 export function createFlow(execution: FlowExecution): Flow {
   const { record } = execution;
   const values = (): RandomValues => {
     // Replay skips steps, so a value drawn inside a step would shift all later values.
     if (execution.isInWorkflowCode) return execution.randomValues();
-    execution.block(
+    execution.blockOnMisuse(
       'flow.random() or flow.uuid() was called inside a step; call it in the workflow method and pass the value to the step',
     );
     return new HashedValues(record);
@@ -110,10 +101,7 @@ export function createFlow(execution: FlowExecution): Flow {
     all: (promises: readonly unknown[]) => {
       if (!Array.isArray(promises))
         return blockWorkflow(execution, `flow.all() expects an array, got ${describeValue(promises)}`);
-      blockIfWaitWasCancelled(execution, 'all', promises);
-      const all = Promise.all(promises);
-      REQUIRED_WAITS_BY_PROMISE.set(all, promises.flatMap(requiredWaitsOf));
-      return linkPromiseToOperations(promises, all);
+      return linkToParts(execution, Array.from<unknown>(promises), Promise.all(promises));
     },
     race: (entries: Readonly<Record<string, PromiseLike<unknown>>>) => createRace(execution, entries),
     now: () => execution.nowMs,
@@ -168,7 +156,8 @@ function registerQuery(execution: FlowExecution, name: string, answer: () => unk
 function runOrBlockOnMisuse(execution: FlowExecution, method: string, call: () => void): void {
   try {
     if (execution.isInWorkflowCode) call();
-    else execution.block(`flow.${method}() was called inside a step or a query; call it in the workflow method`);
+    else
+      execution.blockOnMisuse(`flow.${method}() was called inside a step or a query; call it in the workflow method`);
   } catch (error) {
     execution.block(`invalid flow call: ${toError(error).message}`);
   }
@@ -208,7 +197,8 @@ function waitForSignalAndUpdateHandlers(execution: FlowExecution): Promise<unkno
     const condition = (): boolean => execution.signalHandlers.isIdle && execution.updates.isIdle;
     return { command: 'signal', schema: undefined, timeoutMs: undefined, condition, drainsInbox: true };
   });
-  return linkPromiseToOperations(
+  return linkToParts(
+    execution,
     [wait],
     wait.then(() => undefined),
   );
@@ -242,8 +232,7 @@ function waitForCondition(
     return { command: 'signal', schema: undefined, timeoutMs, condition };
   });
   const isMet = wait.then((value) => value === true);
-  REQUIRED_WAITS_BY_PROMISE.set(isMet, requiredWaitsOf(wait));
-  return linkPromiseToOperations([wait], isMet);
+  return linkToParts(execution, [wait], isMet);
 }
 
 /** Issues a command. Invalid arguments block the workflow, because no retry or compensation can fix them. */
@@ -251,8 +240,7 @@ function issueCommand(execution: FlowExecution, name: string, createWork: () => 
   try {
     if (!isNonEmptyString(name)) throw new TypeError(`the name must be a non-empty string, got ${describeValue(name)}`);
     const command = execution.issue(name, createWork());
-    if (command.isWait) OPERATIONS_BY_PROMISE.set(command.promise, [command]);
-    return command.promise;
+    return command.isWait ? linkToParts(execution, [command], command.promise) : command.promise;
   } catch (error) {
     return blockWorkflow(execution, `invalid flow call: ${toError(error).message}`);
   }
@@ -318,8 +306,7 @@ function createScope(
   const cancel = (): void =>
     runOrBlockOnMisuse(execution, 'scope().cancel', () => scope && execution.scopes.cancel(scope));
   const promise = Object.assign(scope?.result.promise ?? new Promise(() => undefined), { cancel });
-  if (scope !== undefined) OPERATIONS_BY_PROMISE.set(promise, [scope]);
-  return promise;
+  return scope === undefined ? promise : linkToParts(execution, [scope], promise);
 }
 
 function startChild(
@@ -336,7 +323,7 @@ function startChild(
     typeof child === 'string'
       ? createExternalWorkflowHandle(execution, workflow, child)
       : createExternalWorkflowHandle(execution, workflow, child.id, child.startId);
-  return linkPromiseToOperations([started], (started as Promise<never>).then(toHandle));
+  return linkToParts(execution, [started], (started as Promise<never>).then(toHandle));
 }
 
 function createExternalWorkflowHandle(
@@ -361,39 +348,6 @@ function createExternalWorkflowHandle(
   };
 }
 
-function commandsAndScopesOf(promise: unknown): readonly CommandOrScope[] {
-  return OPERATIONS_BY_PROMISE.get(Object(promise) as object) ?? [];
-}
-
-/** Associates `promise` with the operations behind `promises`. */
-function linkPromiseToOperations<T extends Promise<unknown>>(promises: readonly unknown[], promise: T): T {
-  OPERATIONS_BY_PROMISE.set(promise, promises.flatMap(commandsAndScopesOf));
-  return promise;
-}
-
-function requiredWaitsOf(promise: unknown): readonly Command[] {
-  const waits = REQUIRED_WAITS_BY_PROMISE.get(promise as object);
-  if (waits !== undefined) return waits;
-  return commandsAndScopesOf(promise)
-    .filter((command) => command instanceof Command)
-    .filter((command) => command.promise === promise);
-}
-
-/**
- * Blocks the workflow if it reuses a withdrawn wait, which would otherwise hang silently. A condition or `flow.all`
- * causes only a warning, because earlier releases accept it.
- */
-function blockIfWaitWasCancelled(execution: FlowExecution, call: 'all' | 'race', promises: readonly unknown[]): void {
-  const waits = promises.flatMap(requiredWaitsOf).filter(({ state }) => state === 'withdrawn');
-  execution.reusedWait ??= waits.find(({ promise }) => !promises.includes(promise));
-  const withdrawn = waits.find(({ promise }) => promises.includes(promise));
-  if (withdrawn === undefined) return;
-  const what = describeCommand(withdrawn);
-  execution.block(
-    `flow.${call}() received ${what}, which lost an earlier race and was cancelled; call flow.sleep() or flow.signal() again`,
-  );
-}
-
 function isThenable(value: unknown): boolean {
   return typeof (value as { readonly then?: unknown } | null | undefined)?.then === 'function';
 }
@@ -408,24 +362,6 @@ function createRace(
       execution,
       `flow.race() expects an object of promises returned by flow, got ${describeValue(entries)}`,
     );
-  const names = Object.keys(entries);
-  if (names.length === 0) execution.block('flow.race() needs at least one entry');
-  const waits = Object.values(entries);
-  blockIfWaitWasCancelled(execution, 'race', waits);
-  const race = (): Promise<unknown> =>
-    new Promise((resolve, reject) => {
-      const won = (settle: () => void): void => {
-        for (const operation of waits.flatMap(commandsAndScopesOf)) {
-          if (!(operation instanceof Command)) execution.scopes.cancel(operation);
-          else if (operation.state === 'open' && operation.isWait) operation.state = 'withdrawn';
-        }
-        settle();
-      };
-      for (const winner of names)
-        entries[winner]?.then(
-          (value) => won(() => resolve({ winner, value })),
-          (error: unknown) => won(() => reject(toError(error))),
-        );
-    });
-  return linkPromiseToOperations(waits, execution.promises.race(waits, race));
+  if (Object.keys(entries).length === 0) execution.block('flow.race() needs at least one entry');
+  return race(execution, entries);
 }

@@ -1,7 +1,7 @@
 // Runs a workflow method against a journal. After each entry the method gets one turn to run as far as it can. Replayed
 // and new entries take the same path, so both behave alike. The activation performs the requested commands.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { decodeMarker } from '../../core/records/decoded-entry.js';
+import { decodeMarker, type Marker } from '../../core/records/decoded-entry.js';
 import {
   JOURNAL_FORMAT_VERSION,
   readFormatVersion,
@@ -58,6 +58,8 @@ import {
   timedOutError,
   workflowCancelledError,
 } from '../define/workflow-errors.js';
+import { MISTAKE_WARNINGS } from '../../core/handler/mistake-warnings.js';
+import { watchLostGetters } from '../define/lost-getters.js';
 
 /** Average memory per entry, including the command and its promise but not the result. */
 const ESTIMATED_ENTRY_BYTES = 500;
@@ -95,8 +97,6 @@ export class Execution {
   turn = 0;
   /** The journal notes that a worker has warned of code that runs long after a deadline. */
   wasReportedOverdue = false;
-  /** A cancelled wait that the code awaits again through a condition or `flow.all`. Cleared once it is logged. */
-  reusedWait: Command | undefined;
   readonly #deps: ExecutionDependencies;
   #format = new JournalFormat([]);
   /** Set by `replay`. */
@@ -117,6 +117,7 @@ export class Execution {
   #isInWorkflowCode = false;
   /** Set if the workflow's timeout caused its cancellation. */
   #timeoutError: Error | undefined;
+  #misuse: Error | undefined;
   /** Why the workflow is blocked. */
   problem: Error | undefined;
 
@@ -215,7 +216,23 @@ export class Execution {
 
   /** Whether a cancellation can still reach the method or its pending work. */
   get acceptsCancellation(): boolean {
-    return !this.#cancellation.isRequested && this.canBeStopped;
+    const { isRequested, isRepeatable } = this.#cancellation;
+    if (!isRequested) return this.canBeStopped;
+    return isRepeatable && this.#lifecycle.state.phase === 'running' && this.settler.waitsToCancelAgain.length > 0;
+  }
+
+  get acceptsTimeout(): boolean {
+    return !this.#cancellation.hasTimedOut && this.acceptsCancellation;
+  }
+
+  /** The inbox position of the latest cancel event that took effect. */
+  get lastCancelSeq(): number | undefined {
+    return this.#cancellation.lastSeq;
+  }
+
+  /** Whether the workflow is blocked by a `flow` call that any of its running steps may have made. */
+  get hasMisusedFlow(): boolean {
+    return this.#misuse !== undefined && this.#misuse === this.problem;
   }
 
   /** Whether the end of the grace period has anything left to stop. */
@@ -313,6 +330,11 @@ export class Execution {
     return this.#format.formatVersionEntriesToWriteBefore(entry, this.#cancellation.isRequested);
   }
 
+  /** Returns the markers for what the latest turns did, unless the journal has them. */
+  newMarkers(atMs: number): readonly CommandEntry[] {
+    return [...this.#format.requiredMarkers(atMs), ...this.#cancellation.newRejectionEntries(atMs)];
+  }
+
   /** Runs a schema on a value that is about to reach the code. Its entry must have the `parsed` that this returns. */
   parse(schema: StandardSchemaV1 | undefined, stored: unknown): Promise<ParseResult> {
     return this.values.parse(schema, stored);
@@ -335,6 +357,7 @@ export class Execution {
 
   /** Adds what a replay or retry must know about a result. Call it before recording the entry. */
   annotate(entry: JournalEntry): JournalEntry {
+    if (entry.kind === 'cancelled' && this.has('recordsDecisions')) return { ...entry, isRepeatable: true };
     if ((entry.kind !== 'completed' && entry.kind !== 'failed') || !this.has('recordsDecisions')) return entry;
     const command = this.commands[entry.at];
     if (entry.kind === 'failed' && isForeignCancellation(command, entry)) return { ...entry, isForeign: true };
@@ -355,6 +378,11 @@ export class Execution {
 
   /** Returns the entry for a finished attempt. A result that cannot be stored blocks the workflow instead. */
   attemptEntry(command: StepCommand, end: AttemptEnd, environment: TimeAndRandom): JournalEntry | undefined {
+    if (end.kind === 'misused-flow')
+      rememberUnstorableResult(this.workflow, this.record, {
+        commandIndex: command.at,
+        problem: toError(this.#misuse).message,
+      });
     try {
       const entry = buildAttemptEndEntry(command, end, environment);
       if (entry?.kind !== 'attempt-failed' || command.stopReason === undefined || !command.isCancelled) return entry;
@@ -422,7 +450,7 @@ export class Execution {
     const marker = decodeMarker(entry);
     if (marker !== undefined) {
       this.#format.applyFormatMarker(marker.format);
-      return marker.kind === 'note' ? this.#applyJournalNote(marker.note, marker.atMs) : undefined;
+      return this.#applyMarker(marker);
     }
     this.#entryCount += 1;
     if (entry.kind === 'completed' && entry.value !== undefined)
@@ -444,14 +472,46 @@ export class Execution {
     const command = this.#commandList.add(name, work);
     command.scope = scope;
     command.turn = this.turn;
+    if (command.isCleanup) this.#format.require(5);
+    if (command.isCleanup && this.#cancellation.isPendingDelivery) this.#cancellation.deferUntilSettled(command);
     this.resultsFromEarlierRun?.issued(command);
     return command;
   }
 
+  /** The code awaits a wait again that lost a `flow.race`. */
+  reopen(wait: Command): void {
+    const scope = this.scopes.current;
+    if (!this.#isInWorkflowCode || !this.#lifecycle.acceptsCommands || scope?.acceptsCommands === false) return;
+    // A wait that a cancellation refused is not part of the run.
+    if (this.commands[wait.at] !== wait) return;
+    wait.hasLostRace = false;
+    wait.scope = scope;
+    this.#commandList.reopen(wait);
+    this.#format.require(5);
+    if (this.#cancellation.isPendingDelivery) this.#cancellation.queueRejection(wait);
+  }
+
   /** Returns a command that is not part of the run, if the code may not start `work` now. */
   #refuse(name: string, work: WorkflowCommandSpec, scope: CancellationScope | undefined): Command | undefined {
-    // The command never settles, because nothing may follow it.
-    if (!this.#lifecycle.acceptsCommands) return this.#commandList.create(name, work);
+    if (this.#commandList.isCodeCutOff) return this.#commandList.create(name, work);
+    const isCleanup = work.command === 'step' && work.step.isCleanup === true;
+    if (isCleanup && this.#lifecycle.acceptsCleanup && scope?.acceptsCleanup !== false) return undefined;
+    const refused = this.#refuseAfterStop(name, work, scope);
+    // A run that is cancelled before its first turn has nothing to clean up.
+    if (refused?.kind === 'step' && this.turn > 0 && (isCleanup || this.#cancellation.isRequested))
+      this.#cancellation.onStepRejected(name);
+    return refused;
+  }
+
+  #refuseAfterStop(name: string, work: WorkflowCommandSpec, scope: CancellationScope | undefined): Command | undefined {
+    if (!this.#lifecycle.acceptsCommands) {
+      // The command never settles, unless its branch needs the cancellation to reach its cleanup.
+      const refused = this.#commandList.create(name, work);
+      const { isPendingDelivery, isRepeatable } = this.#cancellation;
+      if (isPendingDelivery && isRepeatable && this.#lifecycle.acceptsCleanup)
+        this.#cancellation.queueRejection(refused);
+      return refused;
+    }
     if (scope?.acceptsCommands === false) {
       const refused = this.#commandList.create(name, work);
       const rejection = this.scopes.rejectionOfCallIn(scope);
@@ -467,6 +527,7 @@ export class Execution {
   }
 
   continueAsNew(input: unknown): Promise<never> {
+    if (this.#commandList.isCodeCutOff) return new Promise(() => undefined);
     // Other flow calls block here, but earlier releases accept this one.
     if (!this.#isInWorkflowCode)
       this.#deps.logger?.warn(
@@ -489,6 +550,11 @@ export class Execution {
   /** Blocks the workflow because its code broke a rule. */
   block(sentence: string): void {
     this.problem ??= replayDivergedError(sentence);
+  }
+
+  /** Blocks the workflow because `flow` was called outside workflow code. */
+  blockOnMisuse(sentence: string): void {
+    this.#misuse = this.problem ??= replayDivergedError(sentence);
   }
 
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void {
@@ -522,19 +588,28 @@ export class Execution {
     return ('keptMs' in entry ? entry.keptMs : undefined) ?? keptTurns?.turn?.keptMs ?? entry.atMs;
   }
 
+  #applyMarker(marker: Marker): Promise<void> | undefined {
+    if (marker.kind === 'rejected-step') this.#cancellation.recordedRejections += 1;
+    if (marker.kind === 'extended-timeout') {
+      const step = this.commands[marker.at];
+      if (isStep(step)) step.onTimeoutExtended(marker.dueMs);
+    }
+    return marker.kind === 'note' ? this.#applyJournalNote(marker.note, marker.atMs) : undefined;
+  }
+
   #applyJournalNote(note: JournalNote, atMs: number): Promise<void> | undefined {
     this.#entryCount += 1;
     this.#estimatedPayloadBytes += JSON.stringify(note).length;
     if (note.kind === 'answers') this.updates.recorded(note.answers);
     if (note.kind === 'scope') this.scopes.noteRecorded();
     if (note.kind === 'signal') return this.#handleSignal(note, atMs);
-    if (note.kind === 'overdue') this.#onOverdue(note.at);
+    if (note.kind === 'overdue') this.#onOverdue(note.at, atMs);
     return note.kind === 'update' ? this.#handleUpdate(note, atMs) : undefined;
   }
 
-  #onOverdue(at: number | undefined): void {
+  #onOverdue(at: number | undefined, atMs: number): void {
     const command = this.commands[at ?? -1];
-    if (isStep(command)) command.onOverdue();
+    if (isStep(command)) command.onOverdue(atMs);
     else this.wasReportedOverdue = true;
   }
 
@@ -581,7 +656,7 @@ export class Execution {
     const rule = replayDivergedError(
       `${describeCommand(command)} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
     );
-    this.problem ??= rule;
+    this.blockOnMisuse(rule.message);
     // Reject, so that a step or query that awaits the command does not hang.
     command.reject(rule);
     return command;
@@ -651,9 +726,17 @@ export class Execution {
       return undefined;
     }
     const { value } = checked;
+    if (entry.lostGetters !== undefined)
+      watchLostGetters(value, entry.lostGetters, (field) => this.#warnOfLostGetter(command, field));
     if (entry.shared !== true) this.settler.compensations.add(command, value);
     this.#cancellation.onCommandSettling(command);
     return this.#runCodeUntilItWaits(() => command.resolve(value));
+  }
+
+  #warnOfLostGetter(command: Command, field: string): void {
+    if (this.#entriesLeftToReplay > 0) return;
+    const { name: workflow, id } = this.record;
+    this.#deps.logger?.warn(MISTAKE_WARNINGS.lostGetter, { workflow, id, step: describeCommand(command), field });
   }
 
   /** Runs the method as far as it can go. It must then have ended or be waiting for an open command. */
@@ -664,11 +747,13 @@ export class Execution {
     this.#isInWorkflowCode = false;
     const intercepted = this.#cancellation.takeCommandsToReject();
     if (intercepted.length > 0) return this.#runCodeUntilItWaits(() => intercepted.forEach(rejectAsCancelled));
-    if (this.has('bugBlocksAtOnce') && this.blockOnProgrammingError(true)) return;
+    const { isCodeCutOff } = this.#commandList;
+    if (isCodeCutOff) this.problem = undefined;
+    else if (this.has('bugBlocksAtOnce') && this.blockOnProgrammingError(true)) return;
     this.#lifecycle.releaseOpenCommands();
     const next = this.#nextCancellationScopeAction() ?? this.#lifecycle.nextAction();
     if (next !== undefined) return this.#runCodeUntilItWaits(next);
-    if (this.isOver || this.open.length > 0) return;
+    if (this.isOver || this.open.length > 0 || isCodeCutOff) return;
     this.problem = replayDivergedError(
       `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#describeLastCommand()}; wrap other asynchronous work in flow.step()`,
     );
@@ -676,6 +761,7 @@ export class Execution {
 
   /** A failed run compensates the steps of all scopes itself. */
   #nextCancellationScopeAction(): (() => void) | undefined {
+    if (this.#commandList.isCodeCutOff) return undefined;
     if (!this.scopes.wasUsed || isFailure(this.#lifecycle.state.ending) || this.problem !== undefined) return undefined;
     return this.scopes.nextAction();
   }
@@ -690,6 +776,7 @@ export class Execution {
   async #runWorkflowMethod(method: WorkflowMethod<never, unknown>, input: unknown): Promise<void> {
     try {
       const value = await this.#runWithDeterminismGuard(() => method(createFlow(this), input as never));
+      if (this.#commandList.isCodeCutOff) return;
       const { isPendingDelivery, hasPreventedContinueAsNew } = this.#cancellation;
       if (hasPreventedContinueAsNew || (isPendingDelivery && this.has('cancellationPersists')))
         throw workflowCancelledError();
@@ -703,6 +790,7 @@ export class Execution {
 
   /** The method or a signal handler threw. */
   #onWorkflowCodeThrew(error: unknown): void {
+    if (this.#commandList.isCodeCutOff) return;
     if (isProgrammingError(error)) this.problem ??= workflowMethodError(error);
     if (this.problem !== undefined) return;
     const causes = this.#failureCauses.commandIndexesOf(error);
@@ -717,7 +805,12 @@ export class Execution {
     this.#cancellation.onCommandsRejected(this.commands.length, this.open);
   }
 
-  #cancel({ timeoutMs, graceMs }: Extract<JournalEntry, { kind: 'cancelled' }>): void {
+  #cancel(entry: Extract<JournalEntry, { kind: 'cancelled' }>): void {
+    const { timeoutMs, graceMs, wasBlocked } = entry;
+    const isRepeat = this.#cancellation.isRepeatable && graceMs === undefined;
+    this.#cancellation.onEntry(entry);
+    if (isRepeat || wasBlocked === true) this.#format.require(5);
+    if (isRepeat) return this.settler.waitsToCancelAgain.forEach(rejectAsCancelled);
     if (timeoutMs !== undefined) this.#timeoutError = timedOutError('the workflow', timeoutMs);
     this.#cancellation.request(this.commands.length);
     this.scopes.workflowCancelled();

@@ -3,6 +3,7 @@ import {
   INITIAL_JOURNAL_FORMAT,
   createFormatVersionEntry,
   readFormatVersion,
+  type CommandEntry,
   type JournalEntry,
 } from '../../core/records/workflow-journal.js';
 import { containsNonJsonType } from '../define/plain-value.js';
@@ -65,6 +66,7 @@ export class JournalFormat {
   /** The format at the entry that is being applied. */
   #currentFormat: number;
   #isJournalEmpty: boolean;
+  #requiredFormat = 1;
 
   constructor([first]: readonly JournalEntry[]) {
     this.#isJournalEmpty = first === undefined;
@@ -76,6 +78,16 @@ export class JournalFormat {
     return dependsOnInitialFormat(rule)
       ? this.#initialFormat >= MIN_INITIAL_FORMAT_BY_RULE[rule]
       : this.#currentFormat >= MIN_CURRENT_FORMAT_BY_RULE[rule];
+  }
+
+  /** Call when the run does something that a worker which reads only an older format would replay differently. */
+  require(format: number): void {
+    this.#requiredFormat = Math.max(this.#requiredFormat, format);
+  }
+
+  /** Returns the marker that keeps those workers away, unless the journal has it. */
+  requiredMarkers(atMs: number): readonly CommandEntry[] {
+    return this.#currentFormat < this.#requiredFormat ? [createFormatVersionEntry(this.#requiredFormat, atMs)] : [];
   }
 
   applyFormatMarker(format: number): void {

@@ -19,6 +19,7 @@ export interface PatchHost {
   readonly turn: number;
   readonly isInWorkflowCode: boolean;
   block(sentence: string): void;
+  blockOnMisuse(sentence: string): void;
 }
 
 /** A removed condition and a rollback look the same, so this cannot block the workflow. */
@@ -57,7 +58,7 @@ export class RecordedPatches implements Patches {
     const recordedTurn = this.#turnByRecordedName.get(name);
     if (known === true || (known === false && recordedTurn === undefined)) return known;
     if (!isInWorkflowCode) {
-      this.#host.block('flow.patched() was called inside a step or a query; call it in the workflow method');
+      this.#host.blockOnMisuse('flow.patched() was called inside a step or a query; call it in the workflow method');
       return true;
     }
     const answer = recordedTurn === undefined ? this.#decide(name, turn) : recordedTurn <= turn;

@@ -35,6 +35,11 @@ export class RunLifecycle {
     return !this.#isGracePeriodOver && acceptsCommands(this.state, this.#host);
   }
 
+  /** Another branch may still reach its `finally` block after the method has thrown. */
+  get acceptsCleanup(): boolean {
+    return !this.#isGracePeriodOver && (this.state.phase === 'running' || this.state.phase === 'closing');
+  }
+
   /** Whether a cancellation or the end of the grace period has anything left to stop. */
   get canBeStopped(): boolean {
     return !this.#isGracePeriodOver && acceptsCancellation(this.state, this.#host);

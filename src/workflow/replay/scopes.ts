@@ -191,6 +191,7 @@ export class CancellationScopes {
 
   #endGracePeriod(scope: CancellationScope, timeoutError: Error): void {
     const reason = scope.reason ?? timeoutError;
+    scope.isGracePeriodOver = true;
     this.#beginFailing(scope, reason);
     for (const command of this.#endingWithGracePeriod(scope)) this.#host.drop(command, reason);
   }

@@ -42,7 +42,7 @@ function createCheckedStepSpec(name: string, work: StepArgument, options: StepOp
   check.options(options, ['redelivery', 'timeoutMs', 'heartbeatTimeoutMs', 'compensate', 'onCancel']);
   if (typeof work !== 'function' && options.heartbeatTimeoutMs !== undefined)
     check.problem('a remote step cannot send heartbeats; use "timeoutMs" instead of "heartbeatTimeoutMs"');
-  check.oneOf('onCancel', options.onCancel, ['stop', 'rerun']);
+  check.oneOf('onCancel', options.onCancel, ['stop', 'rerun', 'finish']);
   checkPolicy(options, check);
   const { compensate } = options;
   if (compensate !== undefined) checkCompensation(compensate, check);
@@ -51,7 +51,8 @@ function createCheckedStepSpec(name: string, work: StepArgument, options: StepOp
   const done = typeof work === 'function' ? { run: work } : { remote: createRemoteStepSpec(work, () => input) };
   return {
     ...done,
-    rerunsOnCancel: options.onCancel === 'rerun',
+    rerunsOnCancel: options.onCancel === 'rerun' || options.onCancel === 'finish',
+    isCleanup: options.onCancel === 'finish',
     ...resolveStepPolicy(options),
     compensate: compensate === undefined ? undefined : resolveCompensation(compensate),
   };

@@ -10,12 +10,15 @@ import type { StepCommand } from './commands/step.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { toJournalError } from '../define/recorded-error.js';
 import { workflowCancelledError } from '../define/workflow-errors.js';
+import { findLostGetters } from '../define/lost-getters.js';
 
 /** `interrupted` means that the attempt was aborted and returned no result, so its effects are unknown. */
 export type AttemptEnd =
   | { readonly kind: 'returned'; readonly value: unknown }
   | { readonly kind: 'threw'; readonly error: unknown }
   | { readonly kind: 'timed-out'; readonly error: Error; readonly late?: { readonly value: unknown } | undefined }
+  /** `flow` was called outside workflow code during the attempt, so its result may lack the work of that call. */
+  | { readonly kind: 'misused-flow' }
   | { readonly kind: 'interrupted' };
 
 export interface TimeAndRandom {
@@ -34,6 +37,8 @@ export function buildAttemptEndEntry(
 ): JournalEntry | undefined {
   const { nowMs: atMs } = environment;
   switch (end.kind) {
+    case 'misused-flow':
+      return undefined;
     case 'interrupted':
       return command.isCancelled
         ? permanentFailureEntry(command, command.stopReason ?? workflowCancelledError(), atMs)
@@ -52,8 +57,14 @@ export function buildAttemptEndEntry(
       return attemptFailedEntry(command, end.error, environment, undefined);
     case 'returned':
       if (isOutcome(end.value)) return toOutcomeEntry(command, end.value, environment);
-      return { kind: 'completed', at: command.at, atMs, ...toStoredResult(command, end.value) };
+      return completedEntry(command, end.value, atMs);
   }
+}
+
+function completedEntry(command: StepCommand, value: unknown, atMs: number): JournalEntry {
+  const result = toStoredResult(command, value);
+  const lostGetters = result.value === undefined ? undefined : findLostGetters(value);
+  return { kind: 'completed', at: command.at, atMs, ...result, ...(lostGetters && { lostGetters }) };
 }
 
 function toStoredResult(command: StepCommand, value: unknown): { readonly value?: unknown } {

@@ -10,7 +10,7 @@ import { validateStoredValue, type DeclaredWorkflow } from '../define/runnable-w
 import { WorkflowError, describeKey, workflowNotFoundError } from '../define/workflow-errors.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { Inbox } from './activation/inbox.js';
-import { immediateResultEntry } from './commands/new-commands.js';
+import { inputBeforeStart, takeNextInput } from './activation/next-input.js';
 
 const MAX_SIMULATED_COMMAND_RESULTS = 1_000;
 
@@ -40,13 +40,11 @@ export async function computeStoredQueryAnswer(
   const input = await validateStoredValue(normalizeQuerySchemas(workflow.options.queries?.[name]).input, call.input);
   if ('problem' in input) throw queryError(call, `was rejected: ${input.problem}`);
   const execution = new Execution(workflow, snapshot.record, machine);
-  await execution.replay(snapshot.journal);
+  const inbox = new Inbox(snapshot.record, hasEnded(snapshot.record.status) ? [] : snapshot.inbox);
+  const first = snapshot.journal.length === 0 ? inputBeforeStart(execution, inbox, machine.clock.now()) : undefined;
+  await execution.replay(first === undefined ? snapshot.journal : [...execution.markersBefore(first), first]);
   if (execution.problem !== undefined) throw execution.problem;
-  await applyPendingEvents(
-    execution,
-    new Inbox(snapshot.record, hasEnded(snapshot.record.status) ? [] : snapshot.inbox),
-    machine,
-  );
+  await applyPendingEvents(execution, inbox, machine);
   const answer: ((input: unknown) => unknown) | undefined = execution.queryHandlers.get(name);
   if (answer === undefined) {
     const known = [...execution.queryHandlers.keys()].join(', ') || 'none';
@@ -75,7 +73,7 @@ async function applyPendingEvents(
   if (inbox.has('terminate')) return;
   // The limit stops a workflow that publishes in an endless loop.
   for (let assumed = 0; !execution.isOver && assumed < MAX_SIMULATED_COMMAND_RESULTS;) {
-    const nowMs = clock.now();
+    const nowMs = execution.record.endedMs ?? clock.now();
     // A worker completes a publish without waiting, before it takes the next event.
     const publish = execution.open.find(({ kind }) => kind === 'publish');
     if (publish !== undefined) {
@@ -83,14 +81,9 @@ async function applyPendingEvents(
       await execution.apply({ kind: 'completed', at: publish.at, atMs: nowMs });
       continue;
     }
-    const ready = immediateResultEntry(execution, nowMs);
-    if (ready !== undefined) {
-      assumed += 1;
-      await execution.apply(ready);
-      continue;
-    }
-    const taken = await inbox.takeNextApplicable(execution, { nowMs, random });
+    const taken = await takeNextInput(execution, inbox, { nowMs, random });
     if (taken === undefined) return;
+    if (taken.kind !== 'event') assumed += 1;
     if (taken.entry !== undefined) await execution.apply(execution.annotate(taken.entry));
   }
 }

@@ -124,58 +124,54 @@ it('awaiting a finished flow.race again inside flow.all returns the same winner'
   expect(await test.result(Job, '1')).toEqual([won, won, 'c']);
 });
 
-it('passing a signal wait that lost one flow.race to a second flow.race blocks the workflow with an error', async () => {
-  const Job = workflow(async (flow) => {
-    const a = flow.signal('a');
-    await flow.race({ a, nap: flow.sleep('nap', minutes(1)) });
-    return flow.race({ a, nap: flow.sleep('nap', minutes(1)) });
-  });
-  await using test = await testWorkflow(Job);
-  await test.start(Job, START);
-  await test.advanceBy(minutes(1));
+describe.each<[string, (flow: FullFlow) => Promise<unknown>]>([
+  ['a signal wait', (flow) => flow.signal('b')],
+  ['a sleep', (flow) => flow.sleep('long', seconds(150))],
+  ['a flow.all', (flow) => flow.all([flow.signal('a'), flow.signal('b')])],
+  ['a nested flow.all', (flow) => flow.all([flow.all([flow.signal('a'), flow.signal('b')])])],
+  ['a flow.race', (flow) => flow.race({ b: flow.signal('b'), c: flow.signal('c') })],
+  [
+    'a condition',
+    (flow) => {
+      let isMet = false;
+      flow.onSignal('b', () => (isMet = true));
+      return flow.condition('met', () => isMet);
+    },
+  ],
+])('%s that lost a flow.race', (_what, create) => {
+  it.each(['raced', 'awaited'])('ends on time when it is %s again', async (how) => {
+    const run = async (flow: FullFlow) => {
+      const [startedMs, wait] = [flow.now(), create(flow)];
+      while ((await flow.race({ wait, nap: flow.sleep('nap', minutes(1)) })).winner === 'nap')
+        if (how === 'awaited') await wait;
+      return flow.now() - startedMs;
+    };
+    const Job = defineWorkflow({ name: 'job', version: 1, input: z.number(), run });
+    await using test = await testWorkflow(Job);
+    await test.start(Job, START);
+    await test.signal(Job, '1', 'a');
+    await test.advanceBy(seconds(150));
+    await test.signal(Job, '1', 'b');
 
-  expect(await test.describe(Job, '1')).toMatchObject({
-    status: 'blocked',
-    error: { message: expect.stringContaining('received signal "a", which lost an earlier race') as string },
+    expect(await test.result(Job, '1')).toBe(seconds(150));
   });
 });
 
-it.each([true, false])(
-  'flow.race warns of a condition only if it lost an earlier race (reused: %s)',
-  async (isReused) => {
-    const run = async (flow: FullFlow) => {
-      const condition = () => flow.condition('paid', () => false);
-      const paid = condition();
-      await flow.race({ paid, nap: flow.sleep('nap', minutes(1)) });
-      return (await flow.race({ paid: isReused ? paid : condition(), nap: flow.sleep('nap', minutes(1)) })).winner;
-    };
-    const Job = defineWorkflow({ name: 'job', version: 1, input: z.number(), run });
-    const { logger, problems } = problemLog();
-    await using test = await testWorkflow(Job, { logger });
-    await test.start(Job, START);
-
-    expect(await test.result(Job, '1')).toBe('nap');
-    expect(/lost an earlier race.*condition: 'paid'/.test(problems())).toBe(isReused);
-  },
-);
-
-it.each<[string, (flow: Flow) => Promise<unknown>, string, boolean]>([
-  ['two signals', (flow) => flow.all([flow.signal('a'), flow.signal('b')]), 'nap', true],
-  ['another flow.all', (flow) => flow.all([flow.all([flow.signal('a'), flow.signal('b')])]), 'nap', true],
-  ['a finished race', (flow) => flow.all([flow.race({ a: flow.signal('a'), b: flow.signal('b') })]), 'all', false],
-])('racing a flow.all of %s again warns only if it can never settle', async (_what, create, winner, warns) => {
+it('awaiting a finished flow.race or silencing its loser does not consume the next signal', async () => {
   const Job = workflow(async (flow) => {
-    const all = create(flow);
-    await flow.race({ all, nap: flow.sleep('nap', minutes(1)) });
-    return (await flow.race({ all, nap: flow.sleep('nap', minutes(1)) })).winner;
+    const a = flow.signal('a');
+    const race = flow.race({ a, nap: flow.sleep('nap', minutes(1)) });
+    await race;
+    a.catch(() => undefined);
+    await flow.all([race]);
+    return flow.signal('a');
   });
-  const { logger, problems } = problemLog();
-  await using test = await testWorkflow(Job, { logger });
+  await using test = await testWorkflow(Job);
   await test.start(Job, START);
-  await test.signal(Job, '1', 'a', 'a');
+  await test.advanceBy(minutes(2));
+  await test.signal(Job, '1', 'a', 'first');
 
-  expect(await test.result(Job, '1')).toBe(winner);
-  expect(/flow\.all\(\) that lost an earlier race.*signal "b"/s.test(problems())).toBe(warns);
+  expect(await test.result(Job, '1')).toBe('first');
 });
 
 it('flow.all can be nested thousands of times', async () => {

@@ -47,8 +47,11 @@ export class StepCommand extends Command {
   isCancelled = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
   late: { readonly value?: unknown } | undefined;
+  /** An outage has moved the timeout of the current attempt, which happens only once. */
+  isTimeoutExtended = false;
   readonly #work: StepWork;
   #attempts = 0;
+  #lastFailureMs = 0;
 
   constructor(at: number, name: string, work: StepWork, context: CommandContext) {
     super(at, name, context);
@@ -58,7 +61,7 @@ export class StepCommand extends Command {
   }
 
   onCancel(): CancelAction {
-    if (this.kind === 'compensate') return 'await';
+    if (this.kind === 'compensate' || this.isCleanup) return 'await';
     this.#stopRetries();
     // A cancellation does not reach the handler, which may never reply.
     if (this.isSent && !this.#mayNeedUndo && this.context.has('stopsRemoteSteps')) return 'reject';
@@ -66,6 +69,7 @@ export class StepCommand extends Command {
   }
 
   onScopeStop(isReused: boolean): ScopeStopAction {
+    if (this.isCleanup) return 'await';
     this.#stopRetries();
     if (this.#mayNeedUndo && (this.inDoubt || isReused || this.expectLateReply())) return 'await';
     return isReused || this.attempt.kind === 'running' ? 'abandon' : 'reject';
@@ -73,8 +77,13 @@ export class StepCommand extends Command {
 
   onRunClose(isFailure: boolean): RunCloseAction {
     if (this.hasOutlivedBoundedScope) return 'withdraw';
-    if (!isFailure || this.kind === 'compensate' || !this.context.has('failureStopsWork')) return 'await';
+    if (!isFailure || this.kind === 'compensate' || this.isCleanup || !this.context.has('failureStopsWork'))
+      return 'await';
     return this.inDoubt || this.expectLateReply() ? 'await' : 'withdraw';
+  }
+
+  override get isCleanup(): boolean {
+    return this.step.isCleanup === true;
   }
 
   override get endsWithGracePeriod(): boolean {
@@ -149,32 +158,40 @@ export class StepCommand extends Command {
     const interruptions = 'interruptions' in this.attempt ? this.attempt.interruptions + 1 : 0;
     this.#attempts = attempt;
     this.startedMs = atMs;
+    this.isTimeoutExtended = false;
     if (sent === true && remote !== undefined)
       this.attempt = { kind: 'sent', interruptions, dueMs: timeoutMs === undefined ? undefined : atMs + timeoutMs };
     else if (interruptions === 0) this.attempt = FIRST_RUN;
     else this.attempt = { kind: 'running', interruptions, nextMs: atMs + this.#crashBackoffMs(interruptions) };
   }
 
-  onAttemptFailed({ nextMs, spent, error, late }: Extract<JournalEntry, { kind: 'attempt-failed' }>): void {
+  onAttemptFailed({ atMs, nextMs, spent, error, late }: Extract<JournalEntry, { kind: 'attempt-failed' }>): void {
     this.attempt = {
       kind: 'backing-off',
       nextMs,
       isUnanswered: this.isSent && error.code === 'WORKFLOW_STEP_TIMED_OUT',
     };
     this.late = late ?? this.late;
+    this.#lastFailureMs = atMs;
     if (spent) this.failures += 1;
     this.uncountedFailures = spent ? 0 : this.uncountedFailures + 1;
   }
 
-  /** As for a local step, a result counts as late until twice the timeout has passed. */
-  onOverdue(): void {
-    this.attempt = { kind: 'overdue', dueMs: (this.startedMs ?? 0) + 2 * (this.step.timeoutMs ?? 0) };
+  /** As for a local step, a result counts as late for another `timeoutMs` after the timeout has fired. */
+  onOverdue(timedOutMs: number): void {
+    this.attempt = { kind: 'overdue', dueMs: timedOutMs + (this.step.timeoutMs ?? 0) };
+    this.isTimeoutExtended = false;
+  }
+
+  onTimeoutExtended(dueMs: number): void {
+    if ('dueMs' in this.attempt) this.attempt = { ...this.attempt, dueMs };
+    this.isTimeoutExtended = true;
   }
 
   /** Call when no further attempt may start. @returns whether the step now waits for the reply to its last attempt */
   expectLateReply(): boolean {
     if (this.attempt.kind !== 'backing-off' || !this.attempt.isUnanswered || !this.compensatesLateReply) return false;
-    this.onOverdue();
+    this.onOverdue(this.#lastFailureMs);
     return true;
   }
 

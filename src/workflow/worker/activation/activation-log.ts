@@ -11,6 +11,7 @@ import { describeTurn } from '../../replay/kept-turns.js';
 import { IGNORED_PATCH_WARNING } from '../../replay/patches.js';
 import type { RunEnding } from '../../replay/run-state.js';
 import { LATE_REPLY_WARNING } from '../../intake/append-event.js';
+import type { StopReason } from '../../../core/outcome/stop-reason.js';
 
 const MAX_LOGGED_SIGNALS = 20;
 /** Per definition. */
@@ -71,15 +72,31 @@ export class ActivationLog {
     }
   }
 
-  warnOfReusedWait(execution: Execution): void {
-    const { reusedWait: wait } = execution;
-    if (wait === undefined) return;
-    execution.reusedWait = undefined;
-    const [what, advice, fields] =
-      wait.awaits === 'condition'
-        ? ['a condition', 'call flow.condition() again', { condition: wait.name }]
-        : ['a flow.all()', 'create its waits again', { wait: describeCommand(wait) }];
-    this.#write('warn', `workflow awaits ${what} that lost an earlier race and was cancelled; ${advice}`, fields);
+  logRejectedStep(name: string): void {
+    const what = "workflow cancellation rejected a step; if the step is cleanup, give it onCancel: 'finish'";
+    this.#write('warn', what, { step: describeCommand({ kind: 'step', name }) });
+  }
+
+  logStopIgnored(command: StepCommand, reason: StopReason): void {
+    const what =
+      'workflow step keeps running after its signal aborted, possibly beside another attempt; call signal.throwIfAborted() in its loop';
+    this.#write('warn', what, { step: describeCommand(command), reason });
+  }
+
+  logBlockedRunEnded(problem: Error | undefined): void {
+    const what =
+      'blocked workflow is cancelled because its grace period is over: its compensations run, but its code cannot clean up';
+    this.#write('warn', what, { error: problem });
+  }
+
+  logStopDeferred(cause: 'cancellation' | 'timeout'): void {
+    const what =
+      'blocked workflow cannot be cancelled until its code is corrected; terminate it to end it without compensations';
+    this.#write('warn', what, { cause });
+  }
+
+  logBlockedRunTerminated(): void {
+    this.#write('warn', 'blocked workflow is terminated, so its completed steps are not compensated', {});
   }
 
   /** After a failure they remain for the next retry, and after `continueAsNew` the next run receives the signals. */

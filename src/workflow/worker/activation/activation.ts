@@ -21,7 +21,7 @@ import { ActivationReporter } from './activation-reporter.js';
 import { ActivationWriter } from './activation-writer.js';
 import { WriteReplaced } from './failing-write.js';
 import { LimiterClient } from './limiter-client.js';
-import { Inbox } from './inbox.js';
+import { Inbox, type AppliedItem } from './inbox.js';
 import { InboxReadTracker } from './inbox-read-tracker.js';
 import { Lease } from '../../base/lease.js';
 import {
@@ -33,7 +33,6 @@ import {
   buildNewMessages,
   nextWakeMs,
   outlivedStepEntry,
-  immediateResultEntry,
   stepInCrashBackoff,
   sendsMessage,
 } from '../commands/new-commands.js';
@@ -45,12 +44,14 @@ import { RunningSteps } from './running-steps.js';
 import { TimeoutBarrier } from './timeout-barrier.js';
 import { BLOCKED_RETRY_MS, buildEndWithoutRunningCode, buildRunEnd, type WorkflowEndWrite } from './workflow-end.js';
 import {
-  deadlineEntry,
+  graceEndMs,
   isBoundDue,
   nextDeadlineMs,
   timeoutEntry,
   workflowDeadlineMs,
 } from '../commands/workflow-timeout.js';
+import { planEndOfBlockedRun } from './blocked-run.js';
+import { inputBeforeStart, takeNextInput } from './next-input.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const UNKNOWN_VERSION_RETRY_MS = minutes(1);
@@ -113,6 +114,7 @@ export class Activation {
     this.#steps = new RunningSteps(deps, this.#reporter, {
       onAttemptEnd: () => this.#signalWorkAvailable(),
       onHeartbeat: () => this.wake(),
+      onStopIgnored: (command, reason) => this.#log.logStopIgnored(command, reason),
     });
     this.#log = new ActivationLog(key, deps.logger);
     this.#outboxRowBuilder = new OutboxRowBuilder(
@@ -146,7 +148,11 @@ export class Activation {
     } finally {
       this.#lease.stopRenewing();
       const message = `workflow ${describeKey(this.key)}: this worker no longer holds its lease`;
-      if (!this.#steps.isEmpty) this.#steps.abortAll(new WorkflowError('WORKFLOW_LEASE_LOST', message));
+      if (!this.#steps.isEmpty)
+        this.#steps.stopAll(
+          this.#inbox.has('terminate') ? 'termination' : 'lease lost',
+          new WorkflowError('WORKFLOW_LEASE_LOST', message),
+        );
       this.#reporter.close();
     }
   }
@@ -190,9 +196,9 @@ export class Activation {
     this.wake();
   }
 
-  /** Aborts running steps. A step that returns no result stays in doubt. */
+  /** Aborts running steps at the deadline of a shutdown. */
   interrupt(reason: Error): void {
-    this.#steps.abortAll(reason);
+    this.#steps.stopAll('shutdown', reason);
   }
 
   /** Stops without writing. Another worker takes over when the lease expires. */
@@ -267,23 +273,18 @@ export class Activation {
       return this.#writeRunEnd(
         buildEndWithoutRunningCode('cancelled', record, this.#outboxRowBuilder, this.#nowMs, timeout?.timeoutMs),
       );
-    return this.#replay(workflow, journal, timeout);
+    return this.#replay(workflow, journal);
   }
 
-  /** @param timeout set if the workflow has timed out before the run begins */
-  async #replay(
-    workflow: RunnableWorkflow,
-    journal: readonly JournalEntry[],
-    timeout?: JournalEntry,
-  ): Promise<ActivationPhase> {
+  async #replay(workflow: RunnableWorkflow, journal: readonly JournalEntry[]): Promise<ActivationPhase> {
     const { record } = this.#lease;
     this.#execution = new Execution(workflow, record, this.#deps);
-    // A cancellation that arrived as the previous run ended must take effect before this run does anything.
-    if (journal.length === 0 && record.run > 1 && this.#inbox.has('cancel'))
-      this.#addToPendingWrite({ kind: 'cancelled', atMs: this.#nowMs });
-    else if (timeout !== undefined) this.#addToPendingWrite(timeout);
+    const first = journal.length === 0 ? inputBeforeStart(this.#execution, this.#inbox, this.#nowMs) : undefined;
+    if (first !== undefined) this.#addToPendingWrite(first);
     await this.#execution.replay(journal.length === 0 ? [...this.#writer.pending.entries] : journal);
     this.#log.warnOfIgnoredPatches(this.#execution);
+    const ended = this.#execution.problem && (await this.#endIfGracePeriodIsOver(journal));
+    if (ended !== undefined) return ended;
     // A blocked turn records nothing else, and the schema may reject the input by the time of the fix.
     const input = this.#execution.problem && this.#execution.values.takeInputEntry(this.#nowMs, true);
     if (input !== undefined) this.#addToPendingWrite(input);
@@ -291,11 +292,34 @@ export class Activation {
     return RECOVERING_PHASE;
   }
 
+  /** Call for a blocked run. @returns the next phase, if the run ends without its compensations being needed */
+  async #endIfGracePeriodIsOver(journal: readonly JournalEntry[]): Promise<ActivationPhase | undefined> {
+    const { problem, record, workflow } = this.#execution;
+    const end = await planEndOfBlockedRun(this.#execution, journal, this.#deps, this.#nowMs);
+    if (end?.kind === 'stay') this.#log.logStopDeferred('timeout');
+    if (end === undefined || end.kind === 'stay') return undefined;
+    this.#log.logBlockedRunEnded(problem);
+    if (end.kind === 'end')
+      return this.#writeRunEnd(
+        buildEndWithoutRunningCode(
+          'cancelled',
+          record,
+          this.#outboxRowBuilder,
+          this.#nowMs,
+          workflow.options.timeoutMs,
+        ),
+      );
+    this.#execution = end.execution;
+    this.#addToPendingWrite(end.entry);
+    return undefined;
+  }
+
   async #recoverInterruptedSteps(): Promise<ActivationPhase> {
     if (this.#execution.problem !== undefined) return RUNNING_PHASE;
     if (this.#inbox.has('answers') && (await this.#consumeEvent('answers'))) return RECOVERING_PHASE;
+    if (this.#execution.isOver) return RUNNING_PHASE;
     // No step may start again once a grace period is over.
-    if (isBoundDue(this.#execution, this.#nowMs) && (await this.#applyDeadline())) return RECOVERING_PHASE;
+    if (isBoundDue(this.#execution, this.#nowMs) && (await this.#applyNextInput('stop'))) return RECOVERING_PHASE;
     const outlived = outlivedStepEntry(this.#execution, this.#nowMs);
     if (outlived !== undefined) return this.#recordEntry(outlived).then(() => RECOVERING_PHASE);
     const crashed = stepInCrashBackoff(this.#execution, this.#nowMs);
@@ -303,7 +327,7 @@ export class Activation {
       await this.#startSteps(({ inDoubt }) => inDoubt);
       return RUNNING_PHASE;
     }
-    if ((await this.#consumeEvent('cancel')) || (await this.#applyDeadline())) return RECOVERING_PHASE;
+    if (await this.#applyNextInput('stop')) return RECOVERING_PHASE;
     // This step may have crashed earlier workers. Delay it to protect other workflows.
     const { name, nextMs } = crashed;
     // Log once per backoff: a step that was already logged is first in `waits`.
@@ -321,6 +345,8 @@ export class Activation {
   async #processOrWaitForWork(): Promise<ActivationPhase> {
     const execution = this.#execution;
     if (this.#steps.hasFinishedAttempt) {
+      // The result must not start work that a confirmed cancellation has ruled out.
+      if (this.#hasPendingCancellation && (await this.#applyNextInput())) return RUNNING_PHASE;
       await this.#applyEntry(this.#recordFinishedAttempt());
       return RUNNING_PHASE;
     }
@@ -337,6 +363,10 @@ export class Activation {
     else if (!execution.isOver) return this.#suspend();
     if (this.#inboxReadTracker.beginReadIfNeeded(this.#inbox.lastSeenSeq)) await this.#readInbox();
     return RUNNING_PHASE;
+  }
+
+  get #hasPendingCancellation(): boolean {
+    return this.#inbox.has('cancel') && !this.#execution.isOver && this.#execution.acceptsCancellation;
   }
 
   #recordFinishedAttempt(): JournalEntry | undefined {
@@ -367,11 +397,7 @@ export class Activation {
   /** Records a ready result, consumes an event, starts a child or fires a timer. @returns false if none is possible */
   async #tryProcessReadyWork(): Promise<boolean> {
     const execution = this.#execution;
-    if (nextDeadlineMs(execution) < Infinity && (await this.#applyDeadline())) return true;
-    const ready = immediateResultEntry(execution, this.#nowMs);
-    if (ready === undefined) this.#resultsWithoutWait = 0;
-    else await this.#recordReadyEntry(ready);
-    if (ready !== undefined || execution.isOver || (!this.#inbox.isEmpty && (await this.#consumeEvent()))) return true;
+    if (await this.#applyNextInput()) return true;
     for (const signal of this.#inbox.newlyBufferedSignals(execution)) this.#log.logSignalBuffered(signal);
     const environment = this.#timeAndRandom;
     const child = execution.runnable
@@ -403,24 +429,33 @@ export class Activation {
     return due;
   }
 
-  /** Cancels, ends or reports a workflow that has passed a deadline. @returns whether it did */
-  async #applyDeadline(): Promise<boolean> {
-    const entry = deadlineEntry(this.#execution, this.#nowMs);
-    if (entry === undefined) return false;
-    // A retry first receives its kept results, or the cancellation would not compensate their steps.
-    const kept = this.#hasKeptResults ? immediateResultEntry(this.#execution, this.#nowMs) : undefined;
-    if (kept !== undefined) await this.#recordReadyEntry(kept);
-    if (kept !== undefined || this.#execution.problem !== undefined) return true;
-    this.#log.logDeadline(entry);
-    await this.#recordEntry(entry);
-    if (entry.kind === 'cancelled') this.#steps.cancelAll();
+  /** @returns false if the code has nothing to receive */
+  async #applyNextInput(wanted: 'any' | 'stop' = 'any'): Promise<boolean> {
+    // A loop over a condition that is always met never waits, so this is its only chance to meet a cancellation.
+    const neverWaits = wanted === 'any' && this.#resultsWithoutWait >= MAX_RESULTS_WITHOUT_WAIT;
+    if (neverWaits && (await this.#applyNextInput('stop'))) return true;
+    const isLive = this.#execution.resultsFromEarlierRun?.isActive !== true;
+    const input = await takeNextInput(this.#execution, this.#inbox, this.#timeAndRandom, wanted);
+    if (wanted === 'any')
+      this.#resultsWithoutWait = input?.kind === 'result' && isLive ? this.#resultsWithoutWait + 1 : 0;
+    if (input === undefined) return this.#execution.isOver;
+    if (input.kind === 'event') await this.#applyEvent(input);
+    else if (input.entry !== undefined) {
+      if (input.kind === 'deadline') this.#log.logDeadline(input.entry);
+      await this.#recordEntry(input.entry);
+    }
+    if (input.entry?.kind === 'cancelled') this.#steps.cancelAll();
     return true;
   }
 
-  /** @param kind @default any kind @returns false if no event can be applied */
-  async #consumeEvent(kind?: InboxItem['kind']): Promise<boolean> {
+  /** @returns false if no event can be applied */
+  async #consumeEvent(kind: InboxItem['kind']): Promise<boolean> {
     const applied = await this.#inbox.takeNextApplicable(this.#execution, this.#timeAndRandom, kind);
-    if (applied === undefined) return false;
+    if (applied !== undefined) await this.#applyEvent(applied);
+    return applied !== undefined;
+  }
+
+  async #applyEvent(applied: AppliedItem): Promise<void> {
     const { item, seq, entry, dropReason, commandsToResend = [], isKeptForNextRun } = applied;
     if (applied.rejection !== undefined) await this.#storeRejection(applied.rejection);
     if (applied.lateStep !== undefined) this.#log.logLateReply(applied.lateStep);
@@ -431,8 +466,6 @@ export class Activation {
     if (item.kind === 'signal' && dropReason !== undefined) this.#log.logSignalDropped(item, dropReason);
     for (const child of commandsToResend) await this.#startChild(child);
     if (entry !== undefined) await this.#recordEntry(entry);
-    if (entry?.kind === 'cancelled') this.#steps.cancelAll();
-    return true;
   }
 
   /** Call before the update is consumed, so that a crash cannot lose the answer. */
@@ -449,18 +482,6 @@ export class Activation {
     await this.#recordEntry(entry);
   }
 
-  get #hasKeptResults(): boolean {
-    return this.#execution.resultsFromEarlierRun?.isActive === true;
-  }
-
-  async #recordReadyEntry(ready: JournalEntry): Promise<void> {
-    // A loop over a condition that is always met never waits, so this is its only chance to meet a cancellation.
-    const neverWaits = !this.#hasKeptResults && ++this.#resultsWithoutWait >= MAX_RESULTS_WITHOUT_WAIT;
-    if (neverWaits && (await this.#consumeEvent('cancel'))) return;
-    const entry = await this.#execution.values.parseKeptEntry(ready);
-    if (entry !== undefined) await this.#recordEntry(entry);
-  }
-
   #recordEntry(given: JournalEntry): Promise<void> {
     const entry = this.#execution.annotate(given);
     this.#addToPendingWrite(entry);
@@ -472,7 +493,6 @@ export class Activation {
     const execution = this.#execution;
     if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
     if (execution.problem !== undefined) return;
-    this.#log.warnOfReusedWait(execution);
     const { settler, unrecordedCommands } = execution;
     if (settler.stepsToAbort.length > 0)
       for (const command of settler.stepsToAbort.splice(0)) this.#steps.stop(command);
@@ -499,14 +519,14 @@ export class Activation {
     const execution = this.#execution;
     if (execution.isOver) return false;
     if (this.#resultsWithoutWait < MAX_RESULTS_WITHOUT_WAIT) return isBoundDue(execution, this.#nowMs);
-    return nextDeadlineMs(execution) <= this.#nowMs || (execution.acceptsCancellation && this.#inbox.has('cancel'));
+    return nextDeadlineMs(execution) <= this.#nowMs || this.#hasPendingCancellation;
   }
 
   /** Code that only publishes never waits, so this is its only chance to meet a deadline or a cancellation. */
   async #interruptPublishing(): Promise<void> {
     // The code must receive entries in the order of the journal.
     while (this.#unappliedEntries.length > 0 && this.#isInterruptDue) await this.#applyNextResult();
-    if (this.#isInterruptDue && !(await this.#applyDeadline())) await this.#consumeEvent('cancel');
+    if (this.#isInterruptDue) await this.#applyNextInput('stop');
   }
 
   /** Records an entry that the code does not receive. */
@@ -520,6 +540,8 @@ export class Activation {
     if (command !== undefined && 'keptMs' in entry)
       this.#log.warnIfReusingCompensatedResult(command, entry, this.#execution.commands);
     else if (isStep(command)) this.#log.logStepFailure(command, entry);
+    else if (entry.kind === 'command' && entry.rejectedStep !== undefined)
+      this.#log.logRejectedStep(entry.rejectedStep);
     this.#reporter.traceJournalEntry(entry, command);
     this.#writer.pending.entries.push(...this.#formatVersionEntriesToWriteBefore(entry));
     this.#writer.pending.add(entry, this.#reporter.progressFor(entry, command));
@@ -619,7 +641,12 @@ export class Activation {
 
   #blockWorkflow(problem: Error): ActivationPhase {
     const change = this.#blockedStatus(problem, this.#steps.heartbeats.waitsWithHeartbeat);
-    return { kind: 'parking', change, wakeMs: this.#nowMs + BLOCKED_RETRY_MS };
+    if (this.#inbox.has('cancel')) this.#log.logStopDeferred('cancellation');
+    const { record } = this.#lease;
+    const workflow = this.#deps.workflowFor(record);
+    const endMs = workflow === undefined ? Infinity : graceEndMs({ workflow, record });
+    const retryMs = this.#nowMs + BLOCKED_RETRY_MS;
+    return { kind: 'parking', change, wakeMs: endMs > this.#nowMs ? Math.min(endMs, retryMs) : retryMs };
   }
 
   #blockedStatus(problem: Error, waits: readonly WorkflowWait[]): WorkflowChange {
@@ -648,6 +675,7 @@ export class Activation {
   }
 
   #terminate(): Promise<ActivationPhase> {
+    if (this.#lease.record.status === 'blocked') this.#log.logBlockedRunTerminated();
     // The results of finished steps belong in the history, but the method must not advance.
     while (this.#steps.hasFinishedAttempt) this.#recordFinishedAttempt();
     this.#writer.pending.stateBeforeTimerFired = undefined;

@@ -89,6 +89,15 @@ export class Inbox {
     return false;
   }
 
+  /** The position of the first cancellation. Undefined if there is none, or if it must wait for a signal or update. */
+  firstCancelSeq({ overtakesMessages }: { readonly overtakesMessages: boolean }): number | undefined {
+    for (const [{ kind }, seq] of this.#seqByItem) {
+      if (kind === 'cancel') return seq;
+      if (!overtakesMessages && (kind === 'signal' || kind === 'update')) break;
+    }
+    return undefined;
+  }
+
   add(events: readonly InboxEvent[]): void {
     for (const event of events) {
       const item = decodeEventFor(this.#record, event);
@@ -176,10 +185,11 @@ function effectOfStarts(given: readonly string[], { record }: Execution, atMs: n
  * has nothing to stop, it stays in the inbox, where its position decides which unread signals may begin a new run.
  */
 function effectOfCancel(
-  { acceptsCancellation, continues }: Execution,
+  { acceptsCancellation, continues, lastCancelSeq }: Execution,
   seq: number,
   atMs: number,
 ): InboxEffect | undefined {
+  if (seq === lastCancelSeq) return continues ? undefined : {};
   return acceptsCancellation ? { entry: { kind: 'cancelled', atMs, seq }, isKeptForNextRun: continues } : undefined;
 }
 

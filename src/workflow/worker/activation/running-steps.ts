@@ -12,6 +12,7 @@ import { describeWaits } from '../commands/new-commands.js';
 import { StepHeartbeats } from '../commands/step-heartbeats.js';
 import { withPlugins } from '../../base/step-plugins.js';
 import { StepRun } from '../commands/step-run.js';
+import type { StopReason } from '../../../core/outcome/stop-reason.js';
 
 type Dependencies = Pick<ActivationDependencies, 'clock' | 'random' | 'stubFor' | 'aroundStep'>;
 
@@ -19,6 +20,7 @@ interface StepListener {
   onAttemptEnd(): void;
   /** Called when a heartbeat should be written. */
   onHeartbeat(): void;
+  onStopIgnored(command: StepCommand, reason: StopReason): void;
 }
 
 export class RunningSteps {
@@ -51,10 +53,15 @@ export class RunningSteps {
   }
 
   start(execution: Execution, command: StepCommand): void {
-    const run = new StepRun(command, this.#deps.clock, (end) => {
-      this.#finished.push({ command, end });
-      this.#listener.onAttemptEnd();
-    });
+    const run = new StepRun(
+      command,
+      this.#deps.clock,
+      (end) => {
+        this.#finished.push({ command, end: execution.hasMisusedFlow ? { kind: 'misused-flow' } : end });
+        this.#listener.onAttemptEnd();
+      },
+      (reason) => this.#listener.onStopIgnored(command, reason),
+    );
     this.#runs.set(command, run);
     const work = this.#deps.stubFor(execution.record, command) ?? command.step.run ?? (() => undefined);
     run.start(
@@ -91,8 +98,8 @@ export class RunningSteps {
     if (command.state !== 'open' && this.#runs.delete(command)) this.#reporter.onStepEnded(command, undefined);
   }
 
-  abortAll(reason: Error): void {
-    for (const run of this.#runs.values()) run.abort(reason);
+  stopAll(reason: StopReason, error: Error): void {
+    for (const run of this.#runs.values()) run.stop(reason, error);
   }
 
   /** @param starting steps that start as soon as these waits are stored */
@@ -102,12 +109,13 @@ export class RunningSteps {
   }
 
   #cancel(command: StepCommand, reason: Error): void {
+    if (command.isCleanup && command.state === 'open') return;
     const run = this.#runs.get(command);
     if (run !== undefined && command.step.rerunsOnCancel === true && command.state === 'open') {
       // Aborting the rerun too would only start it over, after a crash backoff.
       if (this.#rerunning?.has(command) === true) return;
       (this.#rerunning ??= new Set()).add(command);
     }
-    run?.abort(reason);
+    run?.stop('cancellation', reason);
   }
 }

@@ -89,6 +89,7 @@ export function buildNewEntries(
   const input = values.takeInputEntry(nowMs);
   const entries = input === undefined ? [] : [input];
   entries.push(...patches.takeNewEntries(nowMs));
+  entries.push(...execution.newMarkers(nowMs));
   for (const command of unrecorded) entries.push(toCommandEntry(command, nowMs));
   for (const note of [...scopes.newNotes, attributes.takeNote(), updates.newNote(nowMs, ending !== undefined)])
     if (note !== undefined) entries.push(createNoteEntry(note, nowMs));
@@ -120,6 +121,7 @@ function buildSkippedCommandEntry({ runnable, nowMs }: Execution, atMs: number):
     (command) =>
       command.stopReason !== undefined &&
       command.kind !== 'publish' &&
+      !command.isCleanup &&
       command.attempts === 0 &&
       !(isChild(command) && command.hasStartedChild),
   );

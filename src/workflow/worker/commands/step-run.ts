@@ -8,6 +8,8 @@ import { toStoredValue, fromStoredValue } from '../../define/plain-value.js';
 import type { StepHeartbeats } from './step-heartbeats.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
 import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
+import { resultAfterStop, type StopReason } from '../../../core/outcome/stop-reason.js';
+import { toError } from '../../../core/base/errors.js';
 
 /** The minimum time between two writes for the heartbeats of one attempt. */
 const HEARTBEAT_WRITE_INTERVAL_MS = 1_000;
@@ -23,10 +25,20 @@ export class StepRun {
   #heartbeatWriteTimer: Timer | undefined;
   #lastHeartbeatWriteMs = -Infinity;
   #timeoutError: Error | undefined;
+  #stopReason: StopReason | undefined;
+  #hasReadSignal = false;
+  #heartbeatsAfterStop = 0;
+  readonly #onStopIgnored: (reason: StopReason) => void;
   #onAttemptEnd: ((end: AttemptEnd) => void) | undefined;
 
   /** @param onEnd called once, never inside `start` */
-  constructor(command: StepCommand, clock: Clock, onEnd: (end: AttemptEnd) => void) {
+  constructor(
+    command: StepCommand,
+    clock: Clock,
+    onEnd: (end: AttemptEnd) => void,
+    onStopIgnored: (reason: StopReason) => void,
+  ) {
+    this.#onStopIgnored = onStopIgnored;
     this.command = command;
     this.#clock = clock;
     this.#onAttemptEnd = (end) => {
@@ -48,13 +60,16 @@ export class StepRun {
     heartbeats: StepHeartbeats,
     onHeartbeat: () => void,
   ): void {
-    const controller = this.#abortController;
+    const readSignal = (): AbortSignal => {
+      this.#hasReadSignal = true;
+      return this.#abortController.signal;
+    };
     const context: RunningStep = {
       idempotencyKey,
       attempt: this.command.attempts,
       // Node creates the signal on first use, which costs more than an empty step.
       get signal() {
-        return controller.signal;
+        return readSignal();
       },
       progress: fromStoredValue(heartbeats.get(this.command)?.progress),
       heartbeat: (progress) => this.#recordHeartbeat(progress, heartbeats, onHeartbeat),
@@ -64,12 +79,15 @@ export class StepRun {
     if (timeoutMs !== undefined)
       this.#timeoutTimer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs, 'timed out after'));
     // The cancelled attempt was lost in a crash. Run the step again, so that it can still report a result.
-    if (this.command.isCancelled) this.abort(this.command.stopReason ?? workflowCancelledError());
+    if (this.command.isCancelled) this.stop('cancellation', this.command.stopReason ?? workflowCancelledError());
     void this.#runAttempt(run, context);
   }
 
-  abort(reason: Error): void {
-    this.#abortController.abort(reason);
+  /** The first reason decides, except that a cancellation keeps the result that a shutdown would discard. */
+  stop(reason: StopReason, error: Error): void {
+    if (this.#stopReason === undefined || (this.#stopReason === 'shutdown' && reason === 'cancellation'))
+      this.#stopReason = reason;
+    this.#abortController.abort(error);
   }
 
   async #runAttempt(run: (context: RunningStep) => unknown, context: RunningStep): Promise<void> {
@@ -81,14 +99,27 @@ export class StepRun {
       // An error after an abort means only that the step was interrupted.
       end = this.#abortController.signal.aborted ? { kind: 'interrupted' } : { kind: 'threw', error };
     }
-    const late = end.kind === 'returned' ? end : undefined;
-    // As with handlers, an attempt that timed out fails regardless of its result.
-    this.#onAttemptEnd?.(
-      this.#timeoutError === undefined ? end : { kind: 'timed-out', error: this.#timeoutError, late },
-    );
+    this.#onAttemptEnd?.(this.#stopReason === undefined ? end : this.#endAfterStop(this.#stopReason, end));
+  }
+
+  #endAfterStop(reason: StopReason, end: AttemptEnd): AttemptEnd {
+    switch (resultAfterStop(reason, this.#hasReadSignal)) {
+      case 'counts':
+        return end;
+      case 'fails':
+        return {
+          kind: 'timed-out',
+          error: toError(this.#timeoutError),
+          late: end.kind === 'returned' ? end : undefined,
+        };
+      case 'discarded':
+        return { kind: 'interrupted' };
+    }
   }
 
   #recordHeartbeat(given: unknown, heartbeats: StepHeartbeats, onHeartbeat: () => void): void {
+    // The first heartbeat may report the work that was in flight when the signal aborted.
+    if (this.#stopReason !== undefined && ++this.#heartbeatsAfterStop === 2) this.#onStopIgnored(this.#stopReason);
     // An abandoned attempt must not overwrite the progress of its successor.
     if (this.#onAttemptEnd === undefined) return;
     const { command } = this;
@@ -122,6 +153,7 @@ export class StepRun {
     const { name } = this.command;
     const message = `${describeCommand(this.command)} ${what} ${formatDuration(timeoutMs)}`;
     this.#timeoutError = new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: name });
+    this.#stopReason = 'timeout';
     this.#abortController.abort(this.#timeoutError);
     const end: AttemptEnd = { kind: 'timed-out', error: this.#timeoutError };
     // Abandon the attempt if it is still running after a second timeout.

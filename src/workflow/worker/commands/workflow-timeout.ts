@@ -24,7 +24,7 @@ export function workflowDeadlineMs({ workflow, record }: Run): number | undefine
   return timeoutMs === undefined ? undefined : (record.retriedMs ?? record.createdMs) + timeoutMs;
 }
 
-function graceEndMs(run: Run): number {
+export function graceEndMs(run: Run): number {
   return (workflowDeadlineMs(run) ?? Infinity) + (run.workflow.options.graceMs ?? Infinity);
 }
 
@@ -38,7 +38,7 @@ export function timeoutEntry(run: Run, atMs: number): Cancelled | undefined {
 /** Returns when `deadlineEntry` has an entry, or Infinity. */
 export function nextDeadlineMs(execution: Execution): number {
   if (execution.workflow.options.timeoutMs === undefined && !execution.scopes.wasUsed) return Infinity;
-  const timeoutAtMs = execution.acceptsCancellation ? workflowDeadlineMs(execution) : undefined;
+  const timeoutAtMs = execution.acceptsTimeout ? workflowDeadlineMs(execution) : undefined;
   const graceAtMs = isBounded(execution) ? graceEndMs(execution) : Infinity;
   const scopeAtMs = firstBoundedTimer(execution)?.graceEndMs ?? Infinity;
   return Math.min(timeoutAtMs ?? Infinity, graceAtMs, scopeAtMs, firstOverdue(execution)?.warnMs ?? Infinity);
@@ -48,7 +48,7 @@ export function nextDeadlineMs(execution: Execution): number {
 export function deadlineEntry(execution: Execution, atMs: number): JournalEntry | undefined {
   const timeout = timeoutEntry(execution, atMs);
   if (timeout?.graceMs !== undefined && isBounded(execution)) return timeout;
-  if (timeout !== undefined && execution.acceptsCancellation)
+  if (timeout !== undefined && execution.acceptsTimeout)
     return { kind: 'cancelled', atMs, timeoutMs: timeout.timeoutMs };
   const timer = firstBoundedTimer(execution);
   if (timer !== undefined && timer.graceEndMs <= atMs) return timer.firedEntry(atMs);

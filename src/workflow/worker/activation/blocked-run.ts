@@ -1,0 +1,35 @@
+// Ends a blocked run once its grace period is over.
+import {
+  JOURNAL_FORMAT_VERSION,
+  isCommandEntry,
+  readFormatVersion,
+  type JournalEntry,
+} from '../../../core/records/workflow-journal.js';
+import { Execution, type ExecutionDependencies } from '../../replay/execution.js';
+import { timeoutEntry } from '../commands/workflow-timeout.js';
+
+export type BlockedRunEnd =
+  /** `execution` has received `entry`, and runs only compensations. */
+  | { readonly kind: 'compensate'; readonly execution: Execution; readonly entry: JournalEntry }
+  /** The run has started nothing that could have a compensation. */
+  | { readonly kind: 'end' }
+  /** The code does not match the history, so the compensations are unknown. */
+  | { readonly kind: 'stay' };
+
+/** @returns undefined unless the run is blocked and its grace period is over */
+export async function planEndOfBlockedRun(
+  blocked: Execution,
+  journal: readonly JournalEntry[],
+  deps: ExecutionDependencies,
+  nowMs: number,
+): Promise<BlockedRunEnd | undefined> {
+  const timeout = blocked.problem && timeoutEntry(blocked, nowMs);
+  const isReadable = journal.every((entry) => (readFormatVersion(entry) ?? 1) <= JOURNAL_FORMAT_VERSION);
+  if (timeout?.graceMs === undefined || !isReadable || !blocked.has('boundsDeadlines')) return undefined;
+  if (!journal.filter(isCommandEntry).some(({ command }) => command === 'step' || command === 'child'))
+    return { kind: 'end' };
+  const entry = { ...timeout, wasBlocked: true } as const;
+  const execution = new Execution(blocked.workflow, blocked.record, deps);
+  await execution.replay([...journal, entry]);
+  return execution.problem === undefined ? { kind: 'compensate', execution, entry } : { kind: 'stay' };
+}
