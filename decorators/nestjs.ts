@@ -5,6 +5,7 @@ import {
   ConfigurationError,
   RuntimeRef,
   consoleLogger,
+  type Clock,
   type Logger,
   type Runtime,
   type RuntimeOptions,
@@ -27,6 +28,8 @@ export type PulseworkModuleAsyncOptions = Pick<ModuleMetadata, 'imports'> &
   Pick<FactoryProvider<PulseworkModuleOptions>, 'inject' | 'useFactory'>;
 
 const MODULE_OPTIONS_TOKEN = Symbol('PulseworkModuleOptions');
+/** A bootstrap hook may itself wait for a handler. */
+const MAX_BOOTSTRAP_WAIT_MS = 10_000;
 
 /* oxlint-disable typescript/no-extraneous-class -- Nest identifies modules by their class */
 
@@ -42,11 +45,15 @@ export class PulseworkModule {
   }
 
   static forRootAsync({ imports = [], inject = [], useFactory }: PulseworkModuleAsyncOptions): DynamicModule {
-    const drain = { provide: 'drain', inject: [Worker, ModulesContainer], useFactory: orderModuleLifecycleHooks };
+    const hooks = {
+      provide: 'handler-hooks',
+      inject: [Worker, ModulesContainer],
+      useFactory: orderModuleLifecycleHooks,
+    };
     return {
       module: PulseworkModule,
       global: true,
-      imports: [...imports, { module: PulseworkShutdownModule, providers: [drain] }],
+      imports: [...imports, { module: PulseworkHandlersModule, providers: [hooks] }],
       providers: [
         { provide: MODULE_OPTIONS_TOKEN, inject, useFactory },
         { provide: RuntimeRef, useFactory: () => new RuntimeRef() },
@@ -62,22 +69,24 @@ export class PulseworkModule {
   }
 }
 
-class PulseworkShutdownModule {}
+class PulseworkHandlersModule {}
 
 /**
- * Nest bootstraps the modules that are farthest from the root first, and destroys them last. The runtime must start
- * before other modules publish, and must drain before they close their connections, so each step has its own module.
+ * Nest bootstraps the modules that are farthest from the root first, and destroys them last. Publishing must work in
+ * the hooks of all other modules, and handlers must run only between those hooks, so each has its own module.
  */
 function orderModuleLifecycleHooks(worker: Worker, modules: ModulesContainer): object {
   for (const each of modules.values()) {
     if (each.metatype === PulseworkModule) each.distance = Infinity;
-    if (each.metatype === PulseworkShutdownModule) each.distance = -1;
+    if (each.metatype === PulseworkHandlersModule) each.distance = -1;
   }
-  return { onModuleDestroy: () => worker.drain() };
+  return { onApplicationBootstrap: () => worker.startHandlers(), onModuleDestroy: () => worker.drainHandlers() };
 }
 
 class Worker {
   #runtime: Runtime | undefined;
+  #starting: Promise<void> | undefined;
+  #releaseHandlers: (() => void) | undefined;
 
   constructor(
     private readonly options: PulseworkModuleOptions,
@@ -86,7 +95,26 @@ class Worker {
     private readonly workflowsRef: WorkflowsRef,
   ) {}
 
-  async onApplicationBootstrap(): Promise<void> {
+  /** Nest calls the hooks of a microservice twice. */
+  onApplicationBootstrap(): Promise<void> {
+    return (this.#starting ??= this.#start());
+  }
+
+  startHandlers(): void {
+    this.#releaseHandlers?.();
+  }
+
+  async drainHandlers(): Promise<void> {
+    // This ends the wait of a failed bootstrap. A draining runtime starts no handler.
+    this.#releaseHandlers?.();
+    await this.#runtime?.drainHandlers();
+  }
+
+  async onApplicationShutdown(): Promise<void> {
+    await this.#runtime?.drain();
+  }
+
+  async #start(): Promise<void> {
     const { transport, workflows, handlers = [], references = [], logger = nestLogger(), ...config } = this.options;
     const providers = new NestProviders(this.modules);
     if (workflows === undefined && providers.workflows.length > 0)
@@ -106,11 +134,26 @@ class Worker {
         definitions: definitions as WorkflowsOptions['definitions'],
       },
     };
-    this.#runtime = (await startApplication(application, transport)).runtime;
+    const { runtime } = await startApplication(application, transport, {
+      holdHandlers: (services) => this.#waitForBootstrap(services.clock, services.logger),
+    });
+    this.#runtime = runtime;
   }
 
-  async drain(): Promise<void> {
-    await this.#runtime?.drain();
+  #waitForBootstrap(clock: Clock, logger: Logger): Promise<void> {
+    return new Promise((resolve) => {
+      const limit = clock.setTimer(MAX_BOOTSTRAP_WAIT_MS, () => {
+        logger.warn(
+          'starting the handlers although an onApplicationBootstrap hook is still running, so event listeners may be missing; move slow work to onModuleInit, and do not wait for a handler in a hook',
+          { waitedMs: MAX_BOOTSTRAP_WAIT_MS },
+        );
+        resolve();
+      });
+      this.#releaseHandlers = () => {
+        limit.cancel();
+        resolve();
+      };
+    });
   }
 }
 

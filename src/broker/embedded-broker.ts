@@ -63,6 +63,8 @@ export interface EmbeddedBrokerOptions extends BrokerOptions {
 }
 
 export class EmbeddedBroker {
+  /** See `Transport.onPeerClosed`. @internal */
+  readonly transportCloseListeners: Set<() => void> = new Set();
   readonly options: ResolvedBrokerOptions;
   readonly clock: Clock;
   /** The schema versions of each topic. */

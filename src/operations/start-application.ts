@@ -27,7 +27,19 @@ export interface RunningApplication {
  * @example
  * const { runtime } = await startApplication(config, wireFromEnv(config.connection));
  */
-export async function startApplication(config: PulseworkConfig, transport: Transport): Promise<RunningApplication> {
+export function startApplication(config: PulseworkConfig, transport: Transport): Promise<RunningApplication>;
+/** For the NestJS module. @internal */
+// oxlint-disable-next-line typescript/unified-signatures -- the public declarations omit this overload
+export function startApplication(
+  config: PulseworkConfig,
+  transport: Transport,
+  host: Host,
+): Promise<RunningApplication>;
+export async function startApplication(
+  config: PulseworkConfig,
+  transport: Transport,
+  host?: Host,
+): Promise<RunningApplication> {
   const { namespace = DEFAULT_NAMESPACE, logger } = defineConfig(config);
   const variable = systemEnvironment.getVariable('PULSEWORK_NAMESPACE');
   if (variable !== undefined && variable !== namespace)
@@ -35,11 +47,11 @@ export async function startApplication(config: PulseworkConfig, transport: Trans
       'this application ignores PULSEWORK_NAMESPACE, which the pulsework command obeys; set "namespace" in the config from that variable',
       { namespace, ignoredNamespace: variable },
     );
-  return assembleApplication(config, transport);
+  return assembleApplication(config, transport, host);
 }
 
-/** How the test kit runs an application as one of several simulated processes. */
-interface Simulation extends Pick<ApplicationLifecycleHooks, 'connectStore'> {
+/** The needs of the program that runs an application: the command, the NestJS module or the test kit. */
+interface Host extends Pick<ApplicationLifecycleHooks, 'connectStore' | 'standsBy' | 'holdHandlers'> {
   readonly hasCrashed?: () => boolean;
 }
 
@@ -47,7 +59,7 @@ interface Simulation extends Pick<ApplicationLifecycleHooks, 'connectStore'> {
 export async function assembleApplication(
   config: PulseworkConfig,
   transport: Transport,
-  { connectStore, hasCrashed }: Simulation = {},
+  { hasCrashed, ...hooks }: Host = {},
 ): Promise<RunningApplication> {
   const { resolve } = defineConfig(config);
   // The explicit clock keeps the virtual time of another test from failing this startup.
@@ -59,7 +71,7 @@ export async function assembleApplication(
   let stop: (() => Promise<void>) | undefined;
   let isClosed = false;
   const steps: ApplicationLifecycleHooks = {
-    connectStore,
+    ...hooks,
     async beforeOpen() {
       await bindRuntimeAndWorkflowsRefs(config, {
         runtime: () => references.runtime.get(),

@@ -73,6 +73,12 @@ export interface Transport {
    */
   backlogOf?(topic: string, subscription: string): Promise<number>;
   /**
+   * Calls `listener` when another transport of the same in-process broker closes. The runtime then does not poll
+   * `backlogOf`, which would keep an idle program alive. @returns a function that removes the listener.
+   * @internal
+   */
+  onPeerClosed?(listener: () => void): () => void;
+  /**
    * Reads all partitions of a topic without leaving a subscription behind. The `status` option requires it.
    * @param start a Date is compared with the publish time.
    * @param prefetch how many messages the reader may fetch ahead.

@@ -12,7 +12,7 @@ import { ConsumerLoop } from './consumer-loop.js';
 import { StoreCallOrder } from './effects/store-call-order.js';
 import { HandlerLog } from './hooks/handler-log.js';
 import type { PluginHost } from './hooks/plugin-host.js';
-import { OutcomeCounter } from './hooks/outcome-counter.js';
+import type { OutcomeCounter } from './hooks/outcome-counter.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
 import { AckTimeouts } from './invoke/ack-timeouts.js';
 import { AttemptRecorder } from './invoke/attempt-recorder.js';
@@ -98,9 +98,14 @@ interface PipelineSharedState {
   readonly deadLetters: DeadLetterPublisher;
 }
 
-export function createPipeline(plan: HandlerPlan, subscription: Subscription, context: RunnerContext): Pipeline {
-  const state = createSharedState(plan, subscription, context, () => loop.wake());
-  const { calls, clock, logger, stalls, outcomeCounter, wake, connections, registry, orderedNegativeAcks } = state;
+export function createPipeline(
+  plan: HandlerPlan,
+  subscription: Subscription,
+  context: RunnerContext,
+  outcomeCounter: OutcomeCounter,
+): Pipeline {
+  const state = { ...createSharedState(plan, subscription, context, () => loop.wake()), outcomeCounter };
+  const { calls, clock, logger, stalls, wake, connections, registry, orderedNegativeAcks } = state;
   const { slots, pauses, outage, stalledDeliveries, gate, deliveryPause } = state;
   const { telemetry, publishers, onFatal } = context;
   const { attemptStore: store } = context.options;
@@ -186,7 +191,7 @@ function createSharedState(
   subscription: Subscription,
   context: RunnerContext,
   wake: () => void,
-): PipelineSharedState {
+): Omit<PipelineSharedState, 'outcomeCounter'> {
   const { options, calls, publishers, telemetry, dependencies, fullName } = context;
   const { clock, environment, transport, duplicateWindowMs, maxLogRepeats: maxRepeats } = options;
   const logger = new HandlerLog({
@@ -242,7 +247,6 @@ function createSharedState(
     clock,
     logger,
     stalls,
-    outcomeCounter: new OutcomeCounter(),
     wake,
     connections,
     registry,

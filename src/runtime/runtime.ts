@@ -20,6 +20,8 @@ import {
 import { startupLogFields } from './explain/explanation-text.js';
 import type { HandlerResolver } from './plan/handler-classes.js';
 import { openSubscription } from './receive/joined-subscription.js';
+import { STANDBY_SUBSCRIPTION, isSubscriptionBusy } from './receive/standby.js';
+import { warnAboutSharedScopes } from './plan/scope-warnings.js';
 import { DependencyOutages } from './schedule/dependency-outages.js';
 import { warnAboutDestinations } from './plan/destination-warnings.js';
 import { warnAboutUnorderedCompaction } from './plan/ordering-checks.js';
@@ -51,6 +53,8 @@ import { createEncodingContext } from './plan/encoding-context.js';
 
 /** A handler that succeeds within this time after its signal aborts is still settled. */
 const ABORT_GRACE_MS = 1_000;
+/** How long the publishers stay open after `drainHandlers`, in case the host never finishes its shutdown. */
+const MAX_PUBLISH_ONLY_MS = 30_000;
 const START_EXTENSION_OPERATION_NAME = 'starting an extension such as workflows';
 
 export interface DrainReport {
@@ -89,6 +93,10 @@ export interface ApplicationLifecycleHooks {
   readonly beforeOpen?: () => Promise<void>;
   /** Runs once the runtime can publish. The handlers receive no message until it resolves. */
   readonly beforeHandlersStart?: (runtime: Runtime) => Promise<void>;
+  /** Runs after `beforeHandlersStart`. It delays the handlers, but not the end of the start. Must not reject. */
+  readonly holdHandlers?: ((options: Pick<StartPlan['options'], 'clock' | 'logger'>) => Promise<void>) | undefined;
+  /** Whether a handler waits for a subscription that other consumers hold, instead of failing the start. */
+  readonly standsBy?: boolean | undefined;
   /** Runs after everything is closed, also if startup fails. */
   readonly afterClose?: () => Promise<void>;
   readonly connectStore?: ConnectStore | undefined;
@@ -152,6 +160,8 @@ export class Runtime {
   /** Stops waiting for the subscription that is being opened. They open one at a time. */
   #cancelPendingSubscribe: ((reason: Error) => void) | undefined;
   #fatalError: Error | undefined;
+  /** Set by `drainHandlers`. */
+  #publishOnlyPhase: { readonly begun: Deferred; readonly ended: Deferred } | undefined;
   #pendingStartCount = 0;
 
   private constructor(plan: StartPlan, resolver: HandlerResolver | undefined, steps: ApplicationLifecycleHooks) {
@@ -279,6 +289,7 @@ export class Runtime {
    * @param options.deadlineMs milliseconds, or `Infinity` for no limit. Defaults to `drainDeadlineMs`.
    */
   drain(options: { readonly deadlineMs?: number | undefined } = {}): Promise<DrainReport> {
+    this.#publishOnlyPhase?.ended.resolve();
     if (this.#drainResult !== undefined) return this.#drainResult;
     this.#lifecycle.requireState('drain()', 'running');
     assertValidOptions('drain', { deadlineMs: option.durationMs({ infinite: true }) }, options);
@@ -295,7 +306,16 @@ export class Runtime {
   close(): Promise<DrainReport> {
     if (this.#drainResult === undefined) return this.drain({ deadlineMs: 0 });
     this.#shutdown?.hurry();
-    return this.#drainResult;
+    return this.drain();
+  }
+
+  /** Like `drain`, but publishing continues to work until `drain` or `close` is called. For NestJS. @internal */
+  async drainHandlers(): Promise<void> {
+    if (this.#drainResult === undefined) {
+      void this.drain();
+      this.#publishOnlyPhase = { begun: deferred(), ended: deferred() };
+    }
+    await (this.#publishOnlyPhase?.begun.promise ?? this.#drainResult);
   }
 
   async #start(): Promise<void> {
@@ -308,6 +328,7 @@ export class Runtime {
         stalled: (stall) => this.#statusReporter?.interceptStatusTopicStall(stall) ?? this.#stalls.stalled(stall),
       });
       this.#createStatusReporter();
+      warnAboutSharedScopes(this.#startPlan.plans, logger);
       await this.#resolveHandlerClasses();
       await this.#openAttemptStore();
       await this.#openOutboxAndEffectStores();
@@ -328,7 +349,7 @@ export class Runtime {
     }
     this.#lifecycle.transitionTo('running');
     const runners = [...this.#runners];
-    const { beforeHandlersStart } = this.#lifecycleHooks;
+    const { beforeHandlersStart, holdHandlers } = this.#lifecycleHooks;
     if (beforeHandlersStart === undefined) for (const runner of runners) runner.start();
     this.#outboxRelay?.start();
     const keyStores = this.#startPlan.plans.flatMap(({ idempotent, effects }) => [idempotent?.store, effects?.store]);
@@ -342,7 +363,11 @@ export class Runtime {
       await this.drain();
       throw error;
     }
-    if (this.state === 'running') for (const runner of runners) runner.start();
+    const startHandlers = (): void => {
+      if (this.state === 'running') for (const runner of runners) runner.start();
+    };
+    if (holdHandlers === undefined) startHandlers();
+    else void this.#reportAsStartingDuring(() => holdHandlers(this.#startPlan.options).then(startHandlers));
   }
 
   #logStart(): void {
@@ -494,6 +519,9 @@ export class Runtime {
       const subscription = await new Promise<Subscription>((resolve, reject) => {
         this.#cancelPendingSubscribe = reject;
         this.#calls.run(`opening ${what}`, () => (opening = openSubscription(plan, options))).then(resolve, reject);
+      }).catch((error: unknown) => {
+        if (this.#lifecycleHooks.standsBy === true && isSubscriptionBusy(error)) return STANDBY_SUBSCRIPTION;
+        throw error;
       });
       const parts = {
         plugins: this.#plugins,
@@ -592,9 +620,10 @@ export class Runtime {
     else this.#closedDeferred.reject(this.#fatalError);
   }
 
-  /** Closes resources in reverse order of opening. Failures are logged and skipped. */
-  async #closeAll(shutdown: Shutdown): Promise<void> {
-    const { transport, attemptStore, clock } = this.#startPlan.options;
+  /** Closes the handlers and their stores, and then everything that publishing needs. Failures are logged and skipped. */
+  async #closeAll(firstPhase: Shutdown): Promise<void> {
+    let shutdown = firstPhase;
+    const { transport, attemptStore, clock, logger, drainDeadlineMs } = this.#startPlan.options;
     const closePort = (port: string, close: () => Promise<void>): Promise<boolean> =>
       shutdown.close(port, () => this.#calls.run(`closing the ${port}`, close, `the ${port}`));
     this.#stalls.close();
@@ -605,12 +634,20 @@ export class Runtime {
     // Do not wait for publishes past the deadline. The next leader repeats them.
     if (this.#outboxRelay !== undefined)
       await endsWithin(clock, this.#outboxRelay.drain(), ABORT_GRACE_MS, shutdown.forced);
+    if (attemptStore !== undefined) await closePort('attempt store', () => attemptStore.close());
+    // An instance may publish a last message when it is destroyed.
+    await closePort('resolver', () => this.#handlerResolver.close());
+    if (this.#publishOnlyPhase !== undefined) {
+      await shutdown.end();
+      this.#publishOnlyPhase.begun.resolve();
+      await endsWithin(clock, this.#publishOnlyPhase.ended.promise, MAX_PUBLISH_ONLY_MS);
+      shutdown = this.#shutdown = new Shutdown(clock, logger, drainDeadlineMs);
+      await shutdown.close('transactions', () => this.#transactions.whenIdle());
+    }
     await shutdown.close('publishers', () => this.#publishers.close());
     if (lastReport !== undefined) await shutdown.close('status channel', () => lastReport);
     if (!(await closePort('transport', () => transport.close())))
       await shutdown.close('transport', () => this.#destroyTransport());
-    if (attemptStore !== undefined) await closePort('attempt store', () => attemptStore.close());
-    await closePort('resolver', () => this.#handlerResolver.close());
     await this.#plugins.close(shutdown);
     const { afterClose } = this.#lifecycleHooks;
     if (afterClose !== undefined) await closePort('application', afterClose);

@@ -1,28 +1,39 @@
 // Starts, controls and closes the pipeline of one handler, and reports its health.
-import { toError } from '../core/base/errors.js';
+import { catchIfPromise, toError } from '../core/base/errors.js';
 import type { MessageKey } from '../core/message/message.js';
 import type { BlockedKey, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
-import type { OutcomeCounter } from './hooks/outcome-counter.js';
+import { OutcomeCounter } from './hooks/outcome-counter.js';
 import { createPipeline, type Pipeline, type RunnerContext } from './pipeline.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
 import { JoinedSubscription } from './receive/joined-subscription.js';
+import { watchLeftoverRetries } from './receive/leftover-retries.js';
+import { STANDBY_REASON, STANDBY_SUBSCRIPTION, openWhenFree } from './receive/standby.js';
 import type { WaitingRetry } from './state/delivery-registry.js';
 
 export class SubscriptionRunner {
   readonly plan: HandlerPlan;
-  readonly #pipeline: Pipeline;
+  readonly outcomeCounter: OutcomeCounter = new OutcomeCounter();
+  readonly #context: RunnerContext;
+  /** Aborted once no further subscription may be opened. */
+  readonly #stopOpening: AbortController = new AbortController();
+  #pipeline: Pipeline;
   #drainPromise: Promise<void> | undefined;
   #isPausedLocally = false;
   #isPausedOnAllWorkers = false;
 
+  /** @param subscription may be `STANDBY_SUBSCRIPTION`. The runner then opens the real one when it is free. */
   constructor(plan: HandlerPlan, subscription: Subscription, context: RunnerContext) {
     this.plan = plan;
-    this.#pipeline = createPipeline(plan, subscription, context);
+    // A standby pipeline is replaced later, so it must not watch the dependencies that the runtime's handlers share.
+    const initialPlan = subscription === STANDBY_SUBSCRIPTION ? { ...plan, outage: [] } : plan;
+    this.#pipeline = createPipeline(initialPlan, subscription, context, this.outcomeCounter);
+    this.#context = context;
   }
 
   start(): void {
     const { subscription, stalls, connections, freezeGuard, loop } = this.#pipeline;
+    if (subscription === STANDBY_SUBSCRIPTION) return catchIfPromise(this.#takeOverWhenFree());
     subscription.onState((change) => {
       stalls.onSubscriptionStateChanged(change);
       // The broker sends the messages of a standby consumer to the new active consumer.
@@ -31,6 +42,7 @@ export class SubscriptionRunner {
     });
     freezeGuard?.start();
     loop.start();
+    this.#watchLeftoverRetries();
   }
 
   pause(): void {
@@ -64,10 +76,6 @@ export class SubscriptionRunner {
 
   waitingRetries(): Iterable<WaitingRetry> {
     return this.#pipeline.registry.waitingRetries();
-  }
-
-  get outcomeCounter(): OutcomeCounter {
-    return this.#pipeline.outcomeCounter;
   }
 
   /** The transport's subscription to the source, followed by that to the retry topic, if any. */
@@ -107,6 +115,7 @@ export class SubscriptionRunner {
 
   /** Finishes started producer batches and stops receiving. Resolves when all runs and settlements have finished. */
   drain(deadlineMs: number): Promise<void> {
+    this.#stopOpening.abort();
     this.#drainPromise ??= this.#pipeline.loop.drain(deadlineMs);
     this.#pipeline.invoker.flushBatches();
     return this.#drainPromise;
@@ -120,7 +129,12 @@ export class SubscriptionRunner {
   }
 
   /** Closes the subscription and leaves unsettled messages for redelivery. Never unsubscribes. */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    this.#stopOpening.abort();
+    return this.#closePipeline();
+  }
+
+  async #closePipeline(): Promise<void> {
     const { scheduler, stalls, invoker, settler, deliveryPause, registry, orderedNegativeAcks } = this.#pipeline;
     const { outage, freezeGuard, limiter } = this.#pipeline;
     for (const part of [scheduler, stalls, invoker, settler, deliveryPause, registry, orderedNegativeAcks])
@@ -129,6 +143,29 @@ export class SubscriptionRunner {
     const { calls, subscription, logger } = this.#pipeline;
     const closing = `closing subscription ${this.plan.spec.subscription}`;
     await calls.run(closing, () => subscription.close()).finally(() => logger.close());
+  }
+
+  async #takeOverWhenFree(): Promise<void> {
+    const { signal } = this.#stopOpening;
+    const subscription = await openWhenFree(this.plan, this.#context, signal);
+    if (subscription === undefined || signal.aborted) return subscription?.close();
+    catchIfPromise(this.#closePipeline());
+    this.#pipeline = createPipeline(this.plan, subscription, this.#context, this.outcomeCounter);
+    this.#context.options.logger.info('standby ended; the subscription is open', { handler: this.plan.name });
+    this.#updatePause();
+    this.start();
+  }
+
+  #watchLeftoverRetries(): void {
+    const { subscription, receiver } = this.#pipeline;
+    const join =
+      subscription instanceof JoinedSubscription
+        ? (retries: Subscription, topic: string): void => {
+            subscription.addRetrySubscription(retries, [topic]);
+            receiver.restartReceive();
+          }
+        : undefined;
+    this.#stopOpening.signal.addEventListener('abort', watchLeftoverRetries(this.plan, this.#context.options, join));
   }
 
   #onConnectionLost(topic: string): void {
@@ -150,6 +187,7 @@ export class SubscriptionRunner {
 
   #degradedReason(blocked: number): string | undefined {
     const { receiver, pauses, connections, registry, stalls } = this.#pipeline;
+    if (this.#pipeline.subscription === STANDBY_SUBSCRIPTION) return stalls.stallReason ?? STANDBY_REASON;
     if (receiver.hasSubscriptionEnded)
       return 'the transport closed the subscription unexpectedly; restart the worker to resume consuming';
     if (pauses.has('abandoned-runs')) return 'too many timed-out handlers are still running (more than "concurrency")';

@@ -79,11 +79,13 @@ async function startWorker(
   const status = config.status === true ? { version: readManifest(cli.host.cwd).version || undefined } : config.status;
   const drainDeadlineMs = options.drainDeadline ?? config.drainDeadlineMs;
   const worker = { ...config, ...signals.wrapHooks(cli, config), plugins, logger, status, drainDeadlineMs };
-  const { runtime } = await assembleApplication(worker, await cli.transport({})).catch((error: unknown) => {
-    // A signal drained the runtime while the workflows were starting.
-    const isDrained = error instanceof PulseworkError && error.code === 'ILLEGAL_STATE';
-    throw isDrained ? new CliError(`stopped during startup: ${error.message}`, EXIT.interrupted) : error;
-  });
+  const { runtime } = await assembleApplication(worker, await cli.transport({}), { standsBy: true }).catch(
+    (error: unknown) => {
+      // A signal drained the runtime while the workflows were starting.
+      const isDrained = error instanceof PulseworkError && error.code === 'ILLEGAL_STATE';
+      throw isDrained ? new CliError(`stopped during startup: ${error.message}`, EXIT.interrupted) : error;
+    },
+  );
   return runtime;
 }
 

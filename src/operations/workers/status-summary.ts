@@ -1,7 +1,7 @@
 // The workers of a namespace and the combined figures of their handlers, from their reports alone.
 import type { AllWorkersPause } from '../../runtime/status/pause-state.js';
 import type { HandlerIdentity } from '../../runtime/status/report-types.js';
-import { isSameHandler } from '../../runtime/status/handler-identity.js';
+import { isSameHandler, isSameSubscription } from '../../runtime/status/handler-identity.js';
 import { mergeReportFigures, mergeReportLists } from '../monitor/combined-figures.js';
 import { compareByUrgency, computeHandlerStatus } from '../monitor/handler-status.js';
 import type { HandlerFailureLists, HandlerStatus, WorkerFigures, WorkerRow } from '../monitor/types.js';
@@ -25,7 +25,12 @@ export interface StatusSummary {
 export function buildStatusSummary(watch: WorkerStatusWatcher, expected: readonly HandlerIdentity[]): StatusSummary {
   const workers = watch.workers();
   const reportsOf = groupReportsByHandler(workers);
-  const all = [...expected, ...workers.flatMap(({ report }) => report.handlers), ...watch.pauses.list()];
+  const known = [...expected, ...workers.flatMap(({ report }) => report.handlers)];
+  // The pause of a renamed handler still has the old name.
+  const all = [
+    ...known,
+    ...watch.pauses.list().filter((pause) => !known.some((each) => isSameSubscription(each, pause))),
+  ];
   const handlers = distinctHandlers(all).map((identity): HandlerRow => {
     const { handler, subscription } = identity;
     const sources = reportsOf(identity);

@@ -1,7 +1,6 @@
 // Warns at start about topics that will not store a handler's outgoing messages, dead letters or retry letters, and
 // keeps the broker from deleting dead letter topics.
-import { isNonPersistentTopic, retryTopicName } from '../../core/message/topic-name.js';
-import { subscribesTo } from '../../core/message/topic-pattern.js';
+import { isNonPersistentTopic } from '../../core/message/topic-name.js';
 import { catchIfPromise } from '../../core/base/errors.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { ResolvedRuntimeOptions } from './runtime-options.js';
@@ -28,21 +27,6 @@ export function warnAboutDestinations(
   };
   for (const topic of plan.publishes ?? []) catchIfPromise(check(topic, 'output'));
   for (const topic of letterTopics) catchIfPromise(check(topic, 'dead letter'));
-
-  const checkUnread = async (topic: string): Promise<void> => {
-    const isRead = (plan.peers ?? []).some(({ spec }) => subscribesTo(spec, topic));
-    const backlog =
-      isRead || isNonPersistentTopic(topic) ? 0 : await transport.backlogOf?.(topic, plan.spec.subscription);
-    if (backlog === undefined || backlog === 0) return;
-    logger.warn(
-      'retries are waiting in a retry topic that no handler reads; set "retryTopic" again, or add a handler with this topic as its source',
-      { handler, topic, backlog },
-    );
-  };
-  for (const source of plan.spec.topics) {
-    const topic = retryTopicName(source, plan.spec.subscription);
-    if (plan.retry?.spec.topics.includes(topic) !== true) catchIfPromise(checkUnread(topic));
-  }
 
   // The broker deletes an idle topic that has no subscription, and without automatic creation it stays deleted.
   const retain = async (topic: string, initialSubscription: string): Promise<void> => {

@@ -45,7 +45,7 @@ export type HandlerResolver =
       isScoped?(handlerClass: ResolvableClass, declared: boolean): boolean | Promise<boolean>;
       /** Returns the `RuntimeRef` or `WorkflowsRef` that it injects, so that an application started from a config sets it. */
       reference?(referenceClass: new () => object): object | undefined | Promise<object | undefined>;
-      /** Called once, after everything that could use an instance is closed. */
+      /** Called once, after the handlers and workflows have stopped. The runtime can still publish. */
       close?(): void | Promise<void>;
     };
 

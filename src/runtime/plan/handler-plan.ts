@@ -81,7 +81,7 @@ export interface HandlerPlan extends Omit<ResolvedHandlerOptions, OptionNameRepl
   /** Full names of the topics this handler may send to; undefined: anywhere. */
   readonly publishes: ReadonlySet<string> | undefined;
   /** The handlers that were planned together, including this one. */
-  readonly peers?: readonly Pick<HandlerPlan, 'name' | 'spec' | 'publishes'>[];
+  readonly peers?: readonly Pick<HandlerPlan, 'name' | 'spec' | 'publishes' | 'retry'>[];
   /** Whether a permanent failure blocks the key until an operator intervenes. */
   readonly keyBlocks: boolean;
   readonly deadLetterSubscription: string | undefined;
@@ -241,11 +241,16 @@ function buildRetryPlan(
   const named = retryTopic === true ? undefined : fullName(retryTopic);
   const topicFor = (topic: string): string => named ?? retryTopicName(topic, spec.subscription);
   const topics = named === undefined ? [...new Set(spec.topics.map(topicFor))] : [named];
+  return { spec: retrySubscriptionSpec(spec, topics), topicFor };
+}
+
+/** @param spec the handler's subscription to its source. */
+export function retrySubscriptionSpec(spec: SubscriptionSpec, topics: readonly string[]): SubscriptionSpec {
   const { subscription, prefetch, adaptivePrefetch, consumerName } = spec;
   const { priorityLevel, replicateSubscriptionState } = spec;
   const inherited = withoutUndefined({ priorityLevel, replicateSubscriptionState });
   const shared = { ...inherited, type: 'shared', initialPosition: 'earliest' } as const;
-  return { spec: { topics, subscription, prefetch, adaptivePrefetch, consumerName, ...shared }, topicFor };
+  return { topics, subscription, prefetch, adaptivePrefetch, consumerName, ...shared };
 }
 
 /** Every outgoing message needs its topic's full name, and names can be generated at run time. */

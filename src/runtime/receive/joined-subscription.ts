@@ -1,5 +1,6 @@
 // Combines a handler's source and retry topic subscriptions. Retry letters are unwrapped, so the handler sees the
-// original message. Calls are routed by topic.
+// original message. Calls are routed by topic. Without a retry subscription, they go straight to the source.
+import type { PrefetchWorker } from '../../core/client/permit-rationing.js';
 import type { PrefetchControl } from '../../ports/prefetch-control.js';
 import { sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
@@ -11,6 +12,7 @@ import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState, Transport } from '../../ports/transport.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
+import { canReadFormerRetryTopics } from '../plan/former-retry-topics.js';
 import { retryReceive } from './receive-retry.js';
 import { subscribeWithSchema } from '../plan/schema-checks.js';
 
@@ -23,7 +25,7 @@ export interface OpenSubscriptionOptions {
 
 export interface JoinedSubscriptionOptions {
   readonly sourceSubscription: Subscription;
-  readonly retrySubscription: Subscription;
+  readonly retrySubscription: Subscription | undefined;
   /** Full names of the topics of `retrySubscription`. */
   readonly retryTopics: readonly string[];
   /** The handler's name. */
@@ -39,34 +41,47 @@ export interface JoinedSubscriptionOptions {
 export async function openSubscription(plan: HandlerPlan, options: OpenSubscriptionOptions): Promise<Subscription> {
   const { spec, retry } = plan;
   const { transport, ...watch } = options;
-  // An Exclusive or Failover handler that runs one message at a time has an order without `ordering`.
-  const isUnordered = plan.ordering === 'none' && (spec.type === 'key-shared' || plan.concurrency > 1);
-  const common = { deliverUnreadable: true, transactionalAcks: plan.transactional !== undefined, isUnordered };
   const subscribe = (wanted: HandlerPlan['spec']): Promise<Subscription> =>
-    transport.subscribe({ ...wanted, ...common });
+    subscribeForHandler(transport, plan, wanted);
   const subscribeToSource = (): Promise<Subscription> =>
     subscribeWithSchema(plan, options, (schema) => subscribe(schema === undefined ? spec : { ...spec, schema }));
-  if (retry === undefined) return subscribeToSource();
-  const retries = await subscribe(retry.spec);
+  if (retry === undefined && !canReadFormerRetryTopics(plan, transport)) return subscribeToSource();
+  const retries = retry && (await subscribe(retry.spec));
   try {
     const source = await subscribeToSource();
     return new JoinedSubscription({
       sourceSubscription: source,
       retrySubscription: retries,
-      retryTopics: retry.spec.topics,
+      retryTopics: retry?.spec.topics ?? [],
       handler: plan.name,
       ...watch,
     });
   } catch (error) {
-    await retries.close();
+    await retries?.close();
     throw error;
   }
 }
 
-/** One of the two subscriptions, with at most one `receive` in flight and one buffered message. */
+export function subscribeForHandler(
+  transport: Transport,
+  plan: HandlerPlan,
+  spec: HandlerPlan['spec'],
+): Promise<Subscription> {
+  // An Exclusive or Failover handler that runs one message at a time has an order without `ordering`.
+  const isUnordered = plan.ordering === 'none' && (plan.spec.type === 'key-shared' || plan.concurrency > 1);
+  return transport.subscribe({
+    ...spec,
+    deliverUnreadable: true,
+    transactionalAcks: plan.transactional !== undefined,
+    isUnordered,
+  });
+}
+
+/** One of the subscriptions, with at most one `receive` in flight and one buffered message. */
 interface InnerSubscription {
   readonly subscription: Subscription;
-  readonly toArrivedMessage: (message: ReceivedMessage) => ArrivedMessage;
+  /** Empty for the source. */
+  readonly retryTopics: readonly string[];
   isReceiving: boolean;
   bufferedMessage: ReceivedMessage | undefined;
   hasEnded: boolean;
@@ -75,38 +90,50 @@ interface InnerSubscription {
 export class JoinedSubscription implements Subscription {
   /** Called when an inner `receive` fails. This class retries it, so its own `receive` never rejects. */
   onReceiveFailed: ((error: Error) => void) | undefined;
+  readonly negativeAcknowledgeOrdered?: NonNullable<Subscription['negativeAcknowledgeOrdered']>;
+  readonly confirmConnections?: () => Promise<void>;
   readonly #options: JoinedSubscriptionOptions;
-  readonly #sourceSubscription: InnerSubscription;
-  readonly #retrySubscription: InnerSubscription;
-  readonly #retryTopics: ReadonlySet<string>;
-  /** Alternates, so that a busy subscription cannot starve the other. */
-  #prefersRetrySubscription = true;
+  readonly #source: InnerSubscription;
+  /** The source, followed by the retry subscriptions. */
+  readonly #parts: InnerSubscription[];
+  /** Rotates, so that a busy subscription cannot starve another. */
+  #lastServedIndex = 0;
+  #isPaused = false;
+  #prefetchWorker: PrefetchWorker | undefined;
+  #reportState: ((state: SubscriptionState) => void) | undefined;
   /** Wakes `receive`. Promise.race would leak a reaction per message on the idle subscription. */
   #wakePendingReceive: () => void = () => undefined;
 
   constructor(options: JoinedSubscriptionOptions) {
-    const { sourceSubscription, retrySubscription, retryTopics } = options;
-    const part = { isReceiving: false, bufferedMessage: undefined, hasEnded: false };
+    const { sourceSubscription: source, retrySubscription, retryTopics } = options;
     this.#options = options;
-    this.#sourceSubscription = { ...part, subscription: sourceSubscription, toArrivedMessage: (message) => message };
-    this.#retrySubscription = {
-      ...part,
-      subscription: retrySubscription,
-      toArrivedMessage: (message) => ({ ...message, ...readRetryLetter(message) }),
-    };
-    this.#retryTopics = new Set(retryTopics);
+    this.#source = innerSubscription(source, []);
+    this.#parts = [this.#source];
+    if (source.negativeAcknowledgeOrdered)
+      this.negativeAcknowledgeOrdered = source.negativeAcknowledgeOrdered.bind(source);
+    if (source.confirmConnections) this.confirmConnections = source.confirmConnections.bind(source);
+    if (retrySubscription !== undefined) this.addRetrySubscription(retrySubscription, retryTopics);
+  }
+
+  /** A pending `receive` does not include the new subscription, so the caller must abort and repeat it. */
+  addRetrySubscription(subscription: Subscription, topics: readonly string[]): void {
+    const part = innerSubscription(subscription, topics);
+    this.#parts.push(part);
+    if (this.#prefetchWorker !== undefined) subscription.prefetchControl?.attach(this.#prefetchWorker);
+    if (this.#isPaused) subscription.pause();
+    if (this.#reportState !== undefined) this.#watchState(part);
   }
 
   get innerSubscriptions(): readonly Subscription[] {
-    return [this.#sourceSubscription.subscription, this.#retrySubscription.subscription];
+    return this.#parts.map(({ subscription }) => subscription);
   }
 
-  /** Combines the controls of both subscriptions. A buffered message counts as queued. */
+  /** Combines the controls of all subscriptions. A buffered message counts as queued. */
   get prefetchControl(): PrefetchControl | undefined {
-    const parts = [this.#sourceSubscription, this.#retrySubscription];
-    const controls = parts.flatMap(({ subscription }) => subscription.prefetchControl ?? []);
-    const [first] = controls;
-    if (first === undefined || controls.length < parts.length) return undefined;
+    const parts = this.#parts;
+    const controls = (): PrefetchControl[] => parts.flatMap(({ subscription }) => subscription.prefetchControl ?? []);
+    const [first] = controls();
+    if (first === undefined || controls().length < parts.length) return undefined;
     const controlOf = (topic: string) => this.#subscriptionOf({ topic }).subscription.prefetchControl;
     const dropBuffered = (matches: (id: MessageId) => boolean): void => {
       for (const part of parts)
@@ -114,15 +141,18 @@ export class JoinedSubscription implements Subscription {
     };
     return {
       returnKeepsCountsAndOrder: first.returnKeepsCountsAndOrder,
-      attach: (worker) => controls.forEach((control) => control.attach(worker)),
+      attach: (worker) => {
+        this.#prefetchWorker = worker;
+        for (const control of controls()) control.attach(worker);
+      },
       queuedMessages: () => [
         ...parts.flatMap(({ bufferedMessage }) => bufferedMessage ?? []),
-        ...controls.flatMap((control) => control.queuedMessages()),
+        ...controls().flatMap((control) => control.queuedMessages()),
       ],
-      overRequestedTopics: () => controls.flatMap((control) => control.overRequestedTopics?.() ?? []),
+      overRequestedTopics: () => controls().flatMap((control) => control.overRequestedTopics?.() ?? []),
       returnEntriesToBroker: (ids) => {
         dropBuffered((buffered) => ids.some((id) => id.topic === buffered.topic && sameEntry(id, buffered)));
-        for (const control of controls)
+        for (const control of controls())
           control.returnEntriesToBroker(ids.filter(({ topic }) => controlOf(topic) === control));
       },
       ...(first.replaceConsumer !== undefined && {
@@ -136,90 +166,92 @@ export class JoinedSubscription implements Subscription {
     };
   }
 
-  /** Keeps receiving from one subscription while the other fails. Ends when either ends. */
-  async receive(signal: AbortSignal): Promise<ArrivedMessage | undefined> {
+  receive(signal: AbortSignal): Promise<ArrivedMessage | undefined> {
+    return this.#parts.length === 1 ? this.#source.subscription.receive(signal) : this.#receiveFromAny(signal);
+  }
+
+  /** Keeps receiving from one subscription while another fails. Ends when any ends. */
+  async #receiveFromAny(signal: AbortSignal): Promise<ArrivedMessage | undefined> {
     for (;;) {
       const message = this.#takeBuffered();
       if (message !== undefined) return message;
-      if (this.#sourceSubscription.hasEnded || this.#retrySubscription.hasEnded || signal.aborted) return undefined;
-      this.#receiveFrom(this.#sourceSubscription, signal);
-      this.#receiveFrom(this.#retrySubscription, signal);
+      if (signal.aborted || this.#parts.some(({ hasEnded }) => hasEnded)) return undefined;
+      for (const part of this.#parts) this.#receiveFrom(part, signal);
       await new Promise<void>((resolve) => (this.#wakePendingReceive = resolve));
     }
   }
 
-  async acknowledge(ids: readonly MessageId[], where?: InTransaction): Promise<void> {
-    await this.#forEachSubscription(ids, (subscription, partIds) => subscription.acknowledge(partIds, where));
+  acknowledge(ids: readonly MessageId[], where?: InTransaction): Promise<void> {
+    if (this.#parts.length === 1) return this.#source.subscription.acknowledge(ids, where);
+    return this.#forEachSubscription(ids, (subscription, partIds) => subscription.acknowledge(partIds, where));
   }
 
   acknowledgeCumulative(id: MessageId, where?: InTransaction): Promise<void> {
     return this.#subscriptionOf(id).subscription.acknowledgeCumulative(id, where);
   }
 
-  async redeliver(ids: readonly MessageId[]): Promise<void> {
-    await this.#forEachSubscription(ids, (subscription, partIds) => subscription.redeliver(partIds));
+  redeliver(ids: readonly MessageId[]): Promise<void> {
+    if (this.#parts.length === 1) return this.#source.subscription.redeliver(ids);
+    return this.#forEachSubscription(ids, (subscription, partIds) => subscription.redeliver(partIds));
   }
 
   pause(): void {
-    for (const { subscription } of this.#subscriptionsInPollOrder()) subscription.pause();
+    this.#isPaused = true;
+    for (const { subscription } of this.#parts) subscription.pause();
   }
 
   resume(): void {
-    for (const { subscription } of this.#subscriptionsInPollOrder()) subscription.resume();
+    this.#isPaused = false;
+    for (const { subscription } of this.#parts) subscription.resume();
   }
 
-  /** Includes the retry topic, whose messages are still unprocessed. */
+  /** Includes the retry topics, whose messages are still unprocessed. */
   backlog(): number | undefined {
-    const [source, retries] = [this.#sourceSubscription, this.#retrySubscription].map(({ subscription }) =>
-      subscription.backlog?.(),
-    );
-    return source === undefined || retries === undefined ? undefined : source + retries;
+    const total = this.#parts.reduce((sum, { subscription }) => sum + (subscription.backlog?.() ?? NaN), 0);
+    return Number.isNaN(total) ? undefined : total;
   }
 
-  /** The retry topic is never terminated. Its backlog must be empty, if the transport reports it. */
+  /** A retry topic is never terminated. Its backlog must be empty, if the transport reports it. */
   hasReachedEnd(): boolean {
-    return (
-      this.#sourceSubscription.subscription.hasReachedEnd?.() === true &&
-      (this.#retrySubscription.subscription.backlog?.() ?? 0) === 0
-    );
+    const [source, ...retries] = this.innerSubscriptions;
+    return source?.hasReachedEnd?.() === true && retries.every((each) => (each.backlog?.() ?? 0) === 0);
   }
 
   warning(): string | undefined {
-    return this.#sourceSubscription.subscription.warning?.() ?? this.#retrySubscription.subscription.warning?.();
+    return this.innerSubscriptions.map((each) => each.warning?.()).find((text) => text !== undefined);
   }
 
   /** Seeks only the source topics. */
   seek(to: Parameters<Subscription['seek']>[0]): Promise<void> {
-    return this.#sourceSubscription.subscription.seek(to);
+    return this.#source.subscription.seek(to);
   }
 
   onState(report: (state: SubscriptionState) => void): void {
-    for (const part of this.#subscriptionsInPollOrder()) {
-      part.subscription.onState((state) => {
-        // Drop the stale copy. The broker redelivers it after the reconnect.
-        if (state.state === 'lost' && part.bufferedMessage?.id.topic === state.topic) part.bufferedMessage = undefined;
-        report(state);
-      });
-    }
+    this.#reportState = report;
+    for (const part of this.#parts) this.#watchState(part);
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#subscriptionsInPollOrder().map(({ subscription }) => subscription.close()));
+    await Promise.all(this.#parts.map(({ subscription }) => subscription.close()));
   }
 
-  #subscriptionsInPollOrder(): readonly InnerSubscription[] {
-    return this.#prefersRetrySubscription
-      ? [this.#retrySubscription, this.#sourceSubscription]
-      : [this.#sourceSubscription, this.#retrySubscription];
+  #watchState(part: InnerSubscription): void {
+    part.subscription.onState((state) => {
+      // Drop the stale copy. The broker redelivers it after the reconnect.
+      if (state.state === 'lost' && part.bufferedMessage?.id.topic === state.topic) part.bufferedMessage = undefined;
+      this.#reportState?.(state);
+    });
   }
 
   #takeBuffered(): ArrivedMessage | undefined {
-    for (const part of this.#subscriptionsInPollOrder()) {
+    for (let step = 1; step <= this.#parts.length; step++) {
+      const index = (this.#lastServedIndex + step) % this.#parts.length;
+      const part = this.#parts[index];
+      if (part?.bufferedMessage === undefined) continue;
       const message = part.bufferedMessage;
-      if (message === undefined) continue;
       part.bufferedMessage = undefined;
-      this.#prefersRetrySubscription = part !== this.#retrySubscription;
-      return part.toArrivedMessage(message);
+      this.#lastServedIndex = index;
+      return part === this.#source ? message : { ...message, ...readRetryLetter(message) };
     }
     return undefined;
   }
@@ -243,26 +275,31 @@ export class JoinedSubscription implements Subscription {
 
   #onSubscriptionEnded(part: InnerSubscription): void {
     part.hasEnded = true;
-    if (part !== this.#retrySubscription) return;
-    const { handler, retryTopics, logger } = this.#options;
+    if (part === this.#source) return;
+    const { handler, logger } = this.#options;
     logger.error('the transport closed the retry topic subscription unexpectedly; restart the worker', {
       handler,
-      topics: retryTopics,
+      topics: part.retryTopics,
     });
   }
 
   #subscriptionOf(id: Pick<MessageId, 'topic'>): InnerSubscription {
-    return this.#retryTopics.has(withoutPartition(id.topic)) ? this.#retrySubscription : this.#sourceSubscription;
+    const topic = withoutPartition(id.topic);
+    return this.#parts.find(({ retryTopics }) => retryTopics.includes(topic)) ?? this.#source;
   }
 
   async #forEachSubscription(
     ids: readonly MessageId[],
     call: (subscription: Subscription, ids: readonly MessageId[]) => Promise<void>,
   ): Promise<void> {
-    const calls = [this.#sourceSubscription, this.#retrySubscription].map(async (part) => {
+    const calls = this.#parts.map(async (part) => {
       const partIds = ids.filter((id) => this.#subscriptionOf(id) === part);
       if (partIds.length > 0) await call(part.subscription, partIds);
     });
     await Promise.all(calls);
   }
+}
+
+function innerSubscription(subscription: Subscription, retryTopics: readonly string[]): InnerSubscription {
+  return { subscription, retryTopics, isReceiving: false, bufferedMessage: undefined, hasEnded: false };
 }

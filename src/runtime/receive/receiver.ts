@@ -52,12 +52,13 @@ export class Receiver {
   #stopSignal: AbortSignal = this.#stopController.signal;
   readonly #nonPersistentIds: NonPersistentIdGenerator | undefined;
   readonly #mixedKeyBatchDetector: MixedKeyBatchDetector | undefined;
-  readonly #foreignLetterFilter: ForeignLetterFilter | undefined;
+  readonly #foreignLetterFilter: ForeignLetterFilter;
   /** The latest message of each topic, if more of its producer batch may follow. */
   readonly #lastMidBatchMessageByTopic: Map<string, ReceivedMessage> = new Map();
   #bufferedMessage: ReceivedMessage | undefined;
   #isReceiving = false;
   #isStopped = false;
+  #isRestarting = false;
   #hasSubscriptionEnded = false;
   #receiveCountThisTick = 0;
   #needsTransactionalBatchWarning: boolean;
@@ -71,7 +72,7 @@ export class Receiver {
     );
     this.#nonPersistentIds = isPersistent ? undefined : new NonPersistentIdGenerator(clock, options.randomForIds);
     this.#mixedKeyBatchDetector = plan.ordering === 'key' ? new MixedKeyBatchDetector(plan.name, logger) : undefined;
-    this.#foreignLetterFilter = plan.retry && new ForeignLetterFilter(plan, logger);
+    this.#foreignLetterFilter = new ForeignLetterFilter(plan, logger);
     this.#needsTransactionalBatchWarning = plan.transactional !== undefined;
   }
 
@@ -126,6 +127,14 @@ export class Receiver {
     this.#stopSignal = this.#stopController.signal;
   }
 
+  /** Aborts a pending `receive` and asks again, because the source has gained a topic. */
+  restartReceive(): void {
+    if (!this.#isReceiving || this.#isStopped) return;
+    this.#isRestarting = true;
+    this.stop();
+    this.resume();
+  }
+
   #receive(): void {
     this.#options.source.receive(this.#stopSignal).then(this.#onReceived, this.#onReceiveFailed);
   }
@@ -136,7 +145,9 @@ export class Receiver {
     // The broker redelivers the message after the subscription closes.
     if (this.#isStopped) return;
     this.#bufferedMessage = message;
-    if (message !== undefined) return wake();
+    const wasRestarted = this.#isRestarting;
+    this.#isRestarting = false;
+    if (message !== undefined || wasRestarted) return wake();
     this.#hasSubscriptionEnded = true;
     logger.error('the transport closed the subscription unexpectedly; restart the worker to resume consuming', {
       handler: plan.name,
@@ -153,7 +164,7 @@ export class Receiver {
   #admit(message: ArrivedMessage): AdmissionResult | undefined {
     const { connections, registry, compactedCursor } = this.#options;
     if (connections.isFromLostConnection(message)) return undefined;
-    if (this.#foreignLetterFilter?.rejects(message) === true) return { duplicateId: message.id };
+    if (message.letter !== undefined && this.#foreignLetterFilter.rejects(message)) return { duplicateId: message.id };
     compactedCursor?.onReceived(message.id);
     this.#trackProducerBatch(message);
     const arrival = registry.admit(this.#nonPersistentIds?.assignSyntheticId(message) ?? message);

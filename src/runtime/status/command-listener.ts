@@ -9,7 +9,7 @@ import { LimitedLogger } from '../../reporting/limited-logger.js';
 import { STALL_GRACE_MS } from '../../reporting/stall-registry.js';
 import type { StartPlan } from '../plan/start-checks.js';
 import { unblockKeys } from './handler-controls.js';
-import { handlerIdentityOf, isSameHandler } from './handler-identity.js';
+import { handlerIdentityOf, isSameHandler, isSameSubscription } from './handler-identity.js';
 import type { ObservedRunner } from './observed-runner.js';
 import { PauseState } from './pause-state.js';
 import type { OperatorCommand, CommandConfirmation } from './report-types.js';
@@ -47,7 +47,9 @@ export class CommandListener {
     this.#onStatusChanged = onChange;
     this.#limitedLogger = new LimitedLogger({ logger, clock, maxRepeats: 3, windowMs: minutes(1) });
     this.#pauses = new PauseState((pause) =>
-      [...plans, ...runners().map(({ plan }) => plan)].some((plan) => plan.name === pause.handler),
+      [...plans, ...runners().map(({ plan }) => plan)].some((plan) =>
+        isSameSubscription(handlerIdentityOf(plan), pause),
+      ),
     );
     this.#controlTopicReader = new TopicFollower({
       transport,
@@ -122,7 +124,9 @@ export class CommandListener {
   #execute(command: OperatorCommand): void {
     const { clock, logger } = this.#options;
     const { id: commandId, action, handler, atMs } = command;
-    const runner = this.#runners().find(({ plan }) => isSameHandler(handlerIdentityOf(plan), command));
+    const runner =
+      this.#runners().find(({ plan }) => isSameHandler(handlerIdentityOf(plan), command)) ??
+      this.#runners().find(({ plan }) => isSameSubscription(handlerIdentityOf(plan), command));
     if (runner === undefined) return;
     if ('keys' in command && clock.now() - atMs > UNBLOCK_COMMAND_MAX_AGE_MS) {
       this.#limitedLogger.warn('ignored an expired operator command; check the clocks if it is new', {

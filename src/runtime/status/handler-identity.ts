@@ -15,10 +15,17 @@ export function handlerIdentityOf({ name, spec }: HandlerPlan): HandlerIdentity 
   };
 }
 
-/** One common source is enough, so that a pause outlasts a release that adds a topic. Unknown sources match any. */
 export function isSameHandler(a: HandlerIdentity, b: HandlerIdentity): boolean {
-  if (a.handler !== b.handler || a.subscription !== b.subscription) return false;
-  if (a.sources === undefined || b.sources === undefined) return true;
+  return a.handler === b.handler && isSameSubscription(a, b);
+}
+
+/**
+ * A pause belongs to a subscription and a topic, so that it outlasts a release that renames the handler or adds a topic.
+ * If the sources are unknown, the handler's name stands in for them.
+ */
+export function isSameSubscription(a: HandlerIdentity, b: HandlerIdentity): boolean {
+  if (a.subscription !== b.subscription) return false;
+  if (a.sources === undefined || b.sources === undefined) return a.handler === b.handler;
   const known = new Set(a.sources.map(classicName));
   return b.sources.some((source) => known.has(classicName(source)));
 }

@@ -1,6 +1,6 @@
 // The handlers that are paused on all workers, according to the commands on the control topic.
 import { evictOldest } from '../../core/base/bounded.js';
-import { isSameHandler } from './handler-identity.js';
+import { isSameSubscription } from './handler-identity.js';
 import type { OperatorCommand, HandlerIdentity } from './report-types.js';
 
 /** Any producer of the control topic chooses the sizes, so the limit is on characters: about 10,000 ordinary pauses. */
@@ -31,7 +31,7 @@ export class PauseState {
     if (this.hasApplied(command)) return false;
     this.#appliedCommands.add(commandKey(command));
     evictOldest(this.#appliedCommands, MAX_REMEMBERED_COMMANDS);
-    if (command.action === 'resume') this.#removeWhere((pause) => isSameHandler(pause, command));
+    if (command.action === 'resume') this.#removeWhere((pause) => isSameSubscription(pause, command));
     if (command.action === 'pause') {
       const { id, handler, subscription, sources, atMs, reason } = command;
       this.#add({ id, handler, subscription, sources, atMs, reason });
@@ -49,7 +49,7 @@ export class PauseState {
   }
 
   findPause(identity: HandlerIdentity): AllWorkersPause | undefined {
-    return this.list().findLast((pause) => isSameHandler(pause, identity));
+    return this.list().findLast((pause) => isSameSubscription(pause, identity));
   }
 
   list(): AllWorkersPause[] {
@@ -57,7 +57,7 @@ export class PauseState {
   }
 
   #add(pause: AllWorkersPause): void {
-    this.#removeWhere((old) => isSameHandler(old, pause) && String(old.sources) === String(pause.sources));
+    this.#removeWhere((old) => isSameSubscription(old, pause) && String(old.sources) === String(pause.sources));
     const { length } = JSON.stringify(pause);
     this.#lengthByPause.set(pause, length);
     this.#totalLength += length;

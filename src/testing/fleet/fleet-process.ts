@@ -66,6 +66,7 @@ export class SimulatedProcess {
   async start(): Promise<RunningApplication> {
     const exit = (): void => this.exit();
     const starting = assembleApplication(this.config, this.transport, {
+      standsBy: true,
       hasCrashed: () => this.hasExited,
       connectStore: (store) => this.connectStore(store),
     });

@@ -279,6 +279,12 @@ export class EmbeddedTransport implements Transport {
   }
 
   /** @internal */
+  onPeerClosed(listener: () => void): () => void {
+    const listeners = this.broker.transportCloseListeners.add(listener);
+    return () => void listeners.delete(listener);
+  }
+
+  /** @internal */
   async reader(topic: string, start: 'earliest' | Date): Promise<TopicReader> {
     if (!this.broker.isOpen) await this.#openBroker('reader');
     return EmbeddedReader.open(this, this.broker, topic, start);
@@ -307,6 +313,7 @@ export class EmbeddedTransport implements Transport {
     await Promise.all([...this.#openResources].map((opened) => opened.close()));
     this.#releaseKeepAlive?.();
     this.#releaseKeepAlive = undefined;
+    for (const listener of this.broker.transportCloseListeners) listener();
     await this.#closeBroker();
   }
 
