@@ -9,11 +9,13 @@ import { runProgram } from '../support/process/run-node.js';
 
 export type Database = 'sqlite' | 'postgres';
 
-/** The commits of 0.0.0, 0.1.0 and 1.0.0. */
-export const RELEASES = ['141e795', '76e3c06c', '1a0a6bcc'] as const;
+/** The commits of 0.0.0, 0.1.0, 1.0.0 and 1.1.0. */
+export const RELEASES = ['141e795', '76e3c06c', '1a0a6bcc', 'e8249abd'] as const;
 export type Release = (typeof RELEASES)[number];
 /** The oldest release. */
 export const RELEASE = RELEASES[0];
+/** The releases from 1.0.0 on. */
+export const STABLE_RELEASES = RELEASES.slice(2);
 export const DUMP_FILE = 'postgres.sql';
 export const DUMP_SCHEMA = 'released_schema';
 

@@ -1,4 +1,4 @@
-// Workers of 1.0.0 are replaced one by one, and then put back, while orders are in every stage of their processing.
+// Workers of a release are replaced one by one, and then put back, while orders are in every stage of their processing.
 import * as core from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import * as stores from 'pulsework/postgres';
@@ -6,19 +6,20 @@ import * as workflow from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { systemClock } from '../../src/system/system-clock.js';
+import { STABLE_RELEASES } from '../compat/stored-data.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 import { eventually } from '../support/workflow/every-store.js';
 import { hasCommit, releasedPackage } from '../support/workflow/released-package.js';
 
-const RELEASE = '1a0a6bcc';
 const ORDERS_PER_DEPLOY = 10;
 const current = { ...core, ...stores, ...workflow };
 
-test.skipIf(!hasCommit(RELEASE))(
-  'a rolling upgrade from 1.0.0 and back loses no retry, outbox message, dead letter or workflow',
+test.for(STABLE_RELEASES)(
+  'a rolling upgrade from %s and back loses no retry, outbox message, dead letter or workflow',
   { timeout: 180_000 },
-  async ({ postgres, onTestFinished }) => {
-    const released = await releasedPackage(RELEASE);
+  async (release, { postgres, onTestFinished, skip }) => {
+    skip(!hasCommit(release), `this clone does not contain commit ${release}`);
+    const released = await releasedPackage(release);
     const broker = new EmbeddedBroker({ clock: systemClock });
     const { schema } = postgres;
     /** The orders up to this number may be charged. Later ones wait on the retry topic. */

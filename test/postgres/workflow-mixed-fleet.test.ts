@@ -1,4 +1,4 @@
-// Workers of release 1.0.0 and current workers exchange events through one database and one broker.
+// Workers of a release and current workers exchange events through one database and one broker.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,12 +8,12 @@ import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { WorkflowClient, defineWorkflow, type FullFlow, type WorkflowStore } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe, expect } from 'vitest';
 import { z } from 'zod';
+import { STABLE_RELEASES } from '../compat/stored-data.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 import { Fleet, eventually } from '../support/workflow/every-store.js';
 import { withOutage } from '../support/workflow/fleet-tools.js';
 import { hasCommit, releasedPackage, type Package } from '../support/workflow/released-package.js';
 
-const RELEASE = '1a0a6bcc';
 const OPTIONS = { scanIntervalMs: 200 };
 const IDS = Array.from({ length: 6 }, (_, n) => `w${n}`);
 
@@ -96,11 +96,11 @@ async function upgradeSideBySide(fleet: Fleet, oldStore: () => WorkflowStore): P
   }
 }
 
-describe('beside a worker of release 1.0.0, every event takes effect once', () => {
+describe.each(STABLE_RELEASES)('beside a worker of release %s, every event takes effect once', (release) => {
   beforeAll(async () => {
-    if (hasCommit(RELEASE)) released = await releasedPackage(RELEASE);
+    if (hasCommit(release)) released = await releasedPackage(release);
   }, 180_000);
-  beforeEach(({ skip }) => skip(!hasCommit(RELEASE), `this clone does not contain commit ${RELEASE}`));
+  beforeEach(({ skip }) => skip(!hasCommit(release), `this clone does not contain commit ${release}`));
 
   test('on SQLite', ({ onTestFinished }) => {
     const dir = mkdtempSync(join(tmpdir(), 'pulsework-mixed-'));
