@@ -130,10 +130,11 @@ class ServerSideProducer {
 
   async #publishAndEncodeResponse(send: CommandBody<'SEND'>, section: Buffer): Promise<Buffer> {
     const { producerId, sequenceId, highestSequenceId = 0 } = send;
-    const failure = (error: number, message: string): Buffer =>
-      encodeCommand('SEND_ERROR', { producerId, sequenceId, error, message });
+    // Pulsar names a rejected batch by its highest sequence id, except in a checksum error.
+    const failure = (error: number, message: string, id = Math.max(sequenceId, highestSequenceId)): Buffer =>
+      encodeCommand('SEND_ERROR', { producerId, sequenceId: id, error, message });
     const entry = decodeEntry(section);
-    if ('reason' in entry) return failure(SERVER_ERROR_NUMBERS.checksum, entry.reason);
+    if ('reason' in entry) return failure(SERVER_ERROR_NUMBERS.checksum, entry.reason, sequenceId);
     try {
       const { ledgerId, entryId } = await this.#publish(entry, section, transactionKeyOf(send));
       const messageId = { ledgerId, entryId };

@@ -5,6 +5,7 @@ import type { OpenTransaction } from '../../../messaging/transactions/open-trans
 import type { Connection } from '../network/connection.js';
 import { isEndOfMessage, type PendingEntries, type PendingEntry } from './pending-entries.js';
 import { transactionEndedBeforeSendError } from './publish-errors.js';
+import type { SizePolicy } from './size-policy.js';
 
 export interface EntrySenderDependencies {
   /** Full name, with its partition. */
@@ -12,6 +13,7 @@ export interface EntrySenderDependencies {
   /** Whether the topic is a segment of a scalable topic. */
   readonly isSegment: boolean;
   readonly entries: PendingEntries;
+  readonly sizePolicy: SizePolicy;
   /** Undefined while the producer is not registered. */
   readonly connection: () => Connection | undefined;
   /** Must remove the entry. */
@@ -71,11 +73,13 @@ export class EntrySender {
 
   /**
    * The broker passes a transactional entry through a buffer, so it can store a later plain entry first. A segment also
-   * reorders transactional entries among themselves.
+   * reorders transactional entries among themselves. A batch that is rejected for its size is sent again in parts.
    */
   #mayOvertakeSentEntry({ transaction }: PendingEntry): boolean {
-    const { entries, isSegment } = this.#deps;
-    return entries.lastSent()?.transaction !== undefined && (isSegment || transaction === undefined);
+    const { entries, isSegment, sizePolicy } = this.#deps;
+    const last = entries.lastSent();
+    if (last?.split !== undefined && sizePolicy.mayRejectBatch(last)) return true;
+    return last?.transaction !== undefined && (isSegment || transaction === undefined);
   }
 
   /** The coordinators of scalable topics need no registration. */

@@ -64,12 +64,11 @@ export class OutgoingBatch {
     return this.#lazyWriter;
   }
 
-  /** Splits the batch in two. Pending receipts follow their messages. */
-  splitInHalf(): readonly [OutgoingBatch, OutgoingBatch] {
+  /** Splits the batch in two. Pending receipts follow their messages. @param payload a copy, if the writer was released. */
+  splitInHalf(payload: Buffer = this.payload()): readonly [OutgoingBatch, OutgoingBatch] {
     const { oldestPublishedAtMs } = this.receipts;
     const halves = [new OutgoingBatch(oldestPublishedAtMs), new OutgoingBatch(oldestPublishedAtMs)] as const;
     const receipts: Promise<MessageId>[] = [];
-    const payload = this.payload();
     for (const { index, metadata, payloadStart, payloadEnd } of decodeBatch(payload, this.size)) {
       const own = metadata.nullValue === true ? null : payload.subarray(payloadStart, payloadEnd);
       const message = { payload: own, ...messageFieldsOf(metadata) };

@@ -30,6 +30,8 @@ export interface PendingEntry {
   mayBeOvertakenByHigherSequenceId?: boolean;
   /** The broker's last SEND_ERROR for this entry. */
   sendError?: Error;
+  /** Re-encodes a batch as smaller entries. Set only if the broker may reject the batch for its size. */
+  split?: () => readonly PendingEntry[];
   readonly transaction?: OpenTransaction | undefined;
 }
 
@@ -104,9 +106,20 @@ export class PendingEntries {
     this.#notifyIfEmpty();
   }
 
-  /** Several entries match only if the message is chunked or was published twice. */
+  /** Queues `parts` in place of the last sent entry. */
+  replaceLastSent(parts: readonly PendingEntry[]): void {
+    const last = this.lastSent();
+    this.#sent.remove((entry) => entry === last);
+    for (const entry of [...parts, ...this.#unsent.takeAll()]) this.#unsent.push(entry);
+    this.#notifyIfEmpty();
+  }
+
+  /**
+   * The broker names a batch by its lowest id in receipts and checksum errors, and by its highest id in other errors.
+   * Several entries match only if the message is chunked or was published twice.
+   */
   findSent(sequenceId: number): PendingEntry[] {
-    return this.sent().filter((entry) => entry.sequenceId === sequenceId);
+    return this.sent().filter((entry) => entry.sequenceId === sequenceId || entry.highestSequenceId === sequenceId);
   }
 
   /** The entries that await a receipt. */

@@ -39,6 +39,7 @@ import {
 } from '../network/server-errors.js';
 import type { HostPort } from '../network/service-url.js';
 import { TopicBrokerLocator } from '../cluster/topic-broker-locator.js';
+import { SizePolicy } from './size-policy.js';
 import { transactionBufferError } from './transaction-buffer-errors.js';
 import type { WireContext } from '../cluster/wire-context.js';
 
@@ -80,6 +81,7 @@ export class TopicProducer implements ProducerListener {
   readonly #brokerAttachment: Reconnector;
   readonly #batcher: Batcher;
   readonly #pendingEntries = new PendingEntries();
+  readonly #sizePolicy = new SizePolicy();
   readonly #sender: EntrySender;
   readonly #sendTimeout: SendTimeout;
   /** Undefined while the producer is not registered. */
@@ -130,6 +132,7 @@ export class TopicProducer implements ProducerListener {
       topic,
       isSegment: brokerName !== topic,
       entries: this.#pendingEntries,
+      sizePolicy: this.#sizePolicy,
       connection: () => this.#connection,
       fail: (entry, error) => this.#removeAndFail(entry, error),
     });
@@ -224,6 +227,7 @@ export class TopicProducer implements ProducerListener {
     if (entry === undefined || entry === 'late') return;
     if (entry === 'gap') return this.#handleReceiptGap(sequenceId);
     this.#brokerAttachment.resetBackoff();
+    this.#sizePolicy.recordStored(entry);
     if (!entry.wasResent) freeFrameMemory(entry.frame);
     this.#onEntryStored(entry, { ledgerId, entryId, partition: this.#partition, topic: this.topic });
     this.#sender.sendReady();
@@ -280,7 +284,7 @@ export class TopicProducer implements ProducerListener {
       error === SERVER_ERROR_NUMBERS.notAllowed ||
       this.#isLocalFrameCorrupt(sequenceId, error)
     ) {
-      if (entries[0] !== undefined) this.#removeAndFail(entries[0], bufferError ?? failure);
+      if (entries[0] !== undefined) this.#onEntryRejected(entries[0], bufferError ?? failure);
       return this.#sender.sendReady();
     }
     if (error === SERVER_ERROR_NUMBERS.quotaExceeded) this.#failPending(failure);
@@ -290,6 +294,22 @@ export class TopicProducer implements ProducerListener {
     }
     // Recover from other errors by resending. Keep the connection open, because it is shared.
     this.#reregister();
+  }
+
+  /** Splits a batch that exceeds the topic's size policy, unless a later entry may have overtaken it. */
+  #onEntryRejected(entry: PendingEntry, error: TransportError): void {
+    if (error.code !== 'MESSAGE_TOO_LARGE') return this.#removeAndFail(entry, error);
+    this.#sizePolicy.recordRejected(entry);
+    if (entry.split === undefined || entry !== this.#pendingEntries.lastSent())
+      return this.#removeAndFail(entry, error);
+    const parts = entry.split();
+    for (const part of parts) {
+      // The batches of other keys hold the sequence ids in between, and may be stored already.
+      part.mayBeOvertakenByHigherSequenceId =
+        this.#isKeyBasedBatching || entry.mayBeOvertakenByHigherSequenceId === true;
+      part.wasResent = entry.wasResent;
+    }
+    this.#pendingEntries.replaceLastSent(parts);
   }
 
   detached(reason: Error, assigned?: BrokerAddress): void {
@@ -480,15 +500,21 @@ export class TopicProducer implements ProducerListener {
       return [];
     }
     const limit = this.#deps.maxEntryBytes();
+    const policyLimit = batch.size > 1 ? this.#sizePolicy.maxBatchBytes : Infinity;
     // Consumers may reject an entry that exceeds the limit after decompression.
     const decompressedBytes = batch.size > 1 && this.#deps.compression !== undefined ? batch.payload().length : 0;
     for (const { frame } of encoded) {
       const bytes = Math.max(entrySizeOfSendFrame(frame), decompressedBytes);
-      if (bytes <= limit) continue;
+      if (bytes <= limit && entrySizeOfSendFrame(frame) <= policyLimit) continue;
       // An oversized frame would make the broker close the shared connection without an error.
       if (batch.size > 1) return batch.splitInHalf().flatMap((half) => this.#encode(half));
       this.#rejectReceipts(batch.receipts, messageTooLargeError(this.topic, bytes, limit));
       return [];
+    }
+    const entry = encoded[0];
+    if (entry !== undefined && this.#sizePolicy.mayRejectBatch(entry)) {
+      const payload = Buffer.from(batch.payload());
+      entry.split = () => batch.splitInHalf(payload).flatMap((half) => this.#encode(half));
     }
     return encoded;
   }
