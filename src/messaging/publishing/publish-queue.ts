@@ -6,12 +6,18 @@ import type { Clock } from '../../ports/clock.js';
 import { afterMicrotasks } from '../../system/after-microtasks.js';
 import { SendTimeout } from './send-timeout.js';
 
+interface WaitingQueue {
+  /** Whether the queue's own limit on the message count allows another message. */
+  readonly hasFreeSlot: boolean;
+  admitWaiting(): void;
+}
+
 /** The bytes of unconfirmed messages. Several queues can share one budget. */
 export class PublishByteBudget {
   max: number;
   used = 0;
   /** The queues that have waiting messages, in the order in which they are offered room. */
-  readonly waiting = new Set<{ admitWaiting(): void }>();
+  readonly waiting = new Set<WaitingQueue>();
   #isAdmissionScheduled = false;
 
   constructor(max: number) {
@@ -21,6 +27,13 @@ export class PublishByteBudget {
   /** A message larger than the limit fits when nothing else is pending. */
   hasRoomFor(bytes: number): boolean {
     return this.used === 0 || this.used + bytes <= this.max;
+  }
+
+  /** Room goes to the queue that has waited longest. Otherwise small messages could starve a large one. */
+  isTurnOf(queue: WaitingQueue): boolean {
+    if (this.waiting.size === 0) return true;
+    for (const first of this.waiting) if (first.hasFreeSlot) return first === queue;
+    return true;
   }
 
   /** Waiting messages are admitted later, because the caller is in the middle of settling or sending others. */
@@ -71,6 +84,10 @@ export class PublishQueue<Message extends { readonly bytes: number }> {
     this.#sendTimeout = new SendTimeout(deps.clock, deps.sendTimeoutMs, oldestPublishedAtMs, deps.onSendTimeout);
   }
 
+  get hasFreeSlot(): boolean {
+    return this.#admittedCount < this.#deps.maxMessages;
+  }
+
   /** Sends the message as soon as there is room and all earlier messages have been sent. */
   publish(message: Message): Promise<MessageId> {
     if (this.#waiting.size === 0 && this.#hasRoomFor(message)) return this.#admit(message);
@@ -119,7 +136,8 @@ export class PublishQueue<Message extends { readonly bytes: number }> {
   }
 
   #stopWaiting(): void {
-    this.#budget.waiting.delete(this);
+    // The next queue may have waited only for its turn.
+    if (this.#budget.waiting.delete(this)) this.#budget.release(0);
     this.#sendTimeout.stop();
   }
 
@@ -130,6 +148,6 @@ export class PublishQueue<Message extends { readonly bytes: number }> {
   }
 
   #hasRoomFor({ bytes }: Message): boolean {
-    return this.#admittedCount < this.#deps.maxMessages && this.#budget.hasRoomFor(bytes);
+    return this.hasFreeSlot && this.#budget.hasRoomFor(bytes) && this.#budget.isTurnOf(this);
   }
 }

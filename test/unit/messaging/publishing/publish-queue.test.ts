@@ -116,3 +116,31 @@ it('queues that wait for a shared byte budget take turns', async () => {
 
   expect({ busy: busy.admitted, quiet: quiet.admitted }).toEqual({ busy: [0, 1, 2], quiet: [0] });
 });
+
+it.each(['is admitted', 'times out'])(
+  'small messages wait behind the large message of another queue until it %s',
+  async (end) => {
+    const budget = new PublishByteBudget(100);
+    const [busy, large] = [createQueue(10, budget), createQueue(10, budget)];
+    void busy.queue.publish({ id: 1, bytes: 10 });
+    large.queue.publish({ id: 2, bytes: 95 }).catch(() => undefined);
+    void busy.queue.publish({ id: 3, bytes: 5 });
+    expect(busy.admitted).toEqual([1]);
+
+    if (end === 'is admitted') busy.queue.release(1, 10);
+    await large.clock.advanceBy(1_000);
+
+    expect(large.admitted).toEqual(end === 'is admitted' ? [2] : []);
+    expect(busy.admitted).toEqual([1, 3]);
+  },
+);
+
+it('a queue at its own message limit does not hold back another queue', () => {
+  const budget = new PublishByteBudget(100);
+  const [full, other] = [createQueue(1, budget), createQueue(1, budget)];
+  for (const id of [1, 2]) void full.queue.publish({ id, bytes: 1 });
+
+  void other.queue.publish({ id: 3, bytes: 1 });
+
+  expect(other.admitted).toEqual([3]);
+});
