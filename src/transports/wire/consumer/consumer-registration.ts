@@ -171,6 +171,13 @@ export class ConsumerRegistration implements ConsumerListener {
     if (messagePermits >= MIN_PERMITS_TO_FLUSH_IMMEDIATELY) this.connection.flush();
   }
 
+  /** Grants permits beyond the owner's target, unless the owner wants no messages. */
+  grantExtraPermits(messagePermits: number): void {
+    if (messagePermits < 1 || this.#owner.prefetchTarget < 1) return;
+    this.permits.recordExtraPermits(messagePermits);
+    this.sendFlow(messagePermits);
+  }
+
   /** Does not update `permits`. */
   sendFlow(messagePermits: number): void {
     this.connection.send('FLOW', { consumerId: this.consumerId, messagePermits });
@@ -235,6 +242,8 @@ export class ConsumerRegistration implements ConsumerListener {
     const position = { ledgerId, entryId, partition: this.#consumed.partition };
     this.#unackedLimitMonitor?.recordReceivedEntry(position);
     this.#nudger.recordEntry(section.length);
+    // A non-persistent topic does not announce a takeover. It just starts to deliver.
+    if (this.#isActive === false && isNonPersistentTopic(this.#consumed.topic)) this.activeChanged(true);
     if (this.#dispatchWatchdog !== undefined && !this.#predatesRewind(message)) {
       if (this.#isActive === false && this.#dispatchWatchdog.hasRequestedRedelivery) this.activeChanged(true);
       if (this.#isActive !== false) this.#dispatchWatchdog.stop();
@@ -302,9 +311,6 @@ export class ConsumerRegistration implements ConsumerListener {
   #nudgeDispatcher(undelivered: number): void {
     const target = this.#owner.prefetchTarget;
     if (target < 1) return;
-    const messagePermits = this.#nudger.permitsToGrant(undelivered, this.permits.availableAtBroker, target);
-    if (messagePermits < 1) return;
-    this.permits.recordExtraPermits(messagePermits);
-    this.sendFlow(messagePermits);
+    this.grantExtraPermits(this.#nudger.permitsToGrant(undelivered, this.permits.availableAtBroker, target));
   }
 }

@@ -221,7 +221,10 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
     const registration = this.checkCanSettle();
     this.#pendingAcks.flush();
     const needsResubscribe = ids.some((id) => this.#entryAcks.chunkedAcks.get(id)?.isHeldByClosedConsumer);
-    registration.redeliver(this.#prepareEntriesForRedelivery(ids));
+    const entries = this.#prepareEntriesForRedelivery(ids);
+    // Otherwise the chunks use up the permits of a read in progress, whose entries the broker then skips. See `StalledChunks`.
+    if (this.#spec.type === 'shared' && entries.length > ids.length) registration.grantExtraPermits(entries.length);
+    registration.redeliver(entries);
     if (needsResubscribe) this.#resubscribeForEntries();
     else registration.topUpPermits();
   }

@@ -35,6 +35,16 @@ const abc = (index: number, more?: Partial<MessageMetadata>, uuid = 'u'): Buffer
 const entries = (ids: readonly { readonly entryId: number }[] | undefined) => ids?.map(({ entryId }) => entryId);
 
 describe('a chunked message', () => {
+  it('gets a permit for each chunk before it is requested again on Shared', async () => {
+    const { deliver, subscription, server } = await startSubscription();
+    [0, 1, 2].forEach((index) => deliver(index, abc(index)));
+
+    await subscription.redeliver([(await subscription.receive(never))!.id]);
+
+    await server.command('REDELIVER_UNACKNOWLEDGED_MESSAGES');
+    expect(server.received.at(-2)).toMatchObject({ name: 'FLOW', body: { messagePermits: 3 } });
+  });
+
   it('is delivered when complete, with its first and last chunk ids', async () => {
     const { deliver, subscription } = await startSubscription();
     const more = { partitionKey: 'k', properties: [{ key: 'a', value: 'b' }], eventTime: 5 };

@@ -68,3 +68,15 @@ it.each(['earliest', 'latest'] as const)('a reader that starts at %s returns eve
 
   expect(texts).toEqual(['a', 'b']);
 });
+
+it('a Failover standby becomes active when the broker sends it a message', async () => {
+  const { subscription, deliver, server, say } = await start({ topics: [TOPIC], type: 'failover' });
+  const states: string[] = [];
+  subscription.onState(({ state }) => states.push(state));
+  say('ACTIVE_CONSUMER_CHANGE', { consumerId: (await server.command('SUBSCRIBE')).consumerId, isActive: false });
+
+  deliver(0, section('after the takeover'));
+
+  expect(await receiveTexts(subscription, 1)).toEqual(['after the takeover']);
+  expect(states.slice(-2)).toEqual(['standby', 'active']);
+});
