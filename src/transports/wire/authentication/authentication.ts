@@ -16,7 +16,7 @@ export interface Authentication {
    */
   data(signal?: AbortSignal): string | Uint8Array | Promise<string | Uint8Array>;
   /**
-   * Called when the broker rejects the last credentials or requests new ones. Implement it if you cache credentials.
+   * Called when the broker rejects the last credentials or asks to replace them. Implement it if you cache credentials.
    * Return true if `data` would now return different ones; the client then retries once immediately.
    */
   refused?(): boolean;

@@ -73,7 +73,7 @@ async function sendHttpRequest(
   const common = { method: write?.method, headers, signal, agent: false };
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
   const address = { host, port: url.port === '' ? 443 : Number(url.port) };
-  const tls = options.tls && tlsConnectionOptions(address, options.tls);
+  const tls = options.tls === undefined ? { rejectUnauthorized: true } : tlsConnectionOptions(address, options.tls);
   return new Promise((resolve, reject) => {
     const sent = url.protocol === 'https:' ? httpsRequest(url, { ...tls, ...common }) : httpRequest(url, common);
     sent.on('response', resolve).on('error', reject).end(write?.json);

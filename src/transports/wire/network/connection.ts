@@ -410,8 +410,14 @@ export class Connection {
     const late = (): void => this.#onConnectionLost(`refreshing credentials timed out after ${connectTimeoutMs} ms`);
     const timer = clock.setTimer(connectTimeoutMs, late);
     try {
-      authentication?.refused?.();
-      const { authMethodName, authData } = await this.#fetchCredentials();
+      const expired = this.#lastCredentials;
+      let credentials = await this.#fetchCredentials();
+      // The challenge says nothing against newer credentials that another connection has obtained.
+      if (this.#lastCredentials === expired && authentication?.refused !== undefined) {
+        authentication.refused();
+        credentials = await this.#fetchCredentials();
+      }
+      const { authMethodName, authData } = credentials;
       this.send('AUTH_RESPONSE', {
         clientVersion: CLIENT_VERSION,
         response: { authMethodName: authMethodName ?? 'none', authData: authData ?? Buffer.alloc(0) },

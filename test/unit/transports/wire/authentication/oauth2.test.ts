@@ -223,6 +223,19 @@ describe('a connection with OAuth2', () => {
     expect(Buffer.from(response?.authData ?? []).toString()).toBe('issued-token-2');
   });
 
+  it('answers a refresh with the newer token of another connection, without asking the issuer', async () => {
+    const { authentication, clock, server: issuer } = await start();
+    const { server, say } = await startSubscription({}, {}, { authentication });
+    await clock.advanceBy(24 * 3_600_000);
+    await authentication.data(new AbortController().signal);
+    await clock.advanceBy(60_000);
+    say('AUTH_CHALLENGE', {});
+
+    const { response } = await server.command('AUTH_RESPONSE');
+    expect(Buffer.from(response?.authData ?? []).toString()).toBe('issued-token-2');
+    expect(issuer.forms).toHaveLength(2);
+  });
+
   it('aborts its token request when the client closes', async () => {
     const { server, authentication } = await start({}, () => undefined);
     const { client } = await startClient({}, { authentication });

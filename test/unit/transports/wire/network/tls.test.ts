@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { socketError } from '../../../../../src/transports/wire/network/connect-errors.js';
 import { WireClient, tlsAuthentication, type TlsOptions, type WireOptions } from '../../../../../src/wire.js';
 import { TestAuthority, type IdentityOptions } from '../../../../support/fixtures/test-certificates.js';
@@ -232,4 +232,19 @@ it('with a plain service URL, the TLS options apply to an https:// adminUrl', as
 
   await expect(client.inspector.adminRequest('clusters')).resolves.toEqual(['standalone']);
   await expect(client.publisher('t')).resolves.toMatchObject({ producerName: 'scripted-1' });
+});
+
+it('without TLS options, an https:// adminUrl is verified despite NODE_TLS_REJECT_UNAUTHORIZED=0', async () => {
+  vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', '0');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const admin = createServer(stranger.issue(), (_, response) => response.end('[]')).listen(0, '127.0.0.1');
+  await once(admin, 'listening');
+  const server = await WireServer.start();
+  const client = new WireClient({
+    serviceUrl: server.url,
+    adminUrl: `https://127.0.0.1:${(admin.address() as AddressInfo).port}`,
+  });
+  open.push({ close: async () => void admin.close() }, server, client);
+
+  await expect(client.inspector.adminRequest('clusters')).rejects.toThrow('certificate');
 });
