@@ -104,7 +104,9 @@ export class DeadLetterPublisher {
         logger.error('dead letter rejected; dropping the message as "onDeadLetterRefused" requested', fields);
         return undefined;
       }
-      const fallback = this.#toPendingPublish(fullName(decision.fallbackTopic), message);
+      // The plan has resolved a fixed name already.
+      const fallbackTopic = typeof rule === 'function' ? fullName(decision.fallbackTopic) : decision.fallbackTopic;
+      const fallback = this.#toPendingPublish(fallbackTopic, message);
       const fallbackFailure = await this.#sender.send(fallback, record, pending.observer);
       if (fallbackFailure !== undefined) throw fallbackFailure.error;
       // Prevents a second publish if the acknowledgement has to be retried.
