@@ -56,6 +56,10 @@ export class DelayedDeliveries {
     return [...this.#timerByRecord.keys()].filter(({ blockedBy }) => blockedBy !== undefined);
   }
 
+  has(record: DeliveryRecord): boolean {
+    return this.#timerByRecord.has(record);
+  }
+
   /** Keeps `record` until `dueMs`. */
   add(record: DeliveryRecord, dueMs: number = record.dueMs): void {
     const delayMs = Math.max(0, dueMs - this.#clock.now());

@@ -121,6 +121,12 @@ export class OutageController implements DependencyWatcher {
     this.#stopProbingWith(probe, undefined);
   }
 
+  /** Whether any probe or trial matches. */
+  hasProbeOrTrialDelivery(matches: (record: DeliveryRecord) => boolean): boolean {
+    for (const probe of this.#probeByDependency.values()) if (matches(probe)) return true;
+    return this.#trialDelivery !== undefined && matches(this.#trialDelivery);
+  }
+
   /** Whether the record may run during the outage, as a probe or a trial. */
   isProbeOrTrialDelivery(record: DeliveryRecord): boolean {
     for (const probe of this.#probeByDependency.values()) if (probe === record) return true;

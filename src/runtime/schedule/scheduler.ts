@@ -339,7 +339,12 @@ export class Scheduler {
   #takeReadyDelivery(): DeliveryRecord | undefined {
     const { outage } = this.#options;
     if (!outage.isAnyDependencyDown) return this.#readyDeliveries.take();
-    const probe = this.#readyDeliveries.takeFirstIgnoringQuota((record) => outage.isProbeOrTrialDelivery(record));
+    // The queue grows during an outage, so it is searched only if a probe can be in it.
+    const mayBeReady = (record: DeliveryRecord): boolean =>
+      record.state !== 'running' && !this.#delayedDeliveries.has(record);
+    const probe = outage.hasProbeOrTrialDelivery(mayBeReady)
+      ? this.#readyDeliveries.takeFirstIgnoringQuota((record) => outage.isProbeOrTrialDelivery(record))
+      : undefined;
     if (probe !== undefined || !outage.needsTrialDelivery) return probe;
     const trial = this.#readyDeliveries.takeFirstWithinQuota((record) => outage.isTrialCandidate(record));
     if (trial !== undefined) outage.beginTrialDelivery(trial);
