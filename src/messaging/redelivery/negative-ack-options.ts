@@ -7,7 +7,7 @@ import type { Clock } from '../../ports/clock.js';
 
 /** @advanced */
 export interface NegativeAckTrackerOptions {
-  readonly clock: Pick<Clock, 'now' | 'setTimer'>;
+  readonly clock: Pick<Clock, 'now' | 'setTimer'> & Partial<Pick<Clock, 'elapsedMs'>>;
   /**
    * Requests redelivery of whole entries, with one id each. `batchIndex` is -1 if several messages of the entry
    * were held. Resolve once the request is sent. A rejection means that nothing was sent; the tracker retries after

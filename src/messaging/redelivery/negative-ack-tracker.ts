@@ -3,7 +3,6 @@ import type { Backoff } from '../../core/outcome/backoff.js';
 import { PulseworkError, catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
 import { Alarm } from '../../core/base/timers.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import type { Clock } from '../../ports/clock.js';
 import { NackedEntries } from './nacked-entries.js';
 import {
   NEGATIVE_ACK_TRACKER_DEFAULTS,
@@ -26,6 +25,8 @@ export interface HeldMessage {
 
 /** An empty tracker frees its arrays if their capacity exceeds this. */
 const MAX_CAPACITY_WHEN_EMPTY = 1_024;
+/** Smaller differences between the wall clock and elapsed time are rounding or drift. */
+const MIN_CLOCK_STEP_MS = 100;
 
 /**
  * Delays redelivery by id. Each entry is pending until due, in flight while its request is made, then gone. All
@@ -33,7 +34,7 @@ const MAX_CAPACITY_WHEN_EMPTY = 1_024;
  * @advanced
  */
 export class NegativeAckTracker {
-  readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
+  readonly #clock: NegativeAckTrackerOptions['clock'];
   readonly #redeliver: (ids: readonly MessageId[]) => Promise<void>;
   readonly #delayMs: number;
   readonly #backoff: Backoff | undefined;
@@ -49,6 +50,9 @@ export class NegativeAckTracker {
   #timerDueMs = Infinity;
   /** The last request number. Never reused, so that a late response cannot affect newer entries. */
   #lastRequestId = 0;
+  /** How far the wall clock has been stepped forward. Stored due times exclude it, so that a step shortens no delay. */
+  #clockStepsMs = 0;
+  #wallClockLeadMs = Infinity;
   #closed = false;
 
   /** @throws ConfigurationError naming every option that is wrong. */
@@ -75,7 +79,8 @@ export class NegativeAckTracker {
 
   /** When the next pending entry is due, epoch milliseconds; undefined when none is pending. */
   get nextDueMs(): number | undefined {
-    return this.#entries.nextDueMs;
+    const dueMs = this.#entries.nextDueMs;
+    return dueMs === undefined ? undefined : dueMs + this.#measureClockSteps();
   }
 
   /** Whether the message is pending or in flight. Without a batch index, matches any message of the entry. */
@@ -90,7 +95,8 @@ export class NegativeAckTracker {
 
   /** Returns the pending entries, unordered. O(size). */
   pending(): HeldMessage[] {
-    return this.#entries.pending();
+    const stepsMs = this.#measureClockSteps();
+    return this.#entries.pending().map(({ id, dueMs }) => ({ id, dueMs: dueMs + stepsMs }));
   }
 
   /**
@@ -101,7 +107,7 @@ export class NegativeAckTracker {
   add(id: MessageId, dueMs: number): void {
     if (!Number.isFinite(dueMs)) throw new RangeError(`dueMs must be epoch milliseconds, got ${describeValue(dueMs)}`);
     if (this.#closed) return;
-    this.#entries.schedule(id, dueMs);
+    this.#entries.schedule(id, dueMs - this.#measureClockSteps());
     this.#setTimer();
   }
 
@@ -183,18 +189,31 @@ export class NegativeAckTracker {
     else this.#entries.addBatchIndex(id);
   }
 
+  #measureClockSteps(): number {
+    const nowMs = this.#clock.now();
+    const leadMs = nowMs - (this.#clock.elapsedMs?.() ?? nowMs);
+    const stepMs = Math.round(leadMs - this.#wallClockLeadMs);
+    if (stepMs >= MIN_CLOCK_STEP_MS) this.#clockStepsMs += stepMs;
+    this.#wallClockLeadMs = leadMs;
+    return this.#clockStepsMs;
+  }
+
+  #steadyNow(): number {
+    return this.#clock.now() - this.#measureClockSteps();
+  }
+
   /** Sets one timer for the earliest due time. Cancelling an entry may cause a harmless early wake-up. */
   #setTimer(): void {
     const dueMs = this.#entries.nextDueMs ?? Infinity;
     if (this.#timerDueMs <= dueMs && dueMs !== Infinity) return;
     this.#timerDueMs = dueMs;
     if (dueMs === Infinity) this.#alarm.cancel();
-    else this.#alarm.set(Math.min(dueMs - this.#clock.now(), Number.MAX_SAFE_INTEGER));
+    else this.#alarm.set(Math.min(dueMs - this.#steadyNow(), Number.MAX_SAFE_INTEGER));
   }
 
   #onTimer(): void {
     this.#timerDueMs = Infinity;
-    const nowMs = this.#clock.now();
+    const nowMs = this.#steadyNow();
     let room = MAX_IDS_PER_TICK;
     while (room > 0) {
       const requested = this.#redeliverDueEntries(nowMs, Math.min(room, this.#maxIdsPerRequest));
@@ -218,7 +237,7 @@ export class NegativeAckTracker {
         this.#onRequestSucceeded?.();
       },
       (error: unknown) => {
-        this.#entries.reschedule(slots, request, this.#clock.now() + this.#requestRetryDelayMs);
+        this.#entries.reschedule(slots, request, this.#steadyNow() + this.#requestRetryDelayMs);
         this.#setTimer();
         if (!this.#closed) this.#onRequestFailed?.(toError(error), ids);
       },

@@ -275,3 +275,23 @@ describe('the nack tracker', () => {
     expect(bench.requests.map(({ afterMs }) => afterMs)).toEqual([100, 200, 700]);
   });
 });
+
+it('a forward step of the wall clock shortens no nack delay', async () => {
+  const time = new FakeClock(0);
+  let stepMs = 0;
+  const requestedAtMs: number[] = [];
+  const tracker = new NegativeAckTracker({
+    clock: { now: () => time.now() + stepMs, elapsedMs: () => time.elapsedMs(), setTimer: time.setTimer.bind(time) },
+    redeliver: async () => void requestedAtMs.push(time.now()),
+  });
+  tracker.add(idOf(1), 1_000);
+  tracker.add(idOf(2), 600_000);
+
+  stepMs = 3_600_000;
+  tracker.add(idOf(3), stepMs + 5_000);
+  await time.advanceBy(5_000);
+  expect(tracker.pending()).toMatchObject([{ dueMs: stepMs + 600_000 }]);
+  await time.advanceBy(600_000);
+
+  expect(requestedAtMs).toEqual([1_000, 5_000, 600_000]);
+});
