@@ -250,7 +250,7 @@ export class PendingAcks {
   #addPending(transaction: string, parts: readonly EntryOrBatchSubset[]): void {
     const known = this.#acksByTransaction.get(transaction);
     if (known === undefined) this.#acksByTransaction.set(transaction, [...parts]);
-    else known.push(...parts);
+    else for (const part of parts) known.push(part);
   }
 
   #removePending(transaction: string): TransactionPendingAcks {

@@ -91,7 +91,7 @@ export class PendingChanges {
 
   /** Appends later changes, preserving their order. */
   appendAll(later: PendingChanges): void {
-    this.queuedWrites.push(...later.queuedWrites);
+    for (const write of later.queuedWrites) this.queuedWrites.push(write);
     for (const cursor of later.movedCursors) this.movedCursors.add(cursor);
     for (const page of later.pages) this.pages.add(page);
     for (const part of later.parts) this.parts.add(part);
