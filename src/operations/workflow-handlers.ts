@@ -30,17 +30,22 @@ export class WorkflowHandlers {
     check.throwIfAny();
     this.store = workflows?.store;
     this.#options = workflows;
-    const ascending = this.declaredWorkflows.toSorted((a, b) => a.options.version - b.options.version);
-    const newest = [...new Map(ascending.map(({ name, options }) => [name, options]))];
+    const newestFirst = this.declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);
+    const names = [...new Set(this.declaredWorkflows.map(({ name }) => name))];
     const host = (): ClientHost => {
       if (this.#clientHost === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the workflow store is not open');
       return this.#clientHost;
     };
-    this.triggerHandlers = newest.flatMap(([name, { triggers = [] }]) =>
-      createTriggerHandlers(name, triggers, host, workflows?.redact),
+    this.triggerHandlers = names.flatMap((name) =>
+      createTriggerHandlers(
+        name,
+        newestFirst.filter((each) => each.name === name),
+        host,
+        workflows?.redact,
+      ),
     );
     this.allHandlers = [
-      ...newest.map(([name]) => createEventHandler(name, host, workflows?.redact, codec)),
+      ...names.map((name) => createEventHandler(name, host, workflows?.redact, codec)),
       ...this.triggerHandlers,
     ];
   }

@@ -7,6 +7,7 @@ import { pollTimersByStore } from '../ports/poll-timers.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
 import { TimedCalls } from '../runtime/base/timed-calls.js';
 import type { ActivationDependencies } from './base/activation-dependencies.js';
+import { hasTriggerRecord, TRIGGER_RECORD_PREFIX } from './intake/trigger-forwarding.js';
 import { ActivationScheduler } from './worker/activation-scheduler.js';
 import type { StepCommand } from './replay/commands/step.js';
 import { createEventHandler } from './intake/event-handler.js';
@@ -119,7 +120,15 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
     this.names = [...new Set(instantiatedWorkflows.workflows.map(({ name }) => name))];
     const versions = instantiatedWorkflows.workflows.map(({ name, options: { version } }) => ({ name, version }));
-    this.registered = [...versions, ...controllerRecordVersions(this.names), ...versions.map(queryRecordVersionOf)];
+    const triggerRecords = instantiatedWorkflows.workflows
+      .filter(hasTriggerRecord)
+      .map(({ name, options: { version } }) => ({ name: TRIGGER_RECORD_PREFIX + name, version }));
+    this.registered = [
+      ...versions,
+      ...controllerRecordVersions(this.names),
+      ...triggerRecords,
+      ...versions.map(queryRecordVersionOf),
+    ];
     this.changes = options.store.changes;
     this.endNotifier = new WorkflowEndNotifier(this.changes);
     this.directEventWriter = new DirectEventWriter(this, context.publishers);
@@ -177,12 +186,18 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   }
 
   #createHandlers(name: string): RuntimeExtension['handlers'] {
-    const triggers = this.newest(name)?.options.triggers ?? [];
+    const triggers = this.versions(name).flatMap(({ options }) => options.triggers ?? []);
     if (triggers.some(({ kind }) => kind === 'signal'))
       this.#triggerLagByWorkflow.set(name, new TriggerLagTracker(this.clock));
     return [
       createEventHandler(name, () => this, this.redact, this.outgoing.audience?.workflowCodec),
-      ...createTriggerHandlers(name, triggers, () => this, this.redact, this.#triggerLagByWorkflow.get(name)),
+      ...createTriggerHandlers(
+        name,
+        this.versions(name),
+        () => this,
+        this.redact,
+        this.#triggerLagByWorkflow.get(name),
+      ),
     ];
   }
 

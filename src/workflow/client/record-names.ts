@@ -1,6 +1,7 @@
 // The names under which a workflow type keeps records in the store. The workers that register the type own them.
 import type { WorkflowKey, WorkflowVersion } from '../../ports/workflow-store.js';
 import { CONTROLLER_FORMAT_VERSION } from '../events/controller-record.js';
+import { TRIGGER_RECORD_PREFIX } from '../intake/trigger-forwarding.js';
 import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
 import { SCHEDULE_RECORD_PREFIX } from '../schedules/schedule-state.js';
 import { queryRecordVersionOf } from './remote-query.js';
@@ -30,5 +31,5 @@ export function queryNameOf(workflow: string): string {
 
 /** Schedules come first, because they create the others. */
 export function recordNamesOf(workflow: string): readonly string[] {
-  return [...controllerNamesOf(workflow), workflow, queryNameOf(workflow)];
+  return [...controllerNamesOf(workflow), TRIGGER_RECORD_PREFIX + workflow, workflow, queryNameOf(workflow)];
 }

@@ -17,7 +17,7 @@ import {
 import { WAKE_ONLY_MARKER_TIME, barrierMarkerSentMs } from '../events/marker-event.js';
 import { storePublishedEvent } from './call-receipts.js';
 import { deadLetterReason, isStoreDown, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
-import { messageIdentityOf } from './trigger-handlers.js';
+import { messageIdentityOf } from './trigger-events.js';
 
 const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */

@@ -1,5 +1,6 @@
 // The controllers that a worker runs for each of its workflow types.
 import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { TRIGGER_RECORD_PREFIX, createTriggerController } from '../intake/trigger-forwarding.js';
 import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
 import { createStartOrderController, hasNoRunningWorkflow } from '../limits/start-order.js';
 import { createLimiterController, isLimiterUnused } from '../limits/limiter.js';
@@ -15,6 +16,8 @@ export function createControllerActivation(
   key: WorkflowKey,
   deps: ControllerDependencies & IntakeDependencies,
 ): AnyControllerActivation | undefined {
+  if (key.name.startsWith(TRIGGER_RECORD_PREFIX))
+    return new ControllerActivation(key, deps, createTriggerController(key, deps), () => false);
   if (key.name.startsWith(SCHEDULE_RECORD_PREFIX))
     return new ControllerActivation(key, deps, createScheduleController(key, deps), isScheduleDeleted);
   if (key.name.startsWith(LIMITER_RECORD_PREFIX))

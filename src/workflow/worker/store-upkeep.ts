@@ -1,20 +1,31 @@
 // A worker's hourly pass over the records of its own workflow types. Other services may share the store.
 import { toError } from '../../core/base/errors.js';
 import { days, hours } from '../../core/base/options.js';
+import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
+import { findVersion } from '../define/runnable-workflow.js';
+import {
+  hasTriggerRecord,
+  registerTriggers,
+  TRIGGER_RECORD_PREFIX,
+  TRIGGER_IDLE_TURN_MS,
+} from '../intake/trigger-forwarding.js';
 import { controllerIdleLimitMs } from './controller-activation.js';
 import { WAITER_PAGE_RECORD_NAME, waiterPagesOf } from '../limits/waiter-queue.js';
-import { listStoredRecords, removeRecord, type CallStore } from '../events/stored-records.js';
+import { listStoredRecords, removeRecord, withoutCodec, type CallStore } from '../events/stored-records.js';
 import { controllerNamesOf, queryNameOf, recordNamesOf } from '../client/record-names.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { purgeRecords, purgeExpiredWorkflows } from './retention.js';
 
 /** Finished workflows may outlive `retentionMs` by this much. */
 const UPKEEP_INTERVAL_MS = hours(1);
-const PURGE_BATCH_SIZE = 1_000;
 /** Nobody waits for a query of this age. */
 const ABANDONED_RECORD_AGE_MS = days(1);
 
-type Dependencies = Pick<ActivationDependencies, 'storeOnce' | 'clock' | 'logger' | 'names' | 'wake' | 'turn'> & {
+type Dependencies = Pick<
+  ActivationDependencies,
+  'storeOnce' | 'clock' | 'logger' | 'names' | 'wake' | 'turn' | 'versions'
+> & {
   readonly retentionMs: number;
 };
 
@@ -36,10 +47,13 @@ export class StoreUpkeep {
     if (nowMs < this.#nextPassMs) return;
     this.#nextPassMs = Infinity;
     try {
+      for (const workflow of names.flatMap((name) => this.#deps.versions(name)).filter(hasTriggerRecord))
+        await registerTriggers(workflow, this.#deps);
       await this.#purgeFinished(nowMs);
       for (const name of names) {
         await this.#wakeIdleControllers(name, nowMs);
         await this.#removeAbandonedRecords(name, nowMs);
+        await this.#removeTriggersOfGoneVersions(name, nowMs);
       }
       this.#nextPassMs = nowMs + UPKEEP_INTERVAL_MS;
     } catch (error) {
@@ -56,9 +70,50 @@ export class StoreUpkeep {
     const { names: own, retentionMs } = this.#deps;
     // Nothing reads a page that has ended, and older releases do not mark its type.
     const names = [...own.flatMap(recordNamesOf), WAITER_PAGE_RECORD_NAME];
-    const request = { names, nowMs, endedBeforeMs: nowMs - retentionMs, limit: PURGE_BATCH_SIZE };
-    while ((await this.#callStore('purging finished workflows', (store) => store.purge(request))) >= PURGE_BATCH_SIZE)
-      await this.#deps.turn();
+    const pass = {
+      callStore: this.#callStore,
+      nowMs,
+      endedBeforeMs: nowMs - retentionMs,
+      turn: () => this.#deps.turn(),
+    };
+    await purgeRecords(
+      names.filter((name) => !own.includes(name)),
+      pass,
+    );
+    for (const name of own) await purgeExpiredWorkflows(name, pass);
+  }
+
+  /** After a rollback, workers forward trigger messages until the version has neither a worker nor an unfinished run. */
+  async #removeTriggersOfGoneVersions(workflow: string, nowMs: number): Promise<void> {
+    for await (const page of listStoredRecords(this.#callStore, { name: TRIGGER_RECORD_PREFIX + workflow }))
+      for (const { name, id, version, runStartedMs } of page) {
+        const isOwn = findVersion(this.#deps.versions(workflow).filter(hasTriggerRecord), version) !== undefined;
+        if (
+          isOwn ||
+          runStartedMs > nowMs - 2 * TRIGGER_IDLE_TURN_MS ||
+          (await this.#hasUnfinishedRun(workflow, version))
+        )
+          continue;
+        const { length: count } = await this.#callStore('reading workflow events', (store) =>
+          withoutCodec(store).inbox({ name, id }, 0),
+        );
+        const isRemoved = await this.#callStore(
+          'deleting a record',
+          async (store) => store.delete && removeRecord(store, { name, id }, nowMs),
+        );
+        if (isRemoved === true && count > 0)
+          this.#deps.logger.warn(
+            'forwarded trigger messages deleted: their version has no worker and no unfinished run',
+            { workflow, version, count },
+          );
+      }
+  }
+
+  async #hasUnfinishedRun(name: string, version: number): Promise<boolean> {
+    for (const status of WORKFLOW_STATUSES.filter((each) => !hasEnded(each)))
+      for await (const page of listStoredRecords(this.#callStore, { name, status }))
+        if (page.some((record) => record.version === version)) return true;
+    return false;
   }
 
   /** A turn deletes an unused controller, and encodes the state of any other with the current key. */

@@ -1,0 +1,115 @@
+// Turns a message into the events that triggers describe, and stores them.
+import { describeValue } from '../../core/base/errors.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import { FIRST_PUBLISH_TIME_PROPERTY } from '../../core/message/origin.js';
+import { toStoredValue } from '../define/plain-value.js';
+import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, type WorkflowTrigger } from '../define/triggers.js';
+import { isStringMap, type EventMessage } from '../events/event-message.js';
+import { storeEvent, deadLetterReason, type IntakeDependencies } from './event-intake.js';
+import { anyVersionPermitsIdReuse } from './id-reuse.js';
+
+/** Stores the events of one message. @returns why one of them was rejected. @throws store errors */
+export async function storeTriggerEvents(
+  name: string,
+  given: readonly EventMessage[],
+  message: Delivery,
+  deps: IntakeDependencies,
+): Promise<Error | undefined> {
+  const events = anyVersionPermitsIdReuse(deps.versions(name)) ? mergeIntoSignalWithStart(given) : given;
+  const stored = new Set<string>();
+  try {
+    for (const event of events) {
+      const result = await storeEvent(name, event, deps.telemetry.contextOf(message.properties), deps);
+      const reason = deadLetterReason(name, event, result);
+      if (reason !== undefined) return reason;
+      // Beside a signal, a start is expected to find its workflow.
+      if (result.kind === 'stored' && result.ignoreReason === 'exists' && events.every(isPlainStart))
+        deps.logger.info('workflow not started: its id exists; use a new id, delete the workflow or set "idReuse"', {
+          workflow: name,
+          id: event.id,
+          topic: message.topic,
+        });
+      stored.add(event.id);
+    }
+    return undefined;
+  } finally {
+    // A workflow that is woken between its start and its signal could end without the signal.
+    for (const id of stored) deps.wake({ name, id }, false);
+  }
+}
+
+/** @throws the errors of plugins */
+export function applyCreationHooks(
+  name: string,
+  events: readonly EventMessage[],
+  { properties }: Delivery,
+  { outgoing }: IntakeDependencies,
+): readonly EventMessage[] {
+  return events.map((event) => outgoing.audience?.creationHooks?.applyToEvent(name, event, properties) ?? event);
+}
+
+function isPlainStart(event: EventMessage): boolean {
+  return event.kind === 'start' && event.signal === undefined;
+}
+
+/** A run could end between a start and its signal. As one event, the signal then begins the next run. */
+function mergeIntoSignalWithStart(events: readonly EventMessage[]): EventMessage[] {
+  return events.flatMap((event): EventMessage[] => {
+    const siblings = events.filter(({ id }) => id === event.id);
+    if (event.kind === 'start') return siblings.some(({ kind }) => kind === 'signal') ? [] : [event];
+    const start = siblings.find((sibling) => sibling.kind === 'start');
+    if (start === undefined || event.kind !== 'signal') return [event];
+    const { eventId, name = '', payload } = event;
+    return [{ ...start, signal: { eventId, name, payload } }];
+  });
+}
+
+/** @throws the errors of the trigger's functions */
+export function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | undefined {
+  const id = trigger.id(message);
+  if (id === undefined) return undefined;
+  requireString('id', id);
+  if (trigger.kind === 'signal') {
+    const eventId = (trigger.eventId ?? messageIdentityOf)(message);
+    requireString('eventId', eventId);
+    const payload = toStoredValue((trigger.payload ?? payloadOf)(message), `signal ${JSON.stringify(trigger.signal)}`);
+    return { v: 1, id, kind: 'signal', name: trigger.signal, eventId, payload };
+  }
+  const attributes = trigger.attributes?.(message) ?? {};
+  if (!isStringMap(attributes))
+    throw new TypeError('the "attributes" function of a trigger must return an object with string values');
+  const input = toStoredValue((trigger.input ?? payloadOf)(message), 'the workflow input');
+  return {
+    v: 1,
+    id,
+    kind: 'start',
+    eventId: messageIdentityOf(message),
+    pulseworkCause: causeOf(message),
+    input,
+    attributes: { ...attributes, [TRIGGER_TOPIC_SEARCH_ATTRIBUTE]: message.topic },
+  };
+}
+
+function payloadOf({ payload }: Delivery): unknown {
+  return payload;
+}
+
+/** Includes the publish time, because a recreated topic can reuse message ids. */
+export function messageIdentityOf({ topic, properties, originId, publishTimeMs }: Delivery): string {
+  const firstPublishTime = properties[FIRST_PUBLISH_TIME_PROPERTY] ?? publishTimeMs;
+  return `${topic}/${properties['pulsework-message-id'] ?? `${originId}/${firstPublishTime}`}`;
+}
+
+/** An operator who sends a message again asks for new work, which needs new idempotency keys. */
+function causeOf(message: Delivery): string | undefined {
+  const { properties, publishTimeMs } = message;
+  if (properties['pulsework-redrives'] !== undefined) return undefined;
+  return `${messageIdentityOf(message)}/${properties[FIRST_PUBLISH_TIME_PROPERTY] ?? publishTimeMs}`;
+}
+
+function requireString(name: string, value: unknown): void {
+  if (typeof value !== 'string' || value === '')
+    throw new TypeError(
+      `the "${name}" function of a trigger must return a non-empty string, got ${describeValue(value)}`,
+    );
+}

@@ -1,0 +1,193 @@
+// The broker assigns a message to a worker by its key, so a worker cannot leave it to a newer release. Each version after
+// the first therefore has a controller that describes its triggers. A worker that lacks those triggers stores a copy of
+// the message with that controller, which only workers with the version can lease.
+import { toError } from '../../core/base/errors.js';
+import { hours } from '../../core/base/options.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { EncodedPayload } from '../../core/message/codec.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
+import { findVersion, isRunnable, type DeclaredWorkflow } from '../define/runnable-workflow.js';
+import { sendCommand } from '../events/controller-commands.js';
+import type { Controller } from '../events/controller-record.js';
+import type { EventMessage } from '../events/event-message.js';
+import { shortHash } from '../replay/run-values.js';
+import type { IntakeDependencies } from './event-intake.js';
+import { messageIdentityOf, applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
+import {
+  triggerSubscriptionsOf,
+  withPayload,
+  eventsByVersion,
+  decodeForTrigger,
+  versionOfUnfinishedRun,
+  type TriggerSubscription,
+} from './trigger-versions.js';
+
+/** Followed by the workflow name. The id is the version. */
+export const TRIGGER_RECORD_PREFIX = 'pulsework/triggers/';
+/** The turns of an idle controller show that its version still has a worker. */
+export const TRIGGER_IDLE_TURN_MS: number = hours(1);
+const MAX_LISTED_VERSIONS = 1_000;
+
+interface TriggerState {
+  /** A hash of the triggers, by the name of their handler. */
+  readonly fingerprints: Readonly<Record<string, string>>;
+  /** Any other wake time means that copies may be waiting. */
+  readonly idleUntilMs?: number | undefined;
+}
+
+interface MessageCopy {
+  /** The stored form of a `CopiedMessage`. */
+  readonly message: unknown;
+  readonly handler: string;
+  readonly key: string | undefined;
+  /** The ids that the forwarding worker starts with its own version. */
+  readonly startedIds: readonly string[];
+}
+
+interface CopiedMessage {
+  readonly encoded: EncodedPayload;
+  readonly delivery: Omit<Delivery, 'signal'>;
+}
+
+export interface ForwardingPlan {
+  /** The newer versions whose triggers this process lacks. */
+  readonly targets: readonly number[];
+  /** The keys of the messages whose copies wait for a version of this process. */
+  readonly waitingKeys: ReadonlySet<string | undefined>;
+}
+
+/** No worker can have only versions older than the first. */
+export function hasTriggerRecord({ options: { version, triggers = [] } }: DeclaredWorkflow): boolean {
+  return version > 1 && triggers.length > 0;
+}
+
+export function triggerRecordKey(name: string, version: number): WorkflowKey {
+  return { name: TRIGGER_RECORD_PREFIX + name, id: String(version) };
+}
+
+/** Tells older workers about the triggers. @throws store errors */
+export async function registerTriggers(
+  workflow: DeclaredWorkflow,
+  deps: Pick<IntakeDependencies, 'storeOnce' | 'clock' | 'wake'>,
+): Promise<void> {
+  const { version } = workflow.options;
+  const key = triggerRecordKey(workflow.name, version);
+  const record = { version, input: stateOf(workflow), seed: 'controller', attributes: {} };
+  await deps.storeOnce('registering triggers', (store) => store.start(key, record, deps.clock.now()));
+  deps.wake(key, false);
+}
+
+function stateOf(workflow: DeclaredWorkflow): TriggerState {
+  return {
+    fingerprints: Object.fromEntries(
+      triggerSubscriptionsOf([workflow]).map((each) => [each.name, fingerprintOf(each)]),
+    ),
+  };
+}
+
+/** Covers the options of the newest version's triggers, including the source text of their functions. */
+function fingerprintOf({ versions: [newest] }: TriggerSubscription): string {
+  return shortHash(
+    newest?.triggers.map(({ topic: _topic, ...options }) => Object.entries(options).map(String).toSorted()),
+  );
+}
+
+/** @throws store errors */
+export async function planForwarding(
+  name: string,
+  subscription: TriggerSubscription,
+  deps: IntakeDependencies,
+): Promise<ForwardingPlan> {
+  const filter = { name: TRIGGER_RECORD_PREFIX + name, limit: MAX_LISTED_VERSIONS };
+  const versions = deps.versions(name);
+  const targets: number[] = [];
+  const waitingKeys = new Set<string | undefined>();
+  for (const { version, input, wakeMs } of await deps.store('reading triggers', (store) => store.list(filter))) {
+    // A record that this process cannot decode has neither field.
+    const { fingerprints, idleUntilMs } = input as Partial<TriggerState>;
+    const fingerprint = fingerprints?.[subscription.name];
+    if (fingerprint === undefined) continue;
+    if (versions.every(({ options }) => options.version < version) && fingerprint !== fingerprintOf(subscription))
+      targets.push(version);
+    if (wakeMs === idleUntilMs || findVersion(versions.filter(isRunnable), version) === undefined) continue;
+    const key = triggerRecordKey(name, version);
+    const copies = await deps.store('reading workflow events', (store) => store.inbox(key, 0));
+    for (const { payload } of copies) waitingKeys.add((payload as MessageCopy).key);
+    if (copies.length > 0) deps.wake(key, false);
+  }
+  return { targets, waitingKeys };
+}
+
+/** @throws store errors */
+export async function forwardMessage(
+  key: WorkflowKey,
+  message: Delivery,
+  { payload, key: messageKey, schema }: EncodedPayload,
+  ownEvents: readonly EventMessage[],
+  deps: IntakeDependencies,
+): Promise<void> {
+  const { signal: _signal, ...delivery } = withPayload(message, undefined);
+  const copied: CopiedMessage = { delivery, encoded: { payload, key: messageKey, schema } };
+  const command: MessageCopy = {
+    message: toStoredValue(copied, 'the message'),
+    handler: message.handler,
+    key: message.key,
+    startedIds: ownEvents.flatMap(({ kind, id }) => (kind === 'start' ? id : [])),
+  };
+  const eventId = `${message.handler}/${messageIdentityOf(message)}/${message.publishTimeMs}`;
+  await deps.store('storing a trigger message', (store) =>
+    sendCommand(store, key, { eventId, command, nowMs: deps.clock.now() }),
+  );
+}
+
+export function createTriggerController(
+  key: WorkflowKey,
+  deps: IntakeDependencies,
+): Controller<TriggerState, MessageCopy> {
+  const name = key.name.slice(TRIGGER_RECORD_PREFIX.length);
+  const workflow = findVersion(deps.versions(name), Number(key.id));
+  return async (_state, copies) => {
+    // Only a custom store that ignores the version filter grants this lease.
+    if (workflow === undefined)
+      throw new Error(`version ${key.id} of workflow "${name}" is not registered on this worker`);
+    for (const copy of copies) await applyCopy(workflow, copy, deps);
+    const idleUntilMs = deps.clock.now() + TRIGGER_IDLE_TURN_MS;
+    return { state: { ...stateOf(workflow), idleUntilMs }, nextRunAt: idleUntilMs };
+  };
+}
+
+async function applyCopy(workflow: DeclaredWorkflow, copy: MessageCopy, deps: IntakeDependencies): Promise<void> {
+  const {
+    name,
+    options: { version },
+  } = workflow;
+  const { delivery, encoded } = fromStoredValue(copy.message) as CopiedMessage;
+  const message = { ...delivery, signal: new AbortController().signal };
+  const subscription = triggerSubscriptionsOf([workflow]).find((each) => each.name === copy.handler);
+  if (subscription === undefined) return;
+  const reject = (error: Error): void =>
+    deps.logger.error(
+      'workflow trigger rejected a message that an older worker had forwarded; correct it and publish it again',
+      { workflow: name, version, topic: message.topic, messageId: message.originId, error },
+    );
+  let events: readonly EventMessage[];
+  try {
+    const [own] = await eventsByVersion(
+      subscription,
+      withPayload(message, await decodeForTrigger(subscription.first, encoded)),
+      () => encoded,
+    );
+    events = applyCreationHooks(name, own?.events ?? [], message, deps);
+  } catch (error) {
+    return reject(toError(error));
+  }
+  const selected: EventMessage[] = [];
+  for (const event of events) {
+    const running = await versionOfUnfinishedRun({ name, id: event.id }, deps);
+    const applies = running === undefined ? !copy.startedIds.includes(event.id) : running === version;
+    if (applies) selected.push(event.kind === 'start' ? { ...event, version } : event);
+  }
+  const reason = await storeTriggerEvents(name, selected, message, deps);
+  if (reason !== undefined) reject(reason);
+}

@@ -1,0 +1,146 @@
+// All versions of a workflow share their trigger subscriptions. The newest version starts runs, and each run receives
+// the signals that its own version describes.
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { EncodedPayload } from '../../core/message/codec.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { decodePayload, DecodeFailure } from '../../runtime/base/payload.js';
+import { PayloadWithRoundedIntegers } from '../../runtime/base/rounded-integers.js';
+import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
+import type { WorkflowTrigger } from '../define/triggers.js';
+import { eventTopicName, type EventMessage, type InboxMessage } from '../events/event-message.js';
+import { withoutCodec } from '../events/stored-records.js';
+import type { IntakeDependencies } from './event-intake.js';
+import { takesSignal } from './event-validation.js';
+import { eventOf } from './trigger-events.js';
+
+/** The triggers of one version on one subscription. */
+export interface VersionTriggers {
+  readonly workflow: DeclaredWorkflow;
+  readonly triggers: readonly WorkflowTrigger[];
+}
+
+export interface TriggerSubscription {
+  /** The name of the handler. */
+  readonly name: string;
+  /** Supplies the topic, its schema and the subscription's settings. */
+  readonly first: WorkflowTrigger;
+  /** Every registered version, newest first. */
+  readonly versions: readonly VersionTriggers[];
+}
+
+export interface VersionEvents extends VersionTriggers {
+  readonly events: readonly EventMessage[];
+}
+
+/** @param versions newest first */
+export function triggerSubscriptionsOf(versions: readonly DeclaredWorkflow[]): readonly TriggerSubscription[] {
+  const firstByName = new Map<string, WorkflowTrigger>();
+  for (const [i, workflow] of versions.entries())
+    for (const trigger of workflow.options.triggers ?? []) {
+      const name = handlerNameOf(workflow, trigger);
+      if (!firstByName.has(name) && (i === 0 || trigger.kind === 'signal')) firstByName.set(name, trigger);
+    }
+  return [...firstByName].map(([name, first]) => ({
+    name,
+    first,
+    versions: versions.map((workflow) => ({
+      workflow,
+      triggers: (workflow.options.triggers ?? []).filter((trigger) => handlerNameOf(workflow, trigger) === name),
+    })),
+  }));
+}
+
+function handlerNameOf(
+  { name }: DeclaredWorkflow,
+  { subscription = eventTopicName(name), topic }: WorkflowTrigger,
+): string {
+  return `${subscription}:${topic.name}`;
+}
+
+/** Reads a message with the codec and schema of another version. @throws PulseworkError PAYLOAD_UNDECODABLE */
+export async function decodeForTrigger({ topic }: WorkflowTrigger, encoded: EncodedPayload): Promise<unknown> {
+  const payload = await decodePayload(encoded, topic);
+  if (payload instanceof DecodeFailure) throw payload.error;
+  return payload instanceof PayloadWithRoundedIntegers ? payload.payload : payload;
+}
+
+/** Copies the getters of a delivery too. */
+export function withPayload(message: Delivery, payload: unknown): Delivery {
+  const { originId, position, signal } = message;
+  return { ...message, originId, position, signal, payload };
+}
+
+/** @throws the errors of the newest version that has triggers on the subscription */
+export function eventsByVersion(
+  { first, versions }: TriggerSubscription,
+  message: Delivery,
+  encoded: () => EncodedPayload,
+): Promise<VersionEvents[]> {
+  const read = async (trigger: WorkflowTrigger): Promise<Delivery> =>
+    trigger.topic.schema === first.topic.schema
+      ? message
+      : withPayload(message, await decodeForTrigger(trigger, encoded()));
+  return Promise.all(
+    versions.map(async ({ workflow, triggers }, i) => {
+      const active = triggers.filter(({ kind }) => i === 0 || kind === 'signal');
+      try {
+        const own = active[0] === undefined ? message : await read(active[0]);
+        return { workflow, triggers, events: active.flatMap((trigger) => eventOf(trigger, own) ?? []) };
+      } catch (error) {
+        if (triggers.includes(first)) throw error;
+        // The message may have a form that only the newest triggers can read, so those stand in.
+        return { workflow, triggers: [], events: [] };
+      }
+    }),
+  );
+}
+
+/**
+ * Selects the events that apply to the runs that exist now.
+ * @param forwardedTo the versions that receive a copy of the message, and signal their runs themselves
+ */
+export async function selectEvents(
+  name: string,
+  [newest, ...older]: readonly VersionEvents[],
+  forwardedTo: readonly number[],
+  deps: Pick<IntakeDependencies, 'store'>,
+): Promise<readonly EventMessage[]> {
+  const latest = newest?.events ?? [];
+  if (older.length === 0 && forwardedTo.length === 0) return latest;
+  const selected: EventMessage[] = latest.filter(({ kind }) => kind === 'start');
+  const signals = [...latest, ...older.flatMap(({ events }) => events)].filter(({ kind }) => kind === 'signal');
+  for (const id of new Set(signals.map((event) => event.id))) {
+    const version = await versionOfUnfinishedRun({ name, id }, deps);
+    if (version !== undefined && forwardedTo.includes(version)) continue;
+    selected.push(
+      ...signalsForRun(
+        id,
+        older.find(({ workflow }) => workflow.options.version === version),
+        latest,
+      ),
+    );
+  }
+  return selected;
+}
+
+export async function versionOfUnfinishedRun(
+  key: WorkflowKey,
+  deps: Pick<IntakeDependencies, 'store'>,
+): Promise<number | undefined> {
+  const record = await deps.store('reading a workflow', (store) => withoutCodec(store).get(key));
+  return record === undefined || hasEnded(record.status) ? undefined : record.version;
+}
+
+/** An older version may leave its triggers to the newest one. */
+function signalsForRun(
+  id: string,
+  own: VersionEvents | undefined,
+  latest: readonly EventMessage[],
+): readonly EventMessage[] {
+  const isForRun = (event: EventMessage): event is InboxMessage => event.kind === 'signal' && event.id === id;
+  if (own === undefined) return latest.filter(isForRun);
+  if (own.events.some(isForRun)) return own.events.filter(isForRun);
+  const described = new Set(own.triggers.flatMap((trigger) => (trigger.kind === 'signal' ? trigger.signal : [])));
+  return latest.filter(isForRun).filter(({ name = '' }) => !described.has(name) && takesSignal(own.workflow, name));
+}
