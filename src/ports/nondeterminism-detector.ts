@@ -7,6 +7,8 @@ export interface NondeterministicCall {
   readonly deterministicAlternative: string;
   /** File and line of the caller, where it is known: `order.ts:12`. */
   readonly sourceLocation: string | undefined;
+  /** The name of the innermost class whose constructor or field initialiser led to the call. */
+  readonly constructedClass?: string | undefined;
 }
 
 /** Follows the promises of one workflow execution. Their rejections never reach the process as unhandled. */

@@ -20,6 +20,7 @@ interface GuardedGlobal {
   readonly always?: true | undefined;
 }
 
+const MAX_FRAMES_TO_CONSTRUCTOR = 10;
 const USE_STEP_HINT = 'flow.step() for external calls';
 const USE_RANDOM_HINT = 'flow.random() or flow.uuid()';
 
@@ -137,8 +138,14 @@ function reportGlobalUse(
   if (report === undefined) return;
   if (always !== true && isLibraryCode(framesOf(captureStack(1, replacement))[0])) return;
   const sourceLocation = sourceLocationOf(captureStack(1, replacement).stack);
+  const construction = framesOf(captureStack(MAX_FRAMES_TO_CONSTRUCTOR, replacement)).find((frame) =>
+    frame.isConstructor(),
+  );
+  const constructedClass = construction?.getFunctionName() ?? undefined;
   // Do not report globals used by the reporter itself.
-  reporterStorage.run(undefined, () => report({ expression, deterministicAlternative, sourceLocation }));
+  reporterStorage.run(undefined, () =>
+    report({ expression, deterministicAlternative, sourceLocation, constructedClass }),
+  );
 }
 
 function isLibraryCode(caller: NodeJS.CallSite | undefined): boolean {

@@ -7,6 +7,7 @@ import { WorkflowClient } from './client/workflow-client.js';
 import { runQuery } from './worker/query.js';
 import type { ProgressEvent, ProgressOptions } from './base/progress-feed.js';
 import { WorkflowEngine } from './workflow-engine.js';
+import { guardConstruction } from './define/determinism.js';
 import { instantiateWorkflows, type InstantiatedWorkflows } from './define/workflow-plans.js';
 import {
   resolveWorkflowsOptions,
@@ -41,7 +42,11 @@ export class Workflows extends WorkflowClient {
       let machine!: WorkflowEngine;
       await addExtension((context) => {
         warnOfMistakes(bound, context);
-        machine = new WorkflowEngine(resolved, bound, withStoreTime(context));
+        machine = new WorkflowEngine(
+          resolved,
+          withGuardedConstruction(bound, resolved, context),
+          withStoreTime(context),
+        );
         opened = [];
         return machine;
       });
@@ -66,6 +71,24 @@ export class Workflows extends WorkflowClient {
   events(options: ProgressOptions = {}): AsyncIterableIterator<ProgressEvent> {
     return this.#engine.feed.listen(options);
   }
+}
+
+/** Only a test kit blocks these calls. A worker warns, because earlier releases ran such workflows. */
+function withGuardedConstruction(
+  bound: InstantiatedWorkflows,
+  { determinismGuard, globalGuard: testGuard, uninstantiatedWorkflows }: ResolvedWorkflowsOptions,
+  { options, globalGuard }: ExtensionContext,
+): InstantiatedWorkflows {
+  if (determinismGuard === 'off') return bound;
+  const kind = testGuard === undefined ? 'warn' : determinismGuard;
+  const workflows = bound.workflows.map((workflow, index) => {
+    const declared = { name: workflow.name, workflowClass: uninstantiatedWorkflows[index]?.workflowClass };
+    return {
+      ...workflow,
+      method: guardConstruction(declared, () => workflow.method(), kind, globalGuard, options.logger),
+    };
+  });
+  return { ...bound, workflows };
 }
 
 function warnOfMistakes({ warnings }: InstantiatedWorkflows, { options, globalGuard }: ExtensionContext): void {

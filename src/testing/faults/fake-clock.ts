@@ -32,6 +32,8 @@ const ADVANCE_UNTIL_OPTIONS = {
  * await clock.advanceBy(60_000);
  */
 export class FakeClock implements Clock {
+  /** Grows while a test advances the clock. @internal */
+  activityCount: number = 0;
   #nowMs: number;
   /** Sorted by due time; equal times in the order they were set. */
   readonly #timers: FakeTimer[] = [];
@@ -81,11 +83,13 @@ export class FakeClock implements Clock {
     check.required({ ms }, { ms: 'a duration in milliseconds' });
     check.durationMs('ms', ms);
     check.throwIfAny();
+    this.activityCount++;
     const targetMs = this.#nowMs + ms;
     await settlePromises();
     for (let timer = this.#timers[0]; timer !== undefined && timer.dueMs <= targetMs; timer = this.#timers[0]) {
       this.#timers.shift();
       this.#nowMs = Math.max(this.#nowMs, timer.dueMs);
+      this.activityCount++;
       timer.callback();
       await settlePromises();
     }

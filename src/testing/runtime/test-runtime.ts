@@ -20,6 +20,7 @@ import { TestTopicReader } from './test-topic-reader.js';
 import { planTestRuntime, type TestConfig } from './test-runtime-options.js';
 import { RecordingBrokerStore } from './recording-broker-store.js';
 import { mistakesOnlyLogger } from './visible-mistakes.js';
+import { advanceForStalledCalls, settleDuringQueriesAndUpdates } from './workflow-calls.js';
 
 /** Closing advances time slowly enough that calls under 30 real milliseconds never time out. */
 const CLOCK_STEPS_PER_CALL_TIMEOUT = 30;
@@ -70,12 +71,14 @@ export async function testRuntime(given: RuntimeOptions['handlers'] | TestConfig
     getActivityCount: activity,
     callTimeoutMs,
     workflows,
+    usesRealStores: (given as TestConfig).realStores === true || config.workflows?.store.name !== 'memory',
     rejectPendingLateReferences: registerTestClock(clock),
   });
 }
 
 interface TestRuntimeDependencies extends TestKitDependencies {
   readonly callTimeoutMs: number;
+  readonly usesRealStores: boolean;
   readonly workflows: Workflows | undefined;
   readonly rejectPendingLateReferences: () => void;
 }
@@ -89,7 +92,9 @@ export class TestRuntime extends TestKit implements AsyncDisposable {
     super(deps);
     this.runtime = runtime;
     this.#deps = deps;
-    if (deps.workflows !== undefined) this.#runClockDuringQueriesAndUpdates(deps.workflows);
+    if (deps.workflows === undefined) return;
+    settleDuringQueriesAndUpdates(deps.workflows, this);
+    if (!deps.usesRealStores) advanceForStalledCalls(deps.workflows, this, () => runtime.state !== 'running');
   }
 
   /** The workflow API. Await `settled` or `advanceBy` before a result. @throws PulseworkError ILLEGAL_STATE */
@@ -114,17 +119,5 @@ export class TestRuntime extends TestKit implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  /** A query or update runs workflow code, which needs turns of the clock while the test awaits the answer. */
-  #runClockDuringQueriesAndUpdates(workflows: Workflows): void {
-    for (const method of ['query', 'runUpdate'] as const) {
-      const request = workflows[method].bind(workflows) as (...args: unknown[]) => Promise<unknown>;
-      const settling = (...args: unknown[]): Promise<unknown> => {
-        void this.settled();
-        return request(...args);
-      };
-      Object.assign(workflows, { [method]: settling });
-    }
   }
 }

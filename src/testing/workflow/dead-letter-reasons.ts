@@ -1,14 +1,19 @@
-// Reads why the events of a workflow were dead-lettered.
+// Reads why the events and trigger messages of a workflow were dead-lettered.
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
-import type { MessageProperties } from '../../core/message/properties.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 
 export async function deadLetterReasons(
   broker: EmbeddedBroker,
   workflow: string,
-  read: (topic: string) => Promise<readonly { readonly properties: MessageProperties }[]>,
+  read: (topic: string) => Promise<readonly ReceivedMessage[]>,
+  triggerLetterTopics: readonly string[] = [],
 ): Promise<readonly string[]> {
-  const topic = `${eventTopicName(workflow)}-${EVENT_SUBSCRIPTION}-DLQ`;
-  if (!broker.topics().includes(broker.fullName(topic))) return [];
-  return (await read(topic)).map(({ properties }) => properties['pulsework-reason'] ?? '');
+  const eventLetterTopic = broker.fullName(`${eventTopicName(workflow)}-${EVENT_SUBSCRIPTION}-DLQ`);
+  const letters: ReceivedMessage[] = [];
+  for (const topic of new Set([eventLetterTopic, ...triggerLetterTopics]))
+    if (broker.hasTopic(topic)) letters.push(...(await read(topic)));
+  return letters
+    .sort((a, b) => a.publishTimeMs - b.publishTimeMs)
+    .map(({ properties }) => properties['pulsework-reason'] ?? '');
 }

@@ -7,13 +7,14 @@ import { checkOptions, option, type OptionTable } from '../../core/base/option-t
 import { OptionChecker, days, hours, minutes, seconds } from '../../core/base/options.js';
 import { isTopic, type Topic } from '../../core/message/topic.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
+import { planApplication } from '../../operations/application-plan.js';
 import { startApplication } from '../../operations/start-application.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Telemetry } from '../../ports/telemetry.js';
 import type { DueWorkflow, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import type { Runtime } from '../../runtime/runtime.js';
+import type { DrainReport, Runtime } from '../../runtime/runtime.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
@@ -52,6 +53,7 @@ import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
 import { LastWarningRecorder, describeUnfinishedWorkflow } from './unfinished-workflow.js';
 import { readTopic } from '../runtime/read-topic.js';
+import { advanceForStalledCalls, settleDuringQueriesAndUpdates } from '../runtime/workflow-calls.js';
 import { StepRunTracker, type StepRunRecord } from './step-run-tracker.js';
 import { withStepStubs } from './stubbed-workflows.js';
 
@@ -132,6 +134,7 @@ export class WorkflowTest implements AsyncDisposable {
   #simulatedWorker: { readonly runtime: Runtime; readonly workflows: Workflows; readonly end: () => void } | undefined;
   readonly #random = seededRandom();
   #isStoreDown = false;
+  #isClosed = false;
   readonly #lastWarningRecorder = new LastWarningRecorder();
   #definitions: readonly DefinitionOrClass[] = [];
   #declaredWorkflows: readonly DeclaredWorkflow[] = [];
@@ -285,10 +288,18 @@ export class WorkflowTest implements AsyncDisposable {
     return messages.map(({ payload }) => payload && (JSON.parse(new TextDecoder().decode(payload)) as unknown));
   }
 
-  /** The reasons why workflow events were dead-lettered, in order. */
+  /** The reasons why the workflow's events and trigger messages were dead-lettered, in order. */
   deadLetters(workflow: WorkflowReference): Promise<readonly string[]> {
-    return deadLetterReasons(this.broker, workflowNameOf(workflow) ?? '', (topic) =>
-      readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#topicReaderCount}`),
+    const name = workflowNameOf(workflow) ?? '';
+    const definitions = this.#definitions.filter((definition) => workflowNameOf(definition) === name);
+    const { plans } = planApplication(
+      definitions.length === 0 ? {} : { workflows: { store: this.#store, definitions } },
+    );
+    return deadLetterReasons(
+      this.broker,
+      name,
+      (topic) => readTopic(this.broker, this.clock, topic, `workflow-test-${++this.#topicReaderCount}`),
+      plans.flatMap(({ spec, deadLetterTopic }) => spec.topics.map((topic) => deadLetterTopic(topic))),
     );
   }
 
@@ -311,18 +322,20 @@ export class WorkflowTest implements AsyncDisposable {
 
   /**
    * Starts a new worker on the same broker and store, optionally with new code. Simulates a deploy, or crash recovery
-   * after `kill`. Resolves once the new worker has taken over.
+   * after `kill`. Resolves once the new worker has taken over, which takes two minutes after a crash or an
+   * interrupted step, and if a workflow is blocked.
    */
   async restart(
     definitions: DefinitionOrClass | readonly DefinitionOrClass[] = this.#definitions,
     options: TestWorkflowOptions = this.#options,
   ): Promise<void> {
-    if (this.#simulatedWorker !== undefined) await this.#shutDownWorker();
+    const blocked = await this.#store.list({ status: 'blocked', limit: 1 });
+    const hasHandedOver = (await this.#shutDownWorker())?.complete === true;
     const list = Array.isArray(definitions)
       ? (definitions as readonly DefinitionOrClass[])
       : [definitions as DefinitionOrClass];
     await this.startWorker(list, options);
-    await this.advanceBy(CRASH_RECOVERY_WAIT_MS);
+    await this.advanceBy(hasHandedOver && blocked.length === 0 ? 0 : CRASH_RECOVERY_WAIT_MS);
   }
 
   /**
@@ -336,6 +349,7 @@ export class WorkflowTest implements AsyncDisposable {
 
   /** Shuts down gracefully. */
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#warnOfUnusedStubs();
     await this.#shutDownWorker();
   }
@@ -355,10 +369,10 @@ export class WorkflowTest implements AsyncDisposable {
       );
   }
 
-  async #shutDownWorker(): Promise<void> {
+  async #shutDownWorker(): Promise<DrainReport | undefined> {
     const running = this.#simulatedWorker;
     this.#simulatedWorker = undefined;
-    if (running !== undefined) await this.#advanceUntilSettled(running.runtime.close());
+    return running && this.#advanceUntilSettled(running.runtime.close());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -410,6 +424,8 @@ export class WorkflowTest implements AsyncDisposable {
       releaseGlobals();
       void inner.close();
     };
+    settleDuringQueriesAndUpdates(workflows as Workflows, this);
+    advanceForStalledCalls(workflows as Workflows, this, () => this.#isClosed);
     this.#simulatedWorker = { runtime, workflows: workflows as Workflows, end };
   }
 

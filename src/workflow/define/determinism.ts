@@ -1,6 +1,7 @@
 // Handles non-deterministic calls, such as `Date.now()`, in workflow methods.
 import type { NondeterminismDetector, NondeterministicCall } from '../../ports/nondeterminism-detector.js';
 import type { Logger } from '../../ports/logger.js';
+import { replayDivergedError } from './workflow-errors.js';
 
 export type DeterminismGuard = 'off' | 'warn' | 'block';
 
@@ -32,6 +33,29 @@ export function createDeterminismGuardFactory(
         reason: describeNondeterministicCall(use),
       });
     }, run);
+}
+
+/**
+ * Guards the field initialisers and constructors of a workflow class, which run again in each replay. Calls from the
+ * constructors of its services are ignored.
+ * @returns a replacement for `instantiate` that rejects if the guard blocks a call
+ */
+export function guardConstruction<T>(
+  { name, workflowClass }: { readonly name: string; readonly workflowClass: object | undefined },
+  instantiate: () => Promise<T>,
+  ...[kind, guard, logger]: Parameters<typeof createDeterminismGuardFactory>
+): () => Promise<T> {
+  const ownClasses = new Set<string | undefined>();
+  for (let type: unknown = workflowClass; typeof type === 'function'; type = Object.getPrototypeOf(type))
+    ownClasses.add(type.name);
+  const runWithDetection: NondeterminismDetector['runWithDetection'] = (report, run) =>
+    guard.runWithDetection((use) => void (ownClasses.has(use.constructedClass) && report(use)), run);
+  const watch = createDeterminismGuardFactory(kind, { ...guard, runWithDetection }, logger)?.(name);
+  if (watch === undefined || workflowClass === undefined) return instantiate;
+  return () =>
+    new Promise((resolve, reject) => {
+      watch((reason) => reject(replayDivergedError(reason)), instantiate).then(resolve, reject);
+    });
 }
 
 function describeNondeterministicCall({

@@ -564,8 +564,7 @@ export class Activation {
       if (!this.#isStepDue(command, nowMs) || !which(command)) continue;
       const { at, attempts, step } = command;
       starting.push(command);
-      if (step.remote === undefined || this.#deps.stubFor(execution.record, command) !== undefined)
-        this.#recordSilently({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
+      if (step.remote === undefined) this.#recordSilently({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
       else await this.#sendRemoteStep(command, step.remote);
     }
     if (starting.length === 0) return;
@@ -580,6 +579,14 @@ export class Activation {
 
   async #sendRemoteStep(command: StepCommand, remote: RemoteStepSpec): Promise<void> {
     const attempt = await buildRemoteStepAttempt(this.#execution, command, remote, this.#outboxRowBuilder, this.#nowMs);
+    // A test's stub replaces only a request that could be sent.
+    if (attempt.entry.kind === 'attempt' && this.#deps.stubFor(this.#execution.record, command) !== undefined)
+      return this.#recordSilently({
+        kind: 'attempt',
+        at: command.at,
+        attempt: command.attempts + 1,
+        atMs: this.#nowMs,
+      });
     this.#writer.pending.outgoing.push(...attempt.outgoing);
     await this.#recordEntry(attempt.entry);
   }
