@@ -2,6 +2,7 @@
 // that the reader lacks fails only the messages that use it. avsc's own resolver would reject the whole schema.
 import {
   matchingReaderType,
+  unionBranchesOf,
   writerFieldIndex,
   type AvroField,
   type AvroRecord,
@@ -35,17 +36,21 @@ export function createAvroReader(writer: AvroBinarySerializer, reader: AvroType)
 class SchemaResolver {
   readonly #writer: AvroBinarySerializer;
   readonly #recordReaderCache: Map<string, ValueReader> = new Map();
+  /** The two names of the enclosing variant, if it has moved within its union. Nested types are named after their variant. */
+  readonly #moved: { readonly from: string; readonly to: string } | undefined;
 
-  constructor(writer: AvroBinarySerializer) {
+  constructor(writer: AvroBinarySerializer, moved?: { readonly from: string; readonly to: string }) {
     this.#writer = writer;
+    this.#moved = moved;
   }
 
   resolve(from: AvroType, wanted: AvroType): ValueReader {
     if (from.type === 'union') return this.#resolveUnion(from.branches, wanted);
-    const to = matchingReaderType(from, wanted);
+    const to = this.#findReaderType(from, wanted);
     if (to === undefined) throw new TypeError(`is written as ${from.name}, which cannot be read as ${wanted.name}`);
     if ('fields' in from && 'fields' in to) return this.#resolveRecord(from, to);
-    if (from.type === 'enum' && to.type === 'enum') return createEnumReader(from.symbols, to.symbols, to.default);
+    if (from.type === 'enum' && to.type === 'enum')
+      return createEnumReader(from.symbols, to.isOpen === true ? from.symbols : to.symbols, to.default);
     if (!('items' in from && 'items' in to)) return createScalarReader(from, to);
     const readItem = this.#resolveLazily(from.items, to.items);
     const read = (item: unknown, name: string | number, payload: Uint8Array): unknown => {
@@ -62,6 +67,51 @@ class SchemaResolver {
       Object.fromEntries((map as AvscMap).entries.map(({ key = '', item }) => [key, read(item, key, payload)]));
   }
 
+  #findReaderType(from: AvroType, wanted: AvroType): AvroType | undefined {
+    const moved = this.#moved;
+    if (moved === undefined || !from.name.startsWith(`${moved.from}_`)) return matchingReaderType(from, wanted);
+    return matchingReaderType({ ...from, name: moved.to + from.name.slice(moved.from.length) }, wanted);
+  }
+
+  /**
+   * A validator's variants are named by position, so a name means another variant once they are reordered. The tag of
+   * each value decides instead, and otherwise the field names.
+   */
+  #resolveVariant(from: AvroRecord, wanted: AvroType): ValueReader {
+    const readByName = this.#resolveLazily(from, wanted);
+    const variants = unionBranchesOf(wanted).filter((to): to is AvroRecord => to.isDerived === true);
+    if (variants.length < 2) return readByName;
+    const named = this.#findReaderType(from, wanted);
+    const rank = (to: AvroRecord): number => (hasSameFieldNames(from, to) ? 2 : 0) + (to === named ? 1 : 0);
+    const candidates = variants
+      .toSorted((a, b) => rank(b) - rank(a))
+      .flatMap((to) => {
+        const tags = to.fields.flatMap((field) => this.#createTagCheck(from, field) ?? []);
+        if (tags.length === 0 && rank(to) === 0) return [];
+        const resolver = to === named ? this : new SchemaResolver(this.#writer, { from: from.name, to: to.name });
+        return { tags, read: resolver.#resolveLazily(from, to) };
+      });
+    return (value, payload) =>
+      (candidates.find(({ tags }) => tags.every((matches) => matches(value, payload)))?.read ?? readByName)(
+        value,
+        payload,
+      );
+  }
+
+  /** Returns undefined unless the reader restricts the field to certain values, and the writer has it. */
+  #createTagCheck(from: AvroRecord, field: AvroField): ((record: unknown, payload: Uint8Array) => boolean) | undefined {
+    const { allowedValues } = field;
+    const index = writerFieldIndex(from, field);
+    const written = from.fields[index]?.type;
+    const isOpen = unionBranchesOf(field.type).some((type) => type.isOpen === true);
+    if (allowedValues === undefined || written === undefined || isOpen) return undefined;
+    const read = new SchemaResolver(this.#writer).#resolveLazily(written, written);
+    return (record, payload) => {
+      const tag = read((record as Fields)[generatedMemberName(index)], payload);
+      return tag === null || allowedValues.includes(typeof tag === 'bigint' ? Number(tag) : tag);
+    };
+  }
+
   /** Also ends the recursion of a recursive type. */
   #resolveLazily(from: AvroType, to: AvroType): ValueReader {
     let read: ValueReader | undefined;
@@ -71,7 +121,7 @@ class SchemaResolver {
   #resolveUnion(branches: readonly AvroType[], to: AvroType): ValueReader {
     const readers = branches.map((from) => ({
       name: this.#writer.unionBranchName(from),
-      read: this.#resolveLazily(from, to),
+      read: from.type === 'record' ? this.#resolveVariant(from, to) : this.#resolveLazily(from, to),
     }));
     return (value, payload) => {
       for (const { name, read } of readers) {
@@ -104,13 +154,17 @@ class SchemaResolver {
   }
 }
 
+function hasSameFieldNames(from: AvroRecord, to: AvroRecord): boolean {
+  return from.fields.length === to.fields.length && to.fields.every((field) => writerFieldIndex(from, field) >= 0);
+}
+
 function createRecordReader(readers: readonly FieldReader[]): ValueReader {
   return (written, payload) => {
     const record: Fields = {};
     for (const { field, writerFieldKey, read } of readers) {
       try {
         const value = read((written as Fields)[writerFieldKey], payload);
-        if (value !== null || !field.omitNull) record[field.name] = value;
+        if (value !== undefined && (value !== null || !field.omitNull)) record[field.name] = value;
       } catch (error) {
         throw new FieldError(field.name, error);
       }
@@ -134,11 +188,19 @@ function createEnumReader(
   };
 }
 
+/** A reader must ignore the logical types that the Avro specification does not define. */
+function knownLogicalTypeOf({ logicalType = '' }: AvroType): string | undefined {
+  const isKnown = /^((big-)?decimal|uuid|date|duration|(time|(local-)?timestamp)-(millis|micros|nanos))$/.test(
+    logicalType,
+  );
+  return isKnown ? logicalType : undefined;
+}
+
 function createScalarReader(from: AvroType, to: AvroType): ValueReader {
-  const { logicalType: written = to.logicalType } = from;
+  const [written, wanted] = [knownLogicalTypeOf(from), knownLogicalTypeOf(to)];
   // Brokers ignore logical types, but microseconds that are read as milliseconds are wrong.
-  if (to.logicalType !== undefined && written !== to.logicalType)
-    throw new TypeError(`is written as ${written}, which cannot be read as ${to.logicalType}`);
+  if (written !== undefined && wanted !== undefined && written !== wanted)
+    throw new TypeError(`is written as ${written}, which cannot be read as ${wanted}`);
   if ('size' in from && 'size' in to && from.size !== to.size) throw new TypeError('is written with a different size');
   if (from.type === 'string' && to.type === 'bytes')
     return (value, payload) => Buffer.from(checkDecodedText(value as string, payload));

@@ -1,36 +1,12 @@
 // Derives an Avro definition from the input type of a validator that implements Standard JSON Schema.
-import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import { isAvroName } from '../core/message/avro-schema.js';
-import { ValidatorDefault, createValidZodDefault, isPlainZodScalar, type ZodSchema } from './validator-defaults.js';
-
-interface JsonSchemaNode {
-  readonly $ref?: string;
-  readonly $defs?: Readonly<Record<string, JsonSchemaNode>>;
-  readonly title?: string;
-  readonly type?: string | readonly string[];
-  readonly anyOf?: readonly JsonSchemaNode[];
-  readonly oneOf?: readonly JsonSchemaNode[];
-  readonly enum?: readonly unknown[];
-  readonly const?: unknown;
-  readonly default?: unknown;
-  readonly minimum?: number;
-  readonly maximum?: number;
-  readonly items?: JsonSchemaNode;
-  readonly prefixItems?: unknown;
-  readonly properties?: Readonly<Record<string, JsonSchemaNode>>;
-  readonly required?: readonly string[];
-  readonly additionalProperties?: JsonSchemaNode | boolean;
-  /** Replaces the derived type. */
-  avro?: DerivedAvroType;
-  /** Identifies the validator's default. Zod copies the node as JSON, so it cannot hold a function. */
-  defaultIndex?: number;
-}
-
-type DefaultFactory = () => unknown;
-
-type DerivedAvroType =
-  | string
-  | { readonly type: string; readonly name?: string; readonly [attribute: string]: unknown };
+import { ValidatorDefault } from './validator-defaults.js';
+import {
+  jsonSchemaOf,
+  type DefaultFactory,
+  type DerivedAvroType,
+  type JsonSchemaNode,
+} from './validator-json-schema.js';
 
 interface FieldLocation {
   /** For errors. */
@@ -39,6 +15,8 @@ interface FieldLocation {
   readonly defaultTypeName: string;
   /** The references followed since the enclosing record. Only a record can refer to itself in Avro. */
   readonly openReferences?: readonly string[];
+  /** Whether the validator replaces an invalid value here or further out. */
+  readonly isCaught?: boolean | undefined;
 }
 
 const AVRO_TYPE_BY_JSON_TYPE: Readonly<Record<string, string>> = {
@@ -47,41 +25,10 @@ const AVRO_TYPE_BY_JSON_TYPE: Readonly<Record<string, string>> = {
   string: 'string',
   number: 'double',
 };
-const AVRO_TYPE_BY_ZOD_TYPE: Readonly<Record<string, DerivedAvroType>> = {
-  bigint: 'long',
-  date: { type: 'long', logicalType: 'timestamp-millis' },
-};
-
-/** JSON Schema has no dates or bigints. Other unsupported types become `{}`, which is rejected with the field's name. */
-function zodJsonSchemaOptions(defaults: DefaultFactory[]): Record<string, unknown> {
-  return {
-    unrepresentable: 'any',
-    override({ zodSchema, jsonSchema }: { zodSchema: ZodSchema; jsonSchema: JsonSchemaNode }): void {
-      const {
-        _zod: { def },
-      } = zodSchema;
-      const avro = AVRO_TYPE_BY_ZOD_TYPE[def.type];
-      if (avro !== undefined) jsonSchema.avro ??= avro;
-      if (def.type !== 'default' && def.type !== 'prefault') return;
-      if (isPlainZodScalar(zodSchema))
-        jsonSchema.defaultIndex = defaults.push(() => createValidZodDefault(zodSchema)) - 1;
-      else delete jsonSchema.defaultIndex;
-    },
-  };
-}
 
 /** @throws TypeError that names the field that cannot be expressed. */
 export function deriveAvro(validator: unknown, name: string): unknown {
-  const { jsonSchema, vendor } = (validator as StandardJSONSchemaV1)[
-    '~standard'
-  ] as Partial<StandardJSONSchemaV1.Props>;
-  if (jsonSchema === undefined)
-    throw new TypeError('this validator does not implement Standard JSON Schema; pass an Avro definition instead');
-  const defaults: DefaultFactory[] = [];
-  const root: JsonSchemaNode = jsonSchema.input({
-    target: 'draft-2020-12',
-    libraryOptions: vendor === 'zod' ? zodJsonSchemaOptions(defaults) : {},
-  });
+  const { root, defaults } = jsonSchemaOf(validator);
   const [record, ...others] = new AvroSchemaDeriver(root, name, defaults).deriveUnionBranches(root, {
     path: 'payload',
     defaultTypeName: name,
@@ -98,6 +45,7 @@ class AvroSchemaDeriver {
   /** The JSON Schema of each named type. */
   readonly #jsonSchemaByTypeName: Map<string, string> = new Map();
   readonly #typeNameByNode: Map<JsonSchemaNode, string> = new Map();
+  readonly #enumByName: Map<string, { isOpen?: boolean }> = new Map();
 
   constructor(root: JsonSchemaNode, rootName: string, defaults: readonly DefaultFactory[]) {
     this.#root = root;
@@ -106,8 +54,9 @@ class AvroSchemaDeriver {
   }
 
   /** Returns several types for a union. */
-  deriveUnionBranches(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType[] {
-    const { $ref, type, avro } = shape;
+  deriveUnionBranches(shape: JsonSchemaNode, outer: FieldLocation): DerivedAvroType[] {
+    const { $ref, type = typesOfLiterals(shape), avro } = shape;
+    const location = shape.isCaught === true ? { ...outer, isCaught: true } : outer;
     if (avro !== undefined) return [avro];
     if ($ref === '#') return this.deriveUnionBranches(this.#root, location);
     if ($ref !== undefined) return this.#deriveReference($ref, location);
@@ -119,11 +68,15 @@ class AvroSchemaDeriver {
   #deriveReference(reference: string, location: FieldLocation): DerivedAvroType[] {
     const { openReferences = [] } = location;
     if (openReferences.includes(reference)) throw unsupportedTypeError(location, 'is recursive without an object');
+    const shape = this.#findReferenced(reference);
+    return this.deriveUnionBranches(shape, { ...location, openReferences: [...openReferences, reference] });
+  }
+
+  #findReferenced(reference: string): JsonSchemaNode {
     const { $defs = {} } = this.#root;
     const name = reference.replace('#/$defs/', '');
     // A JSON pointer escapes "/" and "~", although some validators do not.
-    const shape = $defs[name] ?? $defs[name.replaceAll('~1', '/').replaceAll('~0', '~')] ?? {};
-    return this.deriveUnionBranches(shape, { ...location, openReferences: [...openReferences, reference] });
+    return $defs[name] ?? $defs[name.replaceAll('~1', '/').replaceAll('~0', '~')] ?? {};
   }
 
   #deriveUnion(options: readonly JsonSchemaNode[], location: FieldLocation): DerivedAvroType[] {
@@ -143,16 +96,32 @@ class AvroSchemaDeriver {
 
   #deriveSingleType(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType {
     const { type, enum: symbols, items, minimum = -Infinity, maximum = Infinity } = shape;
-    if (symbols?.every(isAvroName) === true)
-      return this.#declareNamedType(shape, location, (name) => ({ type: 'enum', name, symbols }));
+    if (symbols?.every(isAvroName) === true) return this.#deriveEnum(shape, location);
     if (type === 'integer')
       return minimum >= -(2 ** 31) && maximum < 2 ** 31 ? 'int' : { type: 'long', asNumber: true };
     if (type === 'object') return this.#deriveRecordOrMap(shape, location);
     if (shape.prefixItems !== undefined) throw unsupportedTypeError(location, 'is a tuple');
-    if (type === 'array') return { type, items: toUnionOrSingleType(this.deriveUnionBranches(items ?? {}, location)) };
+    if (type === 'array')
+      return {
+        type,
+        items: toUnionOrSingleType(this.deriveUnionBranches(items ?? {}, location)),
+        createItem: this.#findDefault(items),
+      };
     const simple = AVRO_TYPE_BY_JSON_TYPE[String(type)];
     if (simple === undefined) throw unsupportedTypeError(location, 'has no single JSON type');
     return simple;
+  }
+
+  #deriveEnum(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType {
+    const derived = this.#declareNamedType(shape, location, (name) => {
+      const declared = { type: 'enum', name, symbols: shape.enum, isOpen: false };
+      this.#enumByName.set(name, declared);
+      return declared;
+    });
+    // Another field may have declared the enum. Its validator still rejects an unknown symbol.
+    const declared = this.#enumByName.get(typeof derived === 'string' ? derived : (derived.name ?? ''));
+    if (declared !== undefined && location.isCaught === true) declared.isOpen = true;
+    return derived;
   }
 
   #deriveRecordOrMap(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType {
@@ -161,17 +130,21 @@ class AvroSchemaDeriver {
       return {
         type: 'map',
         values: toUnionOrSingleType(this.deriveUnionBranches(typeof rest === 'object' ? rest : {}, location)),
+        createItem: this.#findDefault(rest),
       };
     if (rest !== false) throw unsupportedTypeError(location, 'allows undeclared properties');
     return this.#declareNamedType(shape, location, (name) => ({
       type: 'record',
       name,
+      isDerived: true,
       fields: Object.entries(properties).map(([field, inner]) => ({
         ...this.#deriveField(field, inner, required.includes(field), {
           path: `${location.path}.${field}`,
           defaultTypeName: `${name}_${field}`,
+          isCaught: location.isCaught,
         }),
         literalValue: inner.const,
+        allowedValues: literalsOf(inner),
       })),
     }));
   }
@@ -204,8 +177,16 @@ class AvroSchemaDeriver {
   }
 
   #deriveNullableDefault(shape: JsonSchemaNode, registered: unknown): unknown {
-    const create = this.#defaults[shape.defaultIndex ?? shape.anyOf?.[0]?.defaultIndex ?? -1];
+    const create = this.#findDefault(shape);
     return create === undefined ? registered : new ValidatorDefault(create, registered);
+  }
+
+  /** Call after deriving the shape, which rejects the references that would make this loop. */
+  #findDefault(shape: JsonSchemaNode | boolean | undefined): DefaultFactory | undefined {
+    if (typeof shape !== 'object') return undefined;
+    if (shape.defaultIndex !== undefined) return this.#defaults[shape.defaultIndex];
+    const inner = shape.$ref === undefined ? (shape.anyOf ?? []) : [this.#findReferenced(shape.$ref)];
+    return inner.map((option) => this.#findDefault(option)).find((create) => create !== undefined);
   }
 
   /** Avro declares a named type once and then refers to it by name. */
@@ -218,9 +199,10 @@ class AvroSchemaDeriver {
     const titled = title.includes('.') ? title : this.#rootName.replace(/[^.]*$/, () => title);
     const hasTitle = location.defaultTypeName !== this.#rootName && title.split('.').every(isAvroName);
     const name = this.#typeNameByNode.get(shape) ?? (hasTitle ? titled : location.defaultTypeName);
-    const content = JSON.stringify([shape.properties, shape.required, shape.enum], (key, value: unknown) =>
-      key === 'defaultIndex' && typeof value === 'number' ? undefined : value,
-    );
+    const content = JSON.stringify([shape.properties, shape.required, shape.enum], (key, value: unknown) => {
+      if (typeof value === 'bigint') return String(value);
+      return (key === 'defaultIndex' || key === 'isCaught') && typeof value !== 'object' ? undefined : value;
+    });
     if (this.#jsonSchemaByTypeName.get(name) === content) return name;
     if (this.#jsonSchemaByTypeName.has(name))
       throw unsupportedTypeError(location, `shares the name ${name} with a different type`);
@@ -228,6 +210,16 @@ class AvroSchemaDeriver {
     this.#typeNameByNode.set(shape, name);
     return declare(name);
   }
+}
+
+function literalsOf(shape: JsonSchemaNode): readonly unknown[] | undefined {
+  return shape.const === undefined ? shape.enum : [shape.const];
+}
+
+/** JSON Schema needs no `type` beside `const` or `enum`, and Valibot writes none. An Avro enum needs none either. */
+function typesOfLiterals(shape: JsonSchemaNode): readonly string[] | undefined {
+  if (shape.enum?.every(isAvroName) === true) return undefined;
+  return literalsOf(shape)?.map((value) => (value === null ? 'null' : typeof value));
 }
 
 function toUnionOrSingleType(branches: readonly DerivedAvroType[]): unknown {

@@ -1,7 +1,6 @@
 // The codec for Pulsar's JSON schema: plain JSON, described by an Avro definition.
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import type { AvroType } from '../core/message/avro-schema.js';
-import { textCodec } from '../core/message/codec.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import { editJson } from './json-edit.js';
 import {
@@ -11,7 +10,7 @@ import {
   readJsonLeniently,
   type ConversionScope,
 } from './json-values.js';
-import { LONG_FRACTION_PATTERN, LONG_INTEGER_PATTERN, decodeJson, stringifyLossless } from './lossless-json-codec.js';
+import { LONG_FRACTION_PATTERN, LONG_INTEGER_PATTERN, decodeJson, encodeLossless } from './lossless-json-codec.js';
 import { buildRecordSchema, parseRegisteredSchema, type AvroDefinition, type DeriveOptions } from './record-schema.js';
 import { convertValue, type ValueBuilder } from './record-values.js';
 import { createSchemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
@@ -75,5 +74,5 @@ function needsLosslessNumbers({ definition }: SchemaInfo): boolean {
 }
 
 function encodeJson(value: unknown, root: AvroType, writing: ValueBuilder): Uint8Array {
-  return textCodec.encode(stringifyLossless(convertValue(value, root, writing)));
+  return encodeLossless(convertValue(value, root, writing));
 }

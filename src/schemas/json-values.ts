@@ -45,6 +45,7 @@ export function checkJsonCanHold(value: unknown): unknown {
 }
 
 export const JSON_WRITER: ValueBuilder = {
+  keepsMissingFields: true,
   skipsConversion: isPassedThroughAsJson,
   buildRecord: toPlainRecord,
   buildScalar(value, type) {
@@ -62,15 +63,17 @@ export const JSON_WRITER: ValueBuilder = {
 export const JSON_WRITER_WITHOUT_ADDED_NULLS: ValueBuilder = {
   ...JSON_WRITER,
   buildRecord(values, type, given) {
-    const fields = Object.entries(toPlainRecord(values, type, given));
+    const fields = Object.entries(toPlainRecord(values, type));
     return Object.fromEntries(fields.filter(([name, value]) => value !== null || given[name] === null));
   },
 };
 
 export const JSON_READER: ValueBuilder = {
+  keepsMissingFields: true,
   skipsConversion: isPassedThroughAsJson,
   buildRecord: toPlainRecord,
   buildScalar(value, type) {
+    if (type.isOpen === true && typeof value === 'string') return value;
     return isPassedThroughAsJson(type)
       ? parseLossless(stringifyLossless(value))
       : fromAvro(toAvro(fromJavaJsonValue(value, type), type), type);

@@ -1,12 +1,13 @@
 // JSON with integers of any size.
 import { compareNumber, parse } from 'lossless-json';
 import { jsonCodec, textCodec, type Codec } from '../core/message/codec.js';
+import { emitWarningOnce } from '../system/process-warning.js';
 
 /** Like `jsonCodec`, but reads integers beyond 2^53 as bigint and writes a bigint as a JSON number. */
 export const losslessJsonCodec: Codec = {
   name: 'lossless json',
   writesPlainJson: true,
-  encode: (value) => textCodec.encode(stringifyLossless(value)),
+  encode: encodeLossless,
   decode: (bytes) => decodeJson(bytes, false),
 };
 
@@ -98,16 +99,29 @@ export function quoteLongFractions(text: string): string {
   );
 }
 
+/** Encodes a payload. */
+export function encodeLossless(value: unknown): Uint8Array {
+  return textCodec.encode(stringifyLossless(value, warnOfIgnoredToJson));
+}
+
+function warnOfIgnoredToJson(): void {
+  emitWarningOnce(
+    'PULSEWORK_BIGINT_TO_JSON_IGNORED',
+    'This codec ignores BigInt.prototype.toJSON and writes a bigint as a JSON number. If consumers expect a string, declare and publish the field as a string.',
+  );
+}
+
 /**
  * Writes each bigint or RawJsonNumber as a marked string, then removes the marks. The library's `stringify` would write
  * invalid JSON for a payload with an `isLosslessNumber` property.
  */
-export function stringifyLossless(value: unknown, mark = '~#'): string {
+export function stringifyLossless(value: unknown, onToJsonIgnored?: () => void, mark = '~#'): string {
   let marked = 0;
   const text = JSON.stringify(value, function (this: Record<string, unknown>, key, converted: unknown) {
     // Many applications define `BigInt.prototype.toJSON`, which has already turned a bigint into a string or rounded it.
     const part = typeof this[key] === 'bigint' ? this[key] : converted;
     if (typeof part !== 'bigint' && !(part instanceof RawJsonNumber)) return part;
+    if (part !== converted) onToJsonIgnored?.();
     marked += 1;
     return mark + (typeof part === 'bigint' ? String(part) : part.text);
   }) as string | undefined;
@@ -115,6 +129,6 @@ export function stringifyLossless(value: unknown, mark = '~#'): string {
   if (marked === 0) return text;
   const [start = '', ...rest] = text.split(`"${mark}`);
   // A string in the payload contains the mark.
-  if (rest.length > marked) return stringifyLossless(value, mark + mark);
+  if (rest.length > marked) return stringifyLossless(value, onToJsonIgnored, mark + mark);
   return start + rest.map((piece) => piece.replace('"', '')).join('');
 }

@@ -22,7 +22,15 @@ export interface RecordSchema {
 const JAVA_TIME_SCHEMA_PROPERTIES = { __jsr310ConversionEnabled: 'true' };
 
 /** These attributes of a derived definition only guide the conversion, so they must not create a new schema version. */
-const CONVERSION_ATTRIBUTES = new Set(['asNumber', 'omitNull', 'mayBeMissing', 'literalValue']);
+const CONVERSION_ATTRIBUTES = new Set([
+  'asNumber',
+  'omitNull',
+  'mayBeMissing',
+  'literalValue',
+  'allowedValues',
+  'isDerived',
+  'isOpen',
+]);
 
 export function parseRegisteredSchema(schema: SchemaInfo): RecordSchema {
   return { schema, rootType: parseAvro(parseLossless(schema.definition)) };

@@ -17,6 +17,8 @@ export interface ValueBuilder {
   buildUnionBranch?(value: unknown, type: AvroType): unknown;
   /** Whether to skip the conversion and keep the value as a scalar. */
   skipsConversion?(type: AvroType): boolean;
+  /** Whether the format can leave a field out. `buildRecord` then receives undefined for it. */
+  readonly keepsMissingFields?: boolean;
 }
 
 /** Names the field but never its value, because errors are logged. */
@@ -50,6 +52,9 @@ export function convertValue(value: unknown, type: AvroType, builder: ValueBuild
     : builder.buildScalar(value, type);
 }
 
+const UNWRITABLE_DEFAULT_TEXT =
+  'must be set, because its default is not an input that the validator returns unchanged; pass a value or use prefault()';
+
 type AvroContainer = AvroRecord | Extract<AvroType, { type: 'array' | 'map' }>;
 
 function convertContainer(
@@ -60,6 +65,7 @@ function convertContainer(
 ): unknown {
   const inner = (name: string | number, part: unknown, partType: AvroType): unknown => {
     try {
+      if (part === undefined) throw new TypeError(UNWRITABLE_DEFAULT_TEXT);
       if (changes === undefined) return convertValue(part, partType, builder);
       const { droppedPaths } = changes;
       const known = droppedPaths.length;
@@ -73,15 +79,20 @@ function convertContainer(
   if ('fields' in type) {
     const fields = asFields(value);
     if (changes !== undefined) for (const key of undeclaredKeys(fields, type)) changes.droppedPaths.push([key]);
-    return builder.buildRecord(
-      type.fields.map((field) => inner(field.name, fieldValueOrDefault(fields, field), field.type)),
-      type,
-      fields,
-    );
+    const { keepsMissingFields = false } = builder;
+    const values = type.fields.map((field) => {
+      if (keepsMissingFields && field.mayBeMissing && fields[field.name] === undefined) return undefined;
+      const part = fieldValueOrDefault(fields, field);
+      return keepsMissingFields && part === undefined ? undefined : inner(field.name, part, field.type);
+    });
+    return builder.buildRecord(values, type, fields);
   }
-  const item = (part: unknown, name: string | number): unknown => inner(name, part, type.items);
+  const { createItem } = type;
+  const item = (part: unknown, name: string | number): unknown =>
+    inner(name, part === undefined && createItem !== undefined ? createItem() : (part ?? null), type.items);
   if (type.type === 'map') {
-    const items = Object.fromEntries(definedEntries(asFields(value)).map(([key, part]) => [key, item(part, key)]));
+    const entries = createItem === undefined ? definedEntries(asFields(value)) : Object.entries(asFields(value));
+    const items = Object.fromEntries(entries.map(([key, part]) => [key, item(part, key)]));
     return builder.buildMap?.(items) ?? items;
   }
   if (!Array.isArray(value)) throw new TypeError('must be an array');
@@ -202,6 +213,7 @@ function asFields(value: unknown): Fields {
   return value;
 }
 
+/** Returns undefined for a missing field whose default only the validator can apply. */
 export function fieldValueOrDefault(fields: Fields, field: AvroField): unknown {
   const has = (name: string): boolean => fields[name] !== undefined && typeof fields[name] !== 'function';
   const name = has(field.name) ? field.name : field.aliases.find(has);
@@ -235,15 +247,34 @@ function jsonKindOf(json: unknown): string {
   return typeof json === 'number' && !Number.isInteger(json) ? 'fraction' : typeof json;
 }
 
+/** A union's default belongs to the first branch that it matches. */
+function isDefaultOfType(json: unknown, type: AvroType): boolean {
+  if (type.type === 'union') return type.branches.some((branch) => isDefaultOfType(json, branch));
+  if (json === null) return type.type === 'null';
+  if (AVRO_TYPES_BY_DEFAULT_JSON_TYPE[jsonKindOf(json)]?.includes(type.type) !== true) return false;
+  if (type.type === 'enum') return type.symbols.includes(json as string);
+  if (type.type === 'fixed') return (json as string).length === type.size;
+  if (type.type === 'int') return ((json as number) | 0) === json;
+  const given = json as Fields;
+  if ('items' in type) return Object.values(given).every((item) => isDefaultOfType(item, type.items));
+  if (type.type !== 'record') return true;
+  return type.fields.every((field) =>
+    Object.hasOwn(given, field.name) ? isDefaultOfType(given[field.name], field.type) : field.default !== undefined,
+  );
+}
+
 /** Converts a default from Avro's JSON notation to a new JavaScript value. */
 export function parseAvroDefault(json: unknown, declared: AvroType): unknown {
   if (json instanceof ValidatorDefault) {
     const created = json.create();
-    return created === undefined ? parseAvroDefault(json.toJSON(), declared) : created;
+    return created === undefined && json.toJSON() !== null ? parseAvroDefault(json.toJSON(), declared) : created;
   }
   const branches = unionBranchesOf(declared).filter((branch) => branch.type !== 'null');
   const kinds = AVRO_TYPES_BY_DEFAULT_JSON_TYPE[jsonKindOf(json)];
-  const type = branches.find((branch) => kinds?.includes(branch.type)) ?? branches[0];
+  const type =
+    branches.find((branch) => isDefaultOfType(json, branch)) ??
+    branches.find((branch) => kinds?.includes(branch.type)) ??
+    branches[0];
   if (json === null || type === undefined) return null;
   if (type.type === 'record') {
     const given = json as Fields;
@@ -259,11 +290,10 @@ export function parseAvroDefault(json: unknown, declared: AvroType): unknown {
   return fromAvro(type.type === 'bytes' || type.type === 'fixed' ? Buffer.from(json as string, 'latin1') : json, type);
 }
 
-/** @param given the value that was converted, in which a missing field may differ from null. */
-export function toPlainRecord(values: readonly unknown[], { fields }: AvroRecord, given?: Fields): Fields {
+export function toPlainRecord(values: readonly unknown[], { fields }: AvroRecord): Fields {
   const record: Fields = {};
-  for (const [index, { name, omitNull, mayBeMissing }] of fields.entries()) {
-    const isLeftOut = (omitNull && values[index] === null) || (mayBeMissing && given?.[name] === undefined);
+  for (const [index, { name, omitNull }] of fields.entries()) {
+    const isLeftOut = values[index] === undefined || (omitNull && values[index] === null);
     if (!isLeftOut) record[name] = values[index];
   }
   return record;

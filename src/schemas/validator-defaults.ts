@@ -1,11 +1,12 @@
 // The defaults that a registered definition cannot hold, such as a bigint or a value that is generated for each message.
+import { isDeepStrictEqual } from 'node:util';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { catchIfPromise } from '../core/base/errors.js';
 import { isPromise } from '../core/base/is-promise.js';
 
 /** A field default that is registered as one value and applied by asking the validator. */
 export class ValidatorDefault {
-  /** Returns undefined if the registered value applies. */
+  /** Returns undefined if no input stands for the default. */
   readonly create: () => unknown;
   readonly #registered: unknown;
 
@@ -25,24 +26,35 @@ export interface ZodSchema extends StandardSchemaV1 {
       readonly type: string;
       /** A getter, which calls the default if it is a function. */
       readonly defaultValue?: unknown;
-      readonly innerType?: ZodSchema;
-      readonly options?: readonly ZodSchema[];
     };
   };
+  /** Reverses a codec. Throws for a one-way transform. */
+  readonly encode?: (output: unknown) => unknown;
 }
 
-const ZOD_SCALAR_TYPES = new Set(['null', 'boolean', 'number', 'bigint', 'string', 'template_literal', 'enum', 'date']);
-
-/** Whether the schema returns a scalar as it was given. The default of a transform is a result, not an input. */
-export function isPlainZodScalar({ _zod: { def } }: ZodSchema): boolean {
-  if (def.innerType !== undefined) return isPlainZodScalar(def.innerType);
-  return def.type === 'union' ? def.options?.every(isPlainZodScalar) === true : ZOD_SCALAR_TYPES.has(def.type);
-}
-
-/** Zod does not check its own default, but does check a decoded one. Undefined unless it passes synchronously. */
-export function createValidZodDefault({ _zod: { def }, '~standard': standard }: ZodSchema): unknown {
+/**
+ * Returns an input for which the schema gives the same result as for a missing value, or undefined if none is found.
+ * A default is a result: Zod neither checks nor transforms it, but does both to a decoded value.
+ */
+export function createZodDefaultInput(schema: ZodSchema): unknown {
+  const {
+    _zod: { def },
+  } = schema;
   const value = def.defaultValue ?? null;
-  const result = standard.validate(value);
+  if (def.type === 'prefault' || value === null) return value;
+  for (const createInput of [(): unknown => value, (): unknown => schema.encode?.(value), (): unknown => null]) {
+    try {
+      const input = createInput();
+      if (input !== undefined && givesResult(schema, input, value)) return input;
+    } catch {
+      // The transform cannot be reversed, or does not expect this input.
+    }
+  }
+  return undefined;
+}
+
+function givesResult(schema: ZodSchema, input: unknown, wanted: unknown): boolean {
+  const result = schema['~standard'].validate(input);
   catchIfPromise(result);
-  return isPromise(result) || result.issues !== undefined ? undefined : value;
+  return !isPromise(result) && result.issues === undefined && isDeepStrictEqual(result.value, wanted);
 }

@@ -16,6 +16,12 @@ interface AvroAnnotations {
   readonly isConnect?: boolean | undefined;
   /** Whether a `long` is read as a number instead of a bigint. */
   readonly asNumber?: boolean | undefined;
+  /** Whether a record comes from a validator. Its name in a union may then reflect only its position. */
+  readonly isDerived?: boolean | undefined;
+  /** Whether an enum's unknown symbols are read as they are, because the validator replaces them. */
+  readonly isOpen?: boolean | undefined;
+  /** Creates the validator's default for an undefined item of an array or map. Returns undefined if it cannot. */
+  readonly createItem?: (() => unknown) | undefined;
 }
 
 export interface AvroField {
@@ -30,6 +36,8 @@ export interface AvroField {
   readonly mayBeMissing: boolean;
   /** The only value that the validator accepts, if any. It identifies the record in a union. */
   readonly literalValue?: unknown;
+  /** The values that the validator accepts, if it lists them. */
+  readonly allowedValues?: readonly unknown[] | undefined;
 }
 
 export type AvroRecord = AvroAnnotations & { readonly type: 'record'; readonly fields: AvroField[] };
@@ -69,8 +77,10 @@ export function parseAvro(definition: unknown, namespace = '', named = new Map<s
   const { type } = declared;
   const primitive = PRIMITIVES.find((name) => name === type);
   if (primitive !== undefined) return { type: primitive, name: primitive, ...parseAnnotations(declared) };
-  if (type === 'array') return { type, name: type, items: parse(declared.items) };
-  if (type === 'map') return { type, name: type, items: parse(declared.values) };
+  if (type === 'array' || type === 'map') {
+    const createItem = typeof declared.createItem === 'function' ? declared.createItem : undefined;
+    return { type, name: type, items: parse(type === 'array' ? declared.items : declared.values), createItem };
+  }
   if (type === 'record' || type === 'error' || type === 'enum' || type === 'fixed')
     return parseNamedType(declared, namespace, named);
   const known = named.get(`${namespace}.${String(type)}`) ?? named.get(String(type));
@@ -91,18 +101,18 @@ function parseAnnotations(declared: RawAvroDeclaration): Omit<AvroAnnotations, '
 }
 
 function parseNamedType(declared: RawAvroDeclaration, outer: string, named: Map<string, AvroType>): AvroType {
-  const { type, symbols, size, fields, aliases } = declared;
+  const { type, symbols, size, fields, aliases, isDerived, isOpen } = declared;
   const name = fullName(declared, outer);
   const keep = <T extends AvroType>(parsed: T): T => {
     named.set(name, parsed);
     return parsed;
   };
   if (type === 'enum' && symbols !== undefined)
-    return keep({ type, name, aliases, symbols: symbols.map(validateName), default: declared.default });
+    return keep({ type, name, aliases, symbols: symbols.map(validateName), default: declared.default, isOpen });
   if (type === 'fixed' && size !== undefined) return keep({ type, name, aliases, size, ...parseAnnotations(declared) });
   if ((type !== 'record' && type !== 'error') || fields === undefined)
     throw new TypeError(`the Avro type ${name} lacks its "fields", "symbols" or "size"`);
-  const record = keep<AvroRecord>({ type: 'record', name, aliases, fields: [] });
+  const record = keep<AvroRecord>({ type: 'record', name, aliases, isDerived, fields: [] });
   const namespace = name.split('.').slice(0, -1).join('.');
   for (const field of fields) {
     record.fields.push({
@@ -113,6 +123,7 @@ function parseNamedType(declared: RawAvroDeclaration, outer: string, named: Map<
       omitNull: field.omitNull === true,
       mayBeMissing: field.mayBeMissing === true,
       literalValue: field.literalValue,
+      allowedValues: field.allowedValues,
     });
   }
   return record;

@@ -62,31 +62,62 @@ describe.each([
     ]);
   });
 
-  it('does not write the default of a transform as its input', () => {
-    const codec = codecOf(
+  it.each([
+    ['an array', z.array(z.string()).default(['email']).nullable()],
+    [
+      'an object',
+      z
+        .object({ at: z.date() })
+        .default({ at: new Date(5) })
+        .nullish(),
+    ],
+    ['a literal', z.literal('v1').default('v1').nullable().nullable()],
+    ['a codec', z.stringbool().nullable().default(true)],
+    [
+      'a transform with prefault',
+      z
+        .string()
+        .transform((text) => text.length)
+        .prefault('abc')
+        .nullable(),
+    ],
+    [
+      'a shared schema',
+      z
+        .array(z.int())
+        .default([1])
+        .meta({ id: `Counts${createCodec.name}` })
+        .nullable(),
+    ],
+  ])('applies the default of %s', (_name, field) => {
+    const codec = codecOf(field);
+    const validator = z.object({ a: field });
+
+    expect(validator.parse(codec.decode(codec.encode({})))).toEqual(validator.parse({}));
+    expect(validator.parse(readOlder(codec))).toEqual(validator.parse({}));
+  });
+
+  it.each([
+    [
+      'the result of a transform',
       z
         .bigint()
         .transform((count) => count * 2n)
         .nullable()
         .default(5n),
-    );
-
-    expect(codec.decode(codec.encode({})).a ?? null).toBeNull();
-  });
-
-  it.each([
+      5n,
+    ],
     ['an empty email address', z.email().default('').nullable(), ''],
     ['a bigint out of range', z.bigint().positive().nullable().default(0n), 0n],
     ['an infinite number', z.number().nullable().default(Infinity), Infinity],
     ['a default that fails an asynchronous check', z.string().refine(isFilled).default('').nullable(), ''],
-  ])('does not write or read a default that the validator rejects as input: %s', async (_name, field, rejected) => {
+  ])('never turns a default that is no valid input into null: %s', async (_name, field, value) => {
     const codec = codecOf(field);
     const validator = z.object({ a: field });
 
-    for (const decoded of [codec.decode(codec.encode({})), readOlder(codec)]) {
-      expect(decoded!.a ?? null).toBeNull();
-      expect([null, rejected]).toContain((await validator.parseAsync(decoded)).a);
-    }
+    expect(await validator.parseAsync(readOlder(codec))).toEqual({ a: value });
+    if (codec.name === 'avro') expect(() => codec.encode({})).toThrow(/^a must be set/);
+    else expect(await validator.parseAsync(codec.decode(codec.encode({})))).toEqual({ a: value });
   });
 
   it('accepts two equal records with one title', () => {
