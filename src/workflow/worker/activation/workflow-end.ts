@@ -57,6 +57,7 @@ export async function buildRunEnd(
     case 'continued': {
       const { input } = ending;
       const version = await versionOfNextRun(execution, input, deps);
+      if (typeof version !== 'number') return version;
       return {
         change: { status: 'continued', input, seed: derivedSeed(execution.record.seed), version },
         entries: [],
@@ -74,12 +75,23 @@ export async function buildRunEnd(
   }
 }
 
-/** Uses the newest version whose schema accepts the input, and never an older one than the run has. */
-async function versionOfNextRun({ record }: Execution, input: unknown, deps: Dependencies): Promise<number> {
+/**
+ * Uses the newest version whose schema accepts the input, and never an older one than the run has. An input that none
+ * accepts blocks this run, because corrected code can replace the input only while the history exists.
+ */
+async function versionOfNextRun(
+  { record, workflow }: Execution,
+  input: unknown,
+  deps: Dependencies,
+): Promise<number | { readonly problem: Error }> {
   for (const { options } of deps.versions(record.name))
     if (options.version > record.version && 'value' in (await validateStoredValue(options.input, input)))
       return options.version;
-  return record.version;
+  const checked = await validateStoredValue(workflow.options.input, input);
+  if ('value' in checked) return record.version;
+  return {
+    problem: replayDivergedError(`the input of continueAsNew() does not match the "input" schema: ${checked.problem}`),
+  };
 }
 
 /** Validates the method's return value and converts it to its stored form. */
