@@ -50,17 +50,20 @@ export async function runQueryOnWorker(host: ClientHost, call: QueryCall): Promi
     announced.id = QUERY_RECORD_PREFIX + host.newSeed();
   const requestKey = queryRecordKeyOf(announced);
   host.wake(announced, false);
+  const timedOutError = (cause?: unknown): PulseworkError => {
+    const message = `query ${JSON.stringify(call.name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; check that a worker with version ${version} is running`;
+    return new PulseworkError('CALL_TIMED_OUT', message, { cause });
+  };
   const text = await awaitWorkflowResult(host, requestKey, { timeoutMs }).catch((cause: unknown) => {
     if (cause instanceof PulseworkError && cause.code !== 'CALL_TIMED_OUT' && cause.code !== 'WORKFLOW_NOT_FOUND')
       throw cause;
-    const message = `query ${JSON.stringify(call.name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; check that a worker with version ${version} is running`;
     // The error of `awaitWorkflowResult` names the internal request. Its own cause is the store's error, if any.
-    throw new PulseworkError('CALL_TIMED_OUT', message, {
-      cause: cause instanceof PulseworkError ? cause.cause : cause,
-    });
+    throw timedOutError(cause instanceof PulseworkError ? cause.cause : cause);
   });
   await deleteRequest(host, requestKey);
-  const reply = JSON.parse(text as string) as QueryReply;
+  // A worker ends an expired request without a reply.
+  if (typeof text !== 'string') throw timedOutError();
+  const reply = JSON.parse(text) as QueryReply;
   if ('code' in reply) throw new WorkflowError(reply.code, reply.message, { workflow: key });
   const versions = host.versions(key.name);
   return parseQueryResult(
