@@ -126,6 +126,8 @@ export interface WorkflowSnapshot {
   readonly journal: readonly JournalEntry[];
   /** Unconsumed events, in arrival order. */
   readonly inbox: readonly InboxEvent[];
+  /** The size of the journal, if it was left out because of `maxJournalBytes`. */
+  readonly omittedJournalBytes?: number | undefined;
 }
 
 /** @advanced */
@@ -152,6 +154,8 @@ export interface AcquireRequest extends LeaseRequest {
   readonly versions?: readonly WorkflowVersion[] | undefined;
   /** Identifies the journal that the owner has cached. @default nothing */
   readonly known?: KnownWorkflow | undefined;
+  /** Leaves out a journal whose JSON is larger. If a store ignores this, a journal can exhaust the heap. @default no limit */
+  readonly maxJournalBytes?: number | undefined;
 }
 
 /** @advanced */
@@ -265,6 +269,11 @@ export interface DueQuestion {
   /** The latest wake time to include. */
   readonly beforeMs: number;
   readonly limit: number;
+  /**
+   * Hides the returned workflows from other calls with `claim`, until `forMs` after they are due or after `nowMs`,
+   * whichever is later. A claim does not prevent `acquire`. Requires the `claimsDue` capability. @default no claim
+   */
+  readonly claim?: { readonly nowMs: number; readonly forMs: number } | undefined;
 }
 
 /** @advanced */
@@ -275,6 +284,8 @@ export interface DueWorkflow extends WorkflowKey {
 /** @advanced */
 export interface WorkflowNews {
   readonly ended: boolean;
+  /** Set if `announce` caused the report. */
+  readonly isAnnounced?: boolean | undefined;
   /** The `seq` of the newest event, or 0. Consumed events may count. */
   readonly inboxSeq: number;
 }
@@ -283,10 +294,12 @@ export interface WorkflowNews {
 export interface WorkflowChanges {
   /**
    * Calls `listener` after the workflow ends or receives an event.
-   * @param intervalMs the delay that the caller accepts, for stores that poll
+   * @param intervalMs the delay that the caller accepts, for stores that poll; 0 if it waits for an answer
    * @returns the function that stops watching. Calling it twice is allowed.
    */
   watch(key: WorkflowKey, intervalMs: number, listener: (news: WorkflowNews) => void): () => void;
+  /** Tells the watchers of a workflow that something new is stored for them, such as the answer to an update. */
+  announce?(key: WorkflowKey): void;
 }
 
 /** A run that begins with a journal: a retry or a fork. @advanced */
@@ -314,6 +327,9 @@ export interface WorkflowStoreCapabilities {
   readonly guardsLastWrite?: boolean | undefined;
   readonly keepsEventIds?: boolean | undefined;
   readonly forgetsEventIds?: boolean | undefined;
+  readonly claimsDue?: boolean | undefined;
+  /** Concurrent `append` calls for a record whose name begins with `pulsework/` take effect in call order. */
+  readonly ordersCommands?: boolean | undefined;
 }
 
 /**
@@ -392,7 +408,7 @@ export interface WorkflowStore {
   /** Returns undefined if the workflow does not exist. */
   get(key: WorkflowKey): Promise<WorkflowRecord | undefined>;
   /** Reads a workflow without leasing it. Returns undefined if it does not exist. */
-  read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined>;
+  read(key: WorkflowKey, limits?: Pick<AcquireRequest, 'maxJournalBytes'>): Promise<WorkflowSnapshot | undefined>;
   /** Returns workflows sorted by creation time, then name and id. */
   list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]>;
   /** Counts unfinished workflows by name and status. Omits zero counts. */

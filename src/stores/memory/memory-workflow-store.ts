@@ -63,9 +63,11 @@ class MemoryWorkflowStore implements WorkflowStore {
     guardsLastWrite: true,
     keepsEventIds: true,
     forgetsEventIds: true,
+    ordersCommands: true,
   };
   readonly changes: WorkflowChanges = {
     watch: (key, _intervalMs, listener) => this.#addChangeListener(workflowKeyToString(key), listener),
+    announce: (key) => this.#notifyChangeListeners(key, { ended: false, inboxSeq: 0, isAnnounced: true }),
   };
   readonly #listenersByWorkflow: Map<string, Set<(news: WorkflowNews) => void>> = new Map();
   readonly #workflows = new Map<string, StoredWorkflow>();

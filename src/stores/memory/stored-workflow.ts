@@ -83,7 +83,8 @@ export function applyWorkflowWrite(
   stored.state = applyStateChange(stored.state, change, nowMs);
   if (attributes !== undefined) stored.state = { ...stored.state, attributes };
   stored.journal.push(...entries);
-  stored.inbox = stored.inbox.filter(({ seq }) => !consumed.includes(seq));
+  const consumedSeqs = new Set(consumed);
+  stored.inbox = stored.inbox.filter(({ seq }) => !consumedSeqs.has(seq));
   if (change.status === 'continued') {
     stored.journal = [];
     trimConsumedEventIds(stored);

@@ -22,9 +22,12 @@ export interface PgPool extends PostgresPool {
     readonly connectionTimeoutMillis?: number | undefined;
   };
   readonly waitingCount?: number;
+  readonly totalCount?: number;
+  readonly idleCount?: number;
   readonly Client?: new (options: unknown) => PgClient & { connect(): Promise<unknown>; end(): Promise<void> };
   readonly _clients?: readonly PgClient[];
   on?(event: 'connect', listener: (client: PgClient) => void): unknown;
+  emit?(event: 'connect', client: PgClient): unknown;
   listenerCount?(event: 'error'): number;
 }
 
@@ -72,4 +75,24 @@ export function connectOutsidePool(pool: PgPool, clock: Clock, timeoutMs: number
     .connect()
     .then(() => Object.assign(client, { release }))
     .finally(() => timer.cancel());
+}
+
+export interface OwnPool extends PgPool {
+  end(): Promise<void>;
+  on(event: 'connect' | 'error', listener: (client: PgClient) => void): unknown;
+}
+
+/** Creates a pool with the same settings and `connect` listeners. Returns undefined with another driver. */
+export function createSiblingPool(pool: PgPool, max: number): OwnPool | undefined {
+  // The constructor of a user's subclass may take other arguments, so use the class that defines the pool's counters.
+  let base = Reflect.getPrototypeOf(pool);
+  while (base !== null && !Object.hasOwn(base, 'waitingCount')) base = Reflect.getPrototypeOf(base);
+  if (base === null || pool.Client === undefined || pool.options === undefined) return undefined;
+  // `pg` makes the password non-enumerable.
+  const password: unknown = Reflect.get(pool.options, 'password');
+  const options = { ...pool.options, password, Client: pool.Client, max, min: 0, allowExitOnIdle: true };
+  const sibling = new (base.constructor as new (options: unknown) => OwnPool)(options);
+  sibling.on('error', () => undefined);
+  sibling.on('connect', (client) => pool.emit?.('connect', client));
+  return sibling;
 }

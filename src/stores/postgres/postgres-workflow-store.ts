@@ -4,7 +4,7 @@
 import { toError } from '../../core/base/errors.js';
 import { RefCountedResource } from '../../core/records/ref-counted-resource.js';
 import { toStorableText } from '../../core/records/stored-text.js';
-import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
+import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import { PolledWorkflowChanges } from '../../ports/workflow-changes.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type {
@@ -18,7 +18,6 @@ import type {
   OutgoingRequest,
   RestoredWorkflow,
   TakenOutgoing,
-  WorkflowChanges,
   WorkflowEvent,
   WorkflowFilter,
   WorkflowKey,
@@ -32,6 +31,7 @@ import type {
 } from '../../ports/workflow-store.js';
 import { isCacheCurrent, createInitialState } from '../../ports/workflow-state.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
+import { createCommandAppender, type QueuedCommand } from './command-appender.js';
 import { readServerTimeMs } from './database-inspection.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import { BEGIN_SHORT_TRANSACTION_SQL } from './postgres-connection.js';
@@ -55,6 +55,8 @@ import {
   parseOutgoingMessageRow,
   toWorkflowIndexKey,
 } from './workflow-rows.js';
+import { WorkflowNotifications } from './workflow-notifications.js';
+import { searchWorkflows } from './workflow-search.js';
 import { WorkflowStatements, type Statement } from './workflow-statements.js';
 import { workflowLeaseLostError } from '../../core/records/lease-lost.js';
 
@@ -69,7 +71,7 @@ const BEGIN_PURGE_SQL = `${BEGIN_SHORT_TRANSACTION_SQL}
 export class PostgresWorkflowStore implements WorkflowStore {
   readonly name: string;
   readonly [STORE_DATABASE_KEY]: StoreDatabase;
-  readonly changes: WorkflowChanges;
+  readonly changes: PolledWorkflowChanges;
   readonly now?: () => Promise<number>;
   readonly capabilities: WorkflowStoreCapabilities = {
     updatesAttributes: true,
@@ -77,17 +79,29 @@ export class PostgresWorkflowStore implements WorkflowStore {
     guardsLastWrite: true,
     keepsEventIds: true,
     forgetsEventIds: true,
+    claimsDue: true,
+    ordersCommands: true,
   };
   readonly #database: PostgresDatabase;
   readonly #schema: string;
   readonly #statements: WorkflowStatements;
   readonly #callBatcher: WorkflowCallBatcher;
+  readonly #notifications: WorkflowNotifications;
+  readonly #appendCommand: WorkflowStore['append'] = createCommandAppender(
+    (key, event, times) => this.#appendEvent(key, event, times),
+    (key, commands) => this.#appendCommands(key, commands),
+  );
   /** Counts the runtimes that have the store open. */
   readonly #openRefCount: RefCountedResource;
 
   /** @param turn resolves in the next turn of the real event loop */
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
-    this.changes = new PolledWorkflowChanges(database.clock, (keys) => this.#readEndedAndInboxSeq(keys));
+    this.#notifications = new WorkflowNotifications(database, schema, (key, ended) => this.changes.report(key, ended));
+    this.changes = new PolledWorkflowChanges(
+      database.clock,
+      (keys) => this.#readEndedAndInboxSeq(keys),
+      this.#notifications,
+    );
     this.name = database.name;
     this[STORE_DATABASE_KEY] = database;
     this.#database = database;
@@ -104,14 +118,20 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   open(): Promise<void> {
     return this.#openRefCount.open(
-      () => this.#database.ensureMigrated().then(() => this.#database.enablePreparedStatements()),
+      async () => {
+        await this.#database.ensureMigrated();
+        await this.#database.enablePreparedStatements();
+        this.#notifications.open();
+      },
       () => undefined,
     );
   }
 
   /** Leaves the user's pool open. */
   close(): Promise<void> {
-    return this.#openRefCount.close(async () => undefined);
+    return this.#openRefCount.close(async () => {
+      this.#notifications.close();
+    });
   }
 
   async start(key: WorkflowKey, workflow: NewWorkflow, nowMs: number): Promise<boolean> {
@@ -122,14 +142,20 @@ export class PostgresWorkflowStore implements WorkflowStore {
     );
   }
 
-  async append(
+  append(...[key, event, times]: Parameters<WorkflowStore['append']>): ReturnType<WorkflowStore['append']> {
+    return key.name.startsWith(INTERNAL_WORKFLOW_NAME_PREFIX)
+      ? this.#appendCommand(key, event, times)
+      : this.#appendEvent(key, event, times);
+  }
+
+  async #appendEvent(
     key: WorkflowKey,
     event: WorkflowEvent,
     { nowMs, keepMs }: { readonly nowMs: number; readonly keepMs: number },
   ): Promise<'added' | 'known' | 'ended' | 'unknown'> {
     const call = buildAppendEventCall(key, event, nowMs);
     for (;;) {
-      if (await this.#tryAppendEvent(call)) return 'added';
+      if ((await this.#runBatched('append', call).catch(noRowsIfDuplicate)).length > 0) return 'added';
       const [found] = await this.#query(
         'storing a workflow event',
         this.#statements.selectAppendFailureCause(key, event.eventId),
@@ -154,7 +180,10 @@ export class PostgresWorkflowStore implements WorkflowStore {
     if (row['is_current'] === true) return { ...toWorkflowSnapshot(record, row), epoch, writeVersion };
     // A separate read is safe, because only the lease holder changes the journal.
     const isKnown = isCacheCurrent(lease.known, { ...record, writeVersion });
-    const [found = {}] = await this.#query(doing, this.#statements.readInboxAndJournal(row['number'], !isKnown));
+    const [found = {}] = await this.#query(
+      doing,
+      this.#statements.readInboxAndJournal(row['number'], !isKnown, lease.maxJournalBytes),
+    );
     return { ...toWorkflowSnapshot(record, found), epoch, writeVersion };
   }
 
@@ -180,7 +209,10 @@ export class PostgresWorkflowStore implements WorkflowStore {
       'write',
       buildWriteCall(key, write, current && String(current['beginning'])),
     );
-    if (written !== undefined) return toWriteAnswer(write, written);
+    if (written !== undefined) {
+      if (write.change.status !== 'continued' && hasEnded(write.change.status)) this.#notifications.send(key, true);
+      return toWriteAnswer(write, written);
+    }
     const [last] = await this.#query(doing, this.#statements.selectLastWrite(key));
     if (last === undefined || Number(last['epoch']) !== write.epoch) throw workflowLeaseLostError(key);
     const writeVersion = Number(last['write_version']);
@@ -221,13 +253,23 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return row && toWorkflowRecord(row);
   }
 
-  async read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined> {
-    const [row] = await this.#query('reading a workflow', this.#statements.selectSnapshot(key));
+  async read(
+    key: WorkflowKey,
+    limits?: Pick<AcquireRequest, 'maxJournalBytes'>,
+  ): Promise<WorkflowSnapshot | undefined> {
+    this.#requireOpen();
+    const call = buildWorkflowCall(key, { max_bytes: limits?.maxJournalBytes });
+    const [row] = await (key.name.startsWith(INTERNAL_WORKFLOW_NAME_PREFIX)
+      ? this.#callBatcher.run('read', call)
+      : this.#callBatcher.runAlone('read', call));
     return row && toWorkflowSnapshot(toWorkflowRecord(row), row);
   }
 
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
-    return (await this.#query('listing workflows', this.#statements.list(filter))).map(toWorkflowRecord);
+    const rows = await searchWorkflows(this.#schema, filter, (statement) =>
+      this.#query('listing workflows', statement),
+    );
+    return rows.map(toWorkflowRecord);
   }
 
   async count(names: readonly string[]): Promise<readonly WorkflowCount[]> {
@@ -268,14 +310,15 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return (await this.#runBatched('inbox', buildWorkflowCall(key, { seen: Number.MAX_SAFE_INTEGER }))).length > 0;
   }
 
-  async #tryAppendEvent(call: WorkflowCall): Promise<boolean> {
-    try {
-      return (await this.#runBatched('append', call)).length > 0;
-    } catch (error) {
-      const { code } = toError(toError(error).cause) as Error & { readonly code?: unknown };
-      if (code === UNIQUE_VIOLATION) return false;
-      throw error;
-    }
+  async #appendCommands(key: WorkflowKey, commands: readonly QueuedCommand[]): Promise<Set<number> | undefined> {
+    const statement = this.#statements.appendEvents(
+      key,
+      commands.map(({ event }) => event.eventId),
+      commands.map(({ event, times }) => serializeEvent(event, times.nowMs)),
+      Math.min(...commands.map(({ times }) => times.nowMs)),
+    );
+    const [row] = await this.#query('storing a workflow event', statement).catch(noRowsIfDuplicate);
+    return row && new Set(JSON.parse(String(row['places'])) as number[]);
   }
 
   /** Buffers an early signal. Returns undefined if the workflow has started in the meantime. */
@@ -312,6 +355,12 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const problem = this.#openRefCount.notOpenError();
     if (problem !== undefined) throw problem;
   }
+}
+
+function noRowsIfDuplicate(error: unknown): readonly PostgresRow[] {
+  const { code } = toError(toError(error).cause) as Error & { readonly code?: unknown };
+  if (code === UNIQUE_VIOLATION) return [];
+  throw error;
 }
 
 async function queryRows(client: PostgresQuerier, { text, values }: Statement): Promise<readonly PostgresRow[]> {

@@ -11,7 +11,7 @@ import { RECORD_COLUMNS, selectInboxSql, selectJournalSql } from './workflow-row
 
 /** A group skips locked workflows, so that it neither deadlocks nor waits for one of them. A single call waits. */
 export type LockedRowPolicy = 'skip' | 'wait';
-export type BatchableOperation = 'start' | 'append' | 'acquire' | 'write' | 'inbox' | 'get';
+export type BatchableOperation = 'start' | 'append' | 'acquire' | 'write' | 'inbox' | 'get' | 'read';
 
 const OPTIONAL_WRITE_CLAUSES: readonly OptionalWriteClause[] = ['events', 'continued', 'outgoing', 'attributes'];
 /** With `IS NULL`, stale statistics can make the planner read the whole index of unfinished workflows. */
@@ -26,6 +26,11 @@ export const HAS_INBOX_SQL = `(${IS_UNFINISHED_SQL} OR w.until_ms < 0)`;
  * workflow id starts above all epochs of its deleted predecessor. A sequence would need DDL privileges on upgrade.
  */
 const NEXT_LEASE_EPOCH_SQL = 'CASE WHEN w.epoch = 0 THEN txid_current() ELSE w.epoch + 1 END';
+
+/** The assignments that make a workflow due for a new event. They also end the claim on its timer. */
+export function wakeForEventSql(nowMs: string): string {
+  return `wake_ms = greatest(${nowMs}, w.until_ms), until_ms = greatest(0, w.until_ms)`;
+}
 
 export class WorkflowBatchStatements {
   readonly #workflowsTable: string;
@@ -71,6 +76,10 @@ export class WorkflowBatchStatements {
             SELECT string_agg('[' || e.seq || ',' || e.event || ']', ',' ORDER BY e.seq) FROM ${this.#eventsTable} e
             WHERE e.workflow = w.number AND e.event IS NOT NULL AND e.seq > c.seen) END AS inbox
           FROM ${jsonCallsAsRowsSql('seen bigint')} JOIN ${this.#workflowsTable} w USING (key) WHERE ${HAS_INBOX_SQL}`;
+      case 'read':
+        return `SELECT key, ${RECORD_COLUMNS}, ${selectJournalSql(this.#journalTable, 'w.number', 'c.max_bytes')},
+            ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL}`)}
+          FROM ${jsonCallsAsRowsSql('max_bytes float8')} JOIN ${this.#workflowsTable} w USING (key)`;
       case 'get':
         return `SELECT key, ${RECORD_COLUMNS} FROM ${jsonCallsAsRowsSql()} JOIN ${this.#workflowsTable} USING (key)`;
     }
@@ -104,7 +113,7 @@ export class WorkflowBatchStatements {
     const isKnown = `EXISTS (SELECT 1 FROM ${this.#eventsTable} e
       WHERE e.workflow = w.number AND e.event_id = c.event_id OFFSET 0) AS is_known`;
     return `WITH ${this.#joinCallsToWorkflowsSql('event_id text, event text, now_ms float8', isKnown, locked)},
-      found AS (UPDATE ${this.#workflowsTable} w SET last_event = w.last_event + 1, wake_ms = greatest(g.now_ms, w.until_ms)
+      found AS (UPDATE ${this.#workflowsTable} w SET last_event = w.last_event + 1, ${wakeForEventSql('g.now_ms')}
         FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED_SQL} AND NOT g.is_known RETURNING g.*, w.last_event),
       added AS (INSERT INTO ${this.#eventsTable} (workflow, seq, event_id, event)
         SELECT number, last_event, event_id, event FROM found)
@@ -116,7 +125,9 @@ export class WorkflowBatchStatements {
    * changed them. Omits the journal if the caller has it cached.
    */
   #acquireLeaseSql(locked: LockedRowPolicy): string {
-    const fields = `owner text, now_ms float8, until_ms float8, known_version bigint, known_seed text, versions bigint[]`;
+    const fields = `owner text, now_ms float8, until_ms float8, known_version bigint, known_seed text, versions bigint[],
+      max_bytes float8`;
+    const isUnknown = '(w.write_version = g.known_version AND w.seed = g.known_seed) IS NOT TRUE';
     const visible = `(SELECT ARRAY[v.write_version, v.last_event] FROM ${this.#workflowsTable} v WHERE v.number = w.number) AS visible`;
     return `WITH ${this.#joinCallsToWorkflowsSql(fields, visible, locked)}
       UPDATE ${this.#workflowsTable} w SET epoch = ${NEXT_LEASE_EPOCH_SQL}, owner = g.owner, until_ms = g.until_ms, wake_ms = g.until_ms
@@ -124,8 +135,7 @@ export class WorkflowBatchStatements {
         AND (g.versions IS NULL OR w.version = ANY (g.versions))
       RETURNING ${SET_TCP_USER_TIMEOUT_SQL}, w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS}, ${selectInboxSql(this.#eventsTable, 'w.number')},
         g.visible = ARRAY[w.write_version, w.last_event] AS is_current,
-        CASE WHEN w.write_version = g.known_version AND w.seed = g.known_seed THEN NULL
-          ELSE ${selectJournalSql(this.#journalTable, 'w.number')} END AS journal`;
+        ${selectJournalSql(this.#journalTable, 'w.number', 'g.max_bytes', isUnknown)}`;
   }
 
   /** Returns a row if the write is accepted. A call has `seen` if it releases the lease, and `seed` if it continues. */
@@ -133,7 +143,7 @@ export class WorkflowBatchStatements {
     const fields = `epoch bigint, write_version bigint, entries text, consumed bigint[], seen bigint, wake_ms float8,
       status text, waits text, error text, result text, ended_ms float8, run_started_ms float8, input text, seed text,
       version bigint, sender text, message_ids text[], messages text[], beginning text, attributes text[],
-      keeps_inbox boolean, unless_new_event boolean`;
+      keeps_inbox boolean, unless_new_event boolean, last_consumed bigint`;
     const events = `${this.#eventsTable} e WHERE e.workflow = w.number`;
     const handled = `CASE WHEN c.seen IS NOT NULL AND NOT EXISTS (
         SELECT 1 FROM ${events} AND e.event IS NOT NULL AND e.seq > c.seen AND e.seq <> ALL (c.consumed))
@@ -164,7 +174,9 @@ export class WorkflowBatchStatements {
   }
 
   #writeClauseSql(part: OptionalWriteClause): string {
-    const isDone = 'e.workflow = w.number AND (e.event IS NULL OR e.seq = ANY (w.consumed))';
+    // `last_consumed` saves searching the array for each event of a backlog.
+    const isDone =
+      'e.workflow = w.number AND (e.event IS NULL OR (e.seq <= w.last_consumed AND e.seq = ANY (w.consumed)))';
     switch (part) {
       case 'events':
         return `gone AS (DELETE FROM ${this.#eventsTable} e USING written w
@@ -174,7 +186,7 @@ export class WorkflowBatchStatements {
               AND (w.ended_ms IS NULL OR w.keeps_inbox) AND w.seed IS NULL)`;
       // A statement cannot both update and delete a row, so events that are consumed and pruned together are only deleted.
       case 'continued':
-        return `continued AS MATERIALIZED (SELECT w.number, w.consumed, coalesce((SELECT e.seq FROM ${this.#eventsTable} e
+        return `continued AS MATERIALIZED (SELECT w.number, w.consumed, w.last_consumed, coalesce((SELECT e.seq FROM ${this.#eventsTable} e
               WHERE ${isDone} ORDER BY e.seq DESC OFFSET ${MAX_CONSUMED_EVENT_IDS} LIMIT 1), 0) AS edge
             FROM written w WHERE w.seed IS NOT NULL),
           pruned AS (DELETE FROM ${this.#eventsTable} e USING continued w WHERE ${isDone} AND e.seq <= w.edge),

@@ -18,6 +18,7 @@ const SETTINGS_BY_OPERATION: Readonly<
   acquire: { doing: 'acquiring a workflow', skipsLocked: true },
   write: { doing: 'writing a workflow', skipsLocked: true },
   inbox: { doing: 'reading workflow events', skipsLocked: false },
+  read: { doing: 'reading a workflow', skipsLocked: false },
   get: { doing: 'reading a workflow', skipsLocked: false },
 };
 
@@ -47,6 +48,11 @@ export class WorkflowCallBatcher {
       runSingle: (single) => this.#query(operation, [single], 'wait'),
     }));
     return groups.run(call);
+  }
+
+  /** For a call whose result may be too large to share a statement. */
+  runAlone(operation: BatchableOperation, call: WorkflowCall): Promise<Rows> {
+    return this.#query(operation, [call], 'wait');
   }
 
   async #runBatch(

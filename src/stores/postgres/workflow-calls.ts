@@ -58,6 +58,7 @@ export function buildAcquireLeaseCall(key: WorkflowKey, request: AcquireRequest)
     owner: toStorableText(owner),
     now_ms: String(nowMs),
     until_ms: String(nowMs + leaseMs),
+    max_bytes: request.maxJournalBytes,
     known_version: known?.writeVersion,
     known_seed: toJsonOrNull(known?.seed),
     versions: versions?.filter(({ name }) => name === key.name).map(({ version }) => version),
@@ -75,6 +76,7 @@ export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning
     // Readers join the rows of a journal with commas, so one row can hold all entries of a write.
     entries: continued || entries.length === 0 ? undefined : JSON.stringify(entries).slice(1, -1),
     consumed,
+    last_consumed: continued ? consumed.reduce((last, seq) => Math.max(last, seq), 0) : undefined,
     seen: release?.seen,
     keeps_inbox: keepsInbox,
     unless_new_event: unlessNewEvent,

@@ -85,12 +85,20 @@ export function toWorkflowSnapshot(record: WorkflowRecord, row: PostgresRow): Wo
     record,
     journal: parseCommaSeparatedJson(row['journal']) as JournalEntry[],
     inbox: parseInboxEvents(row['inbox']),
+    ...parseOptionalColumn('omittedJournalBytes', row['omitted_bytes'], Number),
   };
 }
 
-/** SQL that aggregates a workflow's journal rows into one string. */
-export function selectJournalSql(entries: string, number: string): string {
-  return `(SELECT string_agg(j.entry, ',' ORDER BY j.seq) FROM ${entries} j WHERE j.workflow = ${number})`;
+/**
+ * SQL for the column `journal`, with a workflow's journal rows as one string, or else `omitted_bytes`.
+ * @param maxBytes an expression that may be null. The server knows the length of a value without reading it.
+ * @param isWanted a condition without which both columns are null
+ */
+export function selectJournalSql(entries: string, number: string, maxBytes: string, isWanted: string = 'true'): string {
+  const rows = `FROM ${entries} j WHERE j.workflow = ${number}`;
+  const excess = `(SELECT sum(octet_length(j.entry)) ${rows} HAVING sum(octet_length(j.entry)) > ${maxBytes})`;
+  return `CASE WHEN ${isWanted} THEN ${excess} END AS omitted_bytes,
+    CASE WHEN ${isWanted} AND ${excess} IS NULL THEN (SELECT string_agg(j.entry, ',' ORDER BY j.seq) ${rows}) END AS journal`;
 }
 
 export function selectInboxSql(events: string, number: string): string {

@@ -1,13 +1,11 @@
 // SQL for the workflow operations that are not grouped. `workflow-batch-statements.ts` explains the locking.
-import type { DueQuestion, OutgoingRequest, WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
+import type { DueQuestion, OutgoingRequest, WorkflowKey } from '../../ports/workflow-store.js';
 import { toStorableText } from '../../core/records/stored-text.js';
-import { WORKFLOW_STATUSES } from '../../core/records/workflow-journal.js';
 import { toIndexableKey } from './indexable-key.js';
 import { quoteIdentifier } from './postgres-migrations.js';
-import { HAS_INBOX_SQL } from './workflow-batch-statements.js';
+import { HAS_INBOX_SQL, wakeForEventSql } from './workflow-batch-statements.js';
 import {
   RECORD_COLUMNS,
-  toAttributeIndexKey,
   selectInboxSql,
   selectJournalSql,
   serializeWorkflowKey,
@@ -20,7 +18,7 @@ export interface Statement {
 }
 
 /** Collects statement parameters. `put` returns the placeholder. */
-class StatementParameters {
+export class StatementParameters {
   readonly boundValues: unknown[] = [];
 
   readonly put = (value: unknown, type: string): string => `$${this.boundValues.push(value)}::${type}`;
@@ -61,12 +59,28 @@ export class WorkflowStatements {
   }
 
   /** Reads the inbox and journal of a leased workflow. */
-  readInboxAndJournal(number: unknown, withJournal: boolean): Statement {
-    const parts = [
-      selectInboxSql(this.#eventsTable, '$1::bigint'),
-      ...(withJournal ? [`${selectJournalSql(this.#journalTable, '$1::bigint')} AS journal`] : []),
-    ];
-    return { text: `SELECT ${parts.join(', ')}`, values: [number] };
+  readInboxAndJournal(number: unknown, withJournal: boolean, maxJournalBytes: number | undefined): Statement {
+    const text = `SELECT ${selectInboxSql(this.#eventsTable, '$1::bigint')},
+      ${selectJournalSql(this.#journalTable, '$1::bigint', '$2::float8', String(withJournal))}`;
+    return { text, values: [number, maxJournalBytes ?? null] };
+  }
+
+  /**
+   * Appends events in order. If the workflow is unfinished, returns a row whose `places` is a JSON array with the
+   * indexes of the new events.
+   */
+  appendEvents(key: WorkflowKey, eventIds: readonly string[], events: readonly string[], nowMs: number): Statement {
+    const text = `WITH fresh AS MATERIALIZED (SELECT given.*, row_number() OVER (ORDER BY place DESC) - 1 AS later
+        FROM unnest($2::text[], $3::text[]) WITH ORDINALITY AS given (id, event, place)
+        WHERE NOT EXISTS (SELECT FROM ${this.#eventsTable} e
+          WHERE e.workflow = (SELECT number FROM ${this.workflowsTable} WHERE key = $1) AND e.event_id = given.id OFFSET 0)),
+      found AS (UPDATE ${this.workflowsTable} w
+        SET last_event = w.last_event + (SELECT count(*) FROM fresh), ${wakeForEventSql('$4::float8')}
+        WHERE w.key = $1 AND num_nulls(w.ended_ms) = 1 RETURNING w.number, w.last_event),
+      added AS (INSERT INTO ${this.#eventsTable} (workflow, seq, event_id, event)
+        SELECT number, last_event - later, id, event FROM found, fresh)
+      SELECT to_json(ARRAY(SELECT place - 1 FROM fresh))::text AS places FROM found`;
+    return { text, values: [toWorkflowIndexKey(key), eventIds.map(toIndexableKey), events, nowMs] };
   }
 
   renewLease(key: WorkflowKey, epoch: number, untilMs: number): Statement {
@@ -85,12 +99,22 @@ export class WorkflowStatements {
     return { text, values: [toWorkflowIndexKey(key)] };
   }
 
-  listDueWorkflows({ names, versions, beforeMs, limit }: DueQuestion): Statement {
+  /**
+   * The end of a claim is stored as a negative lease expiry, which every release reads as a free lease. A workflow whose
+   * lease is about to expire is returned without a claim.
+   */
+  listDueWorkflows({ names, versions, beforeMs, limit, claim }: DueQuestion): Statement {
     const { boundValues: values, put } = new StatementParameters();
-    const text = `SELECT beginning, wake_ms FROM ${this.workflowsTable}
+    const due = `SELECT number, name, id, beginning, wake_ms, until_ms FROM ${this.workflowsTable}
       WHERE wake_ms IS NOT NULL AND wake_ms <= ${put(beforeMs, 'double precision')}
-        AND name = ANY (${put(names.map(toStorableText), 'text[]')}) AND ${versionConditionSql(versions, put)}
-      ORDER BY wake_ms, name, id LIMIT ${put(limit, 'bigint')}`;
+        AND name = ANY (${put(names.map(toStorableText), 'text[]')}) AND ${versionConditionSql(versions, put)}`;
+    if (claim === undefined) return { text: `${due} ORDER BY wake_ms, name, id LIMIT ${put(limit, 'bigint')}`, values };
+    const now = put(claim.nowMs, 'float8');
+    const text = `WITH due AS MATERIALIZED (${due} AND sign(until_ms + ${now}) <> -1
+        ORDER BY wake_ms LIMIT (SELECT ${put(limit, 'bigint')}) FOR NO KEY UPDATE SKIP LOCKED),
+      claimed AS (UPDATE ${this.workflowsTable} SET until_ms = -(greatest(wake_ms, ${now}) + ${put(claim.forMs, 'float8')})
+        WHERE number = ANY (ARRAY(SELECT number FROM due WHERE until_ms <= ${now})))
+      SELECT beginning, wake_ms FROM due ORDER BY wake_ms, name, id`;
     return { text, values };
   }
 
@@ -137,49 +161,10 @@ export class WorkflowStatements {
     };
   }
 
-  /** A single statement, so that the journal, inbox and record come from one snapshot. */
-  selectSnapshot(key: WorkflowKey): Statement {
-    const text = `SELECT ${RECORD_COLUMNS}, ${selectJournalSql(this.#journalTable, 'w.number')} AS journal, ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL}`)}
-      FROM ${this.workflowsTable} w WHERE w.key = $1`;
-    return { text, values: [toWorkflowIndexKey(key)] };
-  }
-
   countUnfinished(names: readonly string[]): Statement {
     const text = `SELECT name, status, count(*) AS count FROM ${this.workflowsTable}
       WHERE ended_ms IS NULL AND name = ANY ($1::text[]) GROUP BY name, status`;
     return { text, values: [names.map(toStorableText)] };
-  }
-
-  list(filter: WorkflowFilter): Statement {
-    const { name, status, attributes = {}, limit } = filter;
-    const direction = filter.order === 'newest' ? 'DESC' : 'ASC';
-    const { boundValues: values, put } = new StatementParameters();
-    const checks = Object.entries(attributes).map(
-      (pair) =>
-        `number IN (SELECT workflow FROM ${this.#attributesTable} WHERE attribute = ${put(toAttributeIndexKey(...pair), 'text')})`,
-    );
-    const bounds = [...createdRangeConditions(filter, put), ...checks];
-    const count = put(limit, 'bigint');
-    // For attributes, the planner chooses between their index and the others. Otherwise statistics would only mislead
-    // it, so it gets an order that just one index has, and a limit that it cannot see.
-    const isPinned = checks.length === 0;
-    const leading = name === undefined ? status && 'status' : 'name';
-    const order = `${isPinned && leading ? `${leading} ${direction}, ` : ''}created_ms ${direction}`;
-    // With plain equality, the planner would drop the leading column from the order.
-    const equals = (column: string, value: string | undefined): string => {
-      if (value === undefined) return 'true';
-      const given = put(toStorableText(value), 'text');
-      return isPinned && column === leading ? `${column} = ANY (ARRAY[${given}])` : `${column} = ${given}`;
-    };
-    // One index serves a name with or without a status, because every further index slows down writes.
-    const ranges = (isPinned && name !== undefined && status === undefined ? WORKFLOW_STATUSES : [status]).map(
-      (each) => `(SELECT * FROM ${this.workflowsTable}
-        WHERE ${[equals('name', name), equals('status', each), ...bounds].join(' AND ')}
-        ORDER BY ${order} FETCH FIRST (${isPinned ? 'SELECT ' : ''}${count}) ROWS WITH TIES)`,
-    );
-    const text = `SELECT ${RECORD_COLUMNS} FROM (${ranges.join(' UNION ALL ')}) found
-      ORDER BY created_ms ${direction}, name ${direction}, id ${direction} LIMIT ${count}`;
-    return { text, values };
   }
 
   /** A null limit is no limit. The planner cannot see its value, so it prefers the index even with stale statistics. */
@@ -217,18 +202,4 @@ function versionConditionSql(versions: DueQuestion['versions'], put: StatementPa
   const wanted = versions.map(({ name, version }) => `${version}/${toStorableText(name)}`);
   // With `= ANY`, the planner would expect few matches and might sort all due rows instead of following the wake index.
   return `array_position(${put(wanted, 'text[]')}, version || '/' || name) IS NOT NULL`;
-}
-
-function createdRangeConditions(
-  { createdFromMs, createdBeforeMs, after, order }: WorkflowFilter,
-  put: StatementParameters['put'],
-): string[] {
-  const bounds: string[] = [];
-  if (createdFromMs !== undefined) bounds.push(`created_ms >= ${put(createdFromMs, 'double precision')}`);
-  if (createdBeforeMs !== undefined) bounds.push(`created_ms < ${put(createdBeforeMs, 'double precision')}`);
-  if (after === undefined) return bounds;
-  const beyond = order === 'newest' ? '<' : '>';
-  const time = put(after.createdMs, 'double precision');
-  const key = [after.name, after.id].map((text) => put(toStorableText(text), 'text')).join(', ');
-  return [...bounds, `created_ms ${beyond}= ${time}`, `(created_ms <> ${time} OR (name, id) ${beyond} (${key}))`];
 }

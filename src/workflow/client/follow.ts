@@ -91,11 +91,15 @@ export function watchForNextChange(
     settle();
   });
   const timer = host.clock.setTimer(delayMs, settle);
+  const unwatch = host.changes?.watch({ name, id }, 0, ({ ended, isAnnounced }) => {
+    if (ended || isAnnounced === true) settle();
+  });
   return {
     whenChanged: happened,
     shouldStop: () => isOver || signal?.aborted === true || !host.feed.isOpen,
     cancel: () => {
       timer.cancel();
+      unwatch?.();
       void listening.return?.();
     },
   };

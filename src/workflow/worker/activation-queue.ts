@@ -46,6 +46,12 @@ export class ActivationQueue {
     );
   }
 
+  /** Whether workflows of this type already wait for a slot, so that a scan for more would be in vain. */
+  isBackedUp(name: string): boolean {
+    const queue = this.#queueOf(name);
+    return queue.waitingKeys.size > Math.max(0, this.#countFreeSlots(queue));
+  }
+
   add(text: string, key: WorkflowKey, terminates: boolean): void {
     if (this.#queueOf(TERMINATION_QUEUE_NAME).waitingKeys.has(text)) return;
     if (terminates) this.#queueOf(key.name).waitingKeys.delete(text);

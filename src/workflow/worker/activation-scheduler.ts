@@ -1,5 +1,6 @@
 // Schedules activations, with bounded concurrency, for workflows that are due or have new events. A periodic scan finds
-// due workflows. Those that become due before the next scan get a timer.
+// due workflows. Those that become due before the next scan get a timer. If the store can, the scan claims them, so that
+// only one worker tries to run each.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { Alarm, type Timers } from '../../core/base/timers.js';
@@ -16,6 +17,8 @@ const MAX_DUE_WORKFLOWS_PER_SCAN = 1_000;
 const MIN_SCAN_INTERVAL_MS = 100;
 /** How long other workers have to pick up a workflow before the worker that offered it tries itself. */
 const OTHER_WORKER_PICKUP_TIMEOUT_MS = seconds(1);
+/** A stopped worker's claims wait for another worker's next scan, so a worker that scans less often claims nothing. */
+const MAX_SCAN_INTERVAL_WITH_CLAIMS_MS = seconds(30);
 /** Delay after a failed scan. */
 const SCAN_RETRY_MS = seconds(5);
 
@@ -45,12 +48,20 @@ export class ActivationScheduler {
   #requestDispatch!: () => void;
   readonly #wakeTimers = new Map<string, { readonly wakeMs: number; readonly timer: Timer }>();
   readonly #nextScan: Alarm;
+  /** Continues after a full page, without the other work of a scan. */
+  readonly #nextPage: Alarm;
+  /** The types whose next page is read once their queue has room. */
+  readonly #backedUpNames: Set<string> = new Set();
+  readonly #claimedSinceScan: Set<string> = new Set();
+  /** The first scan ignores claims, because they may belong to the worker that this one replaces. */
+  #claimsDueWorkflows = false;
   #isOpen = true;
   #onIdle: (() => void) | undefined;
 
   constructor(options: ActivationSchedulerOptions) {
     this.#options = options;
     this.#nextScan = new Alarm(options.scanTimers ?? options.deps.clock, () => void this.#scanForDueWorkflows());
+    this.#nextPage = new Alarm(options.deps.clock, () => void this.#readDueWorkflows(false));
     this.#queue = new ActivationQueue(options.concurrency);
     void this.#runDispatchLoop();
   }
@@ -101,6 +112,7 @@ export class ActivationScheduler {
   #close(): void {
     this.#isOpen = false;
     this.#nextScan.close();
+    this.#nextPage.close();
     for (const { timer } of this.#wakeTimers.values()) timer.cancel();
     this.#wakeTimers.clear();
     this.#queue.clear();
@@ -111,6 +123,8 @@ export class ActivationScheduler {
     while (this.#isOpen) {
       await new Promise<void>((resolve) => (this.#requestDispatch = resolve));
       for (let slot = this.#queue.take(); slot !== undefined; slot = this.#queue.take()) void this.#run(slot);
+      for (const name of this.#backedUpNames)
+        if (!this.#queue.isBackedUp(name)) this.#nextPage.ensureSet(this.#minPageIntervalMs);
     }
   }
 
@@ -173,29 +187,52 @@ export class ActivationScheduler {
     this.#wakeTimers.set(text, { wakeMs, timer: this.#options.deps.clock.setTimer(Math.max(0, delayMs), run) });
   }
 
-  async #scanForDueWorkflows(): Promise<void> {
-    const { deps, scanIntervalMs } = this.#options;
-    let nextMs: number;
-    try {
-      const nowMs = deps.clock.now();
-      nextMs = await this.#wakeDueWorkflows([...new Set(deps.registered.map(({ name }) => name))], nowMs);
-    } catch (error) {
-      deps.logger.warn('the scan for due workflows failed', { error: toError(error) });
-      nextMs = Math.min(SCAN_RETRY_MS, scanIntervalMs);
-    }
-    if (!this.#isOpen) return;
-    this.#options.onScanForDueWorkflows();
-    this.#nextScan.set(nextMs);
+  /** Without claims, the next page may hold the same workflows. */
+  get #minPageIntervalMs(): number {
+    return this.#claimsDueWorkflows ? 0 : MIN_SCAN_INTERVAL_MS;
   }
 
-  /** @returns the delay until the next scan */
-  async #wakeDueWorkflows(names: readonly string[], nowMs: number): Promise<number> {
+  async #scanForDueWorkflows(): Promise<void> {
     const { deps, scanIntervalMs } = this.#options;
+    this.#claimedSinceScan.clear();
+    const hasSucceeded = await this.#readDueWorkflows(true);
+    if (!this.#isOpen) return;
+    this.#claimsDueWorkflows =
+      deps.capabilities?.claimsDue === true && scanIntervalMs <= MAX_SCAN_INTERVAL_WITH_CLAIMS_MS;
+    this.#options.onScanForDueWorkflows();
+    this.#nextScan.set(hasSucceeded ? scanIntervalMs : Math.min(SCAN_RETRY_MS, scanIntervalMs));
+  }
+
+  /** @returns false if the store failed */
+  async #readDueWorkflows(includesBackedUp: boolean): Promise<boolean> {
+    const { deps } = this.#options;
+    const names = new Set(deps.registered.map(({ name }) => name));
+    this.#backedUpNames.clear();
+    for (const name of names) if (this.#queue.isBackedUp(name)) this.#backedUpNames.add(name);
+    try {
+      const wanted = [...names].filter((name) => !this.#backedUpNames.has(name));
+      // New starts must not starve the timers of a busy type, but a worker with room should get them first.
+      if (includesBackedUp && this.#backedUpNames.size > 0)
+        await this.#wakeDueWorkflows([...this.#backedUpNames], deps.clock.now(), false);
+      const nextPageMs = await this.#wakeDueWorkflows(wanted, deps.clock.now(), this.#claimsDueWorkflows);
+      if (nextPageMs < Infinity) this.#nextPage.set(nextPageMs);
+      return true;
+    } catch (error) {
+      deps.logger.warn('the scan for due workflows failed', { error: toError(error) });
+      return false;
+    }
+  }
+
+  /** @returns the delay until the next page is needed */
+  async #wakeDueWorkflows(names: readonly string[], nowMs: number, claims: boolean): Promise<number> {
+    if (names.length === 0 || !this.#isOpen) return Infinity;
+    const { deps, scanIntervalMs, concurrency } = this.#options;
     const question = {
       names,
       versions: deps.registered,
       beforeMs: nowMs + scanIntervalMs,
-      limit: MAX_DUE_WORKFLOWS_PER_SCAN,
+      limit: Math.min(MAX_DUE_WORKFLOWS_PER_SCAN, claims ? concurrency : Infinity),
+      ...(claims && { claim: { nowMs, forMs: OTHER_WORKER_PICKUP_TIMEOUT_MS } }),
     };
     const due = await deps.store('scanning for due workflows', (store) => store.due(question));
     for (const { name, id, wakeMs } of due) {
@@ -203,11 +240,18 @@ export class ActivationScheduler {
       else if (!this.#activeTasks.has(workflowKeyString({ name, id }))) this.wake({ name, id });
     }
     // A full page means that more workflows may be due after the last one.
-    const last = due.length === MAX_DUE_WORKFLOWS_PER_SCAN ? due.at(-1) : undefined;
-    if (last === undefined) return scanIntervalMs;
+    const last = due[question.limit - 1];
+    if (last === undefined) return Infinity;
     // The backlog of one type must not hide the others.
-    const others = names.filter((name) => name !== last.name);
-    const othersMs = others.length === 0 ? scanIntervalMs : await this.#wakeDueWorkflows(others, nowMs);
-    return Math.min(othersMs, Math.max(MIN_SCAN_INTERVAL_MS, last.wakeMs - nowMs));
+    const othersMs = await this.#wakeDueWorkflows(
+      names.filter((name) => name !== last.name),
+      nowMs,
+      claims,
+    );
+    const claimedBefore = this.#claimedSinceScan.size;
+    for (const each of claims ? due : []) this.#claimedSinceScan.add(workflowKeyString(each));
+    // Workflows that this worker leaves to others are due again at once.
+    if (claims && this.#claimedSinceScan.size === claimedBefore) return othersMs;
+    return Math.min(othersMs, Math.max(this.#minPageIntervalMs, last.wakeMs - nowMs));
   }
 }

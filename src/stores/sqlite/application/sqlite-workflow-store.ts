@@ -52,6 +52,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
     guardsLastWrite: true,
     keepsEventIds: true,
     forgetsEventIds: true,
+    ordersCommands: true,
   };
   readonly changes: WorkflowChanges;
   readonly #options: SqliteFileOptions;
@@ -114,7 +115,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
 
   acquire(
     key: WorkflowKey,
-    { owner, nowMs, leaseMs, known, versions }: AcquireRequest,
+    { owner, nowMs, leaseMs, known, versions, maxJournalBytes }: AcquireRequest,
   ): Promise<AcquiredWorkflow | undefined> {
     return this.#write((statements) => {
       const row = statements.find(key);
@@ -124,7 +125,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
       statements.setLease(row.number, held.epoch, owner, held.wakeMs);
       const { epoch, writeVersion } = held;
       const isKnown = isCacheCurrent(known, { ...row.state, writeVersion });
-      return { ...readWorkflowSnapshot(statements, held, !isKnown), epoch, writeVersion };
+      return { ...readWorkflowSnapshot(statements, held, maxJournalBytes, !isKnown), epoch, writeVersion };
     });
   }
 
@@ -185,11 +186,11 @@ export class SqliteWorkflowStore implements WorkflowStore {
     });
   }
 
-  read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined> {
+  read(key: WorkflowKey, limits?: Pick<AcquireRequest, 'maxJournalBytes'>): Promise<WorkflowSnapshot | undefined> {
     return this.#read((statements) =>
       statements.inReadTransaction(() => {
         const row = statements.find(key);
-        return row && readWorkflowSnapshot(statements, row);
+        return row && readWorkflowSnapshot(statements, row, limits?.maxJournalBytes);
       }),
     );
   }
@@ -197,9 +198,9 @@ export class SqliteWorkflowStore implements WorkflowStore {
   /** A long search for attributes lets other work run between its queries. */
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
     let found: readonly WorkflowRecord[] = [];
-    for (let { after } = filter; ;) {
+    for (let { after } = filter, round = 1; ; round++) {
       const rest = { ...filter, after, limit: filter.limit - found.length };
-      const { rows, nextCursor } = await this.#read((statements) => statements.list(rest));
+      const { rows, nextCursor } = await this.#read((statements) => statements.list(rest, round));
       found = found.concat(rows);
       if (nextCursor === undefined) return found;
       after = nextCursor;
@@ -269,10 +270,17 @@ export class SqliteWorkflowStore implements WorkflowStore {
   }
 }
 
-function readWorkflowSnapshot(statements: WorkflowStatements, row: WorkflowRow, withJournal = true): WorkflowSnapshot {
+function readWorkflowSnapshot(
+  statements: WorkflowStatements,
+  row: WorkflowRow,
+  maxJournalBytes = Infinity,
+  withJournal = true,
+): WorkflowSnapshot {
   const { number } = row;
-  const journal = withJournal ? statements.readJournal(number) : [];
-  return { record: toWorkflowRecord(row), journal, inbox: statements.readInboxEvents(number, 0) };
+  const rest = { record: toWorkflowRecord(row), inbox: statements.readInboxEvents(number, 0) };
+  const bytes = withJournal ? statements.readJournalBytes(number) : 0;
+  if (bytes > maxJournalBytes) return { ...rest, journal: [], omittedJournalBytes: bytes };
+  return { ...rest, journal: bytes > 0 ? statements.readJournal(number) : [] };
 }
 
 /** Applies an accepted write. */

@@ -5,6 +5,8 @@ import type { SqliteRow, SqliteStatement, SqliteValue } from '../database/sqlite
 
 /** The most workflows that one query checks for attributes. */
 const MAX_WORKFLOWS_SCANNED_PER_QUERY = 1_000;
+/** The most matches that one query sorts, once a search has scanned as many workflows without filling its page. */
+const MAX_MATCHES_SORTED = 20_000;
 const WORKFLOWS_WITH_ATTRIBUTE_SQL = 'SELECT workflow FROM pulsework_workflow_attribute WHERE key = ? AND value = ?';
 
 type Condition = readonly [sql: string, ...values: SqliteValue[]];
@@ -16,9 +18,11 @@ export interface SearchPage<Row> {
   readonly nextCursor?: ListCursor | undefined;
 }
 
+/** @param round counts the calls for one search, from 1 */
 export function searchWorkflowPage(
   sql: (text: string) => SqliteStatement,
   filter: WorkflowFilter,
+  round: number,
 ): SearchPage<SqliteRow> {
   const [direction, upTo] = filter.order === 'newest' ? ['DESC', '>='] : ['ASC', '<='];
   const select = (index: string, where: readonly Condition[], limit = filter.limit, offset = 0): readonly SqliteRow[] =>
@@ -36,10 +40,9 @@ export function searchWorkflowPage(
     `EXISTS (${WORKFLOWS_WITH_ATTRIBUTE_SQL} AND workflow = number)`,
     ...pair,
   ]);
+  const maxMatches = Math.min(MAX_MATCHES_SORTED, round * MAX_WORKFLOWS_SCANNED_PER_QUERY);
   const rare = attributes.find(
-    (pair) =>
-      sql(`${WORKFLOWS_WITH_ATTRIBUTE_SQL} LIMIT 1 OFFSET ${MAX_WORKFLOWS_SCANNED_PER_QUERY}`).get(...pair) ===
-      undefined,
+    (pair) => sql(`${WORKFLOWS_WITH_ATTRIBUTE_SQL} LIMIT 1 OFFSET ?`).get(...pair, maxMatches) === undefined,
   );
   if (rare !== undefined)
     return {

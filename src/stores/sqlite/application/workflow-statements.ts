@@ -133,6 +133,11 @@ export class WorkflowStatements {
     return rows.map((row) => JSON.parse(String(row['entry'])) as JournalEntry);
   }
 
+  readJournalBytes(number: number): number {
+    const sql = 'SELECT total(length(CAST(entry AS BLOB))) AS bytes FROM pulsework_workflow_entry WHERE workflow = ?';
+    return Number(this.#prepareCached(sql).get(number)?.['bytes']);
+  }
+
   addJournalEntries(number: number, entries: readonly JournalEntry[]): void {
     const last = this.#prepareCached('SELECT max(seq) AS seq FROM pulsework_workflow_entry WHERE workflow = ?').get(
       number,
@@ -290,8 +295,8 @@ export class WorkflowStatements {
       this.#prepareCached('DELETE FROM pulsework_workflow_outgoing WHERE message_id = ?').run(toStorableText(id));
   }
 
-  list(filter: WorkflowFilter): SearchPage<WorkflowRecord> {
-    const { rows, nextCursor } = searchWorkflowPage(this.#prepareCached, filter);
+  list(filter: WorkflowFilter, round: number): SearchPage<WorkflowRecord> {
+    const { rows, nextCursor } = searchWorkflowPage(this.#prepareCached, filter, round);
     return { rows: rows.map((row) => toWorkflowRecord(parseWorkflowRow(row))), nextCursor };
   }
 

@@ -21,6 +21,48 @@ const MARK_WORKFLOW_FAILED_WRITE = {
 
 export const OPTIONAL_METHOD_CASES: readonly StoreCase[] = [
   {
+    description: 'one of several scans claims a due workflow, until the claim expires or an event arrives',
+    run: async (store) => {
+      if (store.capabilities?.claimsDue !== true) return;
+      await store.start(WORKFLOW_KEY, NEW_WORKFLOW, 100);
+      const question = { names: [WORKFLOW_KEY.name], beforeMs: 500, limit: 10 };
+      const claim = async (nowMs: number): Promise<number> =>
+        (await store.due({ ...question, claim: { nowMs, forMs: 50 } })).length;
+      expectEqual((await Promise.all([0, 0, 0].map(claim))).filter(Boolean), [1]);
+      expectEqual([await claim(149), (await store.due(question)).length, await claim(150)], [0, 1, 1]);
+      await store.append(WORKFLOW_KEY, createSignalEvent('a'), SIGNAL_RETENTION);
+      expectEqual(await claim(150), 1);
+      expectThat((await store.acquire(WORKFLOW_KEY, LEASE_REQUEST)) !== undefined, 'a claim does not prevent a lease');
+    },
+  },
+  {
+    description: 'concurrent commands for an internal record keep their order, and a repeated one is dropped',
+    run: async (store) => {
+      if (store.capabilities?.ordersCommands !== true) return;
+      const key = { name: 'pulsework/limiter/fulfil', id: 'type' };
+      await store.start(key, NEW_WORKFLOW, 0);
+      const answers = await Promise.all(
+        ['c', 'a', 'c', 'b'].map((id) => store.append(key, createSignalEvent(id), SIGNAL_RETENTION)),
+      );
+      expectEqual(answers, ['added', 'added', 'known', 'added']);
+      expectEqual(
+        (await store.inbox(key, 0)).map(({ eventId }) => eventId),
+        ['c', 'a', 'b'],
+      );
+    },
+  },
+  {
+    description: 'a journal above maxJournalBytes is either returned whole, or left out with its size',
+    run: async (store) => {
+      const entries = [createStepJournalEntry(0)];
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(await startAndAcquireLease(store), { entries }));
+      expectEqual((await store.read(WORKFLOW_KEY, { maxJournalBytes: 1_000 }))?.journal, entries);
+      const request = { ...LEASE_REQUEST, nowMs: 1_000, maxJournalBytes: 10 };
+      for (const found of [await store.read(WORKFLOW_KEY, request), await store.acquire(WORKFLOW_KEY, request)])
+        expectEqual(found?.journal, (found?.omittedJournalBytes ?? 0) > 10 ? [] : entries);
+    },
+  },
+  {
     description: 'restore replaces an ended workflow once, and rejects writes from its earlier run',
     run: async (store) => {
       if (store.restore === undefined) return;

@@ -1,4 +1,5 @@
 // Writes an activation's pending changes under its lease, and tells the relay and the listeners of each write.
+import { updateAnswersIn } from '../../events/update-events.js';
 import type { WorkflowChange, WorkflowEvent, WorkflowWrite, WriteAnswer } from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { ActivationReporter } from './activation-reporter.js';
@@ -56,6 +57,7 @@ export class ActivationWriter {
       }
       if (options.unlessNewEvent === true && !answer.released) return answer;
       this.pending = new PendingWrite();
+      if (entries.some((entry) => updateAnswersIn(entry).length > 0)) deps.changes?.announce?.(lease.key);
       if (!answer.released) inboxReadTracker.onWritten(answer.inboxSeq);
       reporter.onWritten(change, answer.released, options.release?.wakeMs, batch.progress);
       return answer;
@@ -69,5 +71,7 @@ export class ActivationWriter {
     const { deps, lease } = this.context;
     const times = { nowMs: deps.clock.now(), keepMs: 0 };
     await deps.store('storing a workflow event', (store) => store.append(lease.key, event, times));
+    // The event may answer an update.
+    deps.changes?.announce?.(lease.key);
   }
 }
