@@ -6,7 +6,7 @@ import { WORKFLOW_STATUSES, hasEnded, type WorkflowStatus } from '../../core/rec
 import { databaseOf } from '../../ports/store-database.js';
 import type { WorkflowFilter, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { aesGcmKeyIdOf } from '../../system/aes-gcm-codec.js';
-import { waiterPagesOf } from '../../workflow/limits/waiter-queue.js';
+import { waiterPagesOf } from '../../workflow/limits/limiter-pages.js';
 import { workflowNameOf } from '../../workflow/define/definition.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { withPayloadCodec } from '../../workflow/base/encoded-store.js';

@@ -5,8 +5,13 @@ import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 /** The format of the state and the commands. */
 export const CONTROLLER_FORMAT_VERSION = 1;
 
+/** Bounds the write that ends a turn, however many commands a burst has left in the inbox. */
+export const MAX_COMMANDS_PER_TURN = 500;
+
 export interface ControllerResult<State> {
   readonly state: State;
+  /** Commands that stay in the inbox. The next turn receives them again. @default none */
+  readonly keptCommands?: readonly unknown[] | undefined;
   /** When the next turn is due without a command. `now` keeps the lease. */
   readonly nextRunAt: 'now' | number | undefined;
 }

@@ -17,6 +17,8 @@ export interface PermitGrant {
   readonly limiter: string;
   /** The limiter has a rate, and needs a `begun` command. */
   readonly isTimed: boolean;
+  /** Takes back the earlier permit, so that the workflow must ask again. Release 1.1.0 reads this as a permit. */
+  readonly isRevoked?: true | undefined;
 }
 
 export type InboxItem =

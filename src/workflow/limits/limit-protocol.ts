@@ -6,10 +6,17 @@ import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '
 import { isLimited } from '../define/limit-options.js';
 import { validateStoredValue, type RunnableWorkflow } from '../define/runnable-workflow.js';
 import { replayDivergedError } from '../define/workflow-errors.js';
+import { MAX_COMMANDS_PER_TURN } from '../events/controller-record.js';
 import { sendCommand } from '../events/controller-commands.js';
 import { LIMITER_PERMIT_SIGNAL_NAME, type PermitGrant } from '../events/inbox-item.js';
 import { SeededRandomValues } from '../replay/seeded-values.js';
-import { newLimiterState, type LimiterCommand, type PermitWaiter } from './limiter-state.js';
+import {
+  newLimiterState,
+  type LimiterCommand,
+  type PermitWaiter,
+  type DeclaredLimit,
+  type RequestDetails,
+} from './limiter-state.js';
 
 /** Followed by the workflow name. */
 export const LIMITER_RECORD_PREFIX = 'pulsework/limiter/';
@@ -21,10 +28,8 @@ export const WORKFLOW_TYPE_LIMITER_ID = 'type';
 const PER_KEY_LIMITER_SHARD_COUNT = 256;
 const MAX_KEY_LENGTH = 256;
 
-export interface PermitRequest extends PermitWaiter {
+export interface PermitRequest extends PermitWaiter, RequestDetails {
   readonly limiter: string;
-  /** Empty for the limiter of the type. */
-  readonly key: string;
   readonly startedMs: number;
   readonly startRank: number;
 }
@@ -32,6 +37,14 @@ export interface PermitRequest extends PermitWaiter {
 export interface StartOrderState {
   /** The workflows that were created before this time have been looked for. */
   readonly queuedBeforeMs: number;
+  /** The `concurrency` limits that know of all running workflows. Older releases drop this field. */
+  readonly counted?: CountedLimits | undefined;
+}
+
+export interface CountedLimits {
+  readonly version: number;
+  readonly type: boolean;
+  readonly perKey: boolean;
 }
 
 export function compareByStartOrder(one: PermitRequest, other: PermitRequest): number {
@@ -42,38 +55,89 @@ export function limiterKey(workflow: string, limiter: string): WorkflowKey {
   return { name: LIMITER_RECORD_PREFIX + workflow, id: limiter };
 }
 
+export function declaredLimitOf({ options: { version, limits } }: RunnableWorkflow, limiter: string): DeclaredLimit {
+  const { concurrency, rate } = (limiter === WORKFLOW_TYPE_LIMITER_ID ? limits : limits?.perKey) ?? {};
+  return { version, concurrency, rate };
+}
+
+/** @param events the permit events of an inbox, in order */
+export function heldPermits<T extends PermitGrant>(events: readonly T[]): readonly T[] {
+  return [...new Map(events.map((event) => [event.limiter, event])).values()].filter(({ isRevoked }) => !isRevoked);
+}
+
+/** Part of event ids, because the store drops an id that it has seen. */
+export function roundOf(events: readonly PermitGrant[]): number | undefined {
+  return events.filter(({ isRevoked }) => isRevoked).length || undefined;
+}
+
+/** Whether the workflow's code has run. False while it waits for a permit. */
+export function hasBegun({ waits }: WorkflowRecord): boolean {
+  return waits.length > 0 && waits[0]?.limiter === undefined;
+}
+
 /** Returns the request for the next missing permit, why the workflow is blocked, or undefined if it may run. */
 export async function nextPermitRequest(
   workflow: RunnableWorkflow,
   record: WorkflowRecord,
-  grants: readonly PermitGrant[],
+  events: readonly PermitGrant[],
 ): Promise<PermitRequest | Error | undefined> {
   const { limits = {} } = workflow.options;
-  const { id, runStartedMs: startedMs, startRank = 0 } = record;
-  const waiter = { id, ticket: permitRunIdOf(record), startedMs, startRank };
+  const grants = heldPermits(events);
   // Never ask for a key while holding the permit of the type: the key's holder may be waiting for that permit.
-  if (limits.perKey !== undefined && grants.length === 0) {
-    const key = await computeLimitKey(workflow, record.input);
-    return typeof key === 'string' ? { ...waiter, limiter: limiterIdForKey(key), key } : key;
-  }
+  if (limits.perKey !== undefined && grants.length === 0)
+    return buildPermitRequest(workflow, record, 'perKey', roundOf(events));
   const needsPermit = isLimited(limits) && !grants.some(({ limiter }) => limiter === WORKFLOW_TYPE_LIMITER_ID);
-  return needsPermit ? { ...waiter, limiter: WORKFLOW_TYPE_LIMITER_ID, key: '' } : undefined;
+  return needsPermit ? buildPermitRequest(workflow, record, 'type', roundOf(events)) : undefined;
 }
 
-export async function sendPermitRequest(
+export async function buildPermitRequest(
+  workflow: RunnableWorkflow,
+  record: WorkflowRecord,
+  scope: 'type' | 'perKey',
+  round?: number,
+): Promise<PermitRequest | Error> {
+  const key = scope === 'type' ? '' : await computeLimitKey(workflow, record.input);
+  if (typeof key !== 'string') return key;
+  const limiter = scope === 'type' ? WORKFLOW_TYPE_LIMITER_ID : limiterIdForKey(key);
+  const { id, runStartedMs: startedMs, startRank = 0 } = record;
+  const declared = declaredLimitOf(workflow, limiter);
+  return { id, ticket: permitRunIdOf(record), startedMs, startRank, limiter, key, declared, round };
+}
+
+export function sendPermitRequest(
   store: WorkflowStore,
   workflow: string,
   request: PermitRequest,
   atMs: number,
 ): Promise<void> {
-  const { limiter, id, ticket, key, startedMs } = request;
-  await sendToLimiter(store, limiterKey(workflow, limiter), { kind: 'request', id, ticket, key, startedMs, atMs });
+  const { limiter, startRank: _startRank, ...details } = request;
+  const occasion = request.isRunning === true ? atMs : request.round;
+  return sendToLimiter(store, limiterKey(workflow, limiter), { ...details, kind: 'request', atMs }, occasion);
 }
 
-export function sendToLimiter(store: WorkflowStore, limiter: WorkflowKey, command: LimiterCommand): Promise<void> {
+/** @param occasion distinguishes the command from earlier ones of its kind for the same run */
+export function sendToLimiter(
+  store: WorkflowStore,
+  limiter: WorkflowKey,
+  command: LimiterCommand,
+  occasion: number | string = '',
+): Promise<void> {
   const { kind, ticket, id, atMs: nowMs } = command;
   const create = kind === 'request' ? { state: newLimiterState(nowMs) } : undefined;
-  return sendCommand(store, limiter, { eventId: `${kind}/${ticket}/${id}`, command, nowMs }, create);
+  return sendCommand(store, limiter, { eventId: `${kind}${occasion}/${ticket}/${id}`, command, nowMs }, create);
+}
+
+/** Sends commands to one limiter, without waiting for each if the store keeps their order. */
+export async function sendInOrder<T>(
+  commands: readonly T[],
+  capabilities: WorkflowStore['capabilities'],
+  send: (command: T) => Promise<void>,
+): Promise<void> {
+  // The first command may have to create the limiter.
+  const oneByOne = capabilities?.ordersCommands === true ? 1 : Infinity;
+  for (const command of commands.slice(0, oneByOne)) await send(command);
+  for (let from = oneByOne; from < commands.length; from += MAX_COMMANDS_PER_TURN)
+    await Promise.all(commands.slice(from, from + MAX_COMMANDS_PER_TURN).map(send));
 }
 
 async function computeLimitKey({ options }: RunnableWorkflow, stored: unknown): Promise<string | Error> {
@@ -100,11 +164,12 @@ function limiterIdForKey(key: string): string {
   return `keys-${new SeededRandomValues(key).next(0) % PER_KEY_LIMITER_SHARD_COUNT}`;
 }
 
-export function createPermitGrantEvent(grant: PermitGrant, ticket: string): WorkflowEvent {
+export function createPermitGrantEvent(grant: PermitGrant, ticket: string, round: number | undefined): WorkflowEvent {
+  const occasion = `${grant.isRevoked === true ? '-revoked' : ''}${round ?? ''}`;
   return {
     kind: 'signal',
     name: LIMITER_PERMIT_SIGNAL_NAME,
-    eventId: `${LIMITER_PERMIT_SIGNAL_NAME}/${grant.limiter}/${ticket}`,
+    eventId: `${LIMITER_PERMIT_SIGNAL_NAME}/${grant.limiter}${occasion}/${ticket}`,
     payload: grant,
   };
 }

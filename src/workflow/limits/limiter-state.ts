@@ -1,8 +1,29 @@
-// The stored state of a limiter, and the arithmetic of its limits.
+// The stored state of a limiter, and the arithmetic of its limits. A worker of release 1.1.0 may take any turn. It keeps
+// the fields that it does not know, and must never find more free permits than there are.
 import type { WorkflowLimit } from '../define/limit-options.js';
 
 /** A higher rate is counted in this many intervals per period, so that the state does not grow with the limit. */
 const RATE_BUCKETS_PER_PERIOD = 100;
+
+/** The `begunMs` of a permit that no longer counts towards a rate. */
+export const BEGUN_LONG_AGO_MS: number = Number.MIN_SAFE_INTEGER;
+
+/** A limit, and the workflow version that declares it. */
+export interface DeclaredLimit extends WorkflowLimit {
+  readonly version: number;
+}
+
+export interface RequestDetails {
+  /** Empty for the limiter of the type. */
+  readonly key: string;
+  readonly declared?: DeclaredLimit | undefined;
+  /** How often the workflow's permit of the type was revoked. Absent if never. */
+  readonly round?: number | undefined;
+  /** The workflow began before this limit existed. It receives a permit even if none is free. */
+  readonly isRunning?: true | undefined;
+  /** Set on the requests that stand for the state of an inactive key; see `parked-keys.ts`. */
+  readonly parked?: 'holder' | 'waiter' | undefined;
+}
 
 export interface PermitWaiter {
   /** The workflow id. */
@@ -14,7 +35,7 @@ export interface PermitWaiter {
 
 /** `ending` precedes the write that ends the workflow, so that a crash cannot leak the permit. */
 export type LimiterCommand = PermitWaiter & { readonly atMs: number } & (
-    | { readonly kind: 'request'; readonly key: string }
+    | ({ readonly kind: 'request' } & RequestDetails)
     | { readonly kind: 'begun' | 'ending' }
   );
 
@@ -36,12 +57,26 @@ export interface Permit extends PermitWaiter {
 /** The workflows that wait for one key, oldest first. `pages` holds the ids of page records. */
 export interface WaiterQueue {
   readonly key: string;
-  head: PermitWaiter[];
-  readonly pages: string[];
+  /** Only release 1.1.0 fills this, with the rest of a page. */
+  readonly head: PermitWaiter[];
+  pages: string[];
+  /** How many waiters have left the first page. */
+  taken?: number | undefined;
   readonly tail: PermitWaiter[];
 }
 
+/** A page of workflows that hold a permit of one key. */
+export interface HolderPage {
+  readonly id: string;
+  readonly key: string;
+  /** How many of them are left. */
+  count: number;
+  /** A bitmap in base64, with a bit for each holder that has left the page. */
+  removed: string;
+}
+
 export interface LimiterState {
+  holderPages?: HolderPage[] | undefined;
   permits: Permit[];
   starts?: RateBucket[] | undefined;
   queues: WaiterQueue[];
@@ -49,8 +84,18 @@ export interface LimiterState {
   ending: (PermitWaiter & { readonly atMs: number })[];
   usedPages: string[];
   auditedMs: number;
+  /** The limit in force, and when its version was last known to be deployed. */
+  limit?: (DeclaredLimit & { readonly confirmedMs: number }) | undefined;
+  /** When `concurrency` last applied. */
+  countedMs?: number | undefined;
+  /** The result of the latest search for workflows that no worker can run. */
+  stranded?: { readonly checkedMs: number; readonly versions: readonly number[] } | undefined;
+  /** When a turn of an older release was last noticed. */
+  olderReleaseMs?: number | undefined;
   /** The passing of time alone frees no permit. */
-  isIdle?: boolean;
+  isDormant?: boolean;
+  /** Older releases set this instead of `isDormant`, which reveals their turns. */
+  isIdle?: boolean | undefined;
 }
 
 export function newLimiterState(nowMs: number): LimiterState {
@@ -67,13 +112,22 @@ export function applyCommand(state: LimiterState, command: LimiterCommand): void
   if (command.kind === 'ending') state.ending.push({ id, ticket, atMs });
   if (command.kind === 'begun' && permit !== undefined) permit.begunMs ??= atMs;
   if (command.kind !== 'request' || permit?.ticket === ticket) return;
-  const queue = state.queues.find(({ key }) => key === command.key);
   const { key, startedMs = Infinity } = command;
-  const waiter = { id, ticket, startedMs: command.startedMs };
+  if (command.isRunning === true) {
+    if (permit === undefined) state.permits.push({ id, ticket, key, status: 'granted', begunMs: BEGUN_LONG_AGO_MS });
+    return;
+  }
   // Workflows that come from the limiters of their keys can arrive out of order.
-  const index = (queue?.tail.findLastIndex((other) => (other.startedMs ?? 0) <= startedMs) ?? -1) + 1;
-  if (queue === undefined) state.queues.push({ key, head: [], pages: [], tail: [waiter] });
-  else queue.tail.splice(index, 0, waiter);
+  const { tail } = queueOf(state, key);
+  const index = tail.findLastIndex((other) => (other.startedMs ?? 0) <= startedMs) + 1;
+  tail.splice(index, 0, { id, ticket, startedMs: command.startedMs });
+}
+
+/** Creates the queue if the key has none. */
+export function queueOf({ queues }: LimiterState, key: string): WaiterQueue {
+  let queue = queues.find((each) => each.key === key);
+  if (queue === undefined) queues.push((queue = { key, head: [], pages: [], tail: [] }));
+  return queue;
 }
 
 /** When the permit stops counting towards the rate. */
@@ -83,22 +137,39 @@ function countsTowardRateUntilMs({ status, begunMs }: Permit, { rate }: Workflow
   return status === 'returned' ? -Infinity : Infinity;
 }
 
-/** Drops what no longer counts. With a high rate, permits that only count towards it are merged into `starts`. */
-export function compactState(state: LimiterState, limit: WorkflowLimit, nowMs: number): void {
+/**
+ * Moves the rate's share of each permit that has begun into `starts`, and drops what no longer counts.
+ * @param keepsHolders whether to keep the permits that count only towards `concurrency`
+ */
+export function compactState(state: LimiterState, limit: WorkflowLimit, keepsHolders: boolean, nowMs: number): void {
   const { limit: maxStarts = 0, perMs = -Infinity } = limit.rate ?? {};
-  const intervalOf = (ms: number): number => Math.floor((ms * RATE_BUCKETS_PER_PERIOD) / perMs);
+  const intervalOf = (ms: number): number =>
+    maxStarts > RATE_BUCKETS_PER_PERIOD ? Math.floor((ms * RATE_BUCKETS_PER_PERIOD) / perMs) : ms;
   const starts = (state.starts ?? []).filter(({ begunMs }) => begunMs + perMs > nowMs);
-  state.permits = state.permits.filter((permit) => {
-    const { key, status, begunMs } = permit;
-    if (status === 'granted' || (status === 'held' && limit.concurrency !== undefined)) return true;
-    if (countsTowardRateUntilMs(permit, limit) <= nowMs) return false;
-    if (begunMs === undefined || maxStarts <= RATE_BUCKETS_PER_PERIOD) return true;
+  for (const permit of state.permits) {
+    const { key, begunMs } = permit;
+    if (begunMs === undefined || begunMs + perMs <= nowMs) continue;
     const same = starts.findLast((each) => each.key === key && intervalOf(each.begunMs) === intervalOf(begunMs));
     if (same === undefined) starts.push({ key, begunMs, count: 1 });
     else Object.assign(same, { begunMs: Math.max(same.begunMs, begunMs), count: same.count + 1 });
-    return false;
-  });
+    permit.begunMs = BEGUN_LONG_AGO_MS;
+  }
   state.starts = starts;
+  state.permits = state.permits.filter(
+    (permit) =>
+      permit.status === 'granted' ||
+      (permit.status === 'held' && keepsHolders) ||
+      countsTowardRateUntilMs(permit, limit) > nowMs,
+  );
+}
+
+/** After `compactState`, only the end of its workflow changes such a permit. */
+export function isSettledPermit({ status, begunMs }: Permit): boolean {
+  return status === 'held' && begunMs !== undefined;
+}
+
+export function settledPermit({ id, ticket }: PermitWaiter, key: string): Permit {
+  return { id, ticket, key, status: 'held', begunMs: BEGUN_LONG_AGO_MS };
 }
 
 /** Returns how many workflows of a key count towards the rate, and until when. */
@@ -118,7 +189,8 @@ export function listRateLimitUsage(
 
 /** How many more workflows of a key may begin now. */
 export function countFreePermits(state: LimiterState, key: string, limit: WorkflowLimit, nowMs: number): number {
-  const active = state.permits.filter((permit) => permit.key === key && permit.status !== 'returned').length;
+  const paged = (state.holderPages ?? []).reduce((sum, page) => sum + (page.key === key ? page.count : 0), 0);
+  const active = paged + state.permits.filter((permit) => permit.key === key && permit.status !== 'returned').length;
   const recent = listRateLimitUsage(state, key, limit).reduce(
     (sum, { untilMs, count }) => sum + (untilMs > nowMs ? count : 0),
     0,

@@ -1,11 +1,12 @@
 // The controller that grants permits, for a workflow type or for a share of its keys.
-import { minutes } from '../../core/base/options.js';
-import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
+import { hours, minutes } from '../../core/base/options.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { nextPollAtMs, type Controller, type ControllerResult } from '../events/controller-record.js';
-import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
-import { withoutCodec } from '../events/stored-records.js';
+import {
+  MAX_COMMANDS_PER_TURN,
+  nextPollAtMs,
+  type Controller,
+  type ControllerResult,
+} from '../events/controller-record.js';
 import type { WorkflowLimit } from '../define/limit-options.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import type { IntakeDependencies } from '../intake/event-intake.js';
@@ -13,9 +14,18 @@ import {
   LIMITER_RECORD_PREFIX,
   WORKFLOW_TYPE_LIMITER_ID,
   createPermitGrantEvent,
+  declaredLimitOf,
+  hasBegun,
+  heldPermits,
   permitRunIdOf,
+  roundOf,
+  sendInOrder,
+  sendToLimiter,
 } from './limit-protocol.js';
+import { LimitedRuns, STRANDED_AFTER_MS, type PermitEvent } from './limited-runs.js';
+import { LimiterPages } from './limiter-pages.js';
 import {
+  BEGUN_LONG_AGO_MS,
   findActivePermit,
   applyCommand,
   compactState,
@@ -27,12 +37,18 @@ import {
   type PermitWaiter,
   type WaiterQueue,
 } from './limiter-state.js';
-import { discardWaiterPage, isEmpty, takeWaiters, storeFullWaiterPages } from './waiter-queue.js';
+import { PagedHolders } from './paged-holders.js';
+import { isParked, restoreKeys, takeInactiveKeys, type ParkedRequest } from './parked-keys.js';
+import { isEmpty, moveTailToPage, takeWaiters } from './waiter-queue.js';
 
 /** How often a limiter with waiters checks its permits, in case a workflow ended without telling it. */
 const PERMIT_AUDIT_INTERVAL_MS = minutes(10);
 /** Bounds the parallel store calls, and the grants per key in a turn. */
 const PERMIT_BATCH_SIZE = 50;
+/** An older release counts as part of the fleet for this long after its turn. Each of its turns unpacks all holders. */
+const OLDER_RELEASE_MEMORY_MS = minutes(10);
+/** Holders outlast `concurrency` by this much, because the workers may disagree about it during a deploy. */
+const HOLDER_MEMORY_MS = hours(24);
 
 type Dependencies = ActivationDependencies & Pick<IntakeDependencies, 'dispatch'>;
 
@@ -40,122 +56,267 @@ export function createLimiterController(
   key: WorkflowKey,
   deps: Dependencies,
 ): Controller<LimiterState, LimiterCommand> {
-  return (state, commands) => new LimiterIteration(key, state, deps).run(commands);
+  return (state, commands) => new LimiterTurn(key, state, deps).run(commands);
 }
 
 export function isLimiterUnused({ permits, starts = [], queues, ending, usedPages }: LimiterState): boolean {
   return [permits, starts, queues, ending, usedPages].every(({ length }) => length === 0);
 }
 
-class LimiterIteration {
-  readonly #workflowName: string;
-  readonly #limiterId: string;
-  readonly #limit: WorkflowLimit;
+class LimiterTurn {
+  readonly #key: WorkflowKey;
   readonly #state: LimiterState;
   readonly #deps: Dependencies;
   readonly #nowMs: number;
+  readonly #runs: LimitedRuns;
+  readonly #pages: LimiterPages;
+  readonly #pagedHolders: PagedHolders;
+  #parked: readonly ParkedRequest[] = [];
 
-  constructor({ name, id }: WorkflowKey, state: LimiterState, deps: Dependencies) {
-    this.#workflowName = name.slice(LIMITER_RECORD_PREFIX.length);
-    this.#limiterId = id;
-    const limits = deps.newest(this.#workflowName)?.options.limits;
-    this.#limit = (id === WORKFLOW_TYPE_LIMITER_ID ? limits : limits?.perKey) ?? {};
+  constructor(key: WorkflowKey, state: LimiterState, deps: Dependencies) {
+    this.#key = key;
     this.#state = state;
     this.#deps = deps;
     this.#nowMs = deps.clock.now();
+    this.#runs = new LimitedRuns(key.name.slice(LIMITER_RECORD_PREFIX.length), deps);
+    this.#pages = new LimiterPages(this.#runs.name, deps);
+    this.#pagedHolders = new PagedHolders(state, this.#pages);
   }
 
-  async run(commands: readonly LimiterCommand[]): Promise<ControllerResult<LimiterState>> {
+  async run(inbox: readonly LimiterCommand[]): Promise<ControllerResult<LimiterState>> {
     const state = this.#state;
-    for (const command of commands) applyCommand(state, command);
-    await forEachInBatches(this.#permitsWithStatus('granted'), (permit) => this.#deliverPermit(permit));
-    await forEachInBatches(state.usedPages.splice(0), (id) => discardWaiterPage(id, this.#deps));
+    const commands = inbox.filter((command) => !isParked(command));
+    const postponed = commands.splice(MAX_COMMANDS_PER_TURN);
+    const granted = this.#permitsWithStatus('granted');
+    this.#parked = inbox.filter(isParked);
+    if (state.isIdle !== undefined) this.#takeOverFromOlderRelease();
+    await this.#pagedHolders.load();
+    await this.#applyCommands(commands);
+    await forEachInBatches(
+      granted.filter(({ status }) => status === 'granted'),
+      (permit) => this.#deliverPermit(permit),
+    );
+    await forEachInBatches(state.usedPages.splice(0), (id) => this.#pages.discard(id));
     await this.#reclaimPermits();
-    compactState(state, this.#limit, this.#nowMs);
-    for (const queue of state.queues) {
-      await this.#grantPermits(queue);
-      await storeFullWaiterPages(this.#workflowName, queue, this.#deps);
-    }
-    state.queues = state.queues.filter((queue) => !isEmpty(queue));
     // Without an audit, a leaked permit would also keep an unused limiter from being deleted.
-    if (
-      (state.queues.length > 0 || commands.length === 0) &&
-      this.#nowMs >= state.auditedMs + PERMIT_AUDIT_INTERVAL_MS
-    ) {
-      state.auditedMs = this.#nowMs;
-      await forEachInBatches(this.#permitsWithStatus('held'), (permit) => this.#reclaimIfStale(permit));
+    if ((this.#hasWaiters || commands.length === 0) && this.#nowMs >= this.#nextAuditMs) await this.#audit();
+    if (this.#hasWaiters && this.#nowMs >= this.#nextStrandedCheckMs) await this.#lendStrandedPermits();
+    for (const queue of state.queues) await this.#grantPermits(queue);
+    await this.#shrinkState();
+    const next = postponed.length > 0 ? 'now' : this.#nextRunTime();
+    const checkMs = this.#hasWaiters ? Math.min(this.#nextAuditMs, this.#nextStrandedCheckMs) : undefined;
+    state.isDormant = next === undefined;
+    this.#pagedHolders.listInQueues();
+    const nextRunAt = next === 'now' || checkMs === undefined ? next : Math.min(next ?? Infinity, checkMs);
+    return { state, nextRunAt, keptCommands: [...this.#parked, ...postponed] };
+  }
+
+  get #limit(): WorkflowLimit {
+    return this.#state.limit ?? {};
+  }
+
+  get #hasWaiters(): boolean {
+    return !this.#state.queues.every(isEmpty) || this.#parked.some(({ parked }) => parked === 'waiter');
+  }
+
+  get #nextAuditMs(): number {
+    return this.#state.auditedMs + PERMIT_AUDIT_INTERVAL_MS;
+  }
+
+  get #nextStrandedCheckMs(): number {
+    return this.#mayRevoke ? (this.#state.stranded?.checkedMs ?? this.#state.auditedMs) + STRANDED_AFTER_MS : Infinity;
+  }
+
+  get #hasOlderWorkers(): boolean {
+    return this.#nowMs < (this.#state.olderReleaseMs ?? -Infinity) + OLDER_RELEASE_MEMORY_MS;
+  }
+
+  /** The permit of a key may be a lock, and an older release cannot grant a permit a second time. */
+  get #mayRevoke(): boolean {
+    return this.#key.id === WORKFLOW_TYPE_LIMITER_ID && !this.#hasOlderWorkers;
+  }
+
+  /** That release has begun to grant the paged permits again, and this one finishes the job. */
+  #takeOverFromOlderRelease(): void {
+    Object.assign(this.#state, { isIdle: undefined, holderPages: undefined, olderReleaseMs: this.#nowMs });
+    for (const queue of this.#state.queues) queue.taken = undefined;
+  }
+
+  async #applyCommands(commands: readonly LimiterCommand[]): Promise<void> {
+    const { concurrency } = this.#limit;
+    await this.#chooseLimit(commands);
+    const requests = commands.filter((command) => command.kind === 'request');
+    const keys = new Set(requests.map(({ key }) => key));
+    const hasChanged = concurrency !== this.#limit.concurrency;
+    this.#parked = restoreKeys(this.#state, this.#parked, ({ key }) => hasChanged || keys.has(key));
+    if (this.#limit.concurrency !== undefined || requests.some(({ isRunning }) => isRunning))
+      this.#state.countedMs = this.#nowMs;
+    for (const command of commands) {
+      const permit = this.#findPermit(command.id);
+      // The turn that revoked the permit may not have been stored.
+      if (permit !== undefined && command.kind === 'request' && command.round !== undefined)
+        await this.#reclaimIfStale(permit);
+      applyCommand(this.#state, command);
     }
-    const next = this.#nextRunTime();
-    state.isIdle = next === undefined;
-    if (next === 'now' || state.queues.length === 0) return { state, nextRunAt: next };
-    return { state, nextRunAt: Math.min(next ?? Infinity, state.auditedMs + PERMIT_AUDIT_INTERVAL_MS) };
+  }
+
+  /** The newest deployed version decides, also on a worker that lacks it. */
+  async #chooseLimit(commands: readonly LimiterCommand[]): Promise<void> {
+    const workflow = this.#deps.newest(this.#runs.name);
+    const known = commands
+      .flatMap((command) => (command.kind === 'request' ? (command.declared ?? []) : []))
+      .reduce(
+        (newest, each) => (each.version > newest.version ? each : newest),
+        workflow ? declaredLimitOf(workflow, this.#key.id) : { version: 0 },
+      );
+    const stored = this.#state.limit;
+    const isNewer = stored !== undefined && stored.version > known.version;
+    if (isNewer && this.#nowMs < stored.confirmedMs + STRANDED_AFTER_MS) return;
+    const chosen = isNewer && (await this.#runs.isDeployed(stored.version)) ? stored : known;
+    this.#state.limit = { ...chosen, confirmedMs: this.#nowMs };
+  }
+
+  /** Moves the permit into the state, wherever it is kept. */
+  #findPermit(id: string): Permit | undefined {
+    this.#pagedHolders.restore(id);
+    if (this.#parked.some((request) => request.id === id))
+      this.#parked = restoreKeys(this.#state, this.#parked, (request) => request.id === id);
+    return findActivePermit(this.#state, id);
   }
 
   async #deliverPermit(permit: Permit): Promise<void> {
-    const key = { name: this.#workflowName, id: permit.id };
-    const isTimed = this.#limit.rate !== undefined;
+    const key = { name: this.#runs.name, id: permit.id };
+    const { rate } = this.#limit;
     permit.status = 'held';
-    if (!isTimed) permit.begunMs = this.#nowMs;
-    const record = await this.#findUnfinishedWorkflow(permit.id);
-    // The workflow has ended, or it received the permit before a crash and has continued as new.
-    if (record === undefined || permitRunIdOf(record) !== permit.ticket) {
-      await this.#reclaimIfStale(permit);
-      if (findActivePermit(this.#state, permit.id) === permit) permit.begunMs ??= this.#nowMs;
-      return;
+    if (rate === undefined) permit.begunMs ??= this.#nowMs;
+    const [record, events] = await Promise.all([
+      this.#runs.findUnfinished(key.id),
+      this.#runs.readPermitEvents(key.id),
+    ]);
+    const earlier = this.#heldPermitIn(events);
+    const isSameRun = record !== undefined && permitRunIdOf(record) === permit.ticket;
+    if (record === undefined || (!isSameRun && earlier === undefined && events !== undefined)) {
+      permit.status = 'returned';
+    } else if (!isSameRun || (earlier !== undefined && hasBegun(record))) {
+      // The grant is a repeat, and a running workflow does not report its beginning again.
+      const isOld = (earlier?.atMs ?? Infinity) + (rate?.perMs ?? 0) + STRANDED_AFTER_MS < this.#nowMs;
+      permit.begunMs ??= isOld ? BEGUN_LONG_AGO_MS : this.#nowMs;
+    } else if (this.#mustAskAgain(record, events) && (await this.#runs.revokeTypePermit(record))) {
+      permit.status = 'returned';
+      this.#deps.dispatch(key, false);
+    } else {
+      const event = createPermitGrantEvent(
+        { limiter: this.#key.id, isTimed: rate !== undefined },
+        permit.ticket,
+        roundOf(events ?? []),
+      );
+      const times = { nowMs: this.#deps.clock.now(), keepMs: 0 };
+      const answer = await this.#deps.store('granting a workflow permit', (store) => store.append(key, event, times));
+      if (hasBegun(record)) permit.begunMs ??= this.#nowMs;
+      if (answer === 'ended') permit.status = 'returned';
+      else this.#deps.dispatch(key, false);
     }
-    const event = createPermitGrantEvent({ limiter: this.#limiterId, isTimed }, permit.ticket);
-    const times = { nowMs: this.#deps.clock.now(), keepMs: 0 };
-    const answer = await this.#deps.store('granting a workflow permit', (store) => store.append(key, event, times));
-    // After a repeated request, a workflow that is already running does not report its beginning again.
-    if (answer === 'known' && record.waits.some((wait) => wait.limiter === undefined)) permit.begunMs ??= this.#nowMs;
-    if (answer === 'ended') permit.status = 'returned';
-    else this.#deps.dispatch(key, false);
+  }
+
+  /** No worker has the waiter's version, or the waiter was queued before a deploy added `perKey`. */
+  #mustAskAgain(record: WorkflowRecord, events: readonly PermitEvent[] | undefined): boolean {
+    if (!this.#mayRevoke || events === undefined || roundOf(events) !== undefined || hasBegun(record)) return false;
+    const workflow = this.#deps.workflowFor(record);
+    if (workflow === undefined) return this.#state.stranded?.versions.includes(record.version) === true;
+    return workflow.options.limits?.perKey !== undefined && events.length === 0;
+  }
+
+  async #lendStrandedPermits(): Promise<void> {
+    const sample = await this.#runs.sampleStranded();
+    this.#state.stranded = { checkedMs: this.#nowMs, versions: [...new Set(sample.map(({ version }) => version))] };
+    if (sample.length === 0) return;
+    await forEachInBatches(this.#listHolders(), async ({ id }) => {
+      const record = await this.#runs.findUnfinished(id);
+      if (record === undefined || !this.#runs.isStranded(record) || !(await this.#runs.revokeTypePermit(record)))
+        return;
+      this.#returnPermit(id);
+      const about = { workflow: record.name, id, version: record.version };
+      this.#deps.logger.warn(
+        'workflow gave up its concurrency slot because no worker can run it; it queues again when one can',
+        about,
+      );
+    });
+  }
+
+  async #audit(): Promise<void> {
+    this.#state.auditedMs = this.#nowMs;
+    await forEachInBatches(this.#listHolders(), (holder) => this.#reclaimIfStale(holder));
+  }
+
+  #listHolders(): readonly PermitWaiter[] {
+    return [
+      ...this.#permitsWithStatus('held'),
+      ...this.#pagedHolders.list(),
+      ...this.#parked.filter(({ parked }) => parked === 'holder'),
+    ];
   }
 
   #reclaimPermits(): Promise<void> {
     return forEachInBatches(this.#state.ending.splice(0), async (ending) => {
-      const permit = findActivePermit(this.#state, ending.id);
       if (await this.#isPermitInUse(ending)) this.#state.ending.push(ending);
-      else if (permit !== undefined) await this.#reclaimIfStale(permit);
+      else if (this.#findPermit(ending.id) !== undefined) await this.#reclaimIfStale(ending);
     });
   }
 
   async #grantPermits(queue: WaiterQueue): Promise<void> {
     const count = Math.min(PERMIT_BATCH_SIZE, this.#freePermitCount(queue));
     if (count <= 0) return;
-    for (const waiter of await takeWaiters(queue, count, this.#state.usedPages, this.#deps)) {
-      const earlier = findActivePermit(this.#state, waiter.id);
+    for (const waiter of await takeWaiters(queue, count, this.#state.usedPages, this.#pages)) {
+      const earlier = this.#findPermit(waiter.id);
       if (earlier !== undefined) {
         // A request is either repeated or outdated, or the earlier permit belongs to a run that has ended.
         if (earlier.ticket === waiter.ticket || !(await this.#isPermitInUse(waiter))) continue;
         earlier.status = 'returned';
       }
-      this.#state.permits.push({ ...waiter, key: queue.key, status: 'granted' });
+      this.#state.permits.push({ id: waiter.id, ticket: waiter.ticket, key: queue.key, status: 'granted' });
     }
   }
 
+  async #shrinkState(): Promise<void> {
+    const [state, deps] = [this.#state, this.#deps];
+    const keepsHolders = this.#nowMs < (state.countedMs ?? -Infinity) + HOLDER_MEMORY_MS;
+    compactState(state, this.#limit, keepsHolders, this.#nowMs);
+    for (const queue of state.queues) await moveTailToPage(queue, state.usedPages, this.#pages);
+    if (!keepsHolders) this.#pagedHolders.discardAll();
+    else if (!this.#hasOlderWorkers) {
+      await this.#pagedHolders.reorganize();
+      // These requests keep the lease from being released, so the next turn follows at once.
+      await sendInOrder(
+        takeInactiveKeys(state, this.#limit.concurrency ?? Infinity, this.#nowMs),
+        deps.capabilities,
+        (request) =>
+          deps.store('updating a workflow limiter', (store) =>
+            sendToLimiter(store, this.#key, request, deps.newSeed()),
+          ),
+      );
+    }
+    state.queues = state.queues.filter((queue) => !isEmpty(queue));
+  }
+
   /** Takes the permit back unless its workflow still has it. */
-  async #reclaimIfStale(permit: Permit): Promise<void> {
-    const key = { name: this.#workflowName, id: permit.id };
-    const inbox =
-      (await this.#findUnfinishedWorkflow(permit.id)) === undefined
-        ? []
-        : await this.#deps.store('reading workflow events', (store) => store.inbox(key, 0).catch(ignoreUnreadableData));
-    // A worker that has the key may be running it.
-    if (inbox === undefined) return;
-    if (!itemsOfKind(inbox.map(decodeEvent), 'permit').some(({ limiter: id }) => id === this.#limiterId))
-      permit.status = 'returned';
+  async #reclaimIfStale({ id }: PermitWaiter): Promise<void> {
+    const events = (await this.#runs.findUnfinished(id)) === undefined ? [] : await this.#runs.readPermitEvents(id);
+    // If the inbox is unreadable, a worker that has the key may be running the workflow.
+    if (events !== undefined && this.#heldPermitIn(events) === undefined) this.#returnPermit(id);
+  }
+
+  #heldPermitIn(events: readonly PermitEvent[] = []): PermitEvent | undefined {
+    return heldPermits(events).find(({ limiter }) => limiter === this.#key.id);
+  }
+
+  #returnPermit(id: string): void {
+    const permit = this.#findPermit(id);
+    if (permit !== undefined) permit.status = 'returned';
   }
 
   async #isPermitInUse({ id, ticket }: PermitWaiter): Promise<boolean> {
-    const record = await this.#findUnfinishedWorkflow(id);
+    const record = await this.#runs.findUnfinished(id);
     return record !== undefined && permitRunIdOf(record) === ticket;
-  }
-
-  async #findUnfinishedWorkflow(id: string): Promise<WorkflowRecord | undefined> {
-    const key = { name: this.#workflowName, id };
-    const record = await this.#deps.store('reading a workflow', (store) => withoutCodec(store).get(key));
-    return record === undefined || hasEnded(record.status) ? undefined : record;
   }
 
   #nextRunTime(): ControllerResult<LimiterState>['nextRunAt'] {

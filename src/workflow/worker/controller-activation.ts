@@ -1,6 +1,11 @@
 // Runs a controller under its lease until it is idle. It is scheduled like the activation of a workflow.
 import { days } from '../../core/base/options.js';
-import type { AcquiredWorkflow, WorkflowKey, WorkflowStoreCapabilities } from '../../ports/workflow-store.js';
+import type {
+  AcquiredWorkflow,
+  InboxEvent,
+  WorkflowKey,
+  WorkflowStoreCapabilities,
+} from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { Lease } from '../base/lease.js';
 import type { Controller } from '../events/controller-record.js';
@@ -78,19 +83,23 @@ export class ControllerActivation<State, Command> {
     const wasIdle = this.#deps.clock.now() - runStartedMs >= controllerIdleLimitMs(this.#deps.retentionMs);
     let state = input as State;
     let seen = 0;
-    for (let events = inbox; ; events = await this.#lease.readInbox(seen)) {
+    let kept: readonly InboxEvent[] = [];
+    for (let arrived = inbox; ; arrived = await this.#lease.readInbox(seen)) {
       this.wasWoken = false;
-      seen = events.at(-1)?.seq ?? seen;
+      seen = arrived.at(-1)?.seq ?? seen;
+      const events = kept.concat(arrived);
       const commands = events.map(({ payload }) => payload as Command);
       const turn = await this.#controller(state, commands);
       state = turn.state;
+      const keptCommands = new Set(turn.keptCommands);
+      kept = events.filter(({ payload }) => keptCommands.has(payload));
       const mayEnd = seed === DELETABLE_SEED && wasIdle && seen === 0 && turn.nextRunAt === undefined;
       if (mayEnd && (await this.#isUnused(state)) && (await this.#deleteUnlessCommanded())) return undefined;
       const release = this.#planLeaseRelease(turn.nextRunAt, seen);
       const { released } = await this.#lease.write({
         entries: [],
         outgoing: [],
-        consumed: events.map(({ seq }) => seq),
+        consumed: events.filter(({ payload }) => !keptCommands.has(payload)).map(({ seq }) => seq),
         change: { status: 'continued', input: state, seed: DELETABLE_SEED, version },
         ...(release !== undefined && { release }),
       });

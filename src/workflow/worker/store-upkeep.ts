@@ -11,7 +11,7 @@ import {
   TRIGGER_IDLE_TURN_MS,
 } from '../intake/trigger-forwarding.js';
 import { controllerIdleLimitMs } from './controller-activation.js';
-import { WAITER_PAGE_RECORD_NAME, waiterPagesOf } from '../limits/waiter-queue.js';
+import { WAITER_PAGE_RECORD_NAME, waiterPagesOf } from '../limits/limiter-pages.js';
 import { listStoredRecords, removeRecord, withoutCodec, type CallStore } from '../events/stored-records.js';
 import { controllerNamesOf, queryNameOf, recordNamesOf } from '../client/record-names.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';

@@ -145,16 +145,16 @@ it.each([
   expect(begun(test)).toBe(expected);
 });
 
-it('an unfinished workflow joins the queue when it wakes up after limits were added to its version', async () => {
+it('an unfinished workflow counts towards limits that were added to its version', async () => {
   await using test = await testWorkflow(job(undefined, { waits: true }));
   await startAll(test, 'a');
   await test.restart(job({ concurrency: 1 }, { waits: true }));
   await startAll(test, 'b');
+  expect((await test.describe('job', 'b'))?.waits).toMatchObject([{ limiter: 'type' }]);
   await test.signal('job', 'a', 'go');
-  expect((await test.describe('job', 'a'))?.waits).toMatchObject([{ limiter: 'type' }]);
-  await test.signal('job', 'b', 'go');
   await test.advanceBy(seconds(1));
 
+  expect(begun(test)).toBe('a b');
   expect(await test.describe('job', 'a')).toMatchObject({ status: 'completed' });
 });
 

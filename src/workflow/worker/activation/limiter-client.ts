@@ -7,6 +7,8 @@ import { itemsOfKind, type InboxItem } from '../../events/inbox-item.js';
 import {
   START_ORDER_RECORD_PREFIX,
   WORKFLOW_TYPE_LIMITER_ID,
+  heldPermits,
+  roundOf,
   limiterKey,
   nextPermitRequest,
   sendPermitRequest,
@@ -63,9 +65,9 @@ export class LimiterClient {
     const request = await nextPermitRequest(workflow, this.#record, grants);
     if (request instanceof Error) return request;
     if (request !== undefined) return this.#enqueuePermitRequest(request, grants.length === 0);
-    for (const { limiter, isTimed } of grants) {
+    for (const { limiter, isTimed } of heldPermits(grants)) {
       if (!isTimed || !this.#wasWaitingForPermit) continue;
-      await this.#sendToLimiter(limiter, 'begun');
+      await this.#sendToLimiter(limiter, 'begun', roundOf(grants));
       this.#wakeLimiter(limiter);
     }
     return undefined;
@@ -78,8 +80,9 @@ export class LimiterClient {
       : markers.map((marker) => ({ ...marker, admitted: true }));
   }
 
-  /** Call before the write that ends the workflow. */
-  async beforeWorkflowEnd(): Promise<void> {
+  /** Call before the write that ends the workflow. @param inbox may hold the permit of a limit that a deploy has added */
+  async beforeWorkflowEnd(inbox: readonly InboxItem[] = []): Promise<void> {
+    for (const { limiter } of itemsOfKind(inbox, 'permit')) this.#limiterIds.add(limiter);
     for (const limiter of this.#limiterIds) await this.#sendToLimiter(limiter, 'ending');
   }
 
@@ -100,7 +103,7 @@ export class LimiterClient {
         : `the limit of key ${JSON.stringify(key)}`;
     const wait = { command: 'signal', name, limiter } as const;
     this.#wasWaitingForPermit = true;
-    if (this.#limiterIds.has(limiter)) return wait;
+    if (this.#limiterIds.has(limiter) && request.round === undefined) return wait;
     this.#limiterIds.add(limiter);
     const nowMs = this.#deps.clock.now();
     const arrivals = { name: START_ORDER_RECORD_PREFIX + this.#record.name, id: 'arrivals' };
@@ -114,11 +117,11 @@ export class LimiterClient {
     return wait;
   }
 
-  #sendToLimiter(limiter: string, kind: 'begun' | 'ending'): Promise<void> {
+  #sendToLimiter(limiter: string, kind: 'begun' | 'ending', round?: number): Promise<void> {
     const { name, id } = this.#record;
     const command = { kind, id, ticket: permitRunIdOf(this.#record), atMs: this.#deps.clock.now() };
     return this.#lease.withRetries('updating a workflow limiter', (store) =>
-      sendToLimiter(store, limiterKey(name, limiter), command),
+      sendToLimiter(store, limiterKey(name, limiter), command, round),
     );
   }
 

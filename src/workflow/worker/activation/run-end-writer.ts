@@ -50,7 +50,7 @@ export class RunEndWriter {
   async endWorkflow(end: WorkflowEndWrite, rejections: number): Promise<Release | undefined> {
     const { deps, lease, limiterClient } = this.#context;
     const { change } = end;
-    await limiterClient?.beforeWorkflowEnd();
+    await limiterClient?.beforeWorkflowEnd(this.#inbox.items);
     const { lastSeenSeq, items } = this.#inbox;
     const signals = itemsOfKind(items, 'signal');
     const { stateBeforeTimerFired } = this.#writer.pending;

@@ -1,0 +1,112 @@
+// Keeps the holders of a key in pages once there are many. The limiter's state then has only a bit for each.
+//
+// The stored queue lists these pages before its waiters. Release 1.1.0 takes them for waiters, and so grants their
+// permits again before it admits anybody else. A repeated grant has no effect on a workflow.
+import { pageSizeOf, type LimiterPages, type Page } from './limiter-pages.js';
+import {
+  isSettledPermit,
+  queueOf,
+  settledPermit,
+  type HolderPage,
+  type LimiterState,
+  type Permit,
+} from './limiter-state.js';
+
+const MIN_HOLDERS_PER_PAGE = 16;
+
+export class PagedHolders {
+  readonly #state: LimiterState;
+  readonly #pages: LimiterPages;
+  /** Oldest first. */
+  readonly #contents: Map<HolderPage, Page> = new Map();
+
+  constructor(state: LimiterState, pages: LimiterPages) {
+    this.#state = state;
+    this.#pages = pages;
+  }
+
+  /** Begins a turn: takes the pages out of the queues. */
+  async load(): Promise<void> {
+    for (const page of this.#state.holderPages ?? []) {
+      const queue = queueOf(this.#state, page.key);
+      queue.pages = queue.pages.filter((id) => id !== page.id);
+      const content = await this.#pages.read(page.id);
+      // The pages of a type without unfinished workflows are deleted.
+      if (content.entries.length === 0) page.count = 0;
+      this.#contents.set(page, content);
+    }
+  }
+
+  /** Ends a turn. */
+  listInQueues(): void {
+    for (const { id, key } of this.#state.holderPages ?? []) queueOf(this.#state, key).pages.unshift(id);
+  }
+
+  list(): readonly Permit[] {
+    return [...this.#contents.keys()].flatMap((page) => this.#permitsIn(page));
+  }
+
+  /** Moves a workflow's permit, if a page has it, to `state.permits`. */
+  restore(id: string): void {
+    for (const [page, { entries, indexById }] of this.#contents) {
+      const index = indexById.get(id) ?? -1;
+      const entry = entries[index];
+      if (entry === undefined) continue;
+      const removed = bitmapOf(page);
+      if (hasBit(removed, index)) continue;
+      removed.writeUint8(removed.readUint8(index >> 3) | (1 << (index & 7)), index >> 3);
+      page.removed = removed.toString('base64');
+      page.count -= 1;
+      this.#state.permits.push(settledPermit(entry, page.key));
+    }
+  }
+
+  discardAll(): void {
+    for (const page of this.#contents.keys()) this.#discard(page);
+  }
+
+  /** Merges pages of similar size, so that n holders need about log n pages, and each is copied about log n times. */
+  async reorganize(): Promise<void> {
+    const state = this.#state;
+    for (const page of this.#contents.keys())
+      if (page.count * 4 <= pageSizeOf(page.id)) state.permits.push(...this.#discard(page));
+    for (const key of new Set(state.permits.map((permit) => permit.key))) {
+      const isMoved = (permit: Permit): boolean => permit.key === key && isSettledPermit(permit);
+      const holders = state.permits.filter(isMoved);
+      // Release 1.1.0 would admit the head of the queue first.
+      if (holders.length < MIN_HOLDERS_PER_PAGE || queueOf(state, key).head.length > 0) continue;
+      for (const page of [...this.#contents.keys()].toReversed())
+        if (page.key === key && page.count < 2 * holders.length) holders.push(...this.#discard(page));
+      state.permits = state.permits.filter((permit) => !isMoved(permit));
+      (state.holderPages ??= []).push({
+        id: await this.#pages.create(holders),
+        key,
+        count: holders.length,
+        removed: '',
+      });
+    }
+  }
+
+  /** @returns the permits that were left in the page */
+  #discard(page: HolderPage): readonly Permit[] {
+    const permits = this.#permitsIn(page);
+    this.#contents.delete(page);
+    this.#state.holderPages = this.#state.holderPages?.filter((each) => each !== page);
+    this.#state.usedPages.push(page.id);
+    return permits;
+  }
+
+  #permitsIn(page: HolderPage): readonly Permit[] {
+    const removed = bitmapOf(page);
+    const entries = this.#contents.get(page)?.entries ?? [];
+    return entries.filter((_, index) => !hasBit(removed, index)).map((entry) => settledPermit(entry, page.key));
+  }
+}
+
+function bitmapOf({ id, removed }: HolderPage): Buffer {
+  return removed === '' ? Buffer.alloc(Math.ceil(pageSizeOf(id) / 8)) : Buffer.from(removed, 'base64');
+}
+
+function hasBit(bitmap: Buffer, index: number): boolean {
+  return (bitmap.readUint8(index >> 3) & (1 << (index & 7))) !== 0;
+}

@@ -1,0 +1,102 @@
+// A limiter's state stays small with many holders, keys and waiters, and release 1.1.0 can take it over at any time.
+import * as core from 'pulsework';
+import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import { FakeClock } from 'pulsework/testing';
+import * as workflow from 'pulsework/workflow';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
+import { SeededRandomValues } from '../../../src/workflow/replay/seeded-values.js';
+import { hasCommit, releasedPackage, type Package } from '../../support/workflow/released-package.js';
+
+const current = { ...core, ...workflow };
+const range = (length: number) => Array.from({ length }, (_, n) => n);
+const KEYS_OF_ONE_LIMITER = range(20_000)
+  .map(String)
+  .filter((key) => new SeededRandomValues(key).next(0) % 256 === 0);
+const byKeys = (keys: number, concurrency: number) => ({
+  perKey: { key: (n: number) => KEYS_OF_ONE_LIMITER[n % keys]!, concurrency },
+});
+let released: Promise<Package> | undefined;
+
+function createSite(limits: workflow.WorkflowLimits<number>) {
+  const clock = new FakeClock();
+  const broker = new EmbeddedBroker({ clock });
+  const store = workflow.memoryWorkflowStore();
+  const active = new Set<number>();
+  let runtime: core.Runtime | undefined;
+  const stop = async () => void (await Promise.all([runtime?.drain(), clock.advanceBy(1_000)]));
+  onTestFinished(stop);
+  const deploy = async (release: typeof current) => {
+    await stop();
+    runtime = await release.Runtime.start({
+      transport: embedded({ broker }),
+      clock,
+      handlers: [],
+      logger: core.consoleLogger({ level: 'silent' }),
+    });
+    const job = release.defineWorkflow({
+      name: 'job',
+      version: 1,
+      input: z.number(),
+      limits,
+      async run(flow, n) {
+        await flow.step('open', () => void active.add(n));
+        await flow.signal('go');
+        await flow.step('close', () => active.delete(n));
+      },
+    });
+    const workflows = await release.Workflows.start({ runtime, store, definitions: [job] });
+    const forEach = (act: (n: number) => Promise<unknown>) => async (numbers: readonly number[]) => {
+      await Promise.all(numbers.map(act));
+      await clock.advanceBy(6_000);
+    };
+    return {
+      start: forEach((n) => workflows.start(job, { id: `${n}`, input: n })),
+      finish: forEach((n) => workflows.signal(job, `${n}`, 'go')),
+    };
+  };
+  return { clock, store, active, deploy };
+}
+
+it.for([
+  ['holders', { concurrency: 50 }, 1, 50],
+  ['keys', byKeys(40, 1), 40, 1],
+  ['holders of each key', byKeys(2, 20), 2, 20],
+] as const)(
+  'a limit with many %s stays exact through rollbacks to 1.1.0',
+  async ([, limits, keys, concurrency], { skip }) => {
+    skip(!hasCommit('e8249abd'), 'this clone lacks the commit of release 1.1.0');
+    const old = await (released ??= releasedPackage('e8249abd'));
+    const site = createSite(limits);
+    let left = range(200);
+    await (await site.deploy(current)).start(left);
+    for (let round = 0; left.length > 0; round++) {
+      const worker = await site.deploy(round % 3 === 1 ? old : current);
+      // Long enough for the limiter to forget the older release.
+      if (round % 3 === 0) await site.clock.advanceBy(core.minutes(11));
+      const ending = [...site.active].filter((_, index) => index % 2 === 0);
+      await worker.finish(ending);
+      left = left.filter((n) => !ending.includes(n));
+      expect(site.active).toEqual(
+        new Set(range(keys).flatMap((key) => left.filter((n) => n % keys === key).slice(0, concurrency))),
+      );
+    }
+  },
+);
+
+it.each([
+  ['300 holders', { concurrency: 300 }, 310, 300, 4_000],
+  ['60 keys with waiters', byKeys(60, 1), 120, 60, 4_000],
+  ['1,200 waiters', { concurrency: 5 }, 1_205, 5, 12_000],
+])('a limiter with %s writes a small state', async (_, limits, count, holders, maxBytes) => {
+  const site = createSite(limits);
+  const write = vi.spyOn(site.store, 'write');
+  const worker = await site.deploy(current);
+  await worker.start(range(count));
+  expect(Math.max(...write.mock.calls.map(([, { consumed }]) => consumed.length))).toBeLessThanOrEqual(500);
+  write.mockClear();
+  await worker.finish([1, 3]);
+
+  expect(site.active.size).toBe(holders);
+  expect(Math.max(...write.mock.calls.map(([, { change }]) => JSON.stringify(change).length))).toBeLessThan(maxBytes);
+});
