@@ -15,6 +15,9 @@ export function permitsIdReuse(policy: IdReusePolicy | undefined): boolean {
 export interface StartItem {
   readonly kind: 'start';
   readonly startIds: readonly string[];
+  /** Lets a start that follows a cancellation or termination begin the next run. */
+  readonly start?: SignalWithStartRequest | undefined;
+  readonly eventId: string;
 }
 
 /** The stored id of a start without a signal. */
@@ -31,8 +34,12 @@ export function createSeenIdEvent(storedId: string): WorkflowEvent {
   return { kind: 'signal', name: START_REQUEST_SIGNAL_NAME, eventId: storedId };
 }
 
-export function createTakenStartsEvent(eventId: string, startIds: readonly string[]): WorkflowEvent {
-  return { ...createSeenIdEvent(startRequestId(eventId)), payload: { startIds } };
+export function createTakenStartsEvent(
+  eventId: string,
+  startIds: readonly string[],
+  start?: SignalWithStartRequest,
+): WorkflowEvent {
+  return { ...createSeenIdEvent(startRequestId(eventId)), payload: { startIds, ...(start && { start }) } };
 }
 
 /** The start stays with the signal, so that the signal can begin the next run if this one ends without reading it. */
@@ -55,8 +62,8 @@ export function decodeStartRequest({
   accepted,
 }: WorkflowEvent & { readonly seq?: number }): UnreadSignal | StartItem | undefined {
   if (name === START_REQUEST_SIGNAL_NAME) {
-    const { startIds } = (payload ?? {}) as Partial<StartItem>;
-    return { kind: 'start', startIds: Array.isArray(startIds) ? startIds : [] };
+    const { startIds, start } = (payload ?? {}) as Partial<StartItem>;
+    return { kind: 'start', startIds: Array.isArray(startIds) ? startIds : [], start, eventId };
   }
   if (!name.startsWith(SIGNAL_WITH_START_PREFIX)) return undefined;
   const given = (payload ?? {}) as { readonly payload?: unknown; readonly start?: SignalWithStartRequest };

@@ -8,7 +8,7 @@ import { createSeenIdEvent, isStartRequestId } from '../events/start-requests.js
 import {
   allowsReuse,
   restartIfSignalsUnread,
-  signalsForNextRun,
+  requestsForNextRun,
   idReuseOf,
   type IdReuseDependencies,
 } from './id-reuse.js';
@@ -38,7 +38,7 @@ export async function findAddressedRun(
   const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
   if (snapshot === undefined) return undefined;
   const policy = idReuseOf(snapshot, deps.versions(key.name));
-  if (signalsForNextRun(snapshot, policy).some(({ eventId }) => eventId === requestId)) {
+  if (requestsForNextRun(snapshot, policy).some(({ eventId }) => eventId === requestId)) {
     await restartIfSignalsUnread(snapshot, policy, undefined, deps);
     deps.dispatch(key, false);
     return findAddressedRun(key, address, deps);

@@ -22,6 +22,7 @@ import {
   permitsIdReuse,
   createSeenIdEvent,
   startRequestId,
+  type StartItem,
 } from '../events/start-requests.js';
 import { unreadSignals } from '../replay/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
@@ -30,6 +31,7 @@ export type IdReuseDependencies = Pick<ActivationDependencies, 'store' | 'clock'
   readonly storeName: string;
 };
 type UnreadSignalWithStart = UnreadSignal & { readonly start: SignalWithStartRequest };
+type StartRequest = Pick<UnreadSignalWithStart, 'eventId' | 'start' | 'seq'>;
 
 /** The policy of the run's version. If that version sets none, the newest version may allow reuse. */
 export function idReuseOf(
@@ -81,6 +83,10 @@ export async function startNextRun(
   const record = { name, id, ...workflow, ...numbers, status: 'running', waits: [] } as const;
   const inbox = [
     ...(startEventId === undefined ? [] : [createSeenIdEvent(startRequestId(startEventId))]),
+    ...startsAfterStop(previous, policy).map(({ eventId, startIds }) => ({
+      ...createSeenIdEvent(eventId),
+      payload: { startIds },
+    })),
     ...signalsForNextRun(previous, policy).map(createSignalWithStartEvent),
     ...(request === undefined ? [] : [request]),
   ];
@@ -92,14 +98,14 @@ export async function startNextRun(
   return isStored;
 }
 
-/** Begins the next run if the ended workflow has signals to pass on. @returns whether it has */
+/** Begins the next run if the ended workflow has starts or signals to pass on. @returns whether it has */
 export async function restartIfSignalsUnread(
   previous: WorkflowSnapshot,
   policy: IdReusePolicy | undefined,
   context: NewWorkflow['context'],
   deps: IdReuseDependencies,
 ): Promise<boolean> {
-  const [first] = signalsForNextRun(previous, policy);
+  const [first] = requestsForNextRun(previous, policy);
   if (first === undefined) return false;
   const workflow = {
     ...first.start,
@@ -111,7 +117,33 @@ export async function restartIfSignalsUnread(
   return true;
 }
 
-export function signalsForNextRun(
+/** The starts, with or without a signal, that belong to the next run. The first one begins it. */
+export function requestsForNextRun(
+  previous: WorkflowSnapshot,
+  policy: IdReusePolicy | undefined,
+): readonly StartRequest[] {
+  const requests = [...signalsForNextRun(previous, policy), ...startsAfterStop(previous, policy)];
+  return requests.toSorted((one, other) => (one.seq ?? 0) - (other.seq ?? 0));
+}
+
+/** A start that was confirmed after a cancellation or termination acts as if the run had ended at once. */
+export function startsAfterStop(
+  previous: WorkflowSnapshot,
+  policy: IdReusePolicy | undefined,
+): readonly (StartRequest & StartItem)[] {
+  const { record, inbox } = previous;
+  const stopSeq = latestStopSeq(previous);
+  if (stopSeq === undefined || !allowsReuse(policy, record.status)) return [];
+  return inbox.flatMap((event) => {
+    const item = decodeEvent(event);
+    const isLater = event.seq > stopSeq && event.eventId !== record.startId;
+    return isLater && item.kind === 'start' && item.start !== undefined
+      ? { ...item, start: item.start, seq: event.seq }
+      : [];
+  });
+}
+
+function signalsForNextRun(
   previous: WorkflowSnapshot,
   policy: IdReusePolicy | undefined,
 ): readonly UnreadSignalWithStart[] {
@@ -125,8 +157,8 @@ export function signalsForNextRun(
 
 function latestStopSeq({ journal, inbox }: WorkflowSnapshot): number | undefined {
   const unread = inbox.findLast((event) => ['cancel', 'terminate'].includes(decodeEvent(event).kind));
-  // A later entry is the end of a grace period, which has no position.
-  return (unread ?? journal.find((entry) => entry.kind === 'cancelled'))?.seq;
+  // A timeout has no position.
+  return unread?.seq ?? journal.flatMap((entry) => (entry.kind === 'cancelled' ? (entry.seq ?? []) : [])).at(-1);
 }
 
 /** Call before `continueAsNew` empties the journal, which tells handles whether their start joined this run. */

@@ -25,7 +25,14 @@ import { messageIdOf, derivedSeed } from '../events/workflow-ids.js';
 import { buildRetriedWorkflow } from '../replay/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { EARLY_EVENT_RETENTION_MS, appendEvent, chooseStoredId, type AppendDependencies } from './append-event.js';
-import { allowsReuse, startNextRun, anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
+import {
+  allowsReuse,
+  startNextRun,
+  startsAfterStop,
+  restartIfSignalsUnread,
+  anyVersionPermitsIdReuse,
+  idReuseOf,
+} from './id-reuse.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
 import {
   isChildBeforeRetry,
@@ -155,13 +162,13 @@ async function toStartRequest(
   if (parent !== undefined)
     return createSeenIdEvent(startRequestId(messageIdOf({ record: parent, idSeed: parentSeed }, parent.at)));
   const signal = signalOfStartEvent(event);
+  const seed = seedFromCause(key, event, deps);
+  const start = { version, input, attributes, ...(seed !== undefined && { seed }) };
   if (signal === undefined) {
     const eventId = event.eventId ?? deps.newSeed();
-    const id = startRequestId(eventId);
-    return event.hasHandle === true ? createTakenStartsEvent(eventId, [id]) : createSeenIdEvent(id);
+    return createTakenStartsEvent(eventId, event.hasHandle === true ? [startRequestId(eventId)] : [], start);
   }
   const { name = '', payload, accepted } = signal;
-  const seed = seedFromCause(key, event, deps);
   const eventId = await chooseStoredId(key, signal, deps);
   return createSignalWithStartEvent({
     kind: 'signal',
@@ -169,7 +176,7 @@ async function toStartRequest(
     name,
     payload,
     accepted,
-    start: { version, input, attributes, ...(seed !== undefined && { seed }) },
+    start,
   });
 }
 
@@ -197,7 +204,9 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Star
         return { kind: 'stored', ignoreReason: 'exists', startId: startIdOf(previous.record) };
       if (isChildBeforeRetry(previous.record, event) || !allowsReuse(policy, previous.record.status))
         return startWithoutIdReuse(start, deps);
-      if (await startNextRun(previous, policy, workflow, request, deps)) return STORED_RESULT;
+      // A start that waited for this end was confirmed first, so this one joins its run.
+      if (startsAfterStop(previous, policy).length > 0) await restartIfSignalsUnread(previous, policy, undefined, deps);
+      else if (await startNextRun(previous, policy, workflow, request, deps)) return STORED_RESULT;
     }
     previous = await deps.store('reading a workflow', (store) => store.read(key));
   }

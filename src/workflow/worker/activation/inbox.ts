@@ -117,6 +117,7 @@ export class Inbox {
   ): Promise<AppliedItem | undefined> {
     for (const [item, seq] of this.#seqByItem) {
       if (kind !== undefined && item.kind !== kind) continue;
+      if (this.#isForNextRun(item, seq, execution)) continue;
       const wasRejected = item.kind === 'update' && this.rejectedUpdates.has(item.id);
       const effect = wasRejected ? {} : await effectOf(item, seq, execution, environment);
       if (effect === undefined) continue;
@@ -124,6 +125,12 @@ export class Inbox {
       return { item, seq, ...effect };
     }
     return undefined;
+  }
+
+  /** A start that follows a cancellation stays in the inbox, and begins the next run once this one has ended. */
+  #isForNextRun(item: InboxItem, seq: number, { lastCancelSeq }: Execution): boolean {
+    if (item.kind !== 'start' || item.start === undefined || item.eventId === this.#record.startId) return false;
+    return seq > (lastCancelSeq ?? this.firstCancelSeq({ overtakesMessages: true }) ?? Infinity);
   }
 
   /** Once `takeNextApplicable` finds nothing, an open wait for a buffered signal has lost a race. Returns each such name once. */
