@@ -7,6 +7,8 @@ import { pollTimersByStore } from '../ports/poll-timers.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
 import { TimedCalls } from '../runtime/base/timed-calls.js';
 import type { ActivationDependencies } from './base/activation-dependencies.js';
+import { SkippedRecords } from './base/handover.js';
+import { PatchPresence } from './base/patch-presence.js';
 import { hasTriggerRecord, TRIGGER_RECORD_PREFIX } from './intake/trigger-forwarding.js';
 import { ActivationScheduler } from './worker/activation-scheduler.js';
 import type { StepCommand } from './replay/commands/step.js';
@@ -60,6 +62,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly leaseMs: number;
   readonly heartbeatMs: number;
   readonly executions: ExecutionCache;
+  readonly patchPresence: PatchPresence;
+  readonly skippedRecords: SkippedRecords = new SkippedRecords();
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutboxRowBuilderOptions;
@@ -79,6 +83,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly #activationScheduler: ActivationScheduler;
   readonly #outboxRelay: WorkflowOutboxRelay;
   readonly #countPoller: WorkflowCountPoller;
+  readonly #strandedMonitor: StrandedWorkflowMonitor;
   readonly #upkeep: StoreUpkeep = new StoreUpkeep(this);
   /** Unregistered child workflow names that were already logged. */
   readonly #unregisteredChildren = new Set<string>();
@@ -134,6 +139,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.directEventWriter = new DirectEventWriter(this, context.publishers);
     this.#barrierMarkerPublisher = new BarrierMarkerPublisher(context, this.owner);
     this.#options = options;
+    this.patchPresence = new PatchPresence(this);
+    this.#strandedMonitor = new StrandedWorkflowMonitor(this, context.stalls);
     this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
     this.#store = withPayloadCodec(options.store, workflowCodec, this.plainDataWarning);
     this.aroundStep = context.plugins.wrapSteps();
@@ -168,9 +175,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
 
   #createActivationScheduler(): ActivationScheduler {
     const { scanIntervalMs, concurrency } = this.#options;
-    const stranded = new StrandedWorkflowMonitor(this, (key, terminates) => this.wake(key, terminates));
     const onScanForDueWorkflows = (): void => {
-      void stranded.check();
+      void this.#strandedMonitor.check();
       void this.#upkeep.runIfDue();
       this.#outboxRelay.wake();
       this.#countPoller.refreshIfDue();
@@ -258,6 +264,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.#outboxRelay.close();
     this.feed.close();
     this.#countPoller.close();
+    this.patchPresence.close();
+    this.#strandedMonitor.close();
     this.#uninstallDeterminismGuard?.();
     for (const lag of this.#triggerLagByWorkflow.values()) lag.close();
     this.#barrierMarkerPublisher.close();

@@ -3,8 +3,9 @@ import { MISTAKE_WARNINGS } from '../core/handler/mistake-warnings.js';
 import type { ExtensionContext } from '../runtime/extension.js';
 import { internalsOf } from '../runtime/runtime.js';
 import { openStore } from './base/open-store.js';
+import { runQueryOnWorker } from './client/remote-query.js';
 import { WorkflowClient } from './client/workflow-client.js';
-import { runQuery } from './worker/query.js';
+import { runQuery, MissingReleaseError } from './worker/query.js';
 import type { ProgressEvent, ProgressOptions } from './base/progress-feed.js';
 import { WorkflowEngine } from './workflow-engine.js';
 import { guardConstruction } from './define/determinism.js';
@@ -60,7 +61,12 @@ export class Workflows extends WorkflowClient {
   readonly #engine: WorkflowEngine;
 
   private constructor({ runtime }: Pick<WorkflowsOptions, 'runtime'>, machine: WorkflowEngine) {
-    super(runtime, machine, (call) => runQuery(machine, call));
+    super(runtime, machine, (call) =>
+      runQuery(machine, call).catch((error: unknown) => {
+        if (error instanceof MissingReleaseError) return runQueryOnWorker(machine, call);
+        throw error;
+      }),
+    );
     this.#engine = machine;
   }
 

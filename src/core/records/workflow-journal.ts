@@ -330,6 +330,8 @@ export interface RunOrigin extends ReleasedRetryPlan {
   readonly startedMs?: number | undefined;
   /** Since format 4. In their original order, so that parallel branches receive their own results. */
   readonly turns?: readonly KeptTurn[] | undefined;
+  /** The patches of the earlier run that its definition declared. */
+  readonly declaredPatches?: readonly Pick<CommandEntry, 'name' | 'declared'>[] | undefined;
   /** Above every place in use. */
   readonly nextPlace: number;
   /** The number of leading turns or results that unchanged code is certain to request. */
@@ -366,7 +368,7 @@ export interface WorkflowWait {
   /** Set if the workflow is queued behind one of its limits, which `name` describes. */
   readonly limiter?: string | undefined;
   /** Set if the workflow waits for a worker of another release, which `name` describes. */
-  readonly handover?: { readonly sinceMs: number; readonly offeredUntilMs: number } | undefined;
+  readonly handover?: { readonly sinceMs: number } | undefined;
 }
 
 export interface StepHeartbeat {
@@ -397,8 +399,19 @@ export function createNoteEntry(note: JournalNote, atMs: number): CommandEntry {
   return { ...createFormatVersionEntry(note.kind === 'origin' ? INITIAL_JOURNAL_FORMAT : 2, atMs), note };
 }
 
-export function createPatchEntry(name: string, turn: number, atMs: number): CommandEntry {
-  return { ...createFormatVersionEntry(4, atMs), name, turn };
+/** A worker that reads only format 4 would take a declared patch that it lacks for a removed one. */
+export function createPatchEntry(
+  name: string,
+  turn: number,
+  atMs: number,
+  declared?: CommandEntry['declared'],
+): CommandEntry {
+  return {
+    ...createFormatVersionEntry(declared === 'current' ? 5 : 4, atMs),
+    name,
+    turn,
+    ...(declared && { declared }),
+  };
 }
 
 export function createInputEntry(parsed: ParsedValue | undefined, atMs: number): CommandEntry {

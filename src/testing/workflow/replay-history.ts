@@ -6,7 +6,9 @@ import { normalizeResolver, type HandlerResolver } from '../../runtime/plan/hand
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { systemClock } from '../../system/system-clock.js';
+import { findMissingRelease } from '../../workflow/base/handover.js';
 import { createDeterminismGuardFactory } from '../../workflow/define/determinism.js';
+import { adaptToChangedCode } from '../../workflow/replay/changed-code.js';
 import { Execution } from '../../workflow/replay/execution.js';
 import { IGNORED_PATCH_WARNING } from '../../workflow/replay/patches.js';
 import { immediateResultEntry } from '../../workflow/worker/commands/new-commands.js';
@@ -47,18 +49,29 @@ export async function replayHistory(
     const [workflow] = bound.workflows;
     if (workflow === undefined) return;
     const watch = createDeterminismGuardFactory('block', systemGlobalGuard, { warn: () => undefined })?.(record.name);
-    const execution = new Execution({ ...workflow, watch }, record, {
+    const deps = {
       turn: nextTick,
       promiseScope: systemGlobalGuard.createPromiseScope,
-    });
+      logger: consoleLogger({ level: 'warn' }),
+    };
     const release = systemGlobalGuard.install();
-    await execution.replay(journal).finally(release);
+    const replayed = new Execution({ ...workflow, watch }, record, deps);
+    const { execution } = await replayed
+      .replay(journal)
+      .then(() => adaptToChangedCode(replayed, journal, deps, record.runStartedMs))
+      .finally(release);
     // A worker would now check the conditions, and the next result that a retry keeps.
     if (!execution.isOver && !hasEnded(record.status)) immediateResultEntry(execution, execution.nowMs);
     if (execution.problem !== undefined) throw execution.problem;
+    const missing = await findMissingRelease(workflow, { record, journal }, deps);
+    if (missing !== undefined)
+      throw new WorkflowError(
+        'WORKFLOW_DIVERGED',
+        `the history has ${missing}, which the definition does not list in "patches"`,
+      );
     await checkResultMatchesJournal(execution, journal);
     for (const patch of execution.patches.ignored)
-      consoleLogger({ level: 'warn' }).warn(IGNORED_PATCH_WARNING, { workflow: record.name, id: record.id, patch });
+      deps.logger.warn(IGNORED_PATCH_WARNING, { workflow: record.name, id: record.id, patch });
   } finally {
     await bound.close();
   }

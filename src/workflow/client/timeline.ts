@@ -294,7 +294,7 @@ function currentStateLines({ status, waits, error, runStartedMs }: WorkflowRecor
   if (error !== undefined) return [now(status, formatError(error))];
   return waits.map((wait) =>
     now(
-      `waits for ${describeWait(wait)}`,
+      `waits for ${wait.handover === undefined ? describeWait(wait) : wait.name}`,
       [formatDeadline(wait, runStartedMs), formatHeartbeat(wait, runStartedMs)]
         .filter((text) => text !== '')
         .join(', '),

@@ -31,6 +31,18 @@ export interface WorkflowOptions<
   /** A positive integer. Running workflows keep their version; new workflows use the highest one. */
   readonly version: number;
   readonly input: I;
+  /**
+   * The patches that this code knows. A worker leaves a run with any other patch to the workers that know it.
+   * @default the worker prefers a live worker that knows the patch, and otherwise assumes that it was removed
+   */
+  readonly patches?:
+    | {
+        /** Every name that the code passes to `flow.patched`. @default none */
+        readonly current?: readonly string[] | undefined;
+        /** Patches whose condition was removed, so that the code always takes the patched path. @default none */
+        readonly retired?: readonly string[] | undefined;
+      }
+    | undefined;
   /** Topics whose messages start or signal the workflow; see `startOn` and `signalOn`. @default none */
   readonly triggers?: readonly WorkflowTrigger<NoInfer<StandardSchemaV1.InferInput<I>>>[] | undefined;
   /**

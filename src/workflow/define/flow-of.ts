@@ -44,3 +44,6 @@ export interface FlowOf<W> extends FullFlow, WorkflowTypeBrand<W> {
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- `unknown` would hide the known input from editors
   continueAsNew<Given>(input: ContinueAsNewInput<W> | Given): Promise<never>;
 }
+
+/** The key of the record's tick on a `flow` object. It is registered, so that two copies of the package share it. */
+export const SCHEDULED_MS: unique symbol = Symbol.for('pulsework.scheduledMs');

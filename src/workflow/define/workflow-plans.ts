@@ -42,6 +42,7 @@ const STANDARD_SCHEMA_DESCRIPTION = 'a Standard Schema (zod, valibot, arktype, .
 const WORKFLOW_OPTION_RULES = {
   version: option.positiveInteger({ required: 'a positive integer' }),
   input: option.satisfying(STANDARD_SCHEMA_DESCRIPTION, isSchema, { required: STANDARD_SCHEMA_DESCRIPTION }),
+  patches: option.custom((check, _, value) => checkPatches(value, check)),
   triggers: option.checkedSeparately(),
   publishes: option.satisfying(
     'an array of topics created with topic()',
@@ -146,6 +147,20 @@ function validateWorkflow(workflow: UninstantiatedWorkflow, check: OptionChecker
   }
   check.problems.push(...own.problems);
   return workflow;
+}
+
+function checkPatches(patches: unknown, check: OptionChecker): void {
+  if (!check.object('patches', patches, '{ current, retired }')) return;
+  check.unknownOptions(patches, ['current', 'retired'], 'patches.');
+  const namesIn = (list: string): readonly unknown[] => {
+    const names = patches[list] ?? [];
+    if (Array.isArray(names) && names.every((name) => typeof name === 'string' && name !== '')) return names;
+    check.problem(`"patches.${list}" must be an array of non-empty strings, got ${describeValue(names)}`);
+    return [];
+  };
+  const current = namesIn('current');
+  for (const name of namesIn('retired'))
+    if (current.includes(name)) check.problem(`patch ${JSON.stringify(name)} cannot be both current and retired`);
 }
 
 function checkUpdates(updates: unknown, check: OptionChecker): void {

@@ -3,6 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
+import { SCHEDULED_MS } from '../define/flow-of.js';
 import {
   checkWorkflowHandleArguments,
   buildChildCommand,
@@ -70,6 +71,7 @@ export function createFlow(execution: FlowExecution): Flow {
   const flow = {
     id: record.id,
     run: execution.runNumber,
+    [SCHEDULED_MS]: record.scheduledMs,
     get cancelled() {
       return execution.cancellationSignal;
     },

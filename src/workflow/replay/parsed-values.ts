@@ -2,12 +2,15 @@
 // check against the clock or a deploy could make a second run differ.
 //
 // Class instances cannot be stored. The schema creates them again on replay, and they receive their recorded fields.
+// An object that two runs of the schema both return belongs to the application: a service or a constant.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../../core/base/errors.js';
 import { entriesOfKind, type EntryOfKind } from '../../core/records/decoded-entry.js';
 import type { JournalEntry, ParsedValue } from '../../core/records/workflow-journal.js';
 import { fromStoredValue, toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type ValidationResult } from '../define/runnable-workflow.js';
+import { findApplicationObjects } from './application-objects.js';
+import { valueAt, withValueAt } from './value-paths.js';
 
 /** `parsed` is absent if the schema returned the value unchanged. */
 export type ParseResult = { readonly parsed?: ParsedValue } | { readonly problem: string };
@@ -26,14 +29,27 @@ export async function parseOnce(schema: StandardSchemaV1 | undefined, stored: un
   if ('problem' in checked) return checked;
   if (schema === undefined) return {};
   try {
-    const instances = new Set<unknown>();
-    const value = toStoredValue(describe(checked.value, instances), 'the output of the schema');
-    if (instances.size > 0) return { parsed: { value, hasInstances: true } };
-    return JSON.stringify(value) === JSON.stringify(stored) ? {} : { parsed: { value } };
+    const parsed = describeOutput(checked.value, new Set());
+    if (!parsed.hasInstances && JSON.stringify(parsed.value) === JSON.stringify(stored)) return {};
+    const parseAgain = (): Promise<ValidationResult> => validateStoredValue(schema, stored);
+    const { services, constants } = await findApplicationObjects(checked.value, stored, parseAgain);
+    return {
+      parsed: {
+        ...(services.size > 0 ? describeOutput(checked.value, services) : parsed),
+        ...(constants.length > 0 && { constants }),
+      },
+    };
   } catch {
     // The output has a cycle or a getter that throws.
     return { parsed: { isUnrecorded: true } };
   }
+}
+
+/** @param services their placeholders have no content */
+function describeOutput(output: unknown, services: ReadonlySet<unknown>): ParsedValue {
+  const instances = new Set(services);
+  const value = toStoredValue(describe(output, instances), 'the output of the schema');
+  return instances.size > 0 ? { value, hasInstances: true } : { value };
 }
 
 /** Parses a value that a retry has kept. The defaults that an earlier version filled in stay, if the schema allows them. */
@@ -60,8 +76,30 @@ export function findInputEntry(journal: readonly JournalEntry[]): EntryOfKind<'i
   return entriesOfKind(journal, 'input').at(-1);
 }
 
-/** Returns a new copy of the value that the workflow code received. */
-export function readParsed(
+/**
+ * Returns a new copy of the value that the workflow code received, with the application's own constants in it.
+ * @param onChangedConstant called for a constant that no longer has its recorded content, and so stays a copy
+ */
+export async function readParsed(
+  schema: StandardSchemaV1 | undefined,
+  stored: unknown,
+  parsed: ParsedValue | undefined,
+  onChangedConstant?: (path: string) => void,
+): Promise<ValidationResult> {
+  const copy = await readRecordedOutput(schema, stored, parsed);
+  if (parsed?.constants === undefined || 'problem' in copy) return copy;
+  const fresh = await validateStoredValue(schema, stored);
+  const recorded = fromStoredValue(parsed.value);
+  let { value } = copy;
+  for (const path of parsed.constants) {
+    const constant = 'value' in fresh ? valueAt(fresh.value, path) : undefined;
+    if (matches(constant, valueAt(recorded, path))) value = withValueAt(value, path, constant);
+    else onChangedConstant?.(path.join('.'));
+  }
+  return { value };
+}
+
+function readRecordedOutput(
   schema: StandardSchemaV1 | undefined,
   stored: unknown,
   parsed: ParsedValue | undefined,

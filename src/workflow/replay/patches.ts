@@ -1,12 +1,20 @@
 // Answers `flow.patched`. A patch applies unless the code has already finished the turn without it. The journal names
 // each patch and its turn, so one patch can be removed without affecting another.
-import { entriesOfKind } from '../../core/records/decoded-entry.js';
-import { createPatchEntry, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
+import { entriesOfKind, decodeEntry, type EntryOfKind } from '../../core/records/decoded-entry.js';
+import {
+  createPatchEntry,
+  readRunOrigin,
+  type CommandEntry,
+  type JournalEntry,
+} from '../../core/records/workflow-journal.js';
+import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { KeptTurns } from './kept-turns.js';
 import { lastFinishedTurn } from './turns.js';
 
 export interface Patches {
   isPatched(name: string): boolean;
+  /** The answer to each name that the code has asked for. */
+  readonly answers: ReadonlyMap<string, boolean>;
   /** The recorded patches that the code has not asked for. */
   readonly ignored: readonly string[];
   /** Only where patches are commands. Call it before the next command gets its number. */
@@ -16,18 +24,45 @@ export interface Patches {
 }
 
 export interface PatchHost {
+  readonly workflow: DeclaredWorkflow;
   readonly turn: number;
   readonly isInWorkflowCode: boolean;
   block(sentence: string): void;
   blockOnMisuse(sentence: string): void;
 }
 
-/** A removed condition and a rollback look the same, so this cannot block the workflow. */
+/** Without the `patches` option, a removed condition and a rollback look the same, so this cannot block the workflow. */
 export const IGNORED_PATCH_WARNING: string =
   'workflow history has a patch that the code does not ask for: this is expected if the flow.patched() condition was removed, but after a rollback the workflow is switching to the unpatched code';
 
 const NO_ENTRIES: readonly CommandEntry[] = [];
-const NO_NAMES: readonly string[] = [];
+
+/** The patches that a run has taken, or will take again as a retry or fork. */
+export function recordedPatches(journal: readonly JournalEntry[]): readonly Pick<CommandEntry, 'name' | 'declared'>[] {
+  const origin = readRunOrigin(journal);
+  const kept = [...(origin?.patches ?? []), ...(origin?.turns ?? []).flatMap(({ patches = [] }) => patches)];
+  const byName = new Map(
+    kept.map((name) => [name, origin?.declaredPatches?.find((each) => each.name === name)?.declared]),
+  );
+  for (const entry of journal.map(decodeEntry))
+    if (entry.kind === 'patch' || (entry.kind === 'command' && entry.command === 'patched'))
+      byName.set(entry.name, entry.declared);
+  return [...byName].map(([name, declared]) => ({ name, declared }));
+}
+
+/**
+ * The recorded patches that a definition does not list. With `isCertain`, a declaration on either side shows that code
+ * which does not ask for the patch is older than it.
+ */
+export function unlistedPatches(
+  { options: { patches } }: DeclaredWorkflow,
+  journal: readonly JournalEntry[],
+): readonly { readonly name: string; readonly isCertain: boolean }[] {
+  const listed = [...(patches?.current ?? []), ...(patches?.retired ?? [])];
+  return recordedPatches(journal)
+    .filter(({ name, declared }) => declared !== 'retired' && !listed.includes(name))
+    .map(({ name, declared }) => ({ name, isCertain: patches !== undefined || declared !== undefined }));
+}
 
 export class RecordedPatches implements Patches {
   /** How many patches have applied so far. */
@@ -37,19 +72,28 @@ export class RecordedPatches implements Patches {
   readonly #turnByRecordedName: Map<string, number> = new Map();
   readonly #lastFinishedTurn: number;
   readonly #answers: Map<string, boolean> = new Map();
-  readonly #unrecorded: { readonly name: string; readonly turn: number }[] = [];
+  readonly #unrecorded: Pick<EntryOfKind<'patch'>, 'name' | 'turn' | 'declared'>[] = [];
+  readonly #unlisted: readonly string[];
 
   constructor(host: PatchHost, journal: readonly JournalEntry[], isBlocked: boolean, keptTurns?: KeptTurns) {
     this.#host = host;
     this.#keptTurns = keptTurns;
     this.#lastFinishedTurn = lastFinishedTurn(journal, isBlocked);
     for (const { name, turn } of entriesOfKind(journal, 'patch')) this.#turnByRecordedName.set(name, turn);
+    this.#unlisted = unlistedPatches(host.workflow, journal).map(({ name }) => name);
+    // Workers that still have the condition must take the same path.
+    for (const name of new Set(host.workflow.options.patches?.retired))
+      if (!this.#turnByRecordedName.has(name)) this.#unrecorded.push({ name, turn: 0, declared: 'retired' });
+  }
+
+  get answers(): ReadonlyMap<string, boolean> {
+    return this.#answers;
   }
 
   get ignored(): readonly string[] {
-    if (this.#turnByRecordedName.size === 0 && this.#keptTurns === undefined) return NO_NAMES;
-    const names = new Set([...this.#turnByRecordedName.keys(), ...(this.#keptTurns?.patches ?? [])]);
-    return [...names].filter((name) => this.#answers.get(name) !== true);
+    const isReached = (name: string): boolean =>
+      this.#turnByRecordedName.has(name) || this.#keptTurns?.patches.has(name) === true;
+    return this.#unlisted.filter((name) => isReached(name) && this.#answers.get(name) !== true);
   }
 
   isPatched(name: string): boolean {
@@ -61,16 +105,19 @@ export class RecordedPatches implements Patches {
       this.#host.blockOnMisuse('flow.patched() was called inside a step or a query; call it in the workflow method');
       return true;
     }
+    const { patches } = this.#host.workflow.options;
+    if (patches !== undefined && patches.current?.includes(name) !== true)
+      this.#host.block(`flow.patched(${JSON.stringify(name)}) is not declared; add the name to "patches.current"`);
     const answer = recordedTurn === undefined ? this.#decide(name, turn) : recordedTurn <= turn;
     this.#answers.set(name, answer);
     if (answer) this.appliedCount += 1;
-    if (answer && recordedTurn === undefined) this.#unrecorded.push({ name, turn });
+    if (answer && recordedTurn === undefined) this.#unrecorded.push({ name, turn, declared: patches && 'current' });
     return answer;
   }
 
   takeNewEntries(atMs: number): readonly CommandEntry[] {
     if (this.#unrecorded.length === 0) return NO_ENTRIES;
-    return this.#unrecorded.splice(0).map(({ name, turn }) => createPatchEntry(name, turn, atMs));
+    return this.#unrecorded.splice(0).map(({ name, turn, declared }) => createPatchEntry(name, turn, atMs, declared));
   }
 
   #decide(name: string, turn: number): boolean {

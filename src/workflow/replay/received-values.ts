@@ -38,6 +38,10 @@ export function readStoredValue(stored: unknown): ValidationResult {
 }
 
 export class ReceivedValues {
+  /** Lets a trial replay watch how the code uses its recorded input. */
+  observeInput: ((input: unknown) => unknown) | undefined;
+  /** The paths of the constants that the code has received as copies. */
+  readonly changedConstants: string[] = [];
   readonly #host: ValueHost;
   /** `isImplied` if the commands of the first turn are enough to show that the input was accepted as it is. */
   #unrecordedInput: { readonly parsed?: ParsedValue; readonly isImplied: boolean } | undefined;
@@ -80,7 +84,10 @@ export class ReceivedValues {
     const recorded = findInputEntry(journal);
     const hasRun = journal.some((entry) => isCommandEntry(entry) || entry.kind === 'ended');
     const isParsed = hasRun || (recorded !== undefined && recorded.parsed?.isUnrecorded !== true);
-    if (isParsed) return readParsed(schema, stored, recorded?.parsed);
+    if (isParsed) {
+      const input = await readParsed(schema, stored, recorded?.parsed, (path) => this.changedConstants.push(path));
+      return 'value' in input && this.observeInput ? { value: this.observeInput(input.value) } : input;
+    }
     const checked = orAccepted(await parseKept(schema, stored, recorded?.parsed), inputAcceptanceOf(this.#host.record));
     if ('problem' in checked) return checked;
     this.#unrecordedInput = { ...checked, isImplied: checked.parsed === undefined && recorded === undefined };
@@ -96,7 +103,8 @@ export class ReceivedValues {
 
   read(holder: ValueHolder): Promise<ValidationResult> {
     const schema = this.#schemaOf(holder);
-    if (this.#isRecorded) return readParsed(schema, holder.value, holder.parsed);
+    if (this.#isRecorded)
+      return readParsed(schema, holder.value, holder.parsed, (path) => this.changedConstants.push(path));
     const isChild = holder.kind === 'completed' && this.#host.commands[holder.at]?.kind === 'child';
     return validateStoredValue(isChild ? undefined : schema, holder.value);
   }

@@ -17,6 +17,7 @@ import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import { createSignalWithStartEvent } from '../events/start-requests.js';
 import { JournalFormat } from './journal-format.js';
 import { findInputEntry } from './parsed-values.js';
+import { recordedPatches } from './patches.js';
 import { EMPTY_RELEASED_PLAN, countedSeedsOf } from './released/released-turns.js';
 import { planRetry, type RetryPlan } from './retry-plan.js';
 
@@ -125,6 +126,7 @@ function buildFirstEntries(
 
 function buildOrigin({ record, journal }: SourceRun, { turns, certain }: RetryPlan, isRecorded: boolean): RunOrigin {
   const earlier = readRunOrigin(journal);
+  const declaredPatches = recordedPatches(journal).filter(({ declared }) => declared !== undefined);
   return {
     kind: 'origin',
     id: record.id,
@@ -132,6 +134,7 @@ function buildOrigin({ record, journal }: SourceRun, { turns, certain }: RetryPl
     firstRun: earlier === undefined ? record.run : earlier.firstRun,
     startedMs: turns.some(isReused) ? (earlier?.startedMs ?? record.runStartedMs) : undefined,
     turns,
+    ...(declaredPatches.length > 0 && { declaredPatches }),
     nextPlace: (earlier?.nextPlace ?? 0) + journal.length,
     certain,
     seeds: isRecorded ? (earlier?.seeds ?? []) : countedSeedsOf(record, earlier),

@@ -1,4 +1,5 @@
 // The stored state of a schedule, and the pure functions that advance it.
+import { SCHEDULED_MS } from '../define/flow-of.js';
 import type { ScheduleOptions } from './schedule-options.js';
 import { findLastTickUpTo, createNextTickFunction, type NextTick, type ScheduleTiming } from './ticks.js';
 
@@ -55,13 +56,15 @@ export function workflowIdForTick(scheduleId: string, tickMs: number): string {
 }
 
 /**
- * Returns the tick for which a schedule started this workflow, however late it runs. Returns undefined unless the
- * workflow's id has the form that schedules use.
+ * Returns the tick for which a schedule started this workflow, however late it runs, and also in a fork. Returns
+ * undefined for other workflows, unless their id has the form that schedules use.
  * @example
  * const day = scheduledTime(flow)?.toISOString().slice(0, 10);
  */
 export function scheduledTime(flow: { readonly id: string }): Date | undefined {
-  const time = /@(\d{4}-\d\d-\d\dT[\d:.]{12}Z)(?:-manual-\w+)?$/.exec(flow.id)?.[1];
+  const time =
+    (flow as { readonly [SCHEDULED_MS]?: number })[SCHEDULED_MS] ??
+    /@(\d{4}-\d\d-\d\dT[\d:.]{12}Z)(?:-manual-\w+)?$/.exec(flow.id)?.[1];
   return time === undefined ? undefined : new Date(time);
 }
 

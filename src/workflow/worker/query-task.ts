@@ -8,7 +8,7 @@ import { Lease } from '../base/lease.js';
 import { QUERY_RECORD_PREFIX, deleteRequest, type QueryReply, type QueryRequest } from '../client/remote-query.js';
 import { rethrowIfPermanent } from '../client/workflow-handle.js';
 import type { ActivationTask } from './activation-scheduler.js';
-import { computeStoredQueryAnswer } from './query.js';
+import { computeStoredQueryAnswer, MissingReleaseError } from './query.js';
 
 const READ_RETRY_MS = seconds(1);
 
@@ -33,6 +33,13 @@ export function createQueryTask(key: WorkflowKey, deps: ActivationDependencies):
       try {
         const result = isExpired() ? undefined : JSON.stringify(await buildQueryReply(request, lease, deps));
         await lease.write({ entries: [], outgoing: [], consumed: [], change: { status: 'completed', result } });
+      } catch (error) {
+        if (!(error instanceof MissingReleaseError)) throw error;
+        const nowMs = deps.clock.now();
+        deps.skippedRecords.add(key, nowMs, nowMs);
+        const change = { status: 'running', waits: [] } as const;
+        await lease.write({ entries: [], outgoing: [], consumed: [], change, release: { seen: 0, wakeMs: nowMs } });
+        return;
       } finally {
         lease.stopRenewing();
       }
@@ -61,6 +68,7 @@ async function buildQueryReply(request: QueryRequest, lease: Lease, deps: Activa
     const timeoutMs = request.expiresMs - deps.clock.now();
     return { value: (await computeStoredQueryAnswer(deps, { ...request, timeoutMs }, retrying)).value };
   } catch (error) {
+    if (error instanceof MissingReleaseError) throw error;
     const code = error instanceof PulseworkError ? error.code : 'WORKFLOW_DIVERGED';
     return { code, message: toError(error).message };
   }

@@ -2,7 +2,9 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
-import { Execution, type ExecutionDependencies } from '../replay/execution.js';
+import { findMissingRelease, type HandoverDependencies } from '../base/handover.js';
+import { adaptToChangedCode } from '../replay/changed-code.js';
+import { Execution } from '../replay/execution.js';
 import { parseQueryResult, queryError, type QueryCall } from '../client/query-call.js';
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';
@@ -14,8 +16,11 @@ import { inputBeforeStart, takeNextInput } from './activation/next-input.js';
 
 const MAX_SIMULATED_COMMAND_RESULTS = 1_000;
 
-export type QueryDependencies = ExecutionDependencies &
+export type QueryDependencies = HandoverDependencies &
   Pick<ActivationDependencies, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
+
+/** Only a worker of another release can answer. */
+export class MissingReleaseError extends WorkflowError {}
 
 export async function runQuery(machine: QueryDependencies, call: QueryCall): Promise<unknown> {
   const { workflow, value } = await computeStoredQueryAnswer(machine, call);
@@ -37,12 +42,20 @@ export async function computeStoredQueryAnswer(
     const message = `no definition of workflow ${JSON.stringify(key.name)} version ${snapshot.record.version} is registered on this worker`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
+  const missing = await findMissingRelease(workflow, snapshot, machine);
+  if (missing !== undefined)
+    throw new MissingReleaseError(
+      'WORKFLOW_DIVERGED',
+      `only a worker that knows ${missing} can query workflow ${describeKey(key)}`,
+      about,
+    );
   const input = await validateStoredValue(normalizeQuerySchemas(workflow.options.queries?.[name]).input, call.input);
   if ('problem' in input) throw queryError(call, `was rejected: ${input.problem}`);
-  const execution = new Execution(workflow, snapshot.record, machine);
+  const replayed = new Execution(workflow, snapshot.record, machine);
   const inbox = new Inbox(snapshot.record, hasEnded(snapshot.record.status) ? [] : snapshot.inbox);
-  const first = snapshot.journal.length === 0 ? inputBeforeStart(execution, inbox, machine.clock.now()) : undefined;
-  await execution.replay(first === undefined ? snapshot.journal : [...execution.markersBefore(first), first]);
+  const first = snapshot.journal.length === 0 ? inputBeforeStart(replayed, inbox, machine.clock.now()) : undefined;
+  await replayed.replay(first === undefined ? snapshot.journal : [...replayed.markersBefore(first), first]);
+  const { execution } = await adaptToChangedCode(replayed, snapshot.journal, machine, machine.clock.now());
   if (execution.problem !== undefined) throw execution.problem;
   await applyPendingEvents(execution, inbox, machine);
   const answer: ((input: unknown) => unknown) | undefined = execution.queryHandlers.get(name);

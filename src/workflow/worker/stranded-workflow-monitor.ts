@@ -1,10 +1,14 @@
 // Finds workflows that the scan for due work misses during a deploy: blocked ones that this worker may be able to run,
-// and overdue ones whose version no worker has.
+// and overdue ones whose version, patch or journal format no worker has.
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
 import { JOURNAL_FORMAT_VERSION } from '../../core/records/workflow-journal.js';
+import type { StallReporter, RuntimeStall } from '../../ports/operation-stall-tracker.js';
+import { OperationStalls } from '../../ports/operation-stalls.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { describeKey } from '../define/workflow-errors.js';
+import { withoutCodec } from '../events/stored-records.js';
 
 const PAGE_SIZE = 100;
 /** A workflow that stays due for this long probably has no worker. */
@@ -13,8 +17,6 @@ const OVERDUE_THRESHOLD_MS = minutes(1);
 const NEWER_JOURNAL_ERROR_PATTERN =
   /which older Pulsework workers cannot run|a newer version of Pulsework wrote this history; upgrade this worker(?:, which reads format (\d+))?$/;
 
-type WakeWorkflow = (key: WorkflowKey, terminates: boolean) => void;
-
 function wasBlockedByOlderRelease(message: string): boolean {
   const match = NEWER_JOURNAL_ERROR_PATTERN.exec(message);
   return match !== null && Number(match[1] ?? 0) < JOURNAL_FORMAT_VERSION;
@@ -22,16 +24,20 @@ function wasBlockedByOlderRelease(message: string): boolean {
 
 export class StrandedWorkflowMonitor {
   readonly #deps: ActivationDependencies;
-  readonly #wake: WakeWorkflow;
+  readonly #stalls: OperationStalls<string>;
   #isFirstCheck = true;
   #isChecking = false;
   /** Keeps the average cost at one page of blocked workflows per scan. */
   #checksToSkipCount = 0;
   #nextOverdueCheckMs = -Infinity;
 
-  constructor(deps: ActivationDependencies, wake: WakeWorkflow) {
+  constructor(deps: ActivationDependencies, stalls: StallReporter<RuntimeStall>) {
     this.#deps = deps;
-    this.#wake = wake;
+    this.#stalls = new OperationStalls({ clock: deps.clock, stalls, scope: { kind: 'storage' } });
+  }
+
+  close(): void {
+    this.#stalls.close();
   }
 
   /** Call with each scan. */
@@ -58,7 +64,7 @@ export class StrandedWorkflowMonitor {
       const page = await this.#deps.storeOnce('listing blocked workflows', (store) => store.list(filter));
       for (const { name, id, version, error } of page) {
         const mayRun = this.#isFirstCheck || wasBlockedByOlderRelease(error?.message ?? '');
-        if (mayRun && this.#deps.workflowFor({ name, version }) !== undefined) this.#wake({ name, id }, false);
+        if (mayRun && this.#deps.workflowFor({ name, version }) !== undefined) this.#deps.wake({ name, id }, false);
       }
       after = page.length === PAGE_SIZE ? page.at(-1) : undefined;
       if (after !== undefined) this.#checksToSkipCount += 1;
@@ -70,17 +76,35 @@ export class StrandedWorkflowMonitor {
     const deps = this.#deps;
     const nowMs = deps.clock.now();
     this.#nextOverdueCheckMs = nowMs + OVERDUE_THRESHOLD_MS;
-    const question = { names: deps.names, beforeMs: nowMs - OVERDUE_THRESHOLD_MS, limit: PAGE_SIZE };
-    for (const { name, id } of await deps.storeOnce('listing overdue workflows', (store) => store.due(question))) {
-      const record = await deps.storeOnce('reading a workflow', (store) => store.get({ name, id }));
-      if (record === undefined || deps.workflowFor(record) !== undefined) continue;
-      const inbox = await deps.storeOnce('reading workflow events', (store) => store.inbox({ name, id }, 0));
-      if (inbox.some(({ kind }) => kind === 'terminate')) this.#wake({ name, id }, true);
-      else
-        deps.logger.warn(
-          'workflow is overdue and its version is not registered on this worker; deploy that version or terminate the workflow',
-          { workflow: name, id, version: record.version },
+    const stranded = new Set<string>();
+    for (const name of deps.names) {
+      const question = { names: [name], beforeMs: nowMs - OVERDUE_THRESHOLD_MS, limit: PAGE_SIZE };
+      for (const { id } of await deps.storeOnce('listing overdue workflows', (store) => store.due(question))) {
+        const needed = await this.#findNeededWorker({ name, id });
+        if (needed === undefined || stranded.has(name)) continue;
+        stranded.add(name);
+        const error = new Error(
+          `workflow ${describeKey({ name, id })} waits for ${needed}; deploy that release again, or terminate the workflow`,
         );
+        this.#stalls.addWaiter(name, { name, error });
+      }
     }
+    this.#stalls.keepWaitersWhere((name) => stranded.has(name));
+  }
+
+  /** Describes the worker that an overdue workflow waits for. A termination needs no particular worker. */
+  async #findNeededWorker(key: WorkflowKey): Promise<string | undefined> {
+    const deps = this.#deps;
+    const record = await deps.storeOnce('reading a workflow', (store) => withoutCodec(store).get(key));
+    const wait = record?.waits.find(({ handover }) => handover !== undefined);
+    if (record === undefined || (wait === undefined && deps.workflowFor(record) !== undefined)) return undefined;
+    const inbox = await deps.storeOnce('reading workflow events', (store) => withoutCodec(store).inbox(key, 0));
+    if (inbox.some(({ kind }) => kind === 'terminate')) return void deps.wake(key, true);
+    if (wait !== undefined) return wait.name;
+    deps.logger.warn(
+      'workflow is overdue and its version is not registered on this worker; deploy that version or terminate the workflow',
+      { workflow: key.name, id: key.id, version: record.version },
+    );
+    return `a worker that has version ${record.version}`;
   }
 }

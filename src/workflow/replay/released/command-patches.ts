@@ -26,6 +26,10 @@ export class CommandPatches implements Patches {
     this.#host = host;
   }
 
+  get answers(): ReadonlyMap<string, boolean> {
+    return this.#answers;
+  }
+
   get ignored(): readonly string[] {
     return [...this.#skipped].filter((name) => this.#answers.get(name) !== true);
   }

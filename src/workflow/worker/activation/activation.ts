@@ -4,10 +4,12 @@ import { minutes } from '../../../core/base/options.js';
 import type { JournalEntry, UpdateAnswer, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import { isCacheCurrent } from '../../../ports/workflow-state.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowKey } from '../../../ports/workflow-store.js';
+import { findMissingRelease, buildHandover } from '../../base/handover.js';
 import { toJournalError } from '../../define/recorded-error.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { WorkflowError, describeKey } from '../../define/workflow-errors.js';
 import type { InboxItem } from '../../events/inbox-item.js';
+import { adaptToChangedCode } from '../../replay/changed-code.js';
 import type { Command } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
@@ -138,7 +140,9 @@ export class Activation {
     try {
       const { writeVersion, record } = acquired;
       const isCurrent = isCacheCurrent(cached?.known, { ...record, writeVersion });
-      let phase = this.#initialPhase(acquired, isCurrent ? cached?.execution : undefined);
+      // A run that begins again after a restore or deletion can have the same seed.
+      const isSameRun = cached?.execution.record.runStartedMs === record.runStartedMs;
+      let phase = this.#initialPhase(acquired, isCurrent && isSameRun ? cached?.execution : undefined);
       while (phase.kind !== 'released')
         phase = await (this.#inbox.has('terminate') ? this.#terminate() : this.#runPhase(phase));
       return phase.wakeMs;
@@ -255,6 +259,9 @@ export class Activation {
         wakeMs: this.#nowMs + UNKNOWN_VERSION_RETRY_MS,
       };
     }
+    const missing =
+      journal.length > 0 ? await findMissingRelease(workflow, { record, journal }, this.#deps) : undefined;
+    if (missing !== undefined) return this.#leaveToOtherWorkers(missing, phase);
     // A cancelled workflow needs no permit to compensate.
     const needsPermits = this.#limiterClient !== undefined && !journal.some(({ kind }) => kind === 'cancelled');
     const wait = needsPermits ? await this.#limiterClient?.requestPermit(workflow, this.#inbox.items) : undefined;
@@ -276,12 +283,22 @@ export class Activation {
     return this.#replay(workflow, journal);
   }
 
+  async #leaveToOtherWorkers(missing: string, phase: ActivationPhase): Promise<ActivationPhase> {
+    const { change, sinceMs } = buildHandover(this.#lease.record, missing, this.#nowMs);
+    this.#deps.skippedRecords.add(this.key, sinceMs, this.#nowMs);
+    const next = await this.#releaseLease(change, sinceMs, phase);
+    return next.kind === 'released' ? { kind: 'released', wakeMs: undefined } : next;
+  }
+
   async #replay(workflow: RunnableWorkflow, journal: readonly JournalEntry[]): Promise<ActivationPhase> {
     const { record } = this.#lease;
     this.#execution = new Execution(workflow, record, this.#deps);
     const first = journal.length === 0 ? inputBeforeStart(this.#execution, this.#inbox, this.#nowMs) : undefined;
     if (first !== undefined) this.#addToPendingWrite(first);
     await this.#execution.replay(journal.length === 0 ? [...this.#writer.pending.entries] : journal);
+    const { execution, amendments } = await adaptToChangedCode(this.#execution, journal, this.#deps, this.#nowMs);
+    this.#execution = execution;
+    for (const entry of amendments) this.#addToPendingWrite(entry);
     this.#log.warnOfIgnoredPatches(this.#execution);
     const ended = this.#execution.problem && (await this.#endIfGracePeriodIsOver(journal));
     if (ended !== undefined) return ended;
@@ -493,6 +510,7 @@ export class Activation {
     const execution = this.#execution;
     if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
     if (execution.problem !== undefined) return;
+    this.#deps.patchPresence.learnFrom(execution);
     const { settler, unrecordedCommands } = execution;
     if (settler.stepsToAbort.length > 0)
       for (const command of settler.stepsToAbort.splice(0)) this.#steps.stop(command);

@@ -1,0 +1,78 @@
+// A worker leaves a run alone if its history needs a patch or a journal format that the worker lacks. The run stays due,
+// so the next scan of a worker with that release takes it.
+import { seconds, minutes } from '../../core/base/options.js';
+import { readFormatVersion, JOURNAL_FORMAT_VERSION, hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowSnapshot, WorkflowRecord, WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
+import type { RunnableWorkflow } from '../define/runnable-workflow.js';
+import { workflowKeyString } from '../events/workflow-ids.js';
+import { Execution, type ExecutionDependencies } from '../replay/execution.js';
+import { unlistedPatches } from '../replay/patches.js';
+import { PatchPresence } from './patch-presence.js';
+
+/** Long enough for every other worker to have its try. */
+const MIN_SKIP_MS = seconds(30);
+const MAX_SKIP_MS = minutes(5);
+const MAX_SKIPPED_RECORDS = 100_000;
+
+export interface HandoverDependencies extends ExecutionDependencies {
+  /** Without it, only declared patches count. */
+  readonly patchPresence?: PatchPresence | undefined;
+}
+
+/** @returns what the worker lacks, such as `patch "new-price"`. @throws store errors */
+export async function findMissingRelease(
+  workflow: RunnableWorkflow,
+  { record, journal }: Pick<WorkflowSnapshot, 'record' | 'journal'>,
+  deps: HandoverDependencies,
+): Promise<string | undefined> {
+  const format = journal.reduce((newest, entry) => Math.max(newest, readFormatVersion(entry) ?? 1), 1);
+  if (format > JOURNAL_FORMAT_VERSION) return `journal format ${format}`;
+  const { patchPresence } = deps;
+  let missing: string[] = [];
+  for (const { name, isCertain } of unlistedPatches(workflow, journal)) {
+    if (patchPresence?.isKnownHere(record, name) === true) continue;
+    if (isCertain || (await patchPresence?.isKnownToLiveWorker(record, name)) === true) missing.push(name);
+  }
+  if (missing.length > 0 && workflow.options.patches === undefined) {
+    // Only a replay shows which patches such code asks for.
+    const trial = new Execution(workflow, record, deps);
+    await trial.replay(journal);
+    missing = missing.filter((name) => !trial.patches.answers.has(name));
+  }
+  return missing.length === 0 ? undefined : `patch ${JSON.stringify(missing[0])}`;
+}
+
+/** The change that releases a run as it is, apart from a wait that says what it needs. */
+export function buildHandover(
+  { status, waits, error }: WorkflowRecord,
+  missing: string,
+  nowMs: number,
+): { readonly change: WorkflowChange; readonly sinceMs: number } {
+  const { sinceMs } = waits.at(-1)?.handover ?? { sinceMs: nowMs };
+  const wait = { command: 'patched', name: `a worker that knows ${missing}`, handover: { sinceMs } } as const;
+  const others = waits.filter(({ handover }) => handover === undefined);
+  return { change: { status: hasEnded(status) ? 'running' : status, waits: [...others, wait], error }, sinceMs };
+}
+
+/** The due records that this worker's scans pass over, because it has left them to other workers. */
+export class SkippedRecords {
+  readonly #untilMsByKey: Map<string, number> = new Map();
+
+  get size(): number {
+    return this.#untilMsByKey.size;
+  }
+
+  /** The longer a record has waited, the less often this worker looks at it again. */
+  add(key: WorkflowKey, sinceMs: number, nowMs: number): void {
+    const untilMs = nowMs + Math.min(MAX_SKIP_MS, Math.max(MIN_SKIP_MS, (nowMs - sinceMs) / 4));
+    if (this.size < MAX_SKIPPED_RECORDS) this.#untilMsByKey.set(workflowKeyString(key), untilMs);
+  }
+
+  has(key: WorkflowKey): boolean {
+    return this.size > 0 && this.#untilMsByKey.has(workflowKeyString(key));
+  }
+
+  removeExpired(nowMs: number): void {
+    for (const [key, untilMs] of this.#untilMsByKey) if (untilMs <= nowMs) this.#untilMsByKey.delete(key);
+  }
+}
