@@ -1,12 +1,13 @@
 // Streams a workflow's progress from its journal, in order, whichever workers run it. Reads the store after each local
 // write, and otherwise once per scan interval.
-import { deferred } from '../../core/base/waits.js';
 import { hasEnded, readRunOrigin } from '../../core/records/workflow-journal.js';
 import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { startIdOf } from '../events/run-identity.js';
 import { JournalProgressMapper } from '../base/progress.js';
 import type { ClientHost } from './client-host.js';
+import { watchForNextChange } from './next-change.js';
+import { rethrowIfPermanent } from './workflow-handle.js';
 
 /**
  * Stops when the workflow ends, `signal` aborts or the runtime closes. `continueAsNew` may discard unread entries.
@@ -24,7 +25,15 @@ export async function* followProgress(
     let snapshot: WorkflowSnapshot | undefined;
     try {
       if (changed.shouldStop()) return undefined;
-      snapshot = await host.storeOnce('reading a workflow', (store) => store.read(key));
+      try {
+        snapshot = await host.storeOnce('reading a workflow', (store) => store.read(key));
+      } catch (error) {
+        rethrowIfPermanent(error);
+        const about = { workflow: key.name, id: key.id, error };
+        if (!changed.shouldStop()) host.logger.warn('events() cannot read the workflow store; retrying', about);
+        await changed.whenChanged;
+        continue;
+      }
       if (startId !== undefined && startId !== (snapshot && startIdOf(snapshot.record))) return undefined;
       if (snapshot === undefined && reader.hasStarted) return undefined;
       if (snapshot !== undefined) yield* reader.readNewProgress(snapshot);
@@ -68,39 +77,4 @@ class ProgressReader {
     this.#seenEntryCount = journal.length;
     return unseen;
   }
-}
-
-export interface WorkflowChangeWaiter {
-  readonly whenChanged: Promise<void>;
-  shouldStop(): boolean;
-  cancel(): void;
-}
-
-/** Call before reading the store, so that a concurrent write is not missed. */
-export function watchForNextChange(
-  host: ClientHost,
-  { name, id }: WorkflowKey,
-  signal: AbortSignal | undefined,
-  delayMs = host.scanIntervalMs,
-): WorkflowChangeWaiter {
-  const { promise: happened, resolve: settle } = deferred();
-  const listening = host.feed.listen({ name, id, signal, buffer: 1 });
-  let isOver = false;
-  void listening.next().then(({ done }) => {
-    isOver = done === true;
-    settle();
-  });
-  const timer = host.clock.setTimer(delayMs, settle);
-  const unwatch = host.changes?.watch({ name, id }, 0, ({ ended, isAnnounced }) => {
-    if (ended || isAnnounced === true) settle();
-  });
-  return {
-    whenChanged: happened,
-    shouldStop: () => isOver || signal?.aborted === true || !host.feed.isOpen,
-    cancel: () => {
-      timer.cancel();
-      unwatch?.();
-      void listening.return?.();
-    },
-  };
 }

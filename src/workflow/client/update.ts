@@ -21,7 +21,7 @@ import { releasedEventId, storedEventId } from '../events/event-ids.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import { startIdOf } from '../events/run-identity.js';
 import { updateAnswersIn, signalNameForUpdate } from '../events/update-events.js';
-import { watchForNextChange } from './follow.js';
+import { watchForNextChange } from './next-change.js';
 import { readWorkflow } from './rerun.js';
 
 export interface UpdateOptions {
