@@ -1,8 +1,8 @@
 // The defaults that a registered definition cannot hold, such as a bigint or a value that is generated for each message.
-import { isDeepStrictEqual } from 'node:util';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { catchIfPromise } from '../core/base/errors.js';
 import { isPromise } from '../core/base/is-promise.js';
+import { isDeepStrictEqual } from '../system/deep-equal.js';
 
 /** A field default that is registered as one value and applied by asking the validator. */
 export class ValidatorDefault {

@@ -67,8 +67,9 @@ test("the wire client's frames differ from Java's only as intended", async ({ pu
   );
 
   for (const { run, wire } of runs) {
-    const client = new WireClient({ serviceUrl: wire.serviceUrl });
-    await run(new ScenarioClient(client, wire.topic)).finally(() => client.close());
+    const client = closedAfterTest(new WireClient({ serviceUrl: wire.serviceUrl }));
+    await run(new ScenarioClient(client, wire.topic));
+    await client.close();
   }
   await runJavaScenarios(runs.flatMap(({ name, java }) => [name, java.serviceUrl, java.topic]));
 

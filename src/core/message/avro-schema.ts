@@ -77,10 +77,9 @@ export function parseAvro(definition: unknown, namespace = '', named = new Map<s
   const { type } = declared;
   const primitive = PRIMITIVES.find((name) => name === type);
   if (primitive !== undefined) return { type: primitive, name: primitive, ...parseAnnotations(declared) };
-  if (type === 'array' || type === 'map') {
-    const createItem = typeof declared.createItem === 'function' ? declared.createItem : undefined;
-    return { type, name: type, items: parse(type === 'array' ? declared.items : declared.values), createItem };
-  }
+  const { createItem } = declared;
+  if (type === 'array') return { type, name: type, items: parse(declared.items), createItem };
+  if (type === 'map') return { type, name: type, items: parse(declared.values), createItem };
   if (type === 'record' || type === 'error' || type === 'enum' || type === 'fixed')
     return parseNamedType(declared, namespace, named);
   const known = named.get(`${namespace}.${String(type)}`) ?? named.get(String(type));

@@ -5,6 +5,7 @@ import { comparePositions } from '../../../core/client/entry-order.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { isNonPersistentTopic, partitionOf } from '../../../core/message/topic-name.js';
+import type { Clock } from '../../../ports/clock.js';
 import type { LastMessageIdResponse } from '../consumer/dispatch/last-message.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import { LATEST_MESSAGE_ID } from '../consumer/dispatch/seek-position.js';
@@ -38,9 +39,8 @@ export class WireReader {
   readonly #ackAlarm: Alarm;
 
   private constructor(
-    context: WireContext,
     subscription: WireSubscription,
-    { topic, spec }: ResolvedReaderOptions,
+    { topic, spec, clock }: ResolvedReaderOptions & { readonly clock: Clock },
     positions: Map<string, ReadPosition>,
     interruptedChunks: InterruptedChunks,
     forget: (closed: WireReader) => void,
@@ -51,7 +51,7 @@ export class WireReader {
     this.#interruptedChunks = interruptedChunks;
     this.#onClosed = forget;
     this.#isCompacted = spec.readCompacted === true;
-    this.#ackAlarm = new Alarm(context.options.clock, () => this.#acknowledge());
+    this.#ackAlarm = new Alarm(clock, () => this.#acknowledge());
     subscription.watchMessages(interruptedChunks);
   }
 
@@ -79,7 +79,8 @@ export class WireReader {
     };
     const source = new NamedTopicSource(context, [topic], options);
     const subscription = await WireSubscription.open(context, spec, { source, forget: () => undefined, paused: true });
-    const reader = new WireReader(context, subscription, options, positions, interrupted, forget);
+    const { clock } = context.options;
+    const reader = new WireReader(subscription, { ...options, clock }, positions, interrupted, forget);
     try {
       await reader.#pinStartPosition(options);
       isPositioned = true;
