@@ -16,6 +16,9 @@ export type WorkflowState = Omit<WorkflowRecord, 'wakeMs'>;
 /** Consumed event ids kept across a `continued` write. Bounds the storage of a workflow that never ends. */
 export const MAX_CONSUMED_EVENT_IDS = 1_000;
 
+/** A worker may send such an event for each timer, and a repeat is harmless. These ids are forgotten first. */
+export const MARKER_EVENT_ID_PREFIX = '/marker/';
+
 export function createInitialState({ name, id }: WorkflowKey, workflow: NewWorkflow, nowMs: number): WorkflowState {
   return { name, id, ...workflow, status: 'running', run: 1, createdMs: nowMs, runStartedMs: nowMs, waits: [] };
 }

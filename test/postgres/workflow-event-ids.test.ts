@@ -253,3 +253,28 @@ for (const [ending, expected] of [
 
     expect(seen).toEqual(expected);
   });
+
+for (const change of ['continueAsNew', 'retry'])
+  inVirtualTime(`the markers of timers do not displace an event id at ${change}`, async (fleet) => {
+    const job = define('job', async (flow) => {
+      await flow.signal('paid');
+      await flow.signal('go');
+      if (change === 'retry') throw flow.failure('failed');
+      return flow.continueAsNew(null);
+    });
+    const store = fleet.newStore();
+    const workflows = await fleet.worker([job], { ...NO_SCANS, store });
+    const handle = await settled(fleet, workflows.start('job', { id: '1', input: null }));
+    await settled(fleet, handle.signal('paid', null, { eventId: 'payment' }));
+    const [key, times] = [
+      { name: 'job', id: '1' },
+      { nowMs: 0, keepMs: 0 },
+    ];
+    const marker = { kind: 'child-ended', payload: { run: 0, at: 0, sentMs: 0 } } as const;
+    for (let n = 0; n < 1_000; n++) await store.append(key, { ...marker, eventId: `/marker/${n}` }, times);
+    await settled(fleet, handle.signal('go'));
+    if (change === 'retry') await settled(fleet, handle.retry());
+
+    expect((await handle.describe())?.run).toBe(2);
+    expect(await store.append(key, { kind: 'signal', name: 'paid', eventId: 'paid/payment' }, times)).toBe('known');
+  });

@@ -26,7 +26,6 @@ import type {
 } from '../../ports/workflow-store.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import {
-  MAX_CONSUMED_EVENT_IDS,
   writeEndsLease,
   matchesVersionFilter,
   isRejectedByNewEvent,
@@ -36,6 +35,7 @@ import {
 import {
   applyWorkflowWrite,
   clearInbox,
+  eventIdsToKeep,
   compareByWakeTime,
   workflowKeyToString,
   matchesFilter,
@@ -264,7 +264,7 @@ class MemoryWorkflowStore implements WorkflowStore {
     const stored = existing ?? newWorkflow(record, record, record.createdMs);
     stored.state = record;
     stored.journal = [...journal];
-    const keptIds = keepsEventIds === true ? [...stored.seenEventIds].slice(-MAX_CONSUMED_EVENT_IDS) : [];
+    const keptIds = keepsEventIds === true ? eventIdsToKeep(stored.seenEventIds) : [];
     clearInbox(stored);
     for (const id of keptIds) stored.seenEventIds.add(id);
     for (const id of forgetsEventIds) stored.seenEventIds.delete(id);

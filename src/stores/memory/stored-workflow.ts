@@ -1,6 +1,7 @@
 // The in-memory store's representation of a workflow.
 import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
 import {
+  MARKER_EVENT_ID_PREFIX,
   MAX_CONSUMED_EVENT_IDS,
   applyStateChange,
   createInitialState,
@@ -100,7 +101,12 @@ export function clearInbox(stored: StoredWorkflow): void {
 function trimConsumedEventIds({ seenEventIds, inbox }: StoredWorkflow): void {
   const unread = new Set(inbox.map(({ eventId }) => eventId));
   const consumed = [...seenEventIds].filter((id) => !unread.has(id));
-  for (const id of consumed.slice(0, -MAX_CONSUMED_EVENT_IDS)) seenEventIds.delete(id);
+  const kept = new Set(eventIdsToKeep(consumed));
+  for (const id of consumed) if (!kept.has(id)) seenEventIds.delete(id);
+}
+
+export function eventIdsToKeep(ids: Iterable<string>): readonly string[] {
+  return [...ids].filter((id) => !id.startsWith(MARKER_EVENT_ID_PREFIX)).slice(-MAX_CONSUMED_EVENT_IDS);
 }
 
 export function toWorkflowRecord({ state, wakeMs }: StoredWorkflow): WorkflowRecord {

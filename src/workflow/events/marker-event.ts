@@ -2,12 +2,19 @@
 // arrival proves that all events published before it are in the inbox. It has the form of a child's result for run 0,
 // which older releases store and then ignore.
 import type { EventMessage } from './event-message.js';
+import { MARKER_EVENT_ID_PREFIX } from '../../ports/workflow-state.js';
 
 /** The time of a marker that only wakes the workflow on the worker that receives it. It is not stored. */
 export const WAKE_ONLY_MARKER_TIME = -1;
 
 export function createBarrierMarkerEvent(id: string, sentMs: number, unique: string): EventMessage {
-  return { v: 1, id, kind: 'child-ended', eventId: `marker/${unique}`, payload: { run: 0, at: 0, sentMs } };
+  return {
+    v: 1,
+    id,
+    kind: 'child-ended',
+    eventId: MARKER_EVENT_ID_PREFIX + unique,
+    payload: { run: 0, at: 0, sentMs },
+  };
 }
 
 /** Returns when a marker was sent, or undefined for any other event. */

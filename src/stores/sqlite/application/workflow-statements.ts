@@ -21,6 +21,7 @@ import { createStatementCache } from '../database/prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from '../database/sqlite-driver.js';
 import { ignoreErrors } from '../database/sqlite-errors.js';
 import { searchWorkflowPage, type SearchPage } from './workflow-search.js';
+import { MARKER_EVENT_ID_PREFIX } from '../../../ports/workflow-state.js';
 
 export interface WorkflowRow {
   readonly number: number;
@@ -190,6 +191,7 @@ export class WorkflowStatements {
   /** Deletes the ids of consumed events, except the newest `kept`. */
   trimConsumedEventIds(number: number, kept: number): void {
     const consumed = 'FROM pulsework_workflow_event WHERE workflow = ? AND event IS NULL';
+    this.#prepareCached(`DELETE ${consumed} AND event_id GLOB '${MARKER_EVENT_ID_PREFIX}*'`).run(number);
     const sql = `DELETE ${consumed} AND seq <= (SELECT seq ${consumed} ORDER BY seq DESC LIMIT 1 OFFSET ?)`;
     this.#prepareCached(sql).run(number, number, kept);
   }
