@@ -67,7 +67,12 @@ export async function performAction(
     case 'fork':
       return { handle: await handle.fork({ id: action.id, from: action.from }), outcome: 'forked' };
     case 'cancel':
-      return handle.cancel().then(done('cancellation requested'));
+      await handle.cancel();
+      if (record.status !== 'blocked') return { handle, outcome: 'cancellation requested' };
+      throw wrongStateError(
+        { name: record.name, id: record.id },
+        'is blocked, so its cancellation takes effect only when you deploy corrected code; terminate it to end it now, without compensations',
+      );
     case 'terminate':
       return handle.terminate().then(done('termination requested'));
     case 'delete':

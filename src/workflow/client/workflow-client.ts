@@ -107,7 +107,7 @@ export type RunQuery = (call: QueryCall) => Promise<unknown>;
 
 export type ListOptions = Partial<WorkflowFilter>;
 
-/** How long `delete` waits for a worker to apply a termination. */
+/** How long a call waits for a worker to apply a termination. */
 const TERMINATION_TIMEOUT_MS = 10_000;
 
 /** Default page size of `list`. */
@@ -218,6 +218,8 @@ export class WorkflowClient {
     const key = this.#resolveKeyForStart(workflow, options);
     const event = await this.#buildStartEvent(key, options);
     const sent = await this.#sender.send(key, event);
+    if (sent.ignoreReason !== undefined && event.hasHandle === true)
+      await this.#beginRunAfterTermination(key).catch(() => undefined);
     if (sent.ignoreReason !== undefined) await this.#warnIfWorkflowFailed(key, 'start');
     return this.#handleOfStart(key, event, sent);
   }
@@ -377,6 +379,7 @@ export class WorkflowClient {
     const key = validateWorkflowKey(this.#host, workflow, id);
     const copy = copyArgument(options);
     await this.#catchUpWithEarlierCalls(key);
+    await this.#awaitPendingTermination(key);
     return retryWorkflow(this.#host, key, copy);
   }
 
@@ -432,14 +435,29 @@ export class WorkflowClient {
 
   /**
    * `terminate` resolves once its event is stored, and a worker ends the workflow afterwards.
-   * @returns false if another run has replaced it since
+   * @returns whether the workflow had a termination
    */
+  async #awaitPendingTermination(key: WorkflowKey): Promise<boolean> {
+    const record = await this.#host.storeOnce('reading a workflow', (store) => withoutCodec(store).get(key));
+    const inbox = await this.#host.storeOnce('reading workflow events', (store) => withoutCodec(store).inbox(key, 0));
+    if (record === undefined || !inbox.some(({ kind }) => kind === 'terminate')) return false;
+    await this.handleOfRecord(record)
+      .result({ timeoutMs: TERMINATION_TIMEOUT_MS })
+      .catch(() => undefined);
+    return true;
+  }
+
+  /** Lets the calls that follow a start reach its run. If this fails, a worker begins the run. */
+  async #beginRunAfterTermination(key: WorkflowKey): Promise<void> {
+    if ((await this.#awaitPendingTermination(key)) && (await beginRunForUnreadSignals(key, undefined, this.#host)))
+      this.#host.dispatch(key, false);
+  }
+
+  /** @returns false if another run has replaced it since */
   async #awaitTermination(terminated: WorkflowRecord): Promise<boolean> {
     const key = { name: terminated.name, id: terminated.id };
     const handle = this.handleOfRecord(terminated);
-    const inbox = await this.#host.storeOnce('reading workflow events', (store) => store.inbox(key, 0));
-    const isTerminating = inbox.some(({ kind }) => kind === 'terminate');
-    if (isTerminating) await handle.result({ timeoutMs: TERMINATION_TIMEOUT_MS }).catch(() => undefined);
+    const isTerminating = await this.#awaitPendingTermination(key);
     const record = await handle.describe();
     if (record === undefined || hasEnded(record.status)) return record !== undefined;
     const remedy = isTerminating
