@@ -21,6 +21,8 @@ export interface StepAddress {
   readonly step: string;
   readonly attempt: number;
   readonly idempotencyKey: string;
+  /** How long after the request's publish time the whole step ends, if no attempt is answered. @default never */
+  readonly expiresAfterMs?: number | undefined;
 }
 
 /** The payload of a `step-done` event. The step succeeded unless `error` is set. */
@@ -37,6 +39,8 @@ export interface StepDonePayload {
    * with another idempotency key, because a delayed failure may outlive its workflow id.
    */
   readonly onlyFor?: string | undefined;
+  /** The handler did not run, because the request had expired. A step that still waits sends it again. */
+  readonly isExpired?: boolean | undefined;
 }
 
 export function isStepDonePayload(value: unknown): value is StepDonePayload {

@@ -9,6 +9,8 @@ import { EVENT_TOPIC_PREFIX, encodeEventPayload, type WorkflowCodec } from './wo
 /** How long another subscription has to reply. It ends before the workflow repeats an unanswered request. */
 const FAILURE_REPLY_DELAY_MS = minutes(30);
 
+export const EXPIRED_REQUEST_REASON = 'the request has expired: its workflow step has timed out';
+
 interface FailureReplyOptions {
   /** Whether another subscription may be the one that executes the step. */
   readonly mayHaveOtherExecutor: boolean;
@@ -23,6 +25,9 @@ export interface StepRequest {
   readonly replyTopic: string;
   /** Whether a topic receives the replies for this workflow type, in any namespace. */
   readonly isReplyTopic: (topic: string) => boolean;
+  /** Counts from the publish time. Infinity if the request never expires. */
+  readonly expiresAfterMs: number;
+  readonly createExpiryReply: (codec: WorkflowCodec | undefined) => EncodedMessage;
   /** Creates the reply that fails the step without a retry. */
   readonly createFailureReply: (reason: string, options: FailureReplyOptions) => EncodedMessage;
 }
@@ -37,6 +42,8 @@ export function readStepRequest(properties: MessageProperties): StepRequest | un
   if (!localName(replyTopic).includes(declaredName)) return undefined;
   return {
     replyTopic,
+    expiresAfterMs: typeof address.expiresAfterMs === 'number' ? address.expiresAfterMs : Infinity,
+    createExpiryReply: (codec) => createExpiryReply(address, codec),
     isReplyTopic: (topic) => [declaredName, localName(replyTopic)].includes(localName(topic)),
     createFailureReply: (reason, options) => createFailureReply(address, reason, options),
   };
@@ -54,6 +61,17 @@ function createFailureReply(
   // With the workflow's key, a delay in the worker would hold up the real reply.
   const delivery = shouldDelayReply ? { key: event.eventId, deliverAtMs: nowMs + FAILURE_REPLY_DELAY_MS } : { key: id };
   return { payload: encodeEventPayload({ v: 1, id, kind: 'step-done', ...event }, codec), properties: {}, ...delivery };
+}
+
+/** `onlyFor` makes workers of release 1.1 ignore this reply. */
+function createExpiryReply(
+  { id, run, at, attempt, idempotencyKey }: StepAddress,
+  codec: WorkflowCodec | undefined,
+): EncodedMessage {
+  const error = { name: 'Error', message: EXPIRED_REQUEST_REASON };
+  const payload: StepDonePayload = { run, at, attempt, error, onlyFor: idempotencyKey, isExpired: true };
+  const event = { v: 1, id, kind: 'step-done', eventId: `expired/${idempotencyKey}/${attempt}`, payload } as const;
+  return { payload: encodeEventPayload(event, codec), properties: {}, key: id };
 }
 
 function parseStepAddressIfValid(text: string | undefined): StepAddress | undefined {
