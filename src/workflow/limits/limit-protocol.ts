@@ -4,11 +4,12 @@
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { isLimited } from '../define/limit-options.js';
-import { validateStoredValue, type RunnableWorkflow } from '../define/runnable-workflow.js';
+import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { replayDivergedError } from '../define/workflow-errors.js';
 import { MAX_COMMANDS_PER_TURN } from '../events/controller-record.js';
 import { sendCommand } from '../events/controller-commands.js';
 import { LIMITER_PERMIT_SIGNAL_NAME, type PermitGrant } from '../events/inbox-item.js';
+import { readAcceptedInput } from '../replay/accepted-values.js';
 import { SeededRandomValues } from '../replay/seeded-values.js';
 import {
   newLimiterState,
@@ -96,7 +97,7 @@ export async function buildPermitRequest(
   scope: 'type' | 'perKey',
   round?: number,
 ): Promise<PermitRequest | Error> {
-  const key = scope === 'type' ? '' : await computeLimitKey(workflow, record.input);
+  const key = scope === 'type' ? '' : await computeLimitKey(workflow, record);
   if (typeof key !== 'string') return key;
   const limiter = scope === 'type' ? WORKFLOW_TYPE_LIMITER_ID : limiterIdForKey(key);
   const { id, runStartedMs: startedMs, startRank = 0 } = record;
@@ -140,8 +141,9 @@ export async function sendInOrder<T>(
     await Promise.all(commands.slice(from, from + MAX_COMMANDS_PER_TURN).map(send));
 }
 
-async function computeLimitKey({ options }: RunnableWorkflow, stored: unknown): Promise<string | Error> {
-  const input = await validateStoredValue(options.input, stored);
+async function computeLimitKey(workflow: RunnableWorkflow, record: WorkflowRecord): Promise<string | Error> {
+  const { options } = workflow;
+  const input = await readAcceptedInput(workflow, record);
   if ('problem' in input)
     return replayDivergedError(`the recorded workflow input does not match the schema: ${input.problem}`);
   try {

@@ -224,18 +224,23 @@ export class ActivationScheduler {
   }
 
   /** @returns the delay until the next page is needed */
-  async #wakeDueWorkflows(names: readonly string[], nowMs: number, claims: boolean): Promise<number> {
+  async #wakeDueWorkflows(names: readonly string[], nowMs: number, mayClaim: boolean): Promise<number> {
     if (names.length === 0 || !this.#isOpen) return Infinity;
     const { deps, scanIntervalMs, concurrency } = this.#options;
+    const { skippedRecords } = deps;
+    skippedRecords.removeExpired(nowMs);
+    // A claim would hide the skipped records from the workers that can run them.
+    const claims = mayClaim && skippedRecords.size === 0;
     const question = {
       names,
       versions: deps.registered,
       beforeMs: nowMs + scanIntervalMs,
-      limit: Math.min(MAX_DUE_WORKFLOWS_PER_SCAN, claims ? concurrency : Infinity),
+      limit: Math.min(MAX_DUE_WORKFLOWS_PER_SCAN, claims ? concurrency : Infinity) + skippedRecords.size,
       ...(claims && { claim: { nowMs, forMs: OTHER_WORKER_PICKUP_TIMEOUT_MS } }),
     };
     const due = await deps.store('scanning for due workflows', (store) => store.due(question));
     for (const { name, id, wakeMs } of due) {
+      if (skippedRecords.has({ name, id })) continue;
       if (wakeMs > nowMs) this.#wakeAt({ name, id }, wakeMs);
       else if (!this.#activeTasks.has(workflowKeyString({ name, id }))) this.wake({ name, id });
     }
