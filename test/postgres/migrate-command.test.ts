@@ -118,3 +118,14 @@ test('migrate succeeds with a note if the application has no PostgreSQL store', 
 
   expect([code, stderr]).toEqual([0, expect.stringContaining('nothing to migrate')]);
 });
+
+test('`migrate --grant` fails if its role may use the tables but not grant them', async ({ postgres }) => {
+  const [deploy, worker] = [await postgres.newRole(), await postgres.newRole()];
+  await runCli(['migrate', '--grant', deploy.role], { config: twoStores(postgres) });
+  const config = twoStores({ pool: postgres.newPool({ connectionString: deploy.url }), schema: postgres.schema });
+
+  const { code, stderr } = await runCli(['migrate', '--grant', worker.role], { config });
+
+  expect(code).toBe(1);
+  expect(stderr).toContain(`did not grant "${worker.role}"`);
+});

@@ -11,8 +11,9 @@ import { detectSessionSharingPooler } from './pooler-detection.js';
 import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 import { isSerializationFailure, isTransactionConflict, toPostgresStoreError } from './postgres-errors.js';
-import { grantStatements, migrate, migrationScript, MIGRATIONS } from './postgres-migrations.js';
+import { migrate, migrationScript, MIGRATIONS } from './postgres-migrations.js';
 import { PreparedStatements } from './prepared-statements.js';
+import { grantWorkerRights } from './worker-rights.js';
 
 /** Maximum attempts after serialization failures or deadlocks. */
 const MAX_TRIES_ON_CONFLICT = 5;
@@ -63,7 +64,7 @@ export class PostgresDatabase implements StoreDatabase {
       return await this.#withConnection(async (connection) => {
         const result = await migrate(connection, schema, this.name);
         if (result instanceof Error) throw result;
-        if (role !== undefined) await connection.query(grantStatements(schema, role));
+        if (role !== undefined) await grantWorkerRights(connection, schema, role);
         return result;
       });
     } catch (error) {
