@@ -12,6 +12,7 @@ import type { RedeliveryStrategy, Settlement } from '../core/outcome/settlement.
 import type { Plugin } from '../ports/plugin.js';
 import type { RuntimeControl } from '../ports/runtime-view.js';
 import type { SettlementReport } from '../ports/telemetry.js';
+import type { Timer } from '../ports/clock.js';
 
 /** A JSON-safe record of one settlement. Keys and properties are omitted because they contain user data. */
 export interface AuditRecord {
@@ -236,6 +237,7 @@ class FailureCounter {
   #countSinceLastLog = 0;
   #lastLoggedMs = -Infinity;
   #lastError: Error | undefined;
+  #pendingLog: Timer | undefined;
 
   constructor(logMessage: string) {
     this.#logMessage = logMessage;
@@ -249,11 +251,15 @@ class FailureCounter {
     this.#count += count;
     this.#countSinceLastLog += count;
     this.#lastError = error;
-    if (runtime.clock.now() - this.#lastLoggedMs >= FAILURE_LOG_INTERVAL_MS) this.flushLog(runtime);
+    const waitMs = this.#lastLoggedMs + FAILURE_LOG_INTERVAL_MS - runtime.clock.now();
+    if (waitMs <= 0) this.flushLog(runtime);
+    else this.#pendingLog ??= runtime.clock.setTimer(waitMs, () => this.flushLog(runtime));
   }
 
   /** Logs the failures since the last line. */
   flushLog({ clock, logger }: RuntimeControl): void {
+    this.#pendingLog?.cancel();
+    this.#pendingLog = undefined;
     if (this.#countSinceLastLog === 0) return;
     logger.error(this.#logMessage, {
       plugin: 'audit-log',

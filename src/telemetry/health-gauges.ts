@@ -92,7 +92,7 @@ export class HealthGauges {
       };
       const healths = bySeries.get(attributes) ?? [];
       observeSubscriptionGauges(observe, healths);
-      if (hadBacklog) observe('backlog', sum(healths.map(({ backlog = 0 }) => backlog)));
+      if (hadBacklog) observe('backlog', totalBacklog(healths));
     }
   }
 
@@ -149,6 +149,16 @@ function observeSubscriptionGauges(observe: ObserveGauge, healths: readonly Subs
     const paused = healths.some(({ pausedBy }) => pausedBy.includes(reason));
     observe('paused', Number(paused), { [PAUSE_REASON]: reason });
   }
+}
+
+/** Every consumer of a subscription reports its whole backlog, so each subscription counts once. */
+function totalBacklog(healths: readonly SubscriptionHealth[]): number {
+  const bySubscription = new Map<string, number>();
+  for (const { subscription, topics, backlog = 0 } of healths) {
+    const key = JSON.stringify([subscription, topics.toSorted()]);
+    bySubscription.set(key, Math.max(backlog, bySubscription.get(key) ?? 0));
+  }
+  return sum([...bySubscription.values()]);
 }
 
 function sum(values: readonly number[]): number {

@@ -118,7 +118,11 @@ function explainResult(cli: Cli, row: HandlerRow, request: CommandAction, result
   if (!isUnblock && (unconfirmed.length > 0 || confirmed.length === 0))
     cli.out.printToStderr(`The ${action} is stored. A worker with "status" applies it when it starts or reconnects.`);
   const foundNothing = isUnblock && unblocked === 0;
-  if (foundNothing) cli.out.printToStderr('No worker reported such a blocked key. "pulsework status" lists them.');
+  if (isUnblock && unconfirmed.length > 0)
+    cli.out.printToStderr(
+      `A worker that has not confirmed may still apply the ${action} within a minute. Check "pulsework status" before you repeat it.`,
+    );
+  else if (foundNothing) cli.out.printToStderr('No worker reported such a blocked key. "pulsework status" lists them.');
   if (unblocked > 0 && row.pause !== undefined)
     cli.out.printToStderr(`${handler} is paused, so the key continues only after "pulsework resume ${handler}".`);
   if (action === 'resume' && row.pause === undefined)

@@ -15,6 +15,13 @@ export function keyAsString(key: MessageKey | undefined): string | undefined {
   return key instanceof Uint8Array ? Buffer.from(key).toString('base64') : key;
 }
 
+/** Turns a result of `effectiveOrderingKey` back into text. Bytes that are not UTF-8 are base64-encoded. */
+export function orderingKeyAsString(byteString: string): string {
+  const bytes = Buffer.from(byteString, 'latin1');
+  const text = bytes.toString();
+  return bytes.equals(Buffer.from(text)) ? text : bytes.toString('base64');
+}
+
 /** One character per byte, so that a string equals its UTF-8 bytes, as in the broker's hashing. */
 function toByteString(key: MessageKey): string {
   if (typeof key !== 'string') return Buffer.from(key).toString('latin1');

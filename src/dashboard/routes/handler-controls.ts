@@ -42,7 +42,10 @@ export function handlerControlRoutes(
         const silent = result.unconfirmed?.[0]?.worker;
         throw silent === undefined
           ? new HttpError(409, 'The message no longer blocks its key.')
-          : new HttpError(504, `No worker confirmed the ${action}, and ${silent} did not answer.`);
+          : new HttpError(
+              504,
+              `No worker confirmed the ${action}, and ${silent} did not answer. It may still apply the ${action} within a minute.`,
+            );
       }),
     ),
   ];

@@ -56,9 +56,12 @@ function registrationFinding(target: RegistrationTarget, { subscriptions }: Scal
   }
   // A connected worker has either stored the record or joined the consumer group, which the statistics would show.
   if (stats.consumers.length > 0) return undefined;
-  const message = `the broker does not show whether "${subscription}" is registered on ${topic} while no worker runs`;
-  return optionalIfSkipped(
-    createFinding('retention', 'skipped', message, 'run "pulsework provision", which is safe to repeat'),
+  const message = `"${subscription}" may lack a permanent registration on ${topic}, so a split or merge could delete its backlog; the broker shows the registration only while a worker runs`;
+  return createFinding(
+    'retention',
+    'warning',
+    message,
+    'start a worker with PULSAR_ADMIN_URL, or run "pulsework provision", which is safe to repeat',
   );
 }
 

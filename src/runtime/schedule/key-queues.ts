@@ -1,5 +1,5 @@
 // One queue per key or partition under `ordering`. Later messages wait until its head is settled.
-import { effectiveOrderingKey } from '../../core/message/message-key.js';
+import { effectiveOrderingKey, orderingKeyAsString } from '../../core/message/message-key.js';
 import type { Ordering } from '../../core/message/subscription-spec.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 
@@ -48,7 +48,9 @@ export class KeyQueues {
 
   /** The key of a full key queue, if any. */
   get keyWithFullQueue(): string | undefined {
-    return this.#keysWithFullQueue.size === 0 ? undefined : [...this.#keysWithFullQueue][0];
+    if (this.#keysWithFullQueue.size === 0) return undefined;
+    const [key = ''] = this.#keysWithFullQueue;
+    return this.isOrderedByPartition ? key : orderingKeyAsString(key);
   }
 
   get hasHalfFullQueue(): boolean {

@@ -55,7 +55,7 @@ export class SettlementReporter {
     const observed = observer !== undefined || telemetry.observesSettlements || plugins.observesSettlements;
     if (!logged && !observed) return;
     const report = this.#buildReport(record, pending);
-    if (logged) this.#log(level, report, pending);
+    if (logged) this.#log(level, report, record.originId, pending);
     if (!observed) return;
     const redacted = this.#redactReport(report);
     plugins.settled(redacted);
@@ -160,10 +160,10 @@ export class SettlementReporter {
     return { ...report, failure: redactedFailure(report.failure, redact) };
   }
 
-  #log(level: SettlementLogLevel, report: SettlementReport, { observer }: PendingSettlement): void {
+  #log(level: SettlementLogLevel, report: SettlementReport, messageId: string, { observer }: PendingSettlement): void {
     // Keys and properties are the users' data: they go to observers, not into every log line.
     // A logger without `isEnabled` gets a line per message, and copying with a rest pattern is slow.
-    const { failure, id } = report;
+    const { failure } = report;
     const fields: LogFields = {
       handler: report.handler,
       subscription: report.subscription,
@@ -176,7 +176,7 @@ export class SettlementReporter {
       delayMs: report.delayMs,
       cause: report.cause,
       durationMs: report.durationMs,
-      messageId: formatMessageId(id),
+      messageId,
       reason: failure?.reason,
       error: failure?.error,
       ...this.#options.telemetry.logFields(observer),

@@ -1,5 +1,4 @@
 // The state of a message from its arrival until it is settled or handed to the NegativeAckTracker.
-import { formatMessageId } from '../../core/message/message-id.js';
 import { originIdOf } from '../../core/message/origin.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { DeadLetterCause, Failure } from '../../core/outcome/failure-report.js';
@@ -188,8 +187,8 @@ export class DeliveryRecord {
 
   /** Fields for every log line about the message. */
   lineFields(handler: string): LogFields {
-    const { message, originTopic: topic, attempt } = this;
-    return { handler, topic, messageId: formatMessageId(message.id), attempt };
+    const { originId: messageId, originTopic: topic, attempt } = this;
+    return { handler, topic, messageId, attempt };
   }
 
   beginRun(nowMs: number): void {

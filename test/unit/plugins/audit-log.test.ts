@@ -101,7 +101,7 @@ describe("the audit log's write callback", () => {
     }
     await plugin.onClose?.();
     const said = control.linesAt('error').map(({ fields }) => fields['records'] as number);
-    expect(said).toEqual([1, 10, 10, 4]);
+    expect(said).toEqual([1, 9, 10, 5]);
   });
 });
 
