@@ -3,22 +3,14 @@ import type { Writable } from 'node:stream';
 import { toJson } from '../operations/json-text.js';
 import { systemClock } from '../system/system-clock.js';
 import type { ProcessHost } from './host.js';
+import { escapeText } from '../operations/escape-text.js';
 
-/** Control characters, line separators and the marks that reorder text. */
-const UNSAFE_CHARACTERS = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
 const SECRET_ENV_NAME_PATTERN = /^(PULSAR_\w*(TOKEN|SECRET|PASSPHRASE)|PULSEWORK_DASHBOARD_TOKEN|PGPASSWORD)$/;
 const URL_PASSWORD = /(:\/\/[^\s/:@"\\]{0,256}):[^\s/"\\]{1,1024}@/g;
 /** Masking a shorter value would garble unrelated text. */
 const MIN_SECRET_LENGTH = 10;
 const PROGRESS_INTERVAL_MS = 100;
 const CLEAR_LINE = '\r\u001b[K';
-
-/** Escapes as JSON does, so escaped JSON text keeps its value. */
-export function escapeText(text: string): string {
-  return text.replace(UNSAFE_CHARACTERS, (found) =>
-    found === '\n' ? '\\n' : `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
-}
 
 export class Output {
   readonly #host: ProcessHost;

@@ -36,8 +36,9 @@ function applyEdit(
   { type: declared, fillsMissingFields }: JsonEditSchema,
 ): unknown {
   if (stored !== undefined && isUnchanged(shown, edited)) return stored;
+  const isQuoted = declared === undefined && typeof edited === 'string';
   // An Instant that was copied from the stored JSON may have lost the fraction that marks it as seconds.
-  if (stored instanceof RawJsonNumber && isUnchanged(stored, edited)) return stored;
+  if (stored instanceof RawJsonNumber && !isQuoted && isUnchanged(stored, edited)) return stored;
   const type = declared && findContainerType(edited, declared);
   if (isPlainObject(edited) && (type !== undefined || isPlainObject(stored)))
     return applyEditToObject(stored, shown, edited, { type, fillsMissingFields });

@@ -7,7 +7,7 @@ import { REDRIVE_ROUTES } from '../../operations/dead-letters/query.js';
 import type { DeadLetterResult, PurgeOptions, RedriveRoute } from '../../operations/dead-letters/types.js';
 import { readAllText, parseJsonInput } from '../../operations/json-input.js';
 import { limitHeapGrowth } from '../../system/heap-growth.js';
-import { systemClock } from '../../system/system-clock.js';
+import { createProgressPrinter } from '../progress-printer.js';
 import { parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
@@ -42,8 +42,6 @@ interface DeadLetterOperation {
   readonly showProgress: (text: string) => void;
   readonly run: (options: PurgeOptions) => Promise<DeadLetterResult>;
 }
-
-const PROGRESS_LINE_INTERVAL_MS = 2_000;
 
 const ROUTE_DESCRIPTIONS: Readonly<Record<RedriveRoute, string>> = {
   handler: 'by running the handler in this process',
@@ -81,7 +79,7 @@ export function addChangeCommands(group: Command, cli: Cli): void {
       await runOperation(
         cli,
         { verb: 'redrive', pastTenseVerb: 'Redrove', run, showProgress: createProgressPrinter(cli) },
-        ids,
+        await letters.resolveIds(ids, queryFromFlags(cli, flags)),
         flags,
       );
     });
@@ -95,7 +93,13 @@ export function addChangeCommands(group: Command, cli: Cli): void {
           'warning: nothing is selected, so this purges the letters of all handlers; pass --all to say so',
         );
       const showProgress = (text: string): void => cli.out.showProgress(text);
-      await runOperation(cli, { verb: 'permanently delete', pastTenseVerb: 'Purged', run, showProgress }, ids, flags);
+      const letterIds = await letters.resolveIds(ids, queryFromFlags(cli, flags));
+      await runOperation(
+        cli,
+        { verb: 'permanently delete', pastTenseVerb: 'Purged', run, showProgress },
+        letterIds,
+        flags,
+      );
     },
   );
 }
@@ -134,17 +138,6 @@ async function runOperation(cli: Cli, steps: DeadLetterOperation, ids: string[],
     throw error;
   });
   reportOperationResult(cli, result, `${pastTenseVerb} ${formatDeadLetterCount(result.completed)}.`, ids, flags);
-}
-
-/** Handlers write to the same terminal during a redrive, and would continue a status line that has no line break. */
-function createProgressPrinter({ host, out }: Cli): DeadLetterOperation['showProgress'] {
-  let printedMs: number | undefined;
-  return (text) => {
-    const nowMs = systemClock.elapsedMs();
-    if (host.stderr.isTTY !== true || nowMs - (printedMs ??= nowMs) < PROGRESS_LINE_INTERVAL_MS) return;
-    printedMs = nowMs;
-    out.printToStderr(text);
-  };
 }
 
 function printReasons({ out }: Cli, { reasons = [], selected }: DeadLetterResult): void {

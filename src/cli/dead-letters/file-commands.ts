@@ -8,7 +8,7 @@ import { toError } from '../../core/base/errors.js';
 import { InputError, type ByteSource } from '../../operations/text-lines.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT, exitCodeOf } from '../exit-codes.js';
-import { escapeText } from '../output.js';
+import { escapeText } from '../../operations/escape-text.js';
 import {
   describeMissingIds,
   formatDeadLetterCount,

@@ -69,9 +69,14 @@ async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
 }
 
 async function show(cli: Cli, id: string, flags: SelectionFlags): Promise<void> {
-  const letter = await (await openDeadLetters(cli)).get(id, queryFromFlags(cli, flags));
-  if (letter === undefined) throw new CliError(`found no dead letter ${id}; it may have been redriven or purged`);
-  cli.printResult(letter, () => printLetter(cli.out, letter));
+  const [letters, query] = [await openDeadLetters(cli), queryFromFlags(cli, flags)];
+  let isFound = false;
+  for await (const letter of letters.list({ ...query, ids: await letters.resolveIds([id], query) })) {
+    if (isFound && !cli.isJsonOutput) cli.out.printLine();
+    cli.printResult(letter, () => printLetter(cli.out, letter));
+    isFound = true;
+  }
+  if (!isFound) throw new CliError(`found no dead letter ${id}; it may have been redriven or purged`);
 }
 
 function printLetter(out: Output, letter: DeadLetter): void {

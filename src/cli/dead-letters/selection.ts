@@ -80,7 +80,7 @@ export function formatDeadLetterCount(count: number): string {
 }
 
 /** Shows warnings and the failures of handlers on standard error. */
-function createStderrFailureLogger({ out }: Cli): Logger {
+export function createStderrFailureLogger({ out }: Cli): Logger {
   const print = (message: string, { handler, reason, error, delayMs }: LogFields = {}): void => {
     const when = typeof delayMs === 'number' ? ` in ${delayMs / 1_000} s` : '';
     const parts = [handler, message + when, reason ?? (isError(error) ? error.message : undefined)];

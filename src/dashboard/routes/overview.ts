@@ -25,6 +25,7 @@ export function overviewRoutes(context: DashboardContext): Route[] {
     allWorkers,
     brokerProbe: context.getOrCreateService(brokerProbeFor),
     countDeadLetters: async () => deadLetterServiceOf(context)?.browser.countLettersByQueue() ?? [],
+    countLettersByOwner: async (queue) => deadLetterServiceOf(context)?.browser.countLettersByOwner(queue),
     workflowProblems: () => context.getOrCreateService(workflowOperations).listProblemGroups(),
     workflowSummaries: () => summarizeWorkflows(context),
     readOutbox: outbox && (() => readOutboxBacklog(outbox.store, clock, worker !== undefined)),

@@ -101,6 +101,26 @@ export class DeadLetters {
     return undefined;
   }
 
+  /**
+   * Replaces each id that names no letter, but the original message of letters, with the ids of those letters.
+   * @internal
+   */
+  async resolveIds(ids: readonly string[], query: DeadLetterQuery): Promise<string[]> {
+    checkQuery('list', { ...query, ids });
+    const letterIdsByOrigin = new Map(ids.map((id): [string, string[]] => [id, []]));
+    if (ids.length === 0) return [];
+    const { topic, subscription, handler, signal } = query;
+    for await (const { id, originId } of this.#readMatchingLetters({ topic, subscription, handler, signal })) {
+      letterIdsByOrigin.delete(id);
+      letterIdsByOrigin.get(originId)?.push(id);
+      if (letterIdsByOrigin.size === 0) break;
+    }
+    return ids.flatMap((id) => {
+      const letterIds = letterIdsByOrigin.get(id) ?? [];
+      return letterIds.length > 0 ? letterIds : id;
+    });
+  }
+
   /** Counts letters by handler, cause and fingerprint. @throws the reason of `signal` if it aborts. */
   async groups(query: DeadLetterQuery = {}): Promise<DeadLetterGroups> {
     checkQuery('groups', query);

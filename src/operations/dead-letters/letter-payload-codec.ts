@@ -114,7 +114,8 @@ export class LetterPayloadCodec {
 
   #encodeWholeValue(value: unknown, schema: SchemaInfo | undefined, declared: Codec | undefined): EncodedPayload {
     const codec = declared && writesJsonSchema(declared) ? declared : this.#codecFor(schema, declared);
-    return { ...encodeRejectingUnknownFields(unwrapRawJsonNumbers(value), codec), schema };
+    const typed = codec === losslessJsonCodec ? value : unwrapRawJsonNumbers(value);
+    return { ...encodeRejectingUnknownFields(typed, codec), schema };
   }
 
   #decodeForDisplay(original: EncodedPayload, declared: Codec | undefined): unknown {

@@ -17,7 +17,7 @@ import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { bindRuntimeAndWorkflowsRefs } from '../references.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
 import { RedriveSubscription } from './redrive-subscription.js';
-import type { Scan } from './scan.js';
+import type { HandlerOperation } from './handler-operation.js';
 import { TerminatedTopicWatch } from './terminated-topic-watch.js';
 
 const MESSAGE_HOOKS = [
@@ -33,7 +33,7 @@ export class LocalHandlers {
   readonly #config: PulseworkConfig;
   readonly #options: RuntimeOptions;
   readonly #workflows: WorkflowHandlers;
-  readonly #scan: Scan;
+  readonly #scan: HandlerOperation;
   readonly #maxDeliveries: number | undefined;
   /** By handler name. */
   readonly #subscriptionByHandler: Map<string, RedriveSubscription> = new Map();
@@ -42,7 +42,12 @@ export class LocalHandlers {
   #runtimeClosedPromise: Promise<void> | undefined;
   #isStopping = false;
 
-  constructor(config: PulseworkConfig, transport: Transport, scan: Scan, maxDeliveries: number | undefined) {
+  constructor(
+    config: PulseworkConfig,
+    transport: Transport,
+    scan: HandlerOperation,
+    maxDeliveries: number | undefined,
+  ) {
     this.#config = config;
     this.#options = runtimeOptionsOf(config, transport);
     this.#workflows = new WorkflowHandlers(config.workflows, config.workflowCodec);
@@ -151,8 +156,7 @@ export class LocalHandlers {
   async #buildHandlerDefinitions(): Promise<HandlerDefinition[]> {
     const { handlers, resolve } = this.#options;
     const { classes, options } = planStart(this.#options);
-    const cursors = this.#scan.cursors.filter(({ endIdByPartition }) => Object.keys(endIdByPartition).length > 0);
-    const plans = new Map(cursors.flatMap(({ queue }) => queue.plans).map((plan) => [plan.name, plan]));
+    const plans = new Map(this.#scan.activePlans.map((plan) => [plan.name, plan]));
     const definitions = [...handlers, ...this.#workflows.allHandlers].filter((handler) => typeof handler === 'object');
     for (const each of classes) {
       if (each.definitions.some(({ name }) => plans.has(name)))

@@ -5,6 +5,8 @@ import { OptionChecker } from '../../core/base/options.js';
 import { parseMessageId } from '../../core/message/message-id.js';
 import type { StoredLetter } from './stored-letter.js';
 import type { DeadLetter, DeadLetterQuery, RedriveOptions, RedriveRoute } from './types.js';
+import { escapeText } from '../escape-text.js';
+import { loggedIdsOf } from '../trace-id.js';
 
 export const REDRIVE_ROUTES: readonly RedriveRoute[] = ['handler', 'retry-topic', 'source'];
 
@@ -86,21 +88,37 @@ export function createLetterMatcher(query: DeadLetterQuery): (letter: StoredLett
   const fields = EXACT_MATCH_FILTER_NAMES.filter((field) => query[field] !== undefined);
   return (letter) =>
     fields.every((field) => (letter[field] ?? null) === query[field]) &&
-    (fingerprint === undefined || fingerprint === letter.storedFingerprint || fingerprint === letter.fingerprint) &&
+    (fingerprint === undefined || hasFingerprint(letter, fingerprint)) &&
     (search === undefined || matchesSearch(searchedFields(letter), search)) &&
     (since === undefined || letter.failedAtMs >= since.getTime()) &&
     (until === undefined || letter.failedAtMs < until.getTime());
 }
 
-type SearchedFields = Pick<DeadLetter, 'id' | 'key' | 'reason'>;
+/** Also accepts the fingerprint as a table prints it. */
+function hasFingerprint({ storedFingerprint, fingerprint }: StoredLetter, wanted: string): boolean {
+  return wanted === storedFingerprint || wanted === fingerprint || wanted === escapeText(fingerprint).trim();
+}
+
+export interface SearchedFields extends Pick<DeadLetter, 'id' | 'key' | 'reason'> {
+  /** The ids of the original message. They match only as a whole. */
+  readonly loggedIds: readonly string[];
+}
 
 /** The texts as the dashboard lists them, so that a search selects the letters that it shows. */
 export function searchedFields(letter: StoredLetter): SearchedFields {
   const { id, key, reason } = letter;
-  return { id, key: key && letter.redactAndTruncate(key), reason: reason && letter.redactAndTruncate(reason) };
+  const loggedIds = [letter.originId, ...loggedIdsOf(letter.message.properties)].map((each) =>
+    letter.redactAndTruncate(each),
+  );
+  return {
+    id,
+    loggedIds,
+    key: key && letter.redactAndTruncate(key),
+    reason: reason && letter.redactAndTruncate(reason),
+  };
 }
 
-export function matchesSearch({ id, key, reason }: SearchedFields, search: string): boolean {
+export function matchesSearch({ id, key, reason, loggedIds }: SearchedFields, search: string): boolean {
   const wanted = search.toLowerCase();
-  return [id, key, reason].some((text) => text?.toLowerCase().includes(wanted));
+  return loggedIds.includes(search) || [id, key, reason].some((text) => text?.toLowerCase().includes(wanted));
 }

@@ -42,7 +42,7 @@ export class RedriveSubscription implements Subscription {
   async deliverToHandler(
     message: Omit<ReceivedMessage, 'connection' | 'redeliveryCount'>,
     origin: MessageOrigin,
-    source: Subscription,
+    source?: Subscription,
   ): Promise<LetterOutcome> {
     if (this.#isClosed) return 'unprocessed';
     const { topic } = message.id;

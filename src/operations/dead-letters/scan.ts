@@ -51,6 +51,17 @@ export class Scan {
     return this.backlogs.flatMap(({ cursors }) => cursors);
   }
 
+  get plugins(): StartPlan['options']['plugins'] {
+    return this.#startPlan.options.plugins;
+  }
+
+  /** The handlers of the queues that have letters. */
+  get activePlans(): StartPlan['plans'] {
+    return this.cursors.flatMap(({ endIdByPartition, queue }) =>
+      Object.keys(endIdByPartition).length > 0 ? queue.plans : [],
+    );
+  }
+
   get endIdByPartition(): DeadLetterSnapshot {
     return Object.fromEntries(this.cursors.flatMap(({ endIdByPartition }) => Object.entries(endIdByPartition)));
   }

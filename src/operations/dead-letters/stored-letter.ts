@@ -29,6 +29,7 @@ import { computeGroupFingerprint } from './fingerprint.js';
 import { readMovedLetterInfo } from './moved-letters.js';
 import type { DeadLetterQueue } from './queues.js';
 import type { DeadLetter } from './types.js';
+import { traceIdOf } from '../trace-id.js';
 
 const MAX_SUMMARY_LENGTH = 300;
 const FAILURE_TIME_PROPERTY = 'pulsework-last-failure-time';
@@ -176,7 +177,6 @@ export class StoredLetter {
   toLetterMetadata(): Omit<DeadLetter, 'payload' | 'payloadError' | 'schema'> {
     const { id, originTopic, handler, subscription, cause, fingerprint, reason, failedAtMs, key } = this;
     const { properties, orderingKey, eventTimeMs, payload } = this.message;
-    const traceparent = properties['pulsework-origin-traceparent'] ?? properties['traceparent'];
     return {
       id,
       topic: this.queue.topic,
@@ -191,7 +191,7 @@ export class StoredLetter {
       attempts: Number(properties['pulsework-attempt']) || undefined,
       redrives: readRedriveCount(properties),
       failedAtMs,
-      traceId: /^[\da-f]{2}-([\da-f]{32})-/.exec(traceparent ?? '')?.[1],
+      traceId: traceIdOf(properties),
       key,
       orderingKey,
       eventTimeMs,

@@ -5,7 +5,7 @@ import { seconds } from '../../core/base/options.js';
 import { PollingLoop } from '../../core/base/timers.js';
 import type { Publisher } from '../../ports/transport.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import type { Scan } from './scan.js';
+import type { HandlerOperation } from './handler-operation.js';
 
 const CHECK_INTERVAL_MS = seconds(1);
 
@@ -29,7 +29,7 @@ export class TerminatedTopicWatch {
   }
 
   /** Fails the scan once the runtime stalls on a terminated topic. Returns a function that stops the checks. */
-  start(runtime: Runtime, scan: Scan): () => void {
+  start(runtime: Runtime, scan: HandlerOperation): () => void {
     const loop = new PollingLoop(scan.clock, CHECK_INTERVAL_MS, () => {
       for (const { kind, topic = '' } of runtime.stalls()) {
         const cause = this.#lastErrorByTopic.get(topic);

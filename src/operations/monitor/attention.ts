@@ -162,7 +162,7 @@ function buildDeadLetterItems(
   const reason = handlers.map(lastPermanentFailureOf).find((each) => each !== undefined);
   return [
     {
-      id: `dead-letters ${topic} ${subscription}`,
+      id: ['dead-letters', topic, subscription, ...handlers].join(' '),
       level: 'warning',
       title: `${handler ?? localName(topic)}: ${pluralizeCount(count, 'dead letter')}`,
       cause:

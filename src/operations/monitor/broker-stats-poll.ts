@@ -12,6 +12,7 @@ import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
 import { TopicDirectory, findQueues } from '../dead-letters/queues.js';
 import type { PartitionStats, TopicStatsReader, SubscriptionStats } from './topic-stats.js';
 import type { ConsumerFigures, DeadLetterCount, SubscriptionFigures } from './types.js';
+import { attributeBacklog, type CountByOwner } from './dead-letter-counts.js';
 
 /** An average over a longer time is not a current rate. */
 const MAX_RATE_WINDOW_MS = minutes(1);
@@ -150,6 +151,7 @@ export class BrokerStatsPoll {
 export async function countDeadLetters(
   start: StartPlan,
   source: TopicStatsReader | readonly Omit<DeadLetterCount, 'handlers'>[],
+  countByOwner?: CountByOwner,
 ): Promise<DeadLetterCount[]> {
   const countOf = async (topic: string, subscription: string): Promise<number | undefined> => {
     if (typeof source !== 'function')
@@ -158,13 +160,10 @@ export async function countDeadLetters(
     return subscriptionsOf(parts, subscription).length === 0 ? undefined : backlogOf(parts, subscription);
   };
   const directory = new TopicDirectory(start.options.transport as BrowsingTransport);
-  return mapAndAwaitAll(
-    await findQueues(start, {}, directory),
-    async ({ topic, subscription, plans, ownsLettersOf }) => {
-      const handlers = plans.filter(ownsLettersOf).map(({ name }) => name);
-      return { topic, subscription, handlers, count: await countOf(topic, subscription) };
-    },
+  const counts = await mapAndAwaitAll(await findQueues(start, {}, directory), async (queue) =>
+    attributeBacklog(queue, await countOf(queue.topic, queue.subscription), countByOwner),
   );
+  return counts.flat();
 }
 
 export async function listSubscribedTopics(

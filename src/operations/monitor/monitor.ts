@@ -34,6 +34,7 @@ import {
   type LocalWorker,
   type WorkerSnapshot,
 } from './worker-snapshots.js';
+import type { CountByOwner } from './dead-letter-counts.js';
 
 const MIN_REFRESH_MS = seconds(3);
 /** Larger applications are refreshed less often, which limits the load on the worker and the broker. */
@@ -54,6 +55,7 @@ export interface MonitorOptions {
   readonly brokerProbe?: CachedRead<true> | undefined;
   /** Used if the broker's statistics are not available. */
   readonly countDeadLetters: () => Promise<readonly Omit<DeadLetterCount, 'handlers'>[]>;
+  readonly countLettersByOwner?: CountByOwner | undefined;
   readonly workflowProblems: () => Promise<readonly WorkflowProblem[]>;
   readonly workflowSummaries: () => Promise<readonly WorkflowSummary[]>;
   /** Undefined if the application has no outbox. */
@@ -254,7 +256,11 @@ export class Monitor {
     const application = this.#options.getStartPlan();
     if (application.plans.length === 0) return [];
     if (!('listTopics' in application.options.transport)) return undefined;
-    return countDeadLetters(application, read ?? (await this.#options.countDeadLetters()));
+    return countDeadLetters(
+      application,
+      read ?? (await this.#options.countDeadLetters()),
+      this.#options.countLettersByOwner,
+    );
   }
 }
 

@@ -93,7 +93,7 @@ export interface SubscriptionFigures extends SubscriptionSample {
 export interface DeadLetterCount {
   readonly topic: string;
   readonly subscription: string;
-  /** The handlers that share the topic and its subscription. */
+  /** The handlers whose letters are counted. Empty if they are not known. */
   readonly handlers: readonly string[];
   readonly count: number | undefined;
 }
@@ -158,7 +158,6 @@ export interface HandlerSummary {
   readonly hasRetries: boolean;
   readonly retryTopics: readonly string[];
   readonly deadLetterTopics: readonly string[];
-  /** Includes the letters of other handlers that share a dead letter topic. */
   readonly deadLetters: number | undefined;
   readonly status: HandlerStatus;
   /** Set while the handler is paused on all workers. */

@@ -182,3 +182,20 @@ it('dead-letters redrive leaves no unfinished line on the terminal while a handl
 
   expect(unfinishedLines).toEqual(['', '']);
 });
+
+it('--fingerprint accepts a fingerprint with a line break, as "groups" prints it', async () => {
+  await world.store(2, { properties: { 'pulsework-fingerprint': 'invalid:\nstreet' } });
+  expect((await run('groups')).stdout).toContain('invalid:\\nstreet');
+
+  expect((await run('purge --fingerprint invalid:\\nstreet --yes')).stdout).toBe('Purged 2 dead letters.\n');
+});
+
+it('the commands accept the id of the original message, which the log shows', async () => {
+  await world.fail([world.handler()], 3);
+  const { id, originId } = (await listAll(world.letters()))[1]!;
+
+  expect((await run(`list --json --search ${originId}`)).json()).toMatchObject([{ id }]);
+  expect((await run(`show ${originId} --json`)).json()).toMatchObject([{ id }]);
+  expect((await run(`redrive ${originId} --yes`)).code).toBe(0);
+  expect(await remaining()).toEqual([0, 2]);
+});

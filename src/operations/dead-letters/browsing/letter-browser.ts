@@ -5,7 +5,7 @@ import { compareMessageIds } from '../../../core/message/message-id.js';
 import type { BrowsingTransport } from '../../../ports/backlog-browsing.js';
 import type { StartPlan } from '../../../runtime/plan/start-checks.js';
 import type { CursorDependencies } from '../backlog-cursor.js';
-import { TopicDirectory, findQueues } from '../queues.js';
+import { TopicDirectory, findQueues, type DeadLetterQueue } from '../queues.js';
 import { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterQuery } from '../types.js';
 import { readTopicFrom } from './letter-reader.js';
@@ -57,6 +57,17 @@ export class LetterBrowser {
     );
   }
 
+  /** Counts the listed letters of a topic that handlers share. Undefined until the queue has been read. */
+  async countLettersByOwner({
+    topic,
+    subscription,
+  }: DeadLetterQueue): Promise<ReadonlyMap<string | undefined, number> | undefined> {
+    const indexer = (await this.#refreshIfDue('shared')).find(
+      ({ queue }) => queue.topic === topic && queue.subscription === subscription,
+    );
+    return indexer?.hasCompletedFirstScan === true ? indexer.index.countByOwner : undefined;
+  }
+
   /** Largest first. */
   async listGroups(handler: string | undefined, offset: number, limit: number): Promise<GroupPage> {
     const all = (await this.#refreshIfDue()).flatMap(({ index }) => index.groups());
@@ -86,7 +97,7 @@ export class LetterBrowser {
     let total = 0;
     for (const { rows } of indexes) {
       const found = await rows.find(filter, offset - total, offset + limit - total, this.#deps.clock);
-      items.push(...found.rows.map(({ position, ...row }) => row));
+      items.push(...found.rows.map(({ position, loggedIds, ...row }) => row));
       total += found.total;
     }
     return { items, total, status };
@@ -135,12 +146,12 @@ export class LetterBrowser {
     this.#closeController.abort();
   }
 
-  async #refreshIfDue(): Promise<readonly QueueIndexer[]> {
+  async #refreshIfDue(topics: 'all' | 'shared' = 'all'): Promise<readonly QueueIndexer[]> {
     const { clock, signal } = this.#deps;
     if (this.#pendingRefresh === undefined && clock.elapsedMs() >= this.#nextRefreshMs && !signal.aborted) {
       this.#refreshStartMs = clock.elapsedMs();
-      this.#nextRefreshMs = this.#refreshStartMs + REFRESH_INTERVAL_MS;
-      this.#pendingRefresh = this.#updateIndexes().finally(() => (this.#pendingRefresh = undefined));
+      if (topics === 'all') this.#nextRefreshMs = this.#refreshStartMs + REFRESH_INTERVAL_MS;
+      this.#pendingRefresh = this.#updateIndexes(topics).finally(() => (this.#pendingRefresh = undefined));
     }
     const waitMs = this.#refreshStartMs + MAX_REFRESH_WAIT_MS - clock.elapsedMs();
     if (this.#pendingRefresh !== undefined && waitMs > 0) await endsWithin(clock, this.#pendingRefresh, waitMs);
@@ -148,9 +159,11 @@ export class LetterBrowser {
   }
 
   /** Reads one queue at a time to bound memory, and the small ones first. */
-  async #updateIndexes(): Promise<void> {
+  async #updateIndexes(topics: 'all' | 'shared'): Promise<void> {
     try {
-      const free = (await this.#discoverQueues()).filter(({ queue }) => !this.#runningJobCountByTopic.has(queue.topic));
+      const free = (await this.#discoverQueues()).filter(
+        ({ queue }) => !this.#runningJobCountByTopic.has(queue.topic) && (topics === 'all' || queue.plans.length > 1),
+      );
       this.#lastError = undefined;
       const measured = await Promise.all(
         free.map(async (watched) => ({ watched, extents: await watched.measureBacklog() })),

@@ -14,11 +14,15 @@ type GroupLabel = Pick<LetterGroup, 'id' | 'handler' | 'cause' | 'fingerprint' |
 export class LetterIndex {
   readonly rows: LetterRows = new LetterRows();
   ungroupedCount = 0;
+  /** Letters of a handler that the application does not have are counted under undefined. */
+  readonly countByOwner: Map<string | undefined, number> = new Map();
   readonly #grouper: LetterGrouper = new LetterGrouper();
   readonly #labelByGroup: Map<DeadLetterGroup, GroupLabel> = new Map();
 
   add(letter: StoredLetter): void {
     if (!letter.belongsToQueue) return;
+    const owner = letter.ownerPlan?.name;
+    this.countByOwner.set(owner, (this.countByOwner.get(owner) ?? 0) + 1);
     const group = this.#grouper.add(letter);
     if (group === undefined) this.ungroupedCount += 1;
     const { handler, failedAtMs, message } = letter;

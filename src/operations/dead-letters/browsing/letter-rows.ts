@@ -3,14 +3,14 @@ import { evictOldest } from '../../../core/base/bounded.js';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { Clock } from '../../../ports/clock.js';
-import { matchesSearch } from '../query.js';
+import { matchesSearch, type SearchedFields } from '../query.js';
 import type { LetterFilter, LetterRow } from './types.js';
 
 const ROWS_PER_BLOCK = 250;
 const MAX_ROWS = 1_000_000;
 const MAX_CACHED_FILTERS = 16;
 
-export interface IndexedRow extends LetterRow {
+export interface IndexedRow extends LetterRow, SearchedFields {
   /** Differs from `id` if the letter was moved. */
   readonly position: MessageId;
 }
@@ -78,7 +78,7 @@ function decodeBlock(block: Uint8Array, { id, group }: LetterFilter): IndexedRow
     : [];
 }
 
-function createRowMatcher(filter: LetterFilter): (row: LetterRow) => boolean {
+function createRowMatcher(filter: LetterFilter): (row: IndexedRow) => boolean {
   const exact = (['id', 'group', 'handler'] as const).filter((field) => filter[field] !== undefined);
   const { search } = filter;
   const ids = filter.ids && new Set(filter.ids);
