@@ -1,0 +1,42 @@
+// The recipes of docs/guides/workflow-operations.md on three workers.
+import { hours, minutes, seconds } from 'pulsework';
+import { defineWorkflow } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { crashAll } from './events.js';
+import { ORDERS, results, startOrders } from './shop.js';
+import { ids, outage, running, startFleet } from './story.js';
+
+const order = defineWorkflow({ name: 'order', version: 1, input: z.string(), run: (flow) => flow.signal('paid') });
+
+it.each(['isolateDatabase', 'isolateBroker'] as const)(
+  'calls that were confirmed during %s take effect although all workers crash',
+  async (isolate) => {
+    const fleet = await startFleet(running(order));
+    const client = await fleet.connectClient([order]);
+    const endOutage = fleet[isolate]();
+    for (const id of ORDERS) await client.signalWithStart(order, { id, input: id, signal: 'paid', payload: id });
+    await (await client.start(order, { id: 'withdrawn', input: '' })).cancel();
+    await outage(fleet, endOutage);
+    await crashAll(fleet);
+    expect(await results(fleet, 'order')).toEqual(ORDERS);
+    await expect(results(fleet, 'order', ['withdrawn'])).rejects.toMatchObject({ code: 'WORKFLOW_CANCELLED' });
+  },
+);
+
+it('a burst of slow workflows leaves room for another type after a crash', async () => {
+  const fleet = await startFleet(({ sleep }) => {
+    const slow = defineWorkflow({
+      name: 'slow',
+      version: 1,
+      input: z.string(),
+      run: (flow) => flow.step('work', () => sleep(hours(1))),
+    });
+    return { workflows: { ...running(order, slow).workflows, concurrency: 10 } };
+  });
+  await startOrders(fleet, 'slow', ids('job', 60));
+  await crashAll(fleet);
+  await fleet.advanceBy(minutes(1));
+  const handle = await fleet.workflows.signalWithStart(order, { id: 'a', input: 'a', signal: 'paid', payload: 'card' });
+  expect(await handle.result({ timeoutMs: seconds(10) })).toBe('card');
+});
