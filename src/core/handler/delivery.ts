@@ -7,14 +7,15 @@ export interface Delivery<P = unknown> {
   readonly payload: P;
   readonly id: MessageId;
   /**
-   * The message's position in its topic or partition, as a string that sorts in topic order. Use it as a fencing token:
-   * store it with each write for a key, and reject writes with an older position. A retry topic does not change it.
+   * The message's position in its topic or partition, as a string that sorts in topic order. It can fence writes that
+   * replace a value, but never increments. Positions of different partitions are not comparable. A retry topic does not
+   * change it.
    * On a scalable topic, the positions of a key also rise across splits, merges and a migration.
    */
   readonly position: string;
   /** Full topic name without a partition. */
   readonly topic: string;
-  /** The original message id. It stays the same across attempts, including through a retry topic. */
+  /** The original message id. It stays the same across attempts, retry topics and redrives. */
   readonly originId: string;
   readonly subscription: string;
   /** The handler's name, e.g. `Billing.charge`. */
@@ -24,7 +25,7 @@ export interface Delivery<P = unknown> {
   readonly orderingKey: Uint8Array | undefined;
   /** The original properties, the same on every attempt. */
   readonly properties: MessageProperties;
-  /** Epoch milliseconds. */
+  /** Epoch milliseconds. A retry topic does not change it. After a redrive, it is the time of the redrive. */
   readonly publishTimeMs: number;
   /** Epoch milliseconds, as the publisher set it. */
   readonly eventTimeMs: number | undefined;
