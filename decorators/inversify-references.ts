@@ -3,6 +3,7 @@
 // its own. A binding that the user adds takes precedence.
 import type { Container } from 'inversify';
 import type { RuntimeRef } from '../src/index.js';
+import { unbindSync } from './inversify-versions.js';
 
 type ReferenceClass = new () => object;
 
@@ -57,11 +58,7 @@ export class DefaultReference {
   unfollow(target: object): void {
     if (!this.#targets.delete(target) || this.#targets.size > 0) return;
     if (!this.#container.isCurrentBound(this.#token) || !this.#isOnlyBinding()) return;
-    // In Inversify 7, `unbind` is asynchronous.
-    const container: { unbind(token: ReferenceClass): unknown; unbindSync?(token: ReferenceClass): void } =
-      this.#container;
-    if (container.unbindSync === undefined) container.unbind(this.#token);
-    else container.unbindSync(this.#token);
+    unbindSync(this.#container, this.#token);
   }
 
   /** Returns false when it is called again from the default's own constraint. */
@@ -69,7 +66,9 @@ export class DefaultReference {
     if (this.#isProbing) return false;
     this.#isProbing = true;
     try {
-      return this.#container.getAll(this.#token).every((reference) => reference === this.#reference);
+      return this.#container
+        .getAll(this.#token, { autobind: false })
+        .every((reference) => reference === this.#reference);
     } catch {
       // The default is never asynchronous and never fails.
       return false;

@@ -6,8 +6,15 @@ export interface PlannedBinding {
   /** `Singleton`, `Request` or `Transient`. Undefined for an alias. */
   readonly scope: string | undefined;
   readonly dependencies: readonly PlannedBinding[];
+  /** The name and tags that it is injected with. Unknown in version 6. */
+  readonly injectedAs?: Injection | undefined;
   /** Set if the binding constructs a class and has no activation handler of its own. */
   readonly constructs: (new () => object) | undefined;
+}
+
+interface Injection {
+  readonly name?: PropertyKey | undefined;
+  readonly tags?: ReadonlyMap<PropertyKey, unknown>;
 }
 
 /** Receives each plan before it is resolved. Returns the tokens whose request-scoped instances must be reported. */
@@ -21,6 +28,7 @@ interface Binding {
   readonly type?: string;
   readonly implementationType?: new () => object;
   readonly onActivation?: unknown;
+  readonly metadata?: { readonly arguments: readonly Injection[] };
 }
 
 interface InversifyV6Request {
@@ -44,6 +52,10 @@ interface ServiceNode {
 }
 interface BindingNode {
   readonly binding: Binding;
+  readonly classMetadata?: {
+    readonly constructorArguments: readonly Injection[];
+    readonly properties: ReadonlyMap<unknown, Injection>;
+  };
   readonly constructorParams?: readonly (ServiceNode | undefined)[];
   readonly propertyParams?: ReadonlyMap<unknown, ServiceNode>;
   readonly params?: readonly ServiceNode[];
@@ -65,12 +77,21 @@ export function isInversifyV6Container(container: object): container is Inversif
 }
 
 /** Uses the parent's own class, because a process may have loaded both the ESM and CommonJS builds of Inversify. */
-export function createChildContainer<C extends object>(parent: C): C {
+export function createChildContainer<C extends object>(parent: C, defaultScope?: string): C {
   if (isInversifyV6Container(parent)) return parent.createChild() as C;
   let base = parent.constructor;
   // A subclass may have a different constructor.
   while (Reflect.getPrototypeOf(base) !== Function.prototype) base = Reflect.getPrototypeOf(base) as typeof base;
-  return Reflect.construct(base, [{ parent }]) as C;
+  return Reflect.construct(base, [{ parent, defaultScope }]) as C;
+}
+
+/** In Inversify 7, `unbind` is asynchronous. */
+export function unbindSync<Token>(
+  container: { unbind(token: Token): unknown; unbindSync?(token: Token): void },
+  token: Token,
+): void {
+  if (container.unbindSync === undefined) container.unbind(token);
+  else container.unbindSync(token);
 }
 
 export async function unbindAll(container: { unbindAll(): unknown; unbindAllAsync?(): Promise<void> }): Promise<void> {
@@ -104,17 +125,20 @@ function observeWithPlugin(container: InversifyV7Container, onPlan: PlanListener
   );
 }
 
-function plannedBindingsOfService(service: ServiceNode | undefined): PlannedBinding[] {
+function plannedBindingsOfService(service: ServiceNode | undefined, injectedAs?: Injection): PlannedBinding[] {
   return [service?.bindings ?? []].flat().map((node) => {
     const { binding, constructorParams = [], propertyParams, params = [], redirection, redirections = [] } = node;
-    const services = [
-      ...constructorParams,
-      ...(propertyParams?.values() ?? []),
-      ...params,
-      redirection,
-      { bindings: redirections },
+    const dependencies = [
+      ...constructorParams.map((each, at) =>
+        plannedBindingsOfService(each, node.classMetadata?.constructorArguments[at]),
+      ),
+      ...[...(propertyParams ?? [])].map(([key, each]) =>
+        plannedBindingsOfService(each, node.classMetadata?.properties.get(key)),
+      ),
+      ...params.map((each, at) => plannedBindingsOfService(each, binding.metadata?.arguments[at])),
+      ...[redirection, { bindings: redirections }].map((each) => plannedBindingsOfService(each, injectedAs)),
     ];
-    return toPlannedBinding(binding, services.flatMap(plannedBindingsOfService));
+    return { ...toPlannedBinding(binding, dependencies.flat()), injectedAs };
   });
 }
 

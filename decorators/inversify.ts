@@ -1,6 +1,6 @@
 // Entry point `pulsework/inversify`. Handler bindings live in child containers, so closing the runtime leaves the
 // user's bindings intact.
-import { injectable, type Container } from 'inversify';
+import { injectable, type Container, type IsBoundOptions, type ServiceIdentifier } from 'inversify';
 import {
   ConfigurationError,
   PulseworkError,
@@ -15,6 +15,7 @@ import {
   isInversifyV6Container,
   observeResolutions,
   unbindAll,
+  unbindSync,
   type PlannedBinding,
 } from './inversify-versions.js';
 
@@ -49,7 +50,9 @@ export function inversifyResolver(container: Container): HandlerResolver {
   const references = new Map<ResolvableClass, object>();
   return {
     async reference(referenceClass) {
-      const isBound = child.isBound(referenceClass) && !isDefaultReference(await child.getAsync(referenceClass));
+      const isBound =
+        isBoundExplicitly(referenceClass, container, child) &&
+        !isDefaultReference(await child.getAsync(referenceClass));
       if (!isBound && !child.isCurrentBound(referenceClass)) {
         const reference = references.get(referenceClass) ?? new referenceClass();
         references.set(referenceClass, reference);
@@ -68,7 +71,12 @@ export function inversifyResolver(container: Container): HandlerResolver {
       instances.set(handlerClass, instance);
       return instance;
     },
-    isScoped: (handlerClass, declared) => isMessageScoped(handlerClass, declared, child),
+    async isScoped(handlerClass, declared) {
+      const roots = await planDependencyTree(handlerClass, child, await defaultScopeOf(container));
+      const isScoped = isMessageScoped(handlerClass, declared, roots);
+      if (isScoped || declared) await createSingletons(roots, child);
+      return isScoped;
+    },
     resolveScoped: (handlerClass, scope) => resolveMessageScopedInstance(handlerClass, scope, child),
     async close() {
       instances.clear();
@@ -77,6 +85,65 @@ export function inversifyResolver(container: Container): HandlerResolver {
       await unbindAll(child);
     },
   };
+}
+
+/** With `autobind`, asking whether a class is bound binds it, which this undoes. */
+function isBoundExplicitly(token: ResolvableClass, container: Container, child: Container): boolean {
+  if (container.isCurrentBound(token)) return true;
+  const isBound = child.isBound(token);
+  if (!container.isCurrentBound(token)) return isBound;
+  unbindSync(container, token);
+  return false;
+}
+
+/** Inversify 7 and 8 keep the option private, and child containers do not inherit it. */
+async function defaultScopeOf(container: Container): Promise<string | undefined> {
+  if (isInversifyV6Container(container as object)) return undefined;
+  // oxlint-disable-next-line typescript/no-extraneous-class -- only its binding matters
+  class Probe {}
+  container.bind(Probe).toSelf();
+  try {
+    const [root] = await planDependencyTree(Probe, container);
+    return root?.scope;
+  } finally {
+    unbindSync(container, Probe);
+  }
+}
+
+function constraintsOf({ name, tags = new Map() }: PlannedBinding['injectedAs'] = {}): IsBoundOptions {
+  const [tag] = tags;
+  return { ...(name !== undefined && { name }), ...(tag && { tag: { key: tag[0], value: tag[1] } }) };
+}
+
+/**
+ * Creates the singletons of a message-scoped class at startup. If the first message created them, Inversify would cache
+ * a failure for all later messages, and a factory would keep that message's container.
+ */
+async function createSingletons(bindings: readonly PlannedBinding[], parent: Container): Promise<void> {
+  for (const binding of bindings)
+    await (binding.scope === 'Singleton'
+      ? createSingleton(binding, parent)
+      : createSingletons(binding.dependencies, parent));
+}
+
+async function createSingleton({ token, injectedAs }: PlannedBinding, parent: Container): Promise<void> {
+  const container = childContainerWithDelivery(parent, () => {
+    throw new PulseworkError(
+      'ILLEGAL_STATE',
+      'a singleton or a toFactory binding asked for DELIVERY, but it serves all messages; bind it with toDynamicValue(...).inRequestScope()',
+    );
+  });
+  const plan = { isAccepted: false };
+  observeResolutions(container, (roots) => {
+    plan.isAccepted ||= roots.every(({ scope }) => scope === 'Singleton');
+    if (!plan.isAccepted) throw new Error('the token has other bindings, which may need a message');
+    return new Set();
+  });
+  try {
+    await container.getAllAsync(token as ServiceIdentifier, constraintsOf(injectedAs));
+  } catch (error) {
+    if (plan.isAccepted) throw error;
+  }
 }
 
 async function resolveInstance(handlerClass: ResolvableClass, child: Container): Promise<object> {
@@ -122,8 +189,7 @@ function ensureInjectable(handlerClass: ResolvableClass, container: Container): 
   }
 }
 
-async function isMessageScoped(handlerClass: ResolvableClass, declared: boolean, parent: Container): Promise<boolean> {
-  const roots = await planDependencyTree(handlerClass, parent);
+function isMessageScoped(handlerClass: ResolvableClass, declared: boolean, roots: readonly PlannedBinding[]): boolean {
   const { own, shared } = splitOwnAndSharedBindings(roots);
   const subject = `handler class ${handlerClass.name}`;
   if (shared.some(({ token }) => token === DELIVERY))
@@ -141,23 +207,26 @@ async function isMessageScoped(handlerClass: ResolvableClass, declared: boolean,
 async function planDependencyTree(
   handlerClass: ResolvableClass,
   parent: Container,
+  defaultScope?: string,
 ): Promise<readonly PlannedBinding[]> {
-  const container = childContainerWithDelivery(parent, undefined);
+  const container = childContainerWithDelivery(parent, () => undefined, defaultScope);
+  const isUnbound = !container.isBound(handlerClass);
   let plan: readonly PlannedBinding[] | undefined;
   observeResolutions(container, (roots) => {
     plan = roots;
     throw new Error('resolution cancelled after planning');
   });
   try {
-    if (!container.isBound(handlerClass)) {
+    if (isUnbound) {
       ensureInjectable(handlerClass, container);
-      container.bind(handlerClass).toSelf().inTransientScope();
+      container.bind(handlerClass).toSelf();
     }
     await container.getAsync(handlerClass);
   } catch (error) {
     if (plan === undefined) throw bindingError(handlerClass, error);
   }
-  return plan ?? [];
+  // An unbound class is never a singleton that would keep the services of its first message.
+  return (plan ?? []).map((root) => (isUnbound && root.scope === 'Singleton' ? { ...root, scope: 'Transient' } : root));
 }
 
 async function resolveMessageScopedInstance(
@@ -165,7 +234,7 @@ async function resolveMessageScopedInstance(
   scope: MessageScope,
   parent: Container,
 ): Promise<object> {
-  const container = childContainerWithDelivery(parent, scope.batch ?? scope.delivery);
+  const container = childContainerWithDelivery(parent, () => scope.batch ?? scope.delivery);
   const isUnbound = !container.isBound(handlerClass);
   // A singleton of this container lasts for one message, and supports `@preDestroy`.
   if (isUnbound) container.bind(handlerClass).toSelf().inSingletonScope();
@@ -182,12 +251,9 @@ async function resolveMessageScopedInstance(
   }
 }
 
-function childContainerWithDelivery(parent: Container, delivery: unknown): Container {
-  const container = createChildContainer(parent);
-  container
-    .bind(DELIVERY)
-    .toDynamicValue(() => delivery)
-    .inTransientScope();
+function childContainerWithDelivery(parent: Container, delivery: () => unknown, defaultScope?: string): Container {
+  const container = createChildContainer(parent, defaultScope);
+  container.bind(DELIVERY).toDynamicValue(delivery).inTransientScope();
   return container;
 }
 

@@ -173,7 +173,10 @@ const RULES: Readonly<Record<string, Rule>> = {
     parts: ['src/index.ts', 'decorators', 'decorators/inversify-references.ts'],
     packages: ['inversify'],
   },
-  'decorators/inversify-references.ts': { parts: ['src/index.ts', 'src/workflow.ts'], packages: ['inversify'] },
+  'decorators/inversify-references.ts': {
+    parts: ['decorators', 'src/index.ts', 'src/workflow.ts'],
+    packages: ['inversify'],
+  },
   'decorators/nestjs.ts': {
     parts: ['src/index.ts', 'src/operations.ts', 'src/workflow.ts', 'decorators/nestjs-providers.ts'],
     packages: ['@nestjs'],

@@ -1,0 +1,142 @@
+// A handler class without a binding behaves as if the user had bound it.
+import 'reflect-metadata';
+import { Container, inject, injectable, multiInject, named, preDestroy, tagged } from 'inversify';
+import { expect, it, onTestFinished } from 'vitest';
+import { Handler, Subscribe } from '../../../decorators/index.js';
+import { DELIVERY, inversifyResolver } from '../../../decorators/inversify.js';
+import { RuntimeRef, success, topic, type Delivery, type HandlerClass } from '../../../src/index.js';
+import { testRuntime } from '../../../src/testing.js';
+
+const orders = topic<string>('orders');
+
+/** Returns a handler class with one injected service, and the instance that handled each message. */
+function billing(...decorators: ParameterDecorator[]) {
+  const calls: Billing[] = [];
+  @Handler({ subscription: 'billing' })
+  class Billing {
+    constructor(readonly service: unknown = undefined) {}
+
+    @Subscribe(orders)
+    charge() {
+      calls.push(this);
+      return success();
+    }
+  }
+  for (const decorate of decorators) decorate(Billing, undefined, 0);
+  return { Billing, calls };
+}
+
+async function handleTwoOrders(handlerClass: HandlerClass, container: Container) {
+  const kit = await testRuntime({ handlers: [handlerClass], resolve: inversifyResolver(container) });
+  onTestFinished(() => kit.close());
+  for (const id of ['A', 'B']) await kit.publish(orders, id);
+  await kit.settled();
+  return kit;
+}
+
+it.each([
+  ['Request', undefined, 2],
+  [undefined, 'Request', 2],
+  ['Singleton', 'Request', 1],
+  [undefined, 'Singleton', 1],
+  [undefined, undefined, 1],
+] as const)(
+  '@injectable(%s) with the default scope %s gives two messages %i instances',
+  async (scope, defaultScope, count) => {
+    const { Billing, calls } = billing();
+    injectable(scope)(Billing);
+    await handleTwoOrders(Billing, new Container({ defaultScope }));
+    expect(new Set(calls).size).toBe(count);
+  },
+);
+
+it.each([undefined, 'Request'] as const)(
+  'autobind shares a singleton between the program and a handler with scope %s',
+  async (scope) => {
+    @injectable('Singleton')
+    class Bank {
+      constructor(@inject(RuntimeRef) readonly runtime: RuntimeRef) {}
+    }
+    const { Billing, calls } = billing(inject(Bank));
+    injectable(scope)(Billing);
+    const container = new Container({ autobind: true });
+    const kit = await handleTwoOrders(Billing, container);
+
+    expect(calls.map(({ service }) => service === container.get(Bank))).toEqual([true, true]);
+    expect(await container.get(RuntimeRef).get()).toBe(kit.runtime);
+  },
+);
+
+it.each(['plain', 'named', 'tagged', 'multiple'] as const)(
+  'a failing singleton of a request-scoped handler fails the start: %s',
+  async (kind) => {
+    const injections = {
+      plain: [inject('db')],
+      named: [inject('db'), named('main')],
+      tagged: [inject('db'), tagged('role', 'main')],
+      multiple: [multiInject('db')],
+    };
+    const { Billing } = billing(...injections[kind]);
+    injectable('Request')(Billing);
+    const container = new Container();
+    const binding = container
+      .bind('db')
+      .toDynamicValue(() => Promise.reject(new Error('connection refused')))
+      .inSingletonScope();
+    if (kind === 'named') binding.whenNamed('main');
+    if (kind === 'tagged') binding.whenTagged('role', 'main');
+
+    await expect(handleTwoOrders(Billing, container)).rejects.toMatchObject({
+      code: 'START_FAILED',
+      message: expect.stringContaining('connection refused'),
+    });
+  },
+);
+
+it('a toFactory binding cannot read the delivery, and the binding that its error suggests can', async () => {
+  const seen: string[] = [];
+  @Handler({ subscription: 'billing' })
+  class Billing {
+    constructor(
+      @inject('shared') readonly shared: () => unknown,
+      @inject('own') readonly own: () => Delivery<string>,
+    ) {}
+
+    @Subscribe(orders)
+    charge() {
+      expect(this.shared).toThrow('toDynamicValue(...).inRequestScope()');
+      seen.push(this.own().payload);
+      return success();
+    }
+  }
+  const container = new Container();
+  container.bind<() => unknown>('shared').toFactory((context) => () => context.get(DELIVERY));
+  container
+    .bind('own')
+    .toDynamicValue((context) => () => context.get(DELIVERY))
+    .inRequestScope();
+  await handleTwoOrders(Billing, container);
+
+  expect(seen).toEqual(['A', 'B']);
+});
+
+it('@preDestroy can publish a last message', async () => {
+  @Handler({ subscription: 'billing' })
+  class Billing {
+    constructor(@inject(RuntimeRef) readonly runtime: RuntimeRef) {}
+
+    @Subscribe(orders)
+    charge() {
+      return success();
+    }
+
+    @preDestroy()
+    async flush() {
+      await this.runtime.publisher(topic('totals')).publish(2);
+    }
+  }
+  const kit = await handleTwoOrders(Billing, new Container());
+  await kit.runtime.drain();
+
+  expect(kit.published('totals')).toMatchObject([{ payload: 2 }]);
+});
