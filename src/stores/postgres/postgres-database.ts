@@ -6,7 +6,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { DatabaseInspection, StoreDatabase } from '../../ports/store-database.js';
 import { ConnectionSource } from './connection-source.js';
 import { inspectDatabase } from './database-inspection.js';
-import type { PgPool } from './pg-driver.js';
+import { createSiblingPool, type OwnPool, type PgPool } from './pg-driver.js';
 import { detectSessionSharingPooler } from './pooler-detection.js';
 import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
@@ -19,6 +19,8 @@ import { grantWorkerRights } from './worker-rights.js';
 const MAX_TRIES_ON_CONFLICT = 5;
 /** Increment of the linear retry backoff. */
 const CONFLICT_BACKOFF_STEP_MS = 10;
+/** One slow statement must not hold up the lease renewals. */
+const SPARE_CONNECTIONS = 2;
 
 export interface PostgresDatabaseOptions {
   readonly pool: PostgresPool;
@@ -37,6 +39,9 @@ export class PostgresDatabase implements StoreDatabase {
   readonly usesServerClock: boolean;
   readonly #options: PostgresDatabaseOptions;
   readonly #preparedStatements: PreparedStatements;
+  #spare: { readonly pool: OwnPool; readonly connections: ConnectionSource } | undefined;
+  /** The calls of this store that hold or await a connection of the user's pool. */
+  #callsOnPool = 0;
   #migrationPromise: Promise<void> | undefined;
   /** Set by a serialization failure, which shows that the default isolation level is stricter than the statements need. */
   #pinsIsolation = false;
@@ -112,6 +117,17 @@ export class PostgresDatabase implements StoreDatabase {
         ? connection.transaction(() => connection.query(text, values))
         : connection.query(text, values),
     );
+  }
+
+  /** From now on, statements use connections outside the pool while other queries fill it. */
+  enableSpareConnections(): void {
+    const pool = createSiblingPool(this.pool, SPARE_CONNECTIONS);
+    this.#spare = pool && { pool, connections: new ConnectionSource(pool, this.name, this.clock) };
+  }
+
+  closeSpareConnections(): void {
+    this.#spare?.pool.end().catch(() => undefined);
+    this.#spare = undefined;
   }
 
   /** Lets `preparedQuery` prepare statements, unless the driver or a pooler rules that out. */
@@ -202,11 +218,27 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   async #withConnection<T>(act: (connection: PostgresConnection) => Promise<T>): Promise<T> {
-    const connection = await this.connections.connect();
+    // The server may have no room for a spare connection.
+    let connection = this.#needsSpareConnection()
+      ? await this.#spare?.connections.connect().catch(() => undefined)
+      : undefined;
+    const usesPool = connection === undefined;
+    if (usesPool) this.#callsOnPool += 1;
     try {
+      connection ??= await this.connections.connect();
       return await act(connection);
     } finally {
-      connection.release();
+      if (usesPool) this.#callsOnPool -= 1;
+      connection?.release();
     }
+  }
+
+  /** A wait behind the store's own statements is short, as long as they have some of the pool to themselves. */
+  #needsSpareConnection(): boolean {
+    if (this.#spare === undefined) return false;
+    const { totalCount = 0, idleCount = 0, waitingCount = 0, options }: PgPool = this.pool;
+    const max = options?.max ?? Infinity;
+    const demand = totalCount - idleCount + waitingCount;
+    return demand >= max && demand - this.#callsOnPool > Math.max(0, max - SPARE_CONNECTIONS);
   }
 }

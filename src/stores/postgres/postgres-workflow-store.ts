@@ -121,6 +121,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
       async () => {
         await this.#database.ensureMigrated();
         await this.#database.enablePreparedStatements();
+        this.#database.enableSpareConnections();
         this.#notifications.open();
       },
       () => undefined,
@@ -131,6 +132,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   close(): Promise<void> {
     return this.#openRefCount.close(async () => {
       this.#notifications.close();
+      this.#database.closeSpareConnections();
     });
   }
 
