@@ -29,6 +29,7 @@ export type {
   SignalOptions,
   StepContext,
   StepOptions,
+  MapOptions,
   StepOutcome,
   StepPolicy,
   UpdateHandlerOptions,

@@ -42,6 +42,8 @@ export type WorkflowProgress = {
       /** Milliseconds since the attempt began. */
       readonly durationMs: number;
       readonly spent: boolean;
+      /** The step returned `defer`, which is not a failure. `error` holds its reason. */
+      readonly isDeferred?: true | undefined;
       readonly nextMs: number;
       readonly error: JournalError;
     })

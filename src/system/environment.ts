@@ -1,9 +1,11 @@
 // Process information, injected where needed so that other code avoids globals.
 import { hostname } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
 
 export interface Environment {
   readonly host: string;
   readonly processId: number;
+  readonly heapLimitBytes: () => number;
   /** A number in [0, 1). */
   readonly random: () => number;
   /** Like `random`, but never constant. */
@@ -15,6 +17,7 @@ export interface Environment {
 export const systemEnvironment: Environment = {
   host: hostname(),
   processId: process.pid,
+  heapLimitBytes: () => getHeapStatistics().heap_size_limit,
   random: () => Math.random(),
   randomForIds: () => Math.random(),
   getVariable: (name) => {

@@ -38,7 +38,7 @@ export class WorkflowMetrics {
     }
     if (progress.kind === 'completed' && progress.lateMs !== undefined)
       this.#instruments.lateness.record(progress.lateMs / 1_000, workflow);
-    if (progress.kind === 'attempt-failed') this.#recordStepAttempt(progress, 'retry');
+    if (progress.kind === 'attempt-failed') this.#recordStepAttempt(progress, progress.isDeferred ? 'defer' : 'retry');
     if (progress.kind === 'completed' || progress.kind === 'failed' || progress.kind === 'stuck')
       this.#recordStepAttempt(progress, progress.kind);
   }

@@ -15,6 +15,8 @@ import type { StepCommand } from './replay/commands/step.js';
 import { createEventHandler } from './intake/event-handler.js';
 import { createDeterminismGuardFactory, type RunWithDeterminismGuard } from './define/determinism.js';
 import type { RunningStep } from './define/definition.js';
+import { historyLimitsFor, type HistoryLimits } from './base/history-limits.js';
+import { StepSlots } from './base/step-slots.js';
 import { ExecutionCache } from './base/execution-cache.js';
 import type { OutboxRowBuilderOptions } from './base/outbox-row-builder.js';
 import type { InstantiatedWorkflows } from './define/workflow-plans.js';
@@ -64,6 +66,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly executions: ExecutionCache;
   readonly patchPresence: PatchPresence;
   readonly skippedRecords: SkippedRecords = new SkippedRecords();
+  readonly historyLimits: HistoryLimits;
+  readonly stepSlots: StepSlots;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutboxRowBuilderOptions;
@@ -107,7 +111,9 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.clock = clock;
     this.logger = logger;
     this.leaseMs = leaseMs;
-    this.executions = new ExecutionCache(options.minJournalEntriesToCache);
+    this.historyLimits = historyLimitsFor(environment.heapLimitBytes());
+    this.stepSlots = new StepSlots(options.stepConcurrency, clock);
+    this.executions = new ExecutionCache(options.minJournalEntriesToCache, this.historyLimits.cacheBytes);
     this.telemetry = new WorkflowTelemetry(context.telemetry);
     this.feed = new ProgressFeed(this.telemetry);
     const { audience } = context.publishers;
@@ -142,7 +148,12 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.patchPresence = new PatchPresence(this);
     this.#strandedMonitor = new StrandedWorkflowMonitor(this, context.stalls);
     this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
-    this.#store = withPayloadCodec(options.store, workflowCodec, this.plainDataWarning);
+    this.#store = withPayloadCodec(
+      options.store,
+      workflowCodec,
+      this.plainDataWarning,
+      this.historyLimits.maxLoadedBytes,
+    );
     this.aroundStep = context.plugins.wrapSteps();
     this.reportStatus = context.plugins.workflowStatusObserver();
     const guard = options.globalGuard ?? context.globalGuard;

@@ -99,6 +99,8 @@ export type JournalEntry =
       readonly attempt: number;
       readonly atMs: number;
       readonly spent: boolean;
+      /** The step returned `defer`, which is not a failure. `error` holds its reason. */
+      readonly isDeferred?: true | undefined;
       readonly nextMs: number;
       readonly error: JournalError;
       /** The result of an attempt that succeeded after its timeout. */

@@ -174,6 +174,10 @@ function applyEntryToSpan(span: Span, entry: CommandProgressEntry): void {
       span.attempts.push({ startMs: atMs, state: 'running' });
       return set({ state: 'running', endMs: undefined, dueMs: undefined });
     case 'attempt-failed':
+      if (entry.isDeferred === true) {
+        endAttempt(span, 'completed', atMs);
+        return set({ state: 'retrying', dueMs: entry.nextMs, error: undefined });
+      }
       endAttempt(span, 'failed', atMs, entry.error);
       return set({ state: 'retrying', dueMs: entry.nextMs, error: entry.error });
     case 'completed': {

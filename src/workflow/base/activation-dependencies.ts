@@ -14,6 +14,8 @@ import type { ExecutionDependencies } from '../replay/execution.js';
 import type { RunningStep } from '../define/definition.js';
 import type { ExecutionCache } from './execution-cache.js';
 import { SkippedRecords } from './handover.js';
+import type { HistoryLimits } from './history-limits.js';
+import type { StepSlots } from './step-slots.js';
 import type { OutboxRowBuilderOptions } from './outbox-row-builder.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { PatchPresence } from './patch-presence.js';
@@ -40,6 +42,8 @@ export interface ActivationDependencies extends ExecutionDependencies {
   readonly executions: ExecutionCache;
   readonly patchPresence: PatchPresence;
   readonly skippedRecords: SkippedRecords;
+  readonly historyLimits: HistoryLimits;
+  readonly stepSlots: StepSlots;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutboxRowBuilderOptions;

@@ -14,6 +14,7 @@ import type {
 import { encodeRow } from '../events/encoded-rows.js';
 import { storeBehindCodec } from '../events/stored-records.js';
 import { inputAcceptanceOf, withoutInputAcceptance } from '../replay/accepted-values.js';
+import { historyTooLargeError } from './history-limits.js';
 import type { PlainDataWarning } from './plain-data-warning.js';
 
 /** The fields with user data that records, new workflows and changes share. */
@@ -30,6 +31,7 @@ export function withPayloadCodec(
   store: WorkflowStore,
   codec: WorkflowCodec | undefined,
   plainDataWarning?: PlainDataWarning,
+  maxJournalBytes?: number,
 ): WorkflowStore {
   const decoder = new PayloadDecoder(codec);
   const encoder = codec && new PayloadEncoder(codec);
@@ -59,7 +61,11 @@ export function withPayloadCodec(
         if (snapshot !== undefined) plainDataWarning?.checkSnapshot(snapshot);
         return decoder.decodeSnapshot(snapshot);
       }),
-    read: (key) => store.read(key).then(decoder.decodeSnapshot),
+    read: (key) =>
+      store.read(key, { maxJournalBytes }).then((snapshot) => {
+        if (snapshot?.omittedJournalBytes !== undefined) throw historyTooLargeError(snapshot.omittedJournalBytes);
+        return decoder.decodeSnapshot(snapshot);
+      }),
     inbox: (key, afterSeq) =>
       store.inbox(key, afterSeq).then((events) => {
         plainDataWarning?.checkInbox(key, events);

@@ -6,8 +6,9 @@ import { workflowKeyString } from '../events/workflow-ids.js';
 
 /** Shorter journals are cheap to replay. */
 const MIN_JOURNAL_ENTRIES_TO_CACHE = 100;
-/** Memory budget for the whole cache. */
-const MAX_BYTES = 32 * 2 ** 20;
+/** A short journal with large values is costly to read. */
+const MIN_BYTES_TO_CACHE = 64 * 1024;
+const DEFAULT_MAX_BYTES = 32 * 2 ** 20;
 
 interface CachedExecution {
   readonly execution: Execution;
@@ -18,20 +19,23 @@ export class ExecutionCache {
   /** Least recently used first. */
   readonly #entries = new Map<string, CachedExecution>();
   readonly #minJournalEntries: number;
+  readonly #maxBytes: number;
   #bytes = 0;
 
-  constructor(minJournalEntries = MIN_JOURNAL_ENTRIES_TO_CACHE) {
+  constructor(minJournalEntries = MIN_JOURNAL_ENTRIES_TO_CACHE, maxBytes = DEFAULT_MAX_BYTES) {
+    this.#maxBytes = maxBytes;
     this.#minJournalEntries = minJournalEntries;
   }
 
   /** @param writeVersion the version of the write that released the lease */
   put(key: WorkflowKey, execution: Execution, writeVersion: number): void {
-    if (execution.entries < this.#minJournalEntries || execution.bytes > MAX_BYTES) return;
+    const isCheap = execution.entries < this.#minJournalEntries && execution.bytes < MIN_BYTES_TO_CACHE;
+    if (isCheap || execution.bytes > this.#maxBytes) return;
     this.take(key);
     this.#entries.set(workflowKeyString(key), { execution, known: { seed: execution.record.seed, writeVersion } });
     this.#bytes += execution.bytes;
     for (const text of this.#entries.keys()) {
-      if (this.#bytes <= MAX_BYTES) return;
+      if (this.#bytes <= this.#maxBytes) return;
       this.#remove(text);
     }
   }

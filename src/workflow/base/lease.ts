@@ -51,14 +51,15 @@ export class Lease {
 
   /**
    * @param known the cached version; if it is still current, the journal is not loaded
-   * @param anyVersion also acquires a workflow that this worker has no definition for
+   * @param terminates needs neither the journal nor a definition
    */
-  async acquire(known: KnownWorkflow | undefined, anyVersion: boolean): Promise<AcquiredWorkflow | undefined> {
-    const versions = anyVersion ? undefined : this.#deps.registered;
+  async acquire(known: KnownWorkflow | undefined, terminates: boolean): Promise<AcquiredWorkflow | undefined> {
+    const maxJournalBytes = terminates ? 0 : this.#deps.historyLimits.maxLoadedBytes;
+    const versions = terminates ? undefined : this.#deps.registered;
     const { clock, leaseMs, owner } = this.#deps;
     const nowMs = clock.now();
     const acquired = await this.#deps.store('acquiring a workflow', (store) =>
-      store.acquire(this.key, { owner, nowMs, leaseMs, known, versions }),
+      store.acquire(this.key, { owner, nowMs, leaseMs, known, versions, maxJournalBytes }),
     );
     if (acquired === undefined) return undefined;
     this.#acquiredWorkflow = acquired;

@@ -14,6 +14,7 @@ import type { OutgoingRow, WorkflowRecord } from '../../ports/workflow-store.js'
 import { encodeMessage } from '../../runtime/base/message-encoder.js';
 import type { PublishSpec } from '../replay/command-specs.js';
 import { eventTopicName, type ChildResult, type EventMessage } from '../events/event-message.js';
+import { describeLimitViolation } from '../events/event-limits.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 import type { EncodingContext } from '../../runtime/base/payload-encoder.js';
 
@@ -81,7 +82,16 @@ export class OutboxRowBuilder {
       key: event.id,
       properties,
     };
-    return this.#buildRow(this.replyTopicOf(name), message, messageId);
+    // The relay stores these events itself, so the store's limit applies instead of the broker's.
+    const isStored =
+      event.kind === 'child-ended' ||
+      (event.kind === 'start' && event.version !== undefined && event.parentSeed !== undefined);
+    const problem =
+      isStored && estimateMessageBytes(message) > this.#options.maxMessageBytes()
+        ? describeLimitViolation(event)
+        : undefined;
+    if (problem !== undefined) throw new PulseworkError('PUBLISH_REFUSED', problem);
+    return this.#buildRow(this.replyTopicOf(name), message, messageId, isStored);
   }
 
   /**
@@ -114,7 +124,7 @@ export class OutboxRowBuilder {
     return this.buildEventRow(name, { v: 1, id, kind: 'restart', eventId }, eventId);
   }
 
-  #buildRow(topic: string, message: EncodedMessage, messageId: string, mayShrink = false): OutgoingRow {
+  #buildRow(topic: string, message: EncodedMessage, messageId: string, mayExceedLimit = false): OutgoingRow {
     const maxBytes = this.#options.maxMessageBytes();
     const row = (sent: EncodedMessage) => ({
       messageId,
@@ -125,7 +135,7 @@ export class OutboxRowBuilder {
     // Drop the trace context rather than reject the message because of it.
     const bytes = estimateMessageBytes(message);
     if (bytes <= maxBytes) return row(message);
-    if (mayShrink) return row(observed);
+    if (mayExceedLimit) return row(observed);
     const rule = `a message of ${bytes} bytes, including metadata, is larger than the ${maxBytes} bytes that the broker allows`;
     throw new PulseworkError('PUBLISH_REFUSED', `${rule}: topic ${JSON.stringify(topic)}`);
   }

@@ -63,8 +63,17 @@ function toCommandProgress(entry: CommandEvent, details: CommandDetails) {
       return { kind: 'attempt-started', ...command, attempt: entry.attempt, ...sent } as const;
     }
     case 'attempt-failed': {
-      const { spent, nextMs, error } = entry;
-      return { kind: entry.kind, ...command, attempt: entry.attempt, durationMs, spent, nextMs, error } as const;
+      const { spent, nextMs, error, isDeferred } = entry;
+      return {
+        kind: entry.kind,
+        ...command,
+        attempt: entry.attempt,
+        durationMs,
+        spent,
+        nextMs,
+        error,
+        ...(isDeferred && { isDeferred }),
+      } as const;
     }
     case 'completed': {
       const isLate = details.kind === 'sleep' || entry.timedOut === true;

@@ -36,6 +36,12 @@ export interface WorkflowsOptions {
    * @default 100
    */
   readonly concurrency?: number | undefined;
+  /**
+   * Maximum local steps that run on this worker, except that each active workflow can always run one. A waiting step has
+   * no attempt and no timeout. If you set this, steps must not wait for each other.
+   * @default 1,000, doubled whenever no waiting step could start for 5 s
+   */
+  readonly stepConcurrency?: number | undefined;
   /** How long an unresponsive worker keeps a workflow before another can take over. @default 30 s */
   readonly leaseMs?: number | undefined;
   /** How often to scan the store for due workflows, including those left by other workers. @default 5 s */
@@ -67,6 +73,7 @@ const WORKFLOWS_OPTION_RULES = {
   definitions: option.checkedSeparately(),
   resolve: resolverOptionSpec,
   concurrency: option.positiveInteger({ default: 100 }),
+  stepConcurrency: option.positiveInteger(),
   leaseMs: option.durationMs({ minMs: seconds(1), default: seconds(30) }),
   scanIntervalMs: option.durationMs({ minMs: 1, default: seconds(5) }),
   retentionMs: option.durationMs({ default: days(30) }),

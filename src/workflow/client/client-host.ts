@@ -8,6 +8,7 @@ import { withPayloadCodec } from '../base/encoded-store.js';
 import { WorkflowEndNotifier } from './workflow-end-notifier.js';
 import { WAKE_ONLY_MARKER_TIME } from '../events/marker-event.js';
 import { randomSeed } from '../events/workflow-ids.js';
+import { historyLimitsFor } from '../base/history-limits.js';
 import { openStore } from '../base/open-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { DirectEventWriter } from '../intake/direct-event-writer.js';
@@ -81,7 +82,8 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
     this.directEventWriter = new DirectEventWriter(this, context.publishers);
     const { audience } = context.publishers;
     this.outgoing = { clock, audience, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
-    this.#store = withPayloadCodec(store, context.options.workflowCodec);
+    const { maxLoadedBytes } = historyLimitsFor(environment.heapLimitBytes());
+    this.#store = withPayloadCodec(store, context.options.workflowCodec, undefined, maxLoadedBytes);
     this.#declaredWorkflows = declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);
     this.#timedStoreCalls = new TimedCalls(clock, callTimeoutMs, context.stalls);
     this.#barrierMarkerPublisher = new BarrierMarkerPublisher(context, `client-${this.newSeed()}`);

@@ -235,6 +235,7 @@ function formatDetail(progress: Extract<WorkflowProgress, ProgressCommand>): str
       const { attempt, durationMs, error, nextMs, atMs, spent } = progress;
       const free = spent ? '' : ' (not counted)';
       const again = `retry in ${formatDuration(Math.max(0, nextMs - atMs))}`;
+      if (progress.isDeferred === true) return `attempt ${attempt} deferred, ${again}: ${error.message}`;
       return `attempt ${attempt} failed after ${formatDuration(durationMs)}${free}, ${again}: ${formatError(error)}`;
     }
     case 'completed':

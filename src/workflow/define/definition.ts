@@ -496,6 +496,21 @@ export interface FullFlow<U extends DeclaredUpdates = DeclaredUpdates> extends W
    * const quote = await flow.scope('quote', () => flow.child(Quote, order), { timeoutMs: minutes(5) });
    */
   scope<T>(name: string, run: () => PromiseLike<T>, options?: ScopeOptions): Scope<T>;
+  /**
+   * Runs one step for each item, a few at a time, and returns the results in the order of the items. After a step has
+   * failed permanently, no further item starts, and the call rejects once the started ones have ended.
+   *
+   * @example
+   * const receipts = await flow.map('send', users, (user, step) => send(user, step.idempotencyKey), { concurrency: 20 });
+   */
+  map<Item, R>(
+    name: string,
+    items: readonly Item[],
+    run: (item: Item, context: RunningStep) => R,
+    options?: MapOptions<Exclude<Awaited<R>, Outcome>>,
+  ): Promise<Exclude<Awaited<R>, Outcome>[]>;
+  /** Whether the history has grown so large that the workflow should call `continueAsNew`. The answer is recorded. */
+  shouldContinue(): boolean;
   /** Starts a detached child, and resolves once it exists. From then on, it runs regardless of how this workflow ends. */
   startChild<W extends WorkflowReference>(
     workflow: W,
@@ -504,4 +519,10 @@ export interface FullFlow<U extends DeclaredUpdates = DeclaredUpdates> extends W
   ): Promise<ExternalWorkflow<W>>;
   /** Returns a handle to another workflow, such as a detached child of an earlier run. */
   handle<W extends WorkflowReference>(workflow: W, id: string): ExternalWorkflow<W>;
+}
+
+/** The step options apply to each item. */
+export interface MapOptions<Done> extends StepOptions<Done> {
+  /** How many items may be in progress at once, including those that wait for a retry. @default 10 */
+  readonly concurrency?: number | undefined;
 }

@@ -1,5 +1,6 @@
 // Stores events without sending them through the broker, which could drop them.
 import { toError } from '../../core/base/errors.js';
+import { estimateMessageBytes } from '../../core/message/message-bytes.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { decodeEventPayload, encodeEventPayload, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { PublishRequest } from '../../ports/plugin.js';
@@ -14,6 +15,7 @@ import {
   eventTopicName,
   isNewerFormat,
   tryParseEvent,
+  type ChildResult,
   type EventMessage,
 } from '../events/event-message.js';
 import { traceOperationNameOf } from '../events/update-events.js';
@@ -104,13 +106,29 @@ export class DirectEventWriter {
     }
     const original = this.#parseParentOrChildEvent(pending);
     if (original === undefined) return this.#publishers.publishAll([pending], undefined);
-    return this.#publishers.deliverOrPublish(
-      { ...pending, initialSubscription: EVENT_SUBSCRIPTION },
-      async (request) => {
-        const addressed = this.hasPlugins ? this.#parseParentOrChildEvent(request) : original;
-        return addressed !== undefined && this.#storeOutboxEvent(addressed, request.message.properties);
-      },
-    );
+    return this.#relayEvent({ ...pending, initialSubscription: EVENT_SUBSCRIPTION }, original);
+  }
+
+  async #relayEvent(pending: PendingPublish, original: AddressedEvent): Promise<PublishFailure | undefined> {
+    const { event } = original;
+    const [bytes, maxBytes] = [estimateMessageBytes(pending.message), this.#deps.outgoing.maxMessageBytes()];
+    let isTooLarge = false as boolean;
+    const failure = await this.#publishers.deliverOrPublish(pending, async (request) => {
+      const addressed = this.hasPlugins ? this.#parseParentOrChildEvent(request) : original;
+      if (addressed !== undefined && (await this.#storeOutboxEvent(addressed, request.message.properties))) return true;
+      return (isTooLarge = event.kind === 'child-ended' && bytes > maxBytes);
+    });
+    if (!isTooLarge || event.kind !== 'child-ended') return failure;
+    // The parent has another store, and must not wait for a message that the broker would never accept.
+    const message = `the outcome of the child has ${bytes} bytes, which is larger than the ${maxBytes} bytes that the broker allows`;
+    const end = {
+      ...(event.payload as ChildResult),
+      value: undefined,
+      error: { name: 'PulseworkError', code: 'PUBLISH_REFUSED', message },
+    };
+    const failed = { ...event, payload: end };
+    const payload = encodeEventPayload(failed, this.#codec);
+    return this.#publishers.publishAll([{ ...pending, message: { ...pending.message, payload } }], undefined);
   }
 
   #parseParentOrChildEvent({ topic, message }: PublishRequest): AddressedEvent | undefined {

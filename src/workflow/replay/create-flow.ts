@@ -25,6 +25,7 @@ import {
 } from '../define/definition.js';
 import { checkGracePeriod } from '../define/grace-period.js';
 import { toStoredValue, deepCopyData } from '../define/plain-value.js';
+import { checkMapArguments, mapSteps, type MapArguments } from './map-steps.js';
 import { HashedValues, type RandomValues } from './run-values.js';
 import { createStepSpec, type StepArgument } from './step-command.js';
 import { WorkflowError } from '../define/workflow-errors.js';
@@ -44,6 +45,7 @@ interface FlowExecution extends RaceHost {
   readonly patches: Patches;
   readonly queryHandlers: Map<string, () => unknown>;
   readonly runNumber: number;
+  readonly hasLargeHistory: boolean;
   readonly nowMs: number;
   readonly cancellationSignal: AbortSignal;
   readonly isInWorkflowCode: boolean;
@@ -105,6 +107,15 @@ export function createFlow(execution: FlowExecution): Flow {
         return blockWorkflow(execution, `flow.all() expects an array, got ${describeValue(promises)}`);
       return linkToParts(execution, Array.from<unknown>(promises), Promise.all(promises));
     },
+    map: (...args: MapArguments): Promise<unknown> => {
+      try {
+        checkMapArguments(...args);
+      } catch (error) {
+        return blockWorkflow(execution, `invalid flow call: ${toError(error).message}`);
+      }
+      return mapSteps(flow.step, ...args);
+    },
+    shouldContinue: () => execution.patches.shouldContinue?.(execution.hasLargeHistory) ?? false,
     race: (entries: Readonly<Record<string, PromiseLike<unknown>>>) => createRace(execution, entries),
     now: () => execution.nowMs,
     random: () => values().random(),

@@ -76,6 +76,7 @@ export interface ExecutionDependencies {
   readonly redact?: Redact | undefined;
   /** Undefined if nothing is written. */
   readonly capabilities?: WorkflowStoreCapabilities | undefined;
+  readonly historyLimits?: { readonly largeBytes: number } | undefined;
   /** The workflows that this worker registers. */
   readonly names?: readonly string[] | undefined;
 }
@@ -253,6 +254,10 @@ export class Execution {
   /** Estimated memory use: a fixed cost per entry plus the serialized results. */
   get bytes(): number {
     return this.#entryCount * ESTIMATED_ENTRY_BYTES + this.#estimatedPayloadBytes;
+  }
+
+  get hasLargeHistory(): boolean {
+    return this.bytes >= (this.#deps.historyLimits?.largeBytes ?? Infinity);
   }
 
   /** Commands that are issued but not settled. */

@@ -13,6 +13,8 @@ import { lastFinishedTurn } from './turns.js';
 
 export interface Patches {
   isPatched(name: string): boolean;
+  /** Answers `flow.shouldContinue`. Not where patches are commands. */
+  shouldContinue?(hasLargeHistory: boolean): boolean;
   /** The answer to each name that the code has asked for. */
   readonly answers: ReadonlyMap<string, boolean>;
   /** The recorded patches that the code has not asked for. */
@@ -34,6 +36,9 @@ export interface PatchHost {
 /** Without the `patches` option, a removed condition and a rollback look the same, so this cannot block the workflow. */
 export const IGNORED_PATCH_WARNING: string =
   'workflow history has a patch that the code does not ask for: this is expected if the flow.patched() condition was removed, but after a rollback the workflow is switching to the unpatched code';
+
+/** Records the turn in which `flow.shouldContinue()` became true. A definition does not declare it. */
+export const LARGE_HISTORY_PATCH: string = 'pulsework/should-continue';
 
 const NO_ENTRIES: readonly CommandEntry[] = [];
 
@@ -106,13 +111,22 @@ export class RecordedPatches implements Patches {
       return true;
     }
     const { patches } = this.#host.workflow.options;
-    if (patches !== undefined && patches.current?.includes(name) !== true)
+    if (name !== LARGE_HISTORY_PATCH && patches !== undefined && patches.current?.includes(name) !== true)
       this.#host.block(`flow.patched(${JSON.stringify(name)}) is not declared; add the name to "patches.current"`);
     const answer = recordedTurn === undefined ? this.#decide(name, turn) : recordedTurn <= turn;
     this.#answers.set(name, answer);
     if (answer) this.appliedCount += 1;
     if (answer && recordedTurn === undefined) this.#unrecorded.push({ name, turn, declared: patches && 'current' });
     return answer;
+  }
+
+  /** Unlike a patch, the answer can change from false to true during a run. */
+  shouldContinue(hasLargeHistory: boolean): boolean {
+    const name = LARGE_HISTORY_PATCH;
+    if (this.#answers.get(name) === true) return true;
+    const isRecorded = this.#turnByRecordedName.has(name) || this.#keptTurns?.patches.has(name) === true;
+    this.#answers.delete(name);
+    return this.#host.isInWorkflowCode && (isRecorded || hasLargeHistory) && this.isPatched(name);
   }
 
   takeNewEntries(atMs: number): readonly CommandEntry[] {

@@ -85,12 +85,9 @@ function toOutcomeEntry(command: StepCommand, outcome: Outcome, environment: Tim
       return permanentFailureEntry(command, failureOf(outcome), environment.nowMs);
     case 'defer': {
       const { until } = outcome;
-      return buildUncountedRetryEntry(
-        command,
-        failureOf(outcome),
-        environment,
-        until instanceof Date ? until.getTime() : environment.nowMs + until,
-      );
+      const nextMs = until instanceof Date ? until.getTime() : environment.nowMs + until;
+      const entry = buildUncountedRetryEntry(command, failureOf(outcome), environment, nextMs);
+      return { ...entry, error: { name: entry.error.name, message: entry.error.message }, isDeferred: true };
     }
     case 'dependency-down': {
       const waitMs = outageProbeDelayMs(outcome.retryAfterMs ?? MIN_OUTAGE_PROBE_DELAY_MS, command.uncountedFailures);
@@ -137,7 +134,7 @@ function buildUncountedRetryEntry(
   error: Error,
   { nowMs }: TimeAndRandom,
   nextMs: number,
-): JournalEntry {
+): Extract<JournalEntry, { kind: 'attempt-failed' }> {
   const { at, attempts: attempt } = command;
   return {
     kind: 'attempt-failed',

@@ -18,6 +18,7 @@ const MAX_LOGGED_SIGNALS = 20;
 const MAX_REPORTED_PATCHES = 1_000;
 
 const reportedPatchesByWorkflow = new WeakMap<Execution['workflow'], Set<string>>();
+const reportedLargeHistories = new WeakSet<Execution>();
 
 export class ActivationLog {
   readonly #key: WorkflowKey;
@@ -33,6 +34,7 @@ export class ActivationLog {
     if (entry.kind !== 'failed' && entry.kind !== 'attempt-failed' && entry.kind !== 'stuck') return;
     if (entry.error.code === 'WORKFLOW_CANCELLED' && command.isCancelled) return;
     if (command.stopReason !== undefined && entry.error.message === command.stopReason.message) return;
+    if (entry.kind === 'attempt-failed' && entry.isDeferred === true) return;
     const level = entry.kind === 'attempt-failed' ? 'warn' : 'error';
     const what =
       entry.kind === 'stuck'
@@ -119,6 +121,13 @@ export class ActivationLog {
   logChildResultUnparsed(reason: string): void {
     const what = 'workflow receives the result of a child unparsed: it does not match the "result" schema';
     this.#write('warn', what, { reason });
+  }
+
+  warnOfLargeHistory(execution: Execution): void {
+    if (reportedLargeHistories.has(execution)) return;
+    reportedLargeHistories.add(execution);
+    const what = 'workflow history is large; call flow.continueAsNew() when flow.shouldContinue() is true';
+    this.#write('warn', what, { bytes: execution.bytes, entries: execution.entries });
   }
 
   logCrashBackoff(command: StepCommand): void {

@@ -140,7 +140,7 @@ export class ActivationReporter {
 
 function toStepEnd(entry: JournalEntry | undefined): StepEnd {
   if (entry?.kind === 'completed') return { outcome: 'completed' };
-  if (entry?.kind === 'attempt-failed') return { outcome: 'retry', error: entry.error };
+  if (entry?.kind === 'attempt-failed') return { outcome: 'retry', error: entry.isDeferred ? undefined : entry.error };
   if (entry?.kind === 'failed' || entry?.kind === 'stuck') return { outcome: entry.kind, error: entry.error };
   return { outcome: 'cut' };
 }

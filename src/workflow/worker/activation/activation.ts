@@ -25,6 +25,7 @@ import { WriteReplaced } from './failing-write.js';
 import { LimiterClient } from './limiter-client.js';
 import { Inbox, type AppliedItem } from './inbox.js';
 import { InboxReadTracker } from './inbox-read-tracker.js';
+import { historyTooLargeError } from '../../base/history-limits.js';
 import { Lease } from '../../base/lease.js';
 import {
   buildChildStart,
@@ -157,6 +158,7 @@ export class Activation {
           this.#inbox.has('terminate') ? 'termination' : 'lease lost',
           new WorkflowError('WORKFLOW_LEASE_LOST', message),
         );
+      this.#steps.releaseSlots(0);
       this.#reporter.close();
     }
   }
@@ -211,7 +213,10 @@ export class Activation {
   }
 
   /** @param cached an execution that is still current and needs no replay */
-  #initialPhase({ record, journal, inbox }: AcquiredWorkflow, cached: Execution | undefined): ActivationPhase {
+  #initialPhase(
+    { record, journal, inbox, omittedJournalBytes }: AcquiredWorkflow,
+    cached: Execution | undefined,
+  ): ActivationPhase {
     const workflow = this.#deps.workflowFor(record);
     this.#inbox = new Inbox(record, inbox);
     this.#steps.heartbeats.restore(record.waits);
@@ -228,7 +233,13 @@ export class Activation {
       this.#execution = cached;
       return RECOVERING_PHASE;
     }
-    return { kind: 'admitting', workflow, journal };
+    if (omittedJournalBytes === undefined || this.#inbox.has('terminate'))
+      return { kind: 'admitting', workflow, journal };
+    if (omittedJournalBytes > this.#deps.historyLimits.maxLoadedBytes)
+      return this.#blockWorkflow(historyTooLargeError(omittedJournalBytes));
+    // The expected termination is not in the inbox. The next activation loads the journal.
+    const { status, waits, error } = record;
+    return { kind: 'parking', change: { status, waits, error }, wakeMs: this.#nowMs };
   }
 
   #runPhase(phase: Exclude<ActivationPhase, { kind: 'released' }>): Promise<ActivationPhase> {
@@ -367,6 +378,7 @@ export class Activation {
       await this.#applyEntry(this.#recordFinishedAttempt());
       return RUNNING_PHASE;
     }
+    if (execution.hasLargeHistory && !execution.isOver) this.#checkHistorySize();
     const { problem, ending } = execution;
     if (problem !== undefined && this.#steps.isEmpty) return this.#blockWorkflow(problem);
     if (ending !== undefined) return this.#endRunWithOutcome(ending);
@@ -384,6 +396,12 @@ export class Activation {
 
   get #hasPendingCancellation(): boolean {
     return this.#inbox.has('cancel') && !this.#execution.isOver && this.#execution.acceptsCancellation;
+  }
+
+  #checkHistorySize(): void {
+    const { bytes } = this.#execution;
+    if (bytes > this.#deps.historyLimits.maxRunningBytes) this.#execution.problem = historyTooLargeError(bytes);
+    else this.#log.warnOfLargeHistory(this.#execution);
   }
 
   #recordFinishedAttempt(): JournalEntry | undefined {
@@ -572,6 +590,7 @@ export class Activation {
 
   async #startSteps(which: (command: StepCommand) => boolean): Promise<void> {
     const execution = this.#execution;
+    this.#steps.releaseSlots();
     if (this.#draining || execution.problem !== undefined || this.#unappliedEntries.length > 0) return;
     const nowMs = this.#nowMs;
     const { turn } = execution;
@@ -581,6 +600,7 @@ export class Activation {
       if (execution.turn !== turn) break;
       if (!this.#isStepDue(command, nowMs) || !which(command)) continue;
       const { at, attempts, step } = command;
+      if (step.remote === undefined && !this.#steps.tryTakeSlot()) continue;
       starting.push(command);
       if (step.remote === undefined) this.#recordSilently({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
       else await this.#sendRemoteStep(command, step.remote);
@@ -615,7 +635,10 @@ export class Activation {
     if (!this.#writer.pending.isEmpty || this.#steps.heartbeats.hasUnsavedHeartbeat || isNewlyBlocked)
       await this.#writer.write(this.#currentStatus());
     // Work that cannot start now must not set the timer, or this loop would spin.
-    const mayStart = (command: StepCommand): boolean => !this.#draining && !this.#steps.has(command);
+    const mayStart = (command: StepCommand): boolean =>
+      !this.#draining &&
+      !this.#steps.has(command) &&
+      (!this.#steps.waitsForSlot || nextAttemptAtMs(command) > this.#nowMs);
     const wakeMs = this.#execution.isOver
       ? undefined
       : nextWakeMs(this.#execution, this.#timeoutBarrier.timersDelayedUntilMs, mayStart);

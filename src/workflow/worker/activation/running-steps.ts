@@ -14,9 +14,10 @@ import { withPlugins } from '../../base/step-plugins.js';
 import { StepRun } from '../commands/step-run.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
 
-type Dependencies = Pick<ActivationDependencies, 'clock' | 'random' | 'stubFor' | 'aroundStep'>;
+type Dependencies = Pick<ActivationDependencies, 'clock' | 'random' | 'stubFor' | 'aroundStep' | 'stepSlots'>;
 
 interface StepListener {
+  /** Also called if another workflow's attempt frees a slot. */
   onAttemptEnd(): void;
   /** Called when a heartbeat should be written. */
   onHeartbeat(): void;
@@ -32,6 +33,8 @@ export class RunningSteps {
   readonly #finished: { readonly command: StepCommand; readonly end: AttemptEnd }[] = [];
   /** Steps with `onCancel: 'rerun'` that a cancellation has aborted. */
   #rerunning: Set<StepCommand> | undefined;
+  #slotCount = 0;
+  readonly #onFreeSlot = (): void => this.#listener.onAttemptEnd();
 
   constructor(deps: Dependencies, reporter: ActivationReporter, listener: StepListener) {
     this.#deps = deps;
@@ -50,6 +53,23 @@ export class RunningSteps {
 
   has(command: StepCommand): boolean {
     return this.#runs.has(command);
+  }
+
+  get waitsForSlot(): boolean {
+    return this.#deps.stepSlots.isWaiting(this.#onFreeSlot);
+  }
+
+  /** Call before recording an attempt. */
+  tryTakeSlot(): boolean {
+    const isTaken = this.#deps.stepSlots.tryTake(this.#slotCount === 0, this.#onFreeSlot);
+    if (isTaken) this.#slotCount += 1;
+    return isTaken;
+  }
+
+  /** @param kept @default one for each running attempt */
+  releaseSlots(kept: number = this.#runs.size): void {
+    this.#deps.stepSlots.release(this.#slotCount - kept, this.#onFreeSlot);
+    this.#slotCount = kept;
   }
 
   start(execution: Execution, command: StepCommand): void {

@@ -23,9 +23,9 @@ it('the execution cache returns a workflow and its write version on the first ta
   expect(kept.take(key('1'))).toBeUndefined();
 });
 
-it('the execution cache does not store a workflow with under 100 journal entries or over 32 MiB', () => {
+it('the execution cache does not store a workflow with a short and small journal, or over 32 MiB', () => {
   const kept = new ExecutionCache();
-  kept.put(key('short'), execution(MB, 99), 1);
+  kept.put(key('short'), execution(60_000, 99), 1);
   kept.put(key('huge'), execution(33 * MB), 1);
 
   expect(kept.take(key('short'))).toBeUndefined();

@@ -1,0 +1,34 @@
+// How much history a worker can hold. The limits follow its heap, so a larger worker can run what a smaller one blocks.
+import { WorkflowError } from '../define/workflow-errors.js';
+
+const MIB = 2 ** 20;
+/** V8's heap limit includes the young generation, which holds no history. */
+const YOUNG_GENERATION_BYTES = 48 * MIB;
+/** PostgreSQL returns a journal as one string, which V8 limits to 512 MiB. */
+const MAX_STRING_BYTES = 500 * MIB;
+
+export interface HistoryLimits {
+  /** From this size on, the worker warns and `flow.shouldContinue()` is true. */
+  readonly largeBytes: number;
+  /** During a replay, a journal is in memory as text, as entries and as the values that the code receives. */
+  readonly maxLoadedBytes: number;
+  readonly maxRunningBytes: number;
+  readonly cacheBytes: number;
+}
+
+export function historyLimitsFor(heapLimitBytes: number): HistoryLimits {
+  const heapBytes = Math.max(heapLimitBytes / 2, heapLimitBytes - YOUNG_GENERATION_BYTES);
+  return {
+    largeBytes: Math.min(16 * MIB, heapBytes / 16),
+    maxLoadedBytes: Math.min(MAX_STRING_BYTES, heapBytes / 4),
+    maxRunningBytes: heapBytes / 2,
+    cacheBytes: Math.max(32 * MIB, heapBytes / 16),
+  };
+}
+
+export function historyTooLargeError(bytes: number): WorkflowError {
+  return new WorkflowError(
+    'WORKFLOW_VALUE_INVALID',
+    `the workflow's history of ${Math.ceil(bytes / MIB)} MiB is too large for the memory of this process; raise --max-old-space-size, or terminate the workflow`,
+  );
+}
