@@ -1,4 +1,4 @@
-// Workflow throughput and latency on Pulsar and PostgreSQL: against DBOS, from a client, with two workers, and with a full store.
+// Workflow throughput and latency on Pulsar and PostgreSQL: against DBOS and Restate, from a client, with two workers, and with a full store.
 import { fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -17,6 +17,7 @@ import {
 } from './chain-engines.js';
 import { runLoad, type Load, type LoadResult } from './chain-load.js';
 import { fillStore } from './full-store.js';
+import { restateProblem, startRestateClient } from './restate-engine.js';
 import { preparePostgres } from './workflow-places.js';
 
 const BUSY = { inFlight: 64, durationMs: 1_500 };
@@ -32,6 +33,7 @@ type Fleet = (load: Load) => Promise<readonly LoadResult[]>;
 type StartFleet = (schema: string, admin: pg.Pool) => Promise<Fleet>;
 
 const dbos: StartFleet = (schema) => startDbos(schema).then(oneWorker);
+const restateClient: StartFleet = () => startRestateClient().then(oneWorker);
 const pulsework: StartFleet = (schema) => startPulsework(schema).then(oneWorker);
 const otherBuild: StartFleet = (schema) => startPulsework(schema, 'other build').then(oneWorker);
 
@@ -46,6 +48,10 @@ export const chainBenchmarks: readonly Benchmark[] = [
   benchmark(
     'workflow/client',
     [SHORT, LONG].flatMap((chain) => againstDbos({ chain, ...BUSY }, dbosClient, pulseworkClient)),
+  ),
+  benchmark(
+    'workflow/restate',
+    [SINGLE, BUSY].flatMap((callers) => againstRestate({ chain: SHORT, ...callers })),
   ),
   benchmark(
     'workflow/latency',
@@ -84,6 +90,15 @@ function againstDbos(load: Load, startRival: StartFleet, start: StartFleet): rea
   return [variant(baseline, startRival, load), variant(`${label(load.chain)}, Pulsework`, start, load, baseline)];
 }
 
+/** The CPU time and the commits do not cover Restate's server. */
+function againstRestate(load: Load): readonly Variant[] {
+  const baseline = `${load.inFlight} in flight, Restate`;
+  return [
+    { ...variant(baseline, restateClient, load), unavailable: restateProblem },
+    variant(`${load.inFlight} in flight, Pulsework`, pulseworkClient, load, baseline),
+  ].map((each) => ({ ...each, warmUpRounds: SHARED_WARM_UP_ROUNDS }));
+}
+
 /** Compares a worker that starts its own workflows with DBOS and with another build. */
 function compared(load: Load): readonly Variant[] {
   const other = variant(`${label(load.chain)}, other build`, otherBuild, load, `${label(load.chain)}, Pulsework`);
@@ -99,7 +114,10 @@ function variant(name: string, start: StartFleet, load: Load, baseline?: string)
 async function setUp(start: StartFleet, load: Load): Promise<Variant['measure']> {
   const schema = `chain_${randomBytes(6).toString('hex')}`;
   const admin = new pg.Pool({ connectionString: requiredVariable('POSTGRES_URL'), max: 1 });
-  process.on('disconnect', () => void admin.query(`DROP SCHEMA ${schema} CASCADE`).finally(() => process.exit()));
+  process.on(
+    'disconnect',
+    () => void admin.query(`DROP SCHEMA IF EXISTS ${schema} CASCADE`).finally(() => process.exit()),
+  );
   const fleet = await start(schema, admin);
   return () => measureRound(fleet, load, admin);
 }

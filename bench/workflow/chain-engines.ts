@@ -13,7 +13,7 @@ const ChainInput = z.object({ steps: z.number(), stepMs: z.number() });
 const DBOS_QUEUE = 'chains';
 /** DBOS's default is 1 s. */
 const DBOS_QUEUE_POLL_MS = 20;
-/** The interval at which a `WorkflowClient` looks for results. DBOS's default is 1 s. */
+/** The interval at which a `WorkflowClient` polls for results that it was not told about. DBOS's default is 1 s. */
 const DBOS_RESULT_POLL_MS = 40;
 
 export interface Chain {

@@ -16,6 +16,7 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     'outbox-kills': async () => (await import('./outbox-kills/outbox-kills-campaign.js')).outboxKillsCampaign,
     'database-faults': async () =>
       (await import('./database-faults/database-faults-campaign.js')).databaseFaultsCampaign,
+    'workflow-load': async () => (await import('./workflow-load/workflow-load-campaign.js')).workflowLoadCampaign,
     'query-plans': async () => (await import('./query-plans/query-plans-campaign.js')).queryPlansCampaign,
     'exactly-once': async () => (await import('./exactly-once/exactly-once-campaign.js')).exactlyOnceCampaign,
     'wire-cuts': async () => (await import('./wire-cuts/wire-cuts-campaign.js')).wireCutsCampaign,
