@@ -20,4 +20,6 @@ export const CLOCK_METHODS: readonly (keyof Clock)[] = ['now', 'elapsedMs', 'set
 export interface Timer {
   /** Prevents the callback from running. Safe to call at any time, and more than once. */
   cancel(): void;
+  /** Lets the process exit while the timer is pending. */
+  unref?(): void;
 }

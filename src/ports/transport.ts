@@ -186,6 +186,11 @@ export interface Subscription {
    */
   acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void>;
   /**
+   * The entry of a topic or partition up to which everything is acknowledged, if the broker says. Without this method,
+   * transactional handlers always acknowledge individually.
+   */
+  markDeletePosition?(topic: string): Promise<Pick<MessageId, 'ledgerId' | 'entryId'> | undefined>;
+  /**
    * Requests immediate redelivery of whole entries, which raises the broker's redelivery count. Ignores batch indexes
    * and ids that are not pending at this consumer. Exclusive and Failover redeliver all unacknowledged messages.
    * Resolves once the request is sent.

@@ -15,13 +15,15 @@ import { SentAcknowledgement } from './settle/sent-acknowledgement.js';
 import type { Settler } from './settle/settler.js';
 import { DeliveryRecord } from './state/delivery-record.js';
 import { POSTPONED_DISPOSITION, type Disposition, type RunResult } from './state/disposition.js';
+import { BatchRunner } from './batch/batch-runner.js';
+import type { BatchServices } from './batch/batch-member.js';
 
 export interface ConsumerLoopOptions {
   readonly receiver: Receiver;
   readonly scheduler: Scheduler;
   readonly invoke: InvokeHandler;
-  /** Undefined unless batches can wait for the output of earlier ones. */
-  readonly startHeldBatches: (() => void) | undefined;
+  /** Undefined unless this is a batch handler. */
+  readonly batchServices: Omit<BatchServices, 'loop'> | undefined;
   readonly settler: Settler;
   readonly outcomeCounter: OutcomeCounter;
   /** Undefined without an AttemptStore. */
@@ -39,6 +41,7 @@ interface DeliveryAwaitingAckReceipt {
 }
 
 export class ConsumerLoop {
+  readonly batches: BatchRunner | undefined;
   readonly #options: ConsumerLoopOptions;
   #isStarted = false;
   #isProcessing = false;
@@ -53,6 +56,7 @@ export class ConsumerLoop {
 
   constructor(options: ConsumerLoopOptions) {
     this.#options = options;
+    this.batches = options.batchServices && new BatchRunner({ ...options.batchServices, loop: this });
   }
 
   /** Begins to receive. Timers can call `wake` earlier, while the rest of the worker is still starting. */
@@ -76,8 +80,23 @@ export class ConsumerLoop {
     }
     if (this.#onDrained === undefined) return;
     if (this.#batchDrain?.shouldContinue() === false) this.stopReceiving();
-    else if (this.#batchDrain === undefined && this.#backgroundSettlementCount === 0 && this.#options.scheduler.isIdle)
-      this.#onDrained();
+    else if (this.#batchDrain === undefined && this.#isIdle) this.#onDrained();
+  }
+
+  /** Makes several changes before any delivery starts. */
+  inOneStep(change: () => void): void {
+    const wasProcessing = this.#isProcessing;
+    this.#isProcessing = true;
+    try {
+      change();
+    } finally {
+      this.#isProcessing = wasProcessing;
+    }
+    this.wake();
+  }
+
+  get #isIdle(): boolean {
+    return this.#backgroundSettlementCount === 0 && this.#options.scheduler.isIdle && this.batches?.isIdle !== false;
   }
 
   #receiveAndSchedule(): void {
@@ -89,11 +108,12 @@ export class ConsumerLoop {
 
     for (let due = scheduler.takeDueSettlementRetry(); due !== undefined; due = scheduler.takeDueSettlementRetry())
       void this.#settleInBackground(due, settler.resumeFailedSettlement(due));
-    this.#options.startHeldBatches?.();
     for (let record = scheduler.startNextDelivery(); record !== undefined; record = scheduler.startNextDelivery()) {
       if (this.#batchDrain?.mayRunMessage(record.message.id) === false) this.#leaveUnackedWithoutRunning(record);
-      else void this.#deliver(record);
+      else if (this.batches === undefined) void this.#deliver(record);
+      else this.batches.add(record);
     }
+    this.batches?.startDueBatches();
 
     if (this.#isStarted) this.#requestMessage();
   }
@@ -122,7 +142,7 @@ export class ConsumerLoop {
         const { listener } = outcomeCounter;
         const startedMs = listener === undefined ? 0 : listener.onRunStarted();
         const invoked = attempt?.outcomeInsteadOfRun ?? invoke(record);
-        const result = this.#onHandlerFinished(record, isPromise(invoked) ? await invoked : invoked);
+        const result = this.onHandlerFinished(record, isPromise(invoked) ? await invoked : invoked);
         listener?.onRunEnded(startedMs);
 
         const settled = settler.settle(record, result);
@@ -171,16 +191,16 @@ export class ConsumerLoop {
     disposition: Disposition,
   ): void {
     const recorded = attempt?.recordAttemptEnd?.(disposition);
-    if (recorded === undefined) this.#releaseSlotAndComplete(record, disposition);
-    else void recorded.then(() => this.#releaseSlotAndComplete(record, disposition));
+    if (recorded === undefined) this.complete(record, disposition);
+    else void recorded.then(() => this.complete(record, disposition));
   }
 
-  #releaseSlotAndComplete(record: DeliveryRecord, disposition: Disposition): void {
-    this.#options.scheduler.releaseSlot(record);
+  complete(record: DeliveryRecord, disposition: Disposition): void {
+    if (record.hasSlot) this.#options.scheduler.releaseSlot(record);
     this.#applyDisposition(record, disposition);
   }
 
-  #onHandlerFinished(record: DeliveryRecord, result: RunResult): RunResult {
+  onHandlerFinished(record: DeliveryRecord, result: RunResult): RunResult {
     const { scheduler, limiter } = this.#options;
     if (result !== 'postponed') limiter?.onRunFinished(record);
     return scheduler.onHandlerFinished(record, result);
@@ -205,6 +225,7 @@ export class ConsumerLoop {
     receiver.stop();
     if (!scheduler.isIdle) limiter?.returnQueuedToBroker();
     for (const record of scheduler.drain()) void this.#moveToRetryTopic(record);
+    this.batches?.reviewHeldBatches();
     this.wake();
   }
 

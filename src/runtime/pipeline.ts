@@ -9,7 +9,6 @@ import type { StallRegistry } from '../reporting/stall-registry.js';
 import type { TimedCalls } from './base/timed-calls.js';
 import { ProducerBatchDrain } from './producer-batch-drain.js';
 import { ConsumerLoop } from './consumer-loop.js';
-import { StoreCallOrder } from './effects/store-call-order.js';
 import { HandlerLog } from './hooks/handler-log.js';
 import type { PluginHost } from './hooks/plugin-host.js';
 import type { OutcomeCounter } from './hooks/outcome-counter.js';
@@ -141,7 +140,7 @@ export function createPipeline(
     logger,
     wake,
   });
-  const invoker = createInvoker(state, context, scheduler);
+  const invoker = createInvoker(state, context);
   const settler = createSettler(state, context, scheduler);
   const control = subscription.prefetchControl;
   const limiter =
@@ -151,7 +150,7 @@ export function createPipeline(
       control,
       receiver,
       scheduler,
-      invoker,
+      roomInBatches: () => loop.batches?.freeCapacity ?? Infinity,
       registry,
       connections,
       pauses,
@@ -159,26 +158,35 @@ export function createPipeline(
       clock,
       wake,
     });
+  const attemptRecorder =
+    store &&
+    new AttemptRecorder({
+      store,
+      plan,
+      calls,
+      stalls: stalls.attemptStoreStalls,
+      isolationStalls: stalls.crashIsolationStalls,
+      clock,
+      logger,
+      gate: plan.batch === undefined ? gate : { mayStart: (record) => gate.mayJoinBatch(record) },
+    });
   const loop: ConsumerLoop = new ConsumerLoop({
     limiter,
     receiver,
     scheduler,
     invoke: invoker.invoke,
-    startHeldBatches: scheduler.outputOrder && (() => invoker.startDueBatches()),
+    batchServices: plan.batch && {
+      ...state,
+      limits: plan.batch,
+      scheduler,
+      invoker,
+      settler,
+      attemptRecorder,
+      telemetry,
+    },
     settler,
     outcomeCounter,
-    attemptRecorder:
-      store &&
-      new AttemptRecorder({
-        store,
-        plan,
-        calls,
-        stalls: stalls.attemptStoreStalls,
-        isolationStalls: stalls.crashIsolationStalls,
-        clock,
-        logger,
-        gate,
-      }),
+    attemptRecorder,
     startProducerBatchDrain: (deadlineMs) =>
       new ProducerBatchDrain({ plan, registry, receiver, scheduler, slots, pauses, clock, logger, wake }, deadlineMs),
     onFatal,
@@ -277,9 +285,8 @@ function createSharedState(
 function createInvoker(
   state: PipelineSharedState,
   { options, plugins, telemetry, publishers, isExtensionHandler }: RunnerContext,
-  { orderedBatches, outputOrder }: Scheduler,
 ): HandlerInvoker {
-  const { plan, outgoingPublisher, registry, pauses, outage, gate, clock, calls, logger, stalls, wake } = state;
+  const { plan, outgoingPublisher, registry, pauses, outage, clock, calls, logger, stalls, wake } = state;
   const { currentDelivery, environment } = options;
   const { random, host, processId } = environment;
   const { timeoutMs, ackTimeoutMs } = plan;
@@ -289,7 +296,6 @@ function createInvoker(
     storeStalls: stalls.idempotencyOrEffectStoreStalls,
     logger,
     processName: `${host}:${processId}`,
-    order: outputOrder !== undefined && plan.ordering === 'none' ? new StoreCallOrder() : undefined,
     random,
   };
   // The subscription pauses while abandoned runs exceed `concurrency`, so that they do not pile up.
@@ -309,19 +315,16 @@ function createInvoker(
   const warnsOfBusySlots = !isExtensionHandler && timeoutMs === undefined && ackTimeoutMs === undefined;
   const limit = (): number => outage.maxInFlight / (plan.batch?.maxMessages ?? 1);
   return new HandlerInvoker({
-    orderedBatches,
-    outputOrder,
     plan,
     plugins,
     telemetry,
-    gate,
     clock,
     logger,
     isCurrentDeliveryEnabled: currentDelivery,
     timeouts:
       timeoutMs === undefined
         ? undefined
-        : new RunTimeouts({ plan, timeoutMs, telemetry, clock, logger, trackAbandonedRun }),
+        : new RunTimeouts({ plan, publishers, timeoutMs, telemetry, clock, logger, trackAbandonedRun }),
     ackTimeouts:
       ackTimeoutMs === undefined
         ? undefined
@@ -333,6 +336,7 @@ function createInvoker(
       ...services,
       redact: plan.redact,
       audience: publishers.audience,
+      rejectedMessages: publishers.rejectedMessages,
       prepare: (message, index) => outgoingPublisher.encodeAsPreparedMessage(record, message, index),
       provenanceOf: (message, index) => outgoingPublisher.provenanceOf(record, message, index),
     }),
@@ -375,6 +379,7 @@ function createSettler(state: PipelineSharedState, context: RunnerContext, { lim
       new TransactionalSettlement({
         plan,
         transactional: plan.transactional,
+        logger,
         runner: new TransactionRunner(transport, calls),
         subscription,
         registry,

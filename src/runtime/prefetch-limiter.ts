@@ -39,7 +39,8 @@ export interface PrefetchLimiterOptions {
   readonly control: PrefetchControl;
   readonly receiver: Receiver;
   readonly scheduler: Scheduler;
-  readonly invoker: { readonly roomInBatches: number };
+  /** How many more messages fit into batches that could start now. Infinity unless this is a batch handler. */
+  readonly roomInBatches: () => number;
   readonly registry: DeliveryRegistry;
   readonly connections: TopicConnections;
   readonly pauses: { readonly stopsReceiving: boolean };
@@ -112,10 +113,10 @@ export class PrefetchLimiter implements PrefetchWorker {
 
   /** Whether the consumer loop may ask the transport for a message. */
   get mayReceive(): boolean {
-    const { gate, invoker } = this.#options;
+    const { gate, roomInBatches } = this.#options;
     if (gate.mode !== 'open') return gate.mode === 'running-leftovers' && this.#canRunQueuedBeforeDeadline();
     // A shutdown receives only the rest of its producer batches.
-    return !this.#isSlowHandler || invoker.roomInBatches > 0 || this.#shutdown !== undefined;
+    return !this.#isSlowHandler || roomInBatches() > 0 || this.#shutdown !== undefined;
   }
 
   drain(deadlineMs: number): void {
@@ -181,8 +182,8 @@ export class PrefetchLimiter implements PrefetchWorker {
 
   /** A batch handler can have room for more messages although it cannot start another batch. */
   get #freeSlots(): number {
-    const { scheduler, invoker } = this.#options;
-    return Math.min(scheduler.freeSlotCount, invoker.roomInBatches);
+    const { scheduler, roomInBatches } = this.#options;
+    return Math.min(scheduler.freeSlotCount, roomInBatches());
   }
 
   /** The worker is paused or shutting down. */

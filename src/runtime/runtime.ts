@@ -24,7 +24,7 @@ import { STANDBY_SUBSCRIPTION, isSubscriptionBusy } from './receive/standby.js';
 import { warnAboutSharedScopes } from './plan/scope-warnings.js';
 import { DependencyOutages } from './schedule/dependency-outages.js';
 import { warnAboutDestinations } from './plan/destination-warnings.js';
-import { warnAboutUnorderedCompaction } from './plan/ordering-checks.js';
+import { warnAboutTransactionalKeyOrder } from './plan/ordering-checks.js';
 import { Lifecycle, startFailedError, type RuntimeState } from './base/lifecycle.js';
 import { PluginHost } from './hooks/plugin-host.js';
 import { startPurgingExpiredKeys } from './effects/expired-key-purger.js';
@@ -189,7 +189,7 @@ export class Runtime {
     const extensionConsumes = (topic: string): boolean =>
       this.#startPlan.plans.slice(plan.plans.length).some(({ spec }) => subscribesTo(spec, topic));
     const audience = Object.assign(createEncodingContext(plan), { extensionConsumes });
-    this.#publishers = new Publishers(transport, { ...parts, audience });
+    this.#publishers = new Publishers(transport, { ...parts, clock, audience });
     const { outbox, environment } = plan.options;
     const { random } = environment;
     const shared = { transport, publishers: this.#publishers, calls: this.#calls, clock, random };
@@ -538,7 +538,7 @@ export class Runtime {
         isExtensionHandler: isInternal,
       };
       warnAboutDestinations(plan, options);
-      warnAboutUnorderedCompaction(plan, options.logger);
+      warnAboutTransactionalKeyOrder(plan, options.logger);
       return new SubscriptionRunner(plan, subscription, {
         ...shared,
         onFatal: (error) => this.#stopOnFatalError(plan.name, redactedError(error, plan.redact)),

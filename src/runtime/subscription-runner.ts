@@ -117,7 +117,7 @@ export class SubscriptionRunner {
   drain(deadlineMs: number): Promise<void> {
     this.#stopOpening.abort();
     this.#drainPromise ??= this.#pipeline.loop.drain(deadlineMs);
-    this.#pipeline.invoker.flushBatches();
+    this.#pipeline.loop.batches?.flush();
     return this.#drainPromise;
   }
 
@@ -126,6 +126,7 @@ export class SubscriptionRunner {
     this.#pipeline.loop.stopReceiving();
     this.#pipeline.limiter?.close();
     this.#pipeline.invoker.interruptAll(reason);
+    this.#pipeline.loop.batches?.interrupt();
   }
 
   /** Closes the subscription and leaves unsettled messages for redelivery. Never unsubscribes. */
@@ -139,7 +140,7 @@ export class SubscriptionRunner {
     const { outage, freezeGuard, limiter } = this.#pipeline;
     for (const part of [scheduler, stalls, invoker, settler, deliveryPause, registry, orderedNegativeAcks])
       part?.close();
-    for (const part of [outage, freezeGuard, limiter]) part?.close();
+    for (const part of [outage, freezeGuard, limiter, this.#pipeline.loop.batches]) part?.close();
     const { calls, subscription, logger } = this.#pipeline;
     const closing = `closing subscription ${this.plan.spec.subscription}`;
     await calls.run(closing, () => subscription.close()).finally(() => logger.close());
@@ -175,6 +176,7 @@ export class SubscriptionRunner {
     if (plan.ordering === 'none' && plan.concurrency === 1)
       compactedCursor?.replayAfter(registry.runningDeliveriesOf(topic));
     scheduler.connectionLost(topic);
+    this.#pipeline.loop.batches?.connectionLost(topic);
   }
 
   #updatePause(): void {

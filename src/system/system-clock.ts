@@ -40,6 +40,7 @@ class SystemTimer implements Timer {
   readonly #dueMs: number;
   readonly #callback: () => void;
   #handle: NodeJS.Timeout;
+  #keepsProcessAlive = true;
 
   constructor(delayMs: number, callback: () => void) {
     this.#dueMs = performance.now() + delayMs;
@@ -51,8 +52,14 @@ class SystemTimer implements Timer {
     clearTimeout(this.#handle);
   }
 
+  unref(): void {
+    this.#keepsProcessAlive = false;
+    this.#handle.unref();
+  }
+
   #startNodeTimeout(delayMs: number): NodeJS.Timeout {
-    return setTimeout(() => this.#onFired(), Math.min(Math.ceil(delayMs), MAX_NODE_DELAY_MS));
+    const handle = setTimeout(() => this.#onFired(), Math.min(Math.ceil(delayMs), MAX_NODE_DELAY_MS));
+    return this.#keepsProcessAlive ? handle : handle.unref();
   }
 
   /** Node may fire up to a millisecond early, and long delays come in pieces: never run before the due time. */

@@ -9,6 +9,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   'src/runtime': [
     'status',
     'explain',
+    'batch',
     'receive',
     'schedule',
     'invoke',

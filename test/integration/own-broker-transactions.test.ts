@@ -17,6 +17,7 @@ import { runOnRealBroker, wireHarness } from '../conformance/real-broker-harness
 import { testWithBroker } from '../support/servers/real-pulsar/integration-test.js';
 import type { RealPulsar } from '../support/servers/real-pulsar/real-pulsar.js';
 import { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
+import { deferred } from '../../src/core/base/waits.js';
 
 // A broker starts within seconds; on an overloaded machine within minutes.
 const PATIENT = { timeout: 300_000 };
@@ -353,3 +354,67 @@ test.for([
     expect(texts(await receive(plain, 1))).toEqual(['aborted']);
   },
 );
+
+describe('a transactional handler with partition ordering', PATIENT, () => {
+  /** Publishes the numbers 0 to 5 for workers that forward them. */
+  async function pipeline(broker: RealPulsar, name: string, maxMessages: number) {
+    const [source, out] = [topic<number>(name), topic<number>(`${name}-out`)];
+    const world = await connected(broker);
+    const results = await world.read(out.name);
+    await (await world.read(name, { type: 'exclusive' })).close();
+    const publisher = await world.client.publisher(name, { batching: false });
+    for (let n = 0; n < 6; n++) await publisher.publish(message(`${n}`));
+    const handler = defineHandler({
+      name,
+      source,
+      subscription: 's',
+      type: 'failover',
+      ordering: 'partition',
+      transactional: { timeoutMs: 4_000 },
+      batch: { maxMessages, maxMessagesPerKey: maxMessages },
+      handle: (deliveries) => deliveries.map(({ payload }) => success(out.message(payload))),
+    });
+    const start = async (transport = wire({ serviceUrl: broker.serviceUrl })) =>
+      closedAfterTest(await Runtime.start({ transport, handlers: [handler], logger: SILENT }));
+    return { ...world, results, start };
+  }
+
+  test.for([1, 2])('keeps the order if a worker dies before it commits %i inputs', async (size, { broker }) => {
+    await using world = await pipeline(broker, `crash-order-${size}`, size);
+    const transport = wire({ serviceUrl: broker.serviceUrl });
+    const begin = transport.newTransaction.bind(transport);
+    let commits = 0;
+    const died = deferred();
+    transport.newTransaction = async (options) => {
+      const transaction = await begin(options);
+      const commit = transaction.commit.bind(transaction);
+      transaction.commit = () => {
+        if (++commits < 2) return commit();
+        transport.destroy();
+        died.resolve();
+        return Promise.reject(new Error('the worker is dead'));
+      };
+      return transaction;
+    };
+    await world.start(transport);
+    await died.promise;
+    await world.start();
+
+    expect(texts(await receive(world.results, 6, 60_000)).join('')).toBe('012345');
+    await nothing(world.results);
+  });
+
+  test("does not acknowledge past an input that another worker's transaction withholds", async ({ broker }) => {
+    await using world = await pipeline(broker, 'withheld-input', 2);
+    const other = await world.read('withheld-input', { type: 'exclusive' });
+    const [first] = await receive(other, 1);
+    const transaction = await world.client.newTransaction();
+    await other.acknowledge([first!.id], { transaction });
+    await other.close();
+    await world.start();
+    expect(texts(await receive(world.results, 5, 60_000)).join('')).toBe('12345');
+    await transaction.abort();
+
+    expect(texts(await receive(world.results, 1, 60_000))).toEqual(['0']);
+  });
+});

@@ -18,6 +18,7 @@ export interface ExtendedChannel extends TopicChannel {
   /** See `Subscription`. Does nothing while it is disconnected, because the broker redelivers everything anyway. */
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void;
   fetchBacklogExtent(): Promise<BacklogExtent>;
+  fetchMarkDeletePosition(): Promise<Pick<MessageId, 'ledgerId' | 'entryId'> | undefined>;
 }
 
 export abstract class ExtendedSubscription extends MultiTopicSubscription<ExtendedChannel> {
@@ -50,6 +51,11 @@ export abstract class ExtendedSubscription extends MultiTopicSubscription<Extend
     const returnedByChannel = this.#groupSkippingRemovedTopics(returned);
     for (const channel of new Set([...nackedByChannel.keys(), ...returnedByChannel.keys()]))
       channel.negativeAcknowledgeOrdered(nackedByChannel.get(channel) ?? [], returnedByChannel.get(channel) ?? []);
+  }
+
+  /** The entry of a topic or partition up to which everything is acknowledged. */
+  async markDeletePosition(topic: string): Promise<Pick<MessageId, 'ledgerId' | 'entryId'> | undefined> {
+    return this.channels.get(topic)?.fetchMarkDeletePosition();
   }
 
   /** The last message and the number of unacknowledged entries of each topic or partition. */

@@ -2,8 +2,6 @@
 import { catchIfPromise, describeValue } from '../../core/base/errors.js';
 import { withoutUndefined } from '../../core/base/options.js';
 import { copyProperties, isValidProperties, type MessageProperties } from '../../core/message/properties.js';
-import type { OutgoingMessage } from '../../core/message/topic.js';
-import { isWorkflowEvent, workflowOfEventTopic } from '../../core/records/workflow-codec.js';
 import type { Creation, Plugin } from '../../ports/plugin.js';
 import { isPromiseLike } from './payload.js';
 
@@ -33,15 +31,13 @@ export class CreationHooks {
     return new CreationHooks([...first.#plugins, ...others]);
   }
 
-  /** Adds properties to a message, or search attributes if it starts a workflow. */
-  applyToMessage(outgoing: OutgoingMessage, parentProperties?: MessageProperties): OutgoingMessage {
-    const { topic, payload, options } = outgoing;
-    const workflow = workflowOfEventTopic(topic.name);
-    if (workflow !== undefined && isWorkflowEvent(topic.name, payload))
-      return { ...outgoing, payload: this.applyToEvent(workflow, payload, parentProperties) };
-    const given = options.properties ?? {};
-    const properties = this.#run({ kind: 'message', name: topic.name, properties: given, parentProperties });
-    return { ...outgoing, options: { ...options, properties } };
+  /** Returns the properties of a message for the topic `name`, including those that the hooks add. */
+  applyToMessage(
+    name: string,
+    given: MessageProperties | undefined,
+    parentProperties?: MessageProperties,
+  ): MessageProperties {
+    return this.#run({ kind: 'message', name, properties: given ?? {}, parentProperties });
   }
 
   /** Adds search attributes to a start. Returns other events unchanged, and leaves invalid ones to validation. */

@@ -1,15 +1,18 @@
-// Validates and encodes outgoing messages. Invalid messages are rejected before anything is sent.
+// Builds an outgoing message in two steps, whatever its route. A snapshot validates and encodes it once. Stamping then adds
+// the ids, the `onCreate` values and the encryption.
 import { isPromise } from '../../core/base/is-promise.js';
-import { describeValue } from '../../core/base/errors.js';
+import { describeValue, catchIfPromise } from '../../core/base/errors.js';
 import type { EncodedMessage, MessageOptions } from '../../core/message/message.js';
 import { copyKey, copyToOwnBuffer } from '../../core/message/copy-bytes.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { copyProperties, propertyProblems, type MessageProperties } from '../../core/message/properties.js';
 import type { Clock } from '../../ports/clock.js';
-import type { EncodedPayload } from '../../core/message/codec.js';
+import { type EncodedPayload, jsonCodec } from '../../core/message/codec.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import { encodePayload, publishRefusedError, type EncodingContext } from './payload-encoder.js';
+import { andThen } from './payload.js';
+import { encodeEventPayload, isWorkflowEvent, workflowOfEventTopic } from '../../core/records/workflow-codec.js';
 
 const OPTION_NAMES = [
   'key',
@@ -32,6 +35,15 @@ export interface MessageCorrelationIds {
   readonly parentProperties?: MessageProperties | undefined;
 }
 
+/** A valid message that later changes to the caller's objects cannot affect. */
+export interface MessageSnapshot {
+  readonly topic: OutgoingMessage['topic'];
+  readonly options: MessageOptions;
+  /** A promise if the schema is asynchronous. */
+  readonly content: EncodedPayload | Promise<EncodedPayload>;
+  readonly isWorkflowEvent: boolean;
+}
+
 /** @throws PulseworkError PUBLISH_REFUSED when the payload or an option is wrong. */
 export async function encodeMessage(
   outgoing: OutgoingMessage,
@@ -49,21 +61,83 @@ export function encodeMessageSyncIfPossible(
   provenance: MessageCorrelationIds = {},
   audience?: EncodingContext,
 ): EncodedMessage | Promise<EncodedMessage> {
-  const problems = optionProblems(given.options);
-  if (problems.length > 0) throw publishRefusedError(given.topic.name, problems.join('; '));
-  const outgoing = audience?.creationHooks?.applyToMessage(given, provenance.parentProperties) ?? given;
-  const payload = encodePayload(outgoing, audience);
-  if (isPromise(payload)) return payload.then((bytes) => toEncodedMessage(bytes, outgoing, clock, provenance));
-  return toEncodedMessage(payload, outgoing, clock, provenance);
+  return stampMessage(snapshotMessage(given, audience), clock, provenance, audience);
+}
+
+/** @throws PulseworkError PUBLISH_REFUSED when the payload or an option is wrong. */
+export function snapshotMessage(outgoing: OutgoingMessage, audience: EncodingContext | undefined): MessageSnapshot {
+  const { topic, payload } = outgoing;
+  const options = snapshotOptions(outgoing);
+  const content = encodePayload(outgoing, audience);
+  // If a hook throws, this promise is never awaited.
+  catchIfPromise(content);
+  return { topic, options, content, isWorkflowEvent: isWorkflowEvent(topic.name, payload) };
+}
+
+/** Adds the parts that depend on when and where the message is sent. @throws the error of an `onCreate` hook */
+export function stampMessage(
+  snapshot: MessageSnapshot,
+  clock: Clock,
+  provenance: MessageCorrelationIds,
+  audience: EncodingContext | undefined,
+): EncodedMessage | Promise<EncodedMessage> {
+  const { topic, options, isWorkflowEvent: isEvent } = snapshot;
+  const { parentProperties } = provenance;
+  const created = isEvent
+    ? undefined
+    : audience?.creationHooks?.applyToMessage(topic.name, options.properties, parentProperties);
+  const properties = copyProperties(created ?? options.properties);
+  const content = isEvent ? stampEvent(snapshot, parentProperties, audience) : snapshot.content;
+  if (isPromise(content))
+    return content.then((bytes) => toEncodedMessage(bytes, snapshot, properties, clock, provenance));
+  return toEncodedMessage(content, snapshot, properties, clock, provenance);
+}
+
+/** A workflow event has its `onCreate` values and its encryption in the payload. */
+function stampEvent(
+  snapshot: MessageSnapshot,
+  parentProperties: MessageProperties | undefined,
+  audience: EncodingContext | undefined,
+): MessageSnapshot['content'] {
+  const { topic, options, content } = snapshot;
+  const { creationHooks, workflowCodec } = audience ?? {};
+  if (creationHooks === undefined && workflowCodec === undefined) return content;
+  if (isPromise(content))
+    return content.then((late) => stampEvent({ ...snapshot, content: late }, parentProperties, audience));
+  const given: unknown = content.payload && jsonCodec.decode(content.payload);
+  if (!isWorkflowEvent(topic.name, given)) return content;
+  const event =
+    creationHooks?.applyToEvent(workflowOfEventTopic(topic.name) ?? topic.name, given, parentProperties) ?? given;
+  // The topic's schema also limits the attributes that a hook adds.
+  const checked = event === given ? content : encodePayload({ topic, options, payload: event }, audience);
+  return workflowCodec === undefined
+    ? checked
+    : andThen(checked, () => ({ payload: encodeEventPayload(event, workflowCodec) }));
+}
+
+function snapshotOptions({ topic, options }: OutgoingMessage): MessageOptions {
+  if (isEmptyOrOnlyStringKey(options)) return { key: options.key };
+  const problems = optionProblems(options);
+  if (problems.length > 0) throw publishRefusedError(topic.name, problems.join('; '));
+  const { key, orderingKey, properties, eventTime, deliverAt, deliverAfterMs, correlationId } = options;
+  return {
+    key: copyKey(key),
+    orderingKey: orderingKey && copyToOwnBuffer(orderingKey),
+    properties: properties && copyProperties(properties),
+    eventTime: eventTime && new Date(eventTime),
+    deliverAt: deliverAt && new Date(deliverAt),
+    deliverAfterMs,
+    correlationId,
+  };
 }
 
 function toEncodedMessage(
   { payload, key }: EncodedPayload,
-  { topic, options }: OutgoingMessage,
+  { topic, options }: MessageSnapshot,
+  properties: Record<string, string>,
   clock: Clock,
   provenance: MessageCorrelationIds,
 ): EncodedMessage {
-  const properties = copyProperties(options.properties);
   // Properties that are forwarded from a retry letter must not describe the new payload.
   if (SCHEMA_PROPERTY in properties) Reflect.deleteProperty(properties, SCHEMA_PROPERTY);
   const correlationId = options.correlationId ?? provenance.correlationId;
@@ -75,7 +149,7 @@ function toEncodedMessage(
     schema: topic.codec.pulsar?.schema,
     producer: topic.producer,
     key: copyKey(key ?? options.key),
-    orderingKey: options.orderingKey && copyToOwnBuffer(options.orderingKey),
+    orderingKey: options.orderingKey,
     properties,
     eventTimeMs: options.eventTime?.getTime(),
     deliverAtMs:
@@ -92,7 +166,6 @@ function isEmptyOrOnlyStringKey(options: unknown): boolean {
 }
 
 function optionProblems(options: MessageOptions): readonly string[] {
-  if (isEmptyOrOnlyStringKey(options)) return [];
   const check = new OptionChecker();
   const given: unknown = options;
   if (!check.object('options', given)) return check.problems;

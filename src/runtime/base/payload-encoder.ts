@@ -1,6 +1,5 @@
 // Validates and encodes an outgoing payload, and checks that it can be read back.
 import { isPromise } from '../../core/base/is-promise.js';
-import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { bytesCodec, encodeIntoPooledBuffer, textCodec, type EncodedPayload } from '../../core/message/codec.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
@@ -16,6 +15,7 @@ import {
   decodePayload,
   type PayloadReader,
 } from './payload.js';
+import type { StandardSchemaV1 } from '@standard-schema/spec';
 
 /** The runtime on whose behalf a message is encoded. */
 export interface EncodingContext {
@@ -62,8 +62,9 @@ function encodeValidated(
       `payload does not match its schema: ${formatValidationIssues(result.issues)}`,
     );
   const value = topic.encode === 'output' ? result.value : outgoing.payload;
+  // Stamping applies the workflow codec.
   if (audience?.workflowCodec !== undefined && isWorkflowEvent(topic.name, value))
-    return { payload: encodeEventPayload(value, audience.workflowCodec) };
+    return { payload: encodeEventPayload(value, undefined) };
   const encoded = encode(outgoing, value);
   const changes = topic.codec.writesPlainJson === true ? findLossyConversions(value) : undefined;
   // Ignore changes to fields that the validator strips.

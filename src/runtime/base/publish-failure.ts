@@ -118,3 +118,19 @@ function exceedsMaxDeliveryDelay(error: TransportError, message: EncodedMessage 
     /NotAllowedError$|delivery delay/.test(error.message)
   );
 }
+
+/** Of several failures, one that a retry cannot fix comes first. */
+export function worstFailure(results: readonly (PublishFailure | undefined)[]): PublishFailure | undefined {
+  const failures = results.filter((result) => result !== undefined);
+  return failures.find((failure) => !isOutage(failure)) ?? failures[0];
+}
+
+/** Whether other topics may work. A backlog quota has no code of its own, and may be only the cause of a timeout. */
+export function concernsOneTopic(error: Error): boolean {
+  return (
+    isPermanentError(error) ||
+    [error, causeOf(error)].some(
+      (one) => isError(one) && /ProducerBlockedQuotaExceeded|backlog quota/i.test(one.message),
+    )
+  );
+}

@@ -64,6 +64,22 @@ export class TimedCalls {
     });
   }
 
+  /** Reports slow user code as a stall for as long as it runs, without a timeout. */
+  watch<T>(what: string, running: Promise<T>, dependency: string, topic: string): Promise<T> {
+    if (this.#closed) return running;
+    let error: Error | undefined;
+    const deadline = this.#slowCallDeadlines.add(() => {
+      error = new Error(`${what} has not received a response from ${dependency}`);
+      this.#slowCallReporter.addWaiter(error, { name: what, error, dependency, topic });
+    });
+    return running.finally(() => {
+      deadline.remove();
+      if (error === undefined) return;
+      this.#slowCallReporter.removeWaiter(error);
+      this.#slowCallReporter.clear(what);
+    });
+  }
+
   /** Like `run`, for a call that returns a resource. If the resource arrives after the timeout, it goes to `release`. */
   acquire<T>(
     what: string,

@@ -23,7 +23,7 @@ import {
   fromRecordedOutcome,
   toRecordedOutcome,
   type FinalOutcome,
-  type PreEncodedMessage,
+  PreEncodedMessage,
 } from '../../core/records/recorded-outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ClaimAnswer, IdempotencyStore } from '../../ports/idempotency-store.js';
@@ -34,7 +34,7 @@ import type { OperationStalls } from '../../ports/operation-stalls.js';
 import type { TimedCalls } from '../base/timed-calls.js';
 import { buildIdempotencyKey } from './idempotency-key.js';
 import { rescopeIdempotencyStore } from './stable-scope.js';
-import type { StoreCallOrder } from './store-call-order.js';
+import type { EncodedMessage } from '../../core/message/message.js';
 
 export interface IdempotentOptions<P = unknown> {
   /**
@@ -64,8 +64,6 @@ export interface IdempotentOptions<P = unknown> {
 
 /** Services that the runtime provides to each run. */
 export interface IdempotencyContext {
-  /** Only for a batch handler with `concurrency: 1` and no `ordering`. */
-  readonly order?: StoreCallOrder | undefined;
   readonly clock: Clock;
   /** Applies a timeout to store calls. */
   readonly calls: Pick<TimedCalls, 'run' | 'acquire'>;
@@ -79,6 +77,8 @@ export interface IdempotencyContext {
   readonly processName: string;
   /** A number in [0, 1). */
   readonly random: () => number;
+  /** The outgoing messages that the broker has rejected. */
+  readonly rejectedMessages?: { has(message: EncodedMessage): boolean } | undefined;
   /** Encodes an outgoing message and assigns its id. @throws PulseworkError PUBLISH_REFUSED */
   readonly prepare: (message: OutgoingMessage, index: number) => Promise<PreEncodedMessage>;
   /** Returns the ids that link an outgoing message to its delivery. @throws PulseworkError PUBLISH_REFUSED */
@@ -214,8 +214,7 @@ export class Idempotency<P = unknown> {
     const key = buildIdempotencyKey('idempotent()', this.#options, delivery);
     let claim = new IdempotencyKeyLease(key, delivery, this.#options, context);
     context.run.limit(false);
-    const claiming = claim.acquire().catch(toError);
-    let answer = await (context.order?.keepClaim(claiming) ?? claiming);
+    let answer = await claim.acquire().catch(toError);
     // A redrive must not replay the poison outcome behind its dead letter, so each one has a key of its own.
     for (
       let redrive = 1;
@@ -223,6 +222,11 @@ export class Idempotency<P = unknown> {
       redrive++
     ) {
       claim = new IdempotencyKeyLease(`${key}\tredrive ${redrive}`, delivery, this.#options, context);
+      answer = await claim.acquire().catch(toError);
+    }
+    // Replaying an output that the broker rejects would fail every attempt, even after the handler is fixed.
+    for (let rejection = 1; hasRejectedOutput(answer, context); rejection++) {
+      claim = new IdempotencyKeyLease(`${key}\trejected ${rejection}`, delivery, this.#options, context);
       answer = await claim.acquire().catch(toError);
     }
     // An unreadable record concerns only its own key.
@@ -239,8 +243,7 @@ export class Idempotency<P = unknown> {
         await claim.release();
         return outcome;
       }
-      const recording = recordOutcome(claim, outcome, context);
-      return await (context.order?.keepRecord(recording, context.run, delivery.signal) ?? recording);
+      return await recordOutcome(claim, outcome, context);
     } catch (error) {
       await claim.release();
       throw error;
@@ -252,6 +255,17 @@ export class Idempotency<P = unknown> {
 
 function hasRecordedPoisonOutcome(answer: ClaimAnswer | Error): boolean {
   return !isError(answer) && answer.kind === 'recorded' && answer.outcome.kind === 'poison';
+}
+
+function hasRejectedOutput(answer: ClaimAnswer | Error, { rejectedMessages }: IdempotencyContext): boolean {
+  if (isError(answer) || answer.kind !== 'recorded') return false;
+  const outcome = fromRecordedOutcome(answer.outcome);
+  return (
+    outcome.kind === 'success' &&
+    outcome.messages.some(
+      (output) => output instanceof PreEncodedMessage && rejectedMessages?.has(output.message) === true,
+    )
+  );
 }
 
 function outcomeForDuplicate(answer: Exclude<ClaimAnswer, { readonly kind: 'claimed' }>): Outcome {

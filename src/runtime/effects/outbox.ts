@@ -15,8 +15,8 @@ import type { Plugin } from '../../ports/plugin.js';
 import type { Telemetry } from '../../ports/telemetry.js';
 import { consoleLogger } from '../../system/console-logger.js';
 import { CreationHooks } from '../base/creation-hooks.js';
-import { replaceForwardedId } from '../base/forwarded-ids.js';
-import { encodeMessageSyncIfPossible, type MessageCorrelationIds } from '../base/message-encoder.js';
+import { linkToHandledMessage } from '../base/forwarded-ids.js';
+import { type MessageSnapshot, snapshotMessage, stampMessage } from '../base/message-encoder.js';
 import { observeWithoutRuntime, observerByOutboxStore } from './outbox-observers.js';
 import { transactionContextOf } from './transaction-context.js';
 import { encodingContextByOutbox, type EncodingContext } from '../base/payload-encoder.js';
@@ -38,7 +38,7 @@ export interface RefusedMessage {
 const DEFAULT_LIST_LIMIT = 100;
 
 /** A prepared message stays an ordinary one, so that a handler can also return it. */
-const encodedByPreparedMessage: WeakMap<OutgoingMessage, EncodedMessage> = new WeakMap();
+const snapshotByPreparedMessage: WeakMap<OutgoingMessage, MessageSnapshot> = new WeakMap();
 
 /**
  * A transactional outbox. Create one with `postgresOutbox()`, `sqliteOutbox()` or `memoryOutbox()`, and pass it to a
@@ -86,12 +86,9 @@ export abstract class Outbox<Tx = never> {
    */
   async prepare(message: OutgoingMessage): Promise<OutgoingMessage> {
     checkTopicName(message);
-    const context = this.#encodingContextFor(message, undefined);
-    // The hooks run in `add`, which knows the handler.
-    const audience = context && { ...context, creationHooks: undefined };
-    const encoded = await encodeMessageSyncIfPossible(message, this.#clock, {}, audience);
+    const snapshot = snapshotMessage(message, this.#encodingContextFor(message, undefined));
     const prepared = { ...message };
-    encodedByPreparedMessage.set(prepared, encoded);
+    snapshotByPreparedMessage.set(prepared, { ...snapshot, content: await snapshot.content });
     return prepared;
   }
 
@@ -125,14 +122,13 @@ export abstract class Outbox<Tx = never> {
       checkTopicName(message);
       const { topic, replyTo } = message;
       const recordOf = (encoded: EncodedMessage): OutboxRecord => {
-        const identified = origin === undefined ? replaceForwardedId(topic.name, encoded) : encoded;
+        const identified = origin === undefined ? linkToHandledMessage(topic.name, encoded) : encoded;
         return encodeOutboxRecord(topic.name, withTraceContext(identified, context), replyTo, this.#clock.now());
       };
       const provenance = origin?.nextCorrelationIds(message) ?? {};
       const audience = this.#encodingContextFor(message, origin?.encodingContext);
-      const prepared = changesEventPayload(message, audience) ? undefined : encodedByPreparedMessage.get(message);
-      if (prepared !== undefined) return recordOf(this.#completePrepared(message, prepared, provenance, audience));
-      const encoded = encodeMessageSyncIfPossible(message, this.#clock, provenance, audience);
+      const snapshot = snapshotByPreparedMessage.get(message) ?? snapshotMessage(message, audience);
+      const encoded = stampMessage(snapshot, this.#clock, provenance, audience);
       if (!isPromise(encoded)) return recordOf(encoded);
       // If a later message throws, this promise is never awaited.
       catchIfPromise(encoded);
@@ -147,21 +143,6 @@ export abstract class Outbox<Tx = never> {
     const opened = this.#openedContext;
     if (context === undefined || opened?.creationHooks === undefined) return context ?? opened;
     return { ...context, creationHooks: opened.creationHooks.after(context.creationHooks) };
-  }
-
-  /** Applies the parts of a prepared message that depend on when and where it is added. */
-  #completePrepared(
-    message: OutgoingMessage,
-    prepared: EncodedMessage,
-    provenance: MessageCorrelationIds,
-    audience: EncodingContext | undefined,
-  ): EncodedMessage {
-    const given = { ...message, options: { properties: prepared.properties } };
-    const created = audience?.creationHooks?.applyToMessage(given, provenance.parentProperties);
-    const properties = created?.options.properties ?? prepared.properties;
-    const { deliverAfterMs } = message.options;
-    const deliverAtMs = deliverAfterMs === undefined ? prepared.deliverAtMs : this.#clock.now() + deliverAfterMs;
-    return withCorrelationIds({ ...prepared, properties, deliverAtMs }, provenance);
   }
 
   #usePlugins(plugins: readonly Plugin[]): void {
@@ -236,11 +217,6 @@ function isEventMessage({ topic, payload }: OutgoingMessage): boolean {
   return isWorkflowEvent(topic.name, payload);
 }
 
-/** Hooks and a workflow codec change the payload of an event, so a prepared one must be encoded again. */
-function changesEventPayload(message: OutgoingMessage, context: EncodingContext | undefined): boolean {
-  return (context?.creationHooks ?? context?.workflowCodec) !== undefined && isEventMessage(message);
-}
-
 /** Also true for an array of messages. */
 function isMessage(value: unknown): boolean {
   if (Array.isArray(value)) return isMessage(value[0]);
@@ -251,22 +227,6 @@ function isMessage(value: unknown): boolean {
 function withTraceContext(message: EncodedMessage, context: MessageProperties | undefined): EncodedMessage {
   if (context === undefined || Object.hasOwn(message.properties, 'traceparent')) return message;
   return { ...message, properties: { ...context, ...message.properties } };
-}
-
-function withCorrelationIds(message: EncodedMessage, own: MessageCorrelationIds): EncodedMessage {
-  const { messageId, correlationId, causationId } = own;
-  const { properties } = message;
-  return {
-    ...message,
-    properties: {
-      ...properties,
-      ...(messageId !== undefined && { 'pulsework-message-id': messageId }),
-      ...(correlationId !== undefined && {
-        'pulsework-correlation-id': properties['pulsework-correlation-id'] ?? correlationId,
-      }),
-      ...(causationId !== undefined && { 'pulsework-causation-id': causationId }),
-    },
-  };
 }
 
 /** Rejects an invalid name while the caller can still see the error. @throws PulseworkError PUBLISH_REFUSED */

@@ -8,7 +8,6 @@ import type { AttemptRecord, AttemptStore } from '../../ports/attempt-store.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OperationStalls } from '../../ports/operation-stalls.js';
-import { ResultOrder } from '../base/result-order.js';
 import type { TimedCalls } from '../base/timed-calls.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
@@ -45,16 +44,10 @@ export interface AttemptStartDecision {
 export class AttemptRecorder {
   readonly #options: AttemptRecorderOptions;
   readonly #crashSuspectGate: CrashIsolationGate;
-  /** Only for a batch handler with `concurrency: 1`, whose deliveries use the store together and must stay in order. */
-  readonly #readOrder: ResultOrder | undefined;
-  readonly #writeOrder: ResultOrder | undefined;
 
   constructor(options: AttemptRecorderOptions) {
     this.#options = options;
     this.#crashSuspectGate = crashIsolationGateOf(options.store);
-    if (options.plan.batch === undefined || options.plan.concurrency > 1) return;
-    this.#readOrder = new ResultOrder();
-    this.#writeOrder = new ResultOrder();
   }
 
   /** Resolves once no suspect is running and the attempt is recorded. */
@@ -64,11 +57,9 @@ export class AttemptRecorder {
     let known: AttemptRecord | undefined;
     try {
       const found = store.find(key);
-      const reading = isPromise(found)
-        ? this.#options.calls.run('reading an attempt', () => found, STORE_DESCRIPTION)
+      known = isPromise(found)
+        ? await this.#options.calls.run('reading an attempt', () => found, STORE_DESCRIPTION)
         : found;
-      const inTurn = this.#readOrder?.keep(reading) ?? reading;
-      known = isPromise(inTurn) ? await inTurn : inTurn;
       this.#options.stalls.clear('find');
     } catch (error) {
       return this.#onStoreFailed(record, 'find', error);
@@ -136,12 +127,11 @@ export class AttemptRecorder {
       return { postponement: POSTPONED_DISPOSITION };
     }
     try {
-      const writing = calls.run(
+      await calls.run(
         'recording an attempt',
         () => store.begin(key, { attempt: record.attempt, alone }),
         STORE_DESCRIPTION,
       );
-      await (this.#writeOrder?.keep(writing) ?? writing);
       stalls.clear('begin');
     } catch (error) {
       permit.release();

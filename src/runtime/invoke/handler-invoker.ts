@@ -1,9 +1,8 @@
 // The third stage of the pipeline. Decodes a message and runs the plugins and the handler. Errors, timeouts, undecodable
 // payloads and invalid return values all become an Outcome. Optional features are composed once, in the constructor.
 import { isPromise } from '../../core/base/is-promise.js';
-import type { KeyGroupPosition } from '../state/key-group-position.js';
 import { toError } from '../../core/base/errors.js';
-import type { BatchHandlerFunction, BatchLimits } from '../../core/handler/batch-handler.js';
+import type { BatchHandlerFunction } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { HandlerFunction } from '../../core/handler/handler-definition.js';
 import { defer, retry, undecodableOutcome, type Outcome } from '../../core/outcome/outcome.js';
@@ -19,15 +18,14 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { RunResult } from '../state/disposition.js';
 import type { AckTimeouts } from './ack-timeouts.js';
-import { BatchCollector } from './batch-collector.js';
 import type { StuckSlotDetector } from './stuck-slot-detector.js';
-import { HandlerRun, HandlerDelivery } from './handler-run.js';
+import { HandlerRun, HandlerDelivery, type RequestCall } from './handler-run.js';
 import { OutcomeRules } from './outcome-rules.js';
 import type { RunTimeouts } from './run-timeouts.js';
 import { PayloadDecoder } from './payload-decoder.js';
 
 /** Returns a promise only if the schema, a plugin or the handler does. */
-export type InvokeHandler = (record: DeliveryRecord) => RunResult | Promise<RunResult>;
+export type InvokeHandler = (record: DeliveryRecord, requestCall?: RequestCall) => RunResult | Promise<RunResult>;
 
 /** Calls user code, which may return or throw anything. */
 type HandleDelivery = (delivery: Delivery) => unknown;
@@ -50,34 +48,12 @@ export interface HandlerInvokerOptions {
   readonly logger: Logger;
   /** Returns the services that `idempotent` or `effects` needs for one delivery. */
   readonly idempotencyContextOf: (record: DeliveryRecord) => IdempotencyContext;
-  readonly gate: { mayJoinBatch(record: DeliveryRecord): boolean };
-  /** Undefined unless a batch handler has `ordering`. */
-  readonly orderedBatches: BatchOrder | undefined;
-  /** Undefined unless a batch handler has `concurrency: 1`. */
-  readonly outputOrder: OutputOrder | undefined;
-}
-
-/** See `BatchOutputOrder`. */
-interface OutputOrder {
-  readonly holdsNextCall: boolean;
-  readonly postponesNextCall: boolean;
-  onCallStarted(records: readonly DeliveryRecord[]): void;
-  release(record: DeliveryRecord): void;
-}
-
-/** See `OrderedBatches`. */
-interface BatchOrder {
-  onMessageQueued: () => void;
-  shouldFlushBatchNow(record: DeliveryRecord): boolean;
-  groupPositionOf(record: DeliveryRecord): KeyGroupPosition | undefined;
-  awaitResultInKeyOrder(record: DeliveryRecord, result: RunResult | Promise<RunResult>): RunResult | Promise<RunResult>;
 }
 
 export class HandlerInvoker {
   readonly invoke: InvokeHandler;
   readonly #options: HandlerInvokerOptions;
-  readonly #outcomeRules: OutcomeRules;
-  readonly #batchCollector: BatchCollector | undefined;
+  readonly outcomeRules: OutcomeRules;
   /** Undefined for a batch handler, whose slots are occupied by whole batches. */
   readonly #stuckSlotDetector: StuckSlotDetector | undefined;
   /** Asynchronous runs in progress. Reusing array positions is much cheaper than adding to and deleting from a Set. */
@@ -89,14 +65,13 @@ export class HandlerInvoker {
     const { plan, plugins, telemetry, timeouts, ackTimeouts } = options;
     const guard = plan.idempotent ?? plan.effects;
     this.#options = options;
-    this.#outcomeRules = new OutcomeRules(plan);
-    this.#batchCollector = plan.batch && createBatchCollector(plan.batch, this.#outcomeRules, options);
+    this.outcomeRules = new OutcomeRules(plan);
     this.#stuckSlotDetector = plan.batch === undefined ? options.stuckSlotDetector : undefined;
 
     const decoder = new PayloadDecoder(plan, options.logger, plugins.payloadRestorerFor(plan.name, plan.plugins));
 
     // From the innermost layer to the outermost.
-    const innermost = handlerOrBatchJoiner(options, this.#batchCollector, decoder);
+    const innermost = handlerOrBatchJoiner(plan, decoder);
     let handle: HandleDelivery = plugins.wrapHandler(innermost, plan.plugins);
     if (options.isCurrentDeliveryEnabled) handle = withDeliveryContext(handle);
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
@@ -105,12 +80,11 @@ export class HandlerInvoker {
     let step: InvocationStage = this.#withOutcomeRules(call);
     if (timeouts !== undefined) step = withTimeout(step, timeouts);
     if (ackTimeouts !== undefined) step = withTimeout(step, ackTimeouts);
-    if (plan.batch !== undefined)
-      step = withKeyOrder(withBatchTiming(withBatchSplitOnTimeout(step, plan.policy), options), options);
+    if (plan.batch !== undefined) step = withBatchTiming(withBatchSplitOnTimeout(step, plan.policy), options);
 
-    this.invoke = (record) => {
+    this.invoke = (record, requestCall) => {
       this.#lastRunStartedMs = record.startedMs;
-      return step(record, new HandlerRun());
+      return step(record, new HandlerRun(requestCall));
     };
   }
 
@@ -119,29 +93,27 @@ export class HandlerInvoker {
     return this.#lastRunStartedMs;
   }
 
-  /** How many more messages fit into batches that could start now. Infinity unless this is a batch handler. */
-  get roomInBatches(): number {
-    return this.#batchCollector?.freeCapacity ?? Infinity;
-  }
-
-  /** Starts partial batches without waiting for more messages. */
-  flushBatches(): void {
-    this.#batchCollector?.flush();
-  }
-
-  /** Starts the batches that `outputOrder` no longer holds. */
-  startDueBatches(): void {
-    this.#batchCollector?.startDueBatches();
+  /** The handler may reorder `deliveries`. */
+  async callBatchHandler(deliveries: Delivery[]): Promise<unknown> {
+    const { plan, telemetry, stuckSlotDetector, isCurrentDeliveryEnabled } = this.#options;
+    const handle = plan.handle as BatchHandlerFunction<unknown>;
+    const records = deliveries.map((delivery) => HandlerDelivery.recordAndRunOf(delivery).record);
+    const call = (): Promise<unknown> => telemetry.aroundBatch(plan, records, async () => handle(deliveries));
+    stuckSlotDetector?.onRunStarted();
+    try {
+      // A batch must not inherit the context of the delivery that triggered it.
+      return await (isCurrentDeliveryEnabled ? withCurrentDelivery(undefined, call) : call());
+    } finally {
+      stuckSlotDetector?.onRunEnded();
+    }
   }
 
   /** Aborts the signal of every running handler with `reason`. */
   interruptAll(reason: Error): void {
     for (const run of this.#activeRuns) run?.interrupt(reason);
-    this.#batchCollector?.interrupt(reason);
   }
 
   close(): void {
-    this.#batchCollector?.close();
     this.#options.timeouts?.close();
     this.#options.ackTimeouts?.close();
     this.#options.stuckSlotDetector?.close();
@@ -149,13 +121,13 @@ export class HandlerInvoker {
 
   /** Outcomes from error rules are recorded too. A run that is interrupted before completing its work is not. */
   #withIdempotency(handle: HandleDelivery, guard: Idempotency | Effects): HandleDelivery {
-    const ruled = (error: Error): Outcome | undefined => this.#outcomeRules.matchErrorRule(error);
+    const ruled = (error: Error): Outcome | undefined => this.outcomeRules.matchErrorRule(error);
     return (delivery) => {
       const { record, run } = HandlerDelivery.recordAndRunOf(delivery);
       const work = async (): Promise<Outcome> => {
         let outcome: Outcome;
         try {
-          outcome = this.#outcomeRules.fromResult(await handle(delivery));
+          outcome = this.outcomeRules.fromResult(await handle(delivery));
         } catch (error) {
           outcome = this.#outcomeOfError(run, error);
         }
@@ -170,9 +142,9 @@ export class HandlerInvoker {
     return (record, run) => {
       try {
         const result = call(record, run);
-        return isPromiseLike(result) ? this.#awaitOutcome(run, result) : this.#outcomeRules.fromResult(result);
+        return isPromiseLike(result) ? this.#awaitOutcome(run, result) : this.outcomeRules.fromResult(result);
       } catch (error) {
-        return this.#outcomeRules.fromError(error);
+        return this.outcomeRules.fromError(error);
       }
     };
   }
@@ -201,7 +173,7 @@ export class HandlerInvoker {
   /** Reading a result can run user code, such as a getter. */
   #outcomeOfResult(run: HandlerRun, result: unknown): Outcome {
     try {
-      return this.#outcomeRules.fromResult(result);
+      return this.outcomeRules.fromResult(result);
     } catch (error) {
       return this.#outcomeOfError(run, error);
     }
@@ -209,7 +181,7 @@ export class HandlerInvoker {
 
   /** Error rules do not apply to an interrupted run. */
   #outcomeOfError(run: HandlerRun, error: unknown): Outcome {
-    return run.interruption === undefined ? this.#outcomeRules.fromError(error) : retry(toError(error));
+    return run.interruption === undefined ? this.outcomeRules.fromError(error) : retry(toError(error));
   }
 }
 
@@ -280,71 +252,16 @@ function withBatchTiming(step: InvocationStage, { plan, telemetry, clock }: Hand
   };
 }
 
-function withKeyOrder(step: InvocationStage, { orderedBatches }: HandlerInvokerOptions): InvocationStage {
-  if (orderedBatches === undefined) return step;
-  return (record, run) => {
-    const position = orderedBatches.groupPositionOf(record);
-    if (position !== undefined) run.onBatchWaitChange((collecting) => void (position.isAwaitingBatch = collecting));
-    return orderedBatches.awaitResultInKeyOrder(record, step(record, run));
-  };
-}
-
-function createBatchCollector(
-  limits: BatchLimits,
-  rules: OutcomeRules,
-  options: HandlerInvokerOptions,
-): BatchCollector {
-  const { plan, telemetry, gate, orderedBatches, outputOrder, stuckSlotDetector, clock, logger } = options;
-  const collector = new BatchCollector({
-    handlerName: plan.name,
-    handle: plan.handle as BatchHandlerFunction<never>,
-    limits,
-    concurrency: plan.concurrency,
-    isHeld: outputOrder && (() => outputOrder.holdsNextCall),
-    mayStart: (delivery) =>
-      outputOrder?.postponesNextCall !== true && gate.mayJoinBatch(HandlerDelivery.recordAndRunOf(delivery).record),
-    shouldStartEarly:
-      orderedBatches &&
-      ((delivery) => orderedBatches.shouldFlushBatchNow(HandlerDelivery.recordAndRunOf(delivery).record)),
-    outcomeOfError: (error) => rules.fromError(error),
-    onSplit: (delivery) => {
-      const { record } = HandlerDelivery.recordAndRunOf(delivery);
-      telemetry.dropped(record.observer);
-      record.observe(undefined);
-      outputOrder?.release(record);
-    },
-    wrapBatchCall: (deliveries, run) => {
-      const records = deliveries.map((delivery) => HandlerDelivery.recordAndRunOf(delivery).record);
-      outputOrder?.onCallStarted(records);
-      const runs = (): Promise<unknown> => telemetry.aroundBatch(plan, records, run);
-      // A batch must not inherit the context of the delivery that triggered it.
-      return options.isCurrentDeliveryEnabled ? withCurrentDelivery(undefined, runs) : runs();
-    },
-    stuckSlotDetector,
-    clock,
-    logger,
-  });
-  if (orderedBatches !== undefined) orderedBatches.onMessageQueued = () => collector.scheduleEarlyStartCheck();
-  return collector;
-}
-
-/** Calls the handler or joins a batch. */
-function handlerOrBatchJoiner(
-  { plan, orderedBatches }: HandlerInvokerOptions,
-  batches: BatchCollector | undefined,
-  decoder: PayloadDecoder,
-): HandlerFunction<unknown> {
-  if (batches === undefined) return plan.handle as HandlerFunction<unknown>;
-  return (delivery) => {
-    const { record, run } = HandlerDelivery.recordAndRunOf(delivery);
-    return batches.addToBatch({
-      delivery,
-      run,
-      payloadBytes: decoder.payloadBytesOf(record, run),
-      maxBatchSize: record.maxBatchSize,
-      keyOrderPosition: orderedBatches?.groupPositionOf(record),
+/** Calls the handler, or waits for the call of the run's batch. */
+function handlerOrBatchJoiner(plan: HandlerPlan, decoder: PayloadDecoder): HandlerFunction<unknown> {
+  if (plan.batch === undefined) return plan.handle as HandlerFunction<unknown>;
+  return (delivery) =>
+    new Promise<Outcome>((resolve, reject) => {
+      const { record, run } = HandlerDelivery.recordAndRunOf(delivery);
+      if (run.interruption !== undefined) throw run.interruption;
+      run.markAwaitingBatch();
+      run.requestCall?.({ delivery, run, payloadBytes: decoder.payloadBytesOf(record, run), resolve, reject });
     });
-  };
 }
 
 /** Completed work counts even if the run was interrupted. */

@@ -10,6 +10,7 @@ import { copyUnlessFrozen, type MessageProperties } from '../../core/message/pro
 import { originSegmentOf, originalIdOf } from '../../core/message/origin.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
 
 /** The call that several runs share. */
 export interface BatchRun {
@@ -18,7 +19,20 @@ export interface BatchRun {
   abandon(): boolean;
 }
 
+/** A delivery that has passed the plugins and waits for a call of its batch handler. */
+export interface CallRequest {
+  readonly delivery: Delivery;
+  readonly run: HandlerRun;
+  readonly payloadBytes: number;
+  readonly resolve: (outcome: Outcome) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+export type RequestCall = (request: CallRequest) => void;
+
 export class HandlerRun {
+  /** Undefined unless the run belongs to a batch. */
+  readonly requestCall: RequestCall | undefined;
   #abortController: AbortController | undefined;
   #interruptReason: Error | undefined;
   #phase: 'reading' | 'collecting' | 'running' | 'ended' = 'reading';
@@ -26,6 +40,10 @@ export class HandlerRun {
   #isTimeoutActive = true;
   #onTimeoutChange: ((isTimeoutActive: boolean) => void) | undefined;
   #onBatchWaitChange: ((collecting: boolean) => void) | undefined;
+
+  constructor(requestCall?: RequestCall) {
+    this.requestCall = requestCall;
+  }
 
   get signal(): AbortSignal {
     this.#abortController ??= new AbortController();
@@ -40,11 +58,6 @@ export class HandlerRun {
 
   isInterruptedBy(code: ErrorCode): boolean {
     return this.#interruptReason instanceof PulseworkError && this.#interruptReason.code === code;
-  }
-
-  /** Whether it waits for its batch to start. */
-  get isAwaitingBatch(): boolean {
-    return this.#phase === 'collecting';
   }
 
   /** Number of deliveries in its latest handler call. */
@@ -103,11 +116,8 @@ export class HandlerRun {
   }
 
   /** Postpones the run. @returns the error that plugins receive. */
-  postpone(): Error {
-    const reason = new PulseworkError(
-      'DELIVERY_PUT_OFF',
-      'the delivery was postponed because the subscription is paused or disconnected',
-    );
+  postpone(cause = 'the subscription is paused or disconnected, or an earlier message must run first'): Error {
+    const reason = new PulseworkError('DELIVERY_PUT_OFF', `the delivery was postponed because ${cause}`);
     this.interrupt(reason);
     return reason;
   }

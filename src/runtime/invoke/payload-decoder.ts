@@ -2,7 +2,6 @@
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
 import { findByOrigin } from '../../core/message/origin.js';
-import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Logger } from '../../ports/logger.js';
 import { DecodeFailure, andThen, decodePayload, type PayloadReader } from '../base/payload.js';
 import {
@@ -13,15 +12,12 @@ import {
 import type { RestorePayload } from '../hooks/receive-hooks.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import { DecodingOrder } from './decoding-order.js';
 import { HandlerDelivery, type HandlerRun } from './handler-run.js';
 
 export class PayloadDecoder {
   readonly #plan: HandlerPlan;
   readonly #logger: Logger;
   readonly #restorePayload: RestorePayload | undefined;
-  /** Only for batches on Exclusive and Failover, which have an order without `ordering`. */
-  readonly #order: DecodingOrder | undefined;
   #restoredBytesByRun: WeakMap<HandlerRun, number> | undefined;
   #hasWarnedOfRoundedIntegers = false;
 
@@ -29,14 +25,15 @@ export class PayloadDecoder {
     this.#restorePayload = restorePayload;
     this.#plan = plan;
     this.#logger = logger;
-    const isInArrivalOrder = plan.ordering === 'none' && !supportsIndividualRedelivery(plan.spec.type);
-    this.#order = plan.batch !== undefined && isInArrivalOrder ? new DecodingOrder() : undefined;
   }
 
   /** Returns a DecodeFailure or the input of `createDelivery`. Returns a promise only if a plugin or the validator does. */
   decode(record: DeliveryRecord, run: HandlerRun): unknown {
-    const decoding = this.#startDecoding(record, run);
-    return this.#order === undefined ? decoding : this.#order.keep(run, decoding);
+    const { message } = record;
+    if (message.unreadable !== undefined) return new DecodeFailure(message.unreadable);
+    if (this.#restorePayload === undefined)
+      return this.#checkSize(message) ?? decodePayload(message, this.#readerFor(record));
+    return this.#checkSize(message) ?? this.#restoreAndDecode(record, run, this.#restorePayload);
   }
 
   /** The size of the payload that was decoded. */
@@ -54,14 +51,6 @@ export class PayloadDecoder {
       this.#logger.warn(`an integer above 2^53 lost digits; ${LOSSLESS_CODEC_HINT}`, fields);
     }
     return delivery;
-  }
-
-  #startDecoding(record: DeliveryRecord, run: HandlerRun): unknown {
-    const { message } = record;
-    if (message.unreadable !== undefined) return new DecodeFailure(message.unreadable);
-    if (this.#restorePayload === undefined)
-      return this.#checkSize(message) ?? decodePayload(message, this.#readerFor(record));
-    return this.#checkSize(message) ?? this.#restoreAndDecode(record, run, this.#restorePayload);
   }
 
   #restoreAndDecode(record: DeliveryRecord, run: HandlerRun, restorePayload: RestorePayload): unknown {

@@ -1,6 +1,6 @@
 // Applies `timeoutMs` to handler runs, and abandons a run that ignores its signal for `abandonAfterMs`.
 import { PulseworkError } from '../../core/base/errors.js';
-import { retry } from '../../core/outcome/outcome.js';
+import { retry, type Outcome, dependencyDown } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { FixedDurationTimeouts, type Deadline } from '../base/fixed-duration-timeouts.js';
@@ -9,10 +9,13 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { RunResult } from '../state/disposition.js';
 import type { HandlerRun } from './handler-run.js';
+import type { Publishers } from '../publish/publishers.js';
+import { findOutageCause, tagErrorAsOutage } from '../base/publish-failure.js';
 
 export interface RunTimeoutsOptions {
   readonly plan: Pick<HandlerPlan, 'name' | 'abandonAfterMs'>;
   readonly timeoutMs: number;
+  readonly publishers: Pick<Publishers, 'pendingCalls'>;
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -38,14 +41,16 @@ export class RunTimeouts {
   applyTimeout(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
     return new Promise((resolve) => {
       let deadline: Deadline | undefined;
+      let stalledTopic: string | undefined;
       const abandon = (): void => {
         record.abandonRun(running);
         if (run.abandon()) this.#reportAbandoned(record, this.#options.trackAbandonedRun(running));
-        resolve(retry(this.#timeoutError()));
+        resolve(this.#timeoutOutcome(stalledTopic ?? this.#topicStalledDuring(record)));
       };
       const expired = (): void => {
         // A run interrupted by shutdown does not time out.
         if (run.interruption !== undefined) return;
+        stalledTopic = this.#topicStalledDuring(record);
         run.interrupt(this.#timeoutError());
         deadline = this.#abandonDeadlines.add(abandon);
       };
@@ -56,8 +61,11 @@ export class RunTimeouts {
       if (run.isTimeoutActive) deadline = this.#timeouts.add(expired);
       void running.then((result) => {
         deadline?.remove();
-        const isLate = run.isInterruptedBy('HANDLER_TIMED_OUT') && !isRetryWithTimeoutError(result);
-        resolve(isLate ? retry(this.#timeoutError()) : result);
+        if (!run.isInterruptedBy('HANDLER_TIMED_OUT')) return resolve(result);
+        const error = typeof result === 'object' && result.kind === 'retry' ? result.failure.error : undefined;
+        // A run that ends without an error got its receipt, so the topic was only slow.
+        const topic = error && (stalledTopic ?? findOutageCause(error)?.topic);
+        resolve(topic === undefined && isRetryWithTimeoutError(result) ? result : this.#timeoutOutcome(topic));
       });
     });
   }
@@ -75,6 +83,22 @@ export class RunTimeouts {
       timeoutMs,
       abandoned,
     });
+  }
+
+  /** A publish does not name its caller, so this finds one that began during the run and has used half of its timeout. */
+  #topicStalledDuring(record: DeliveryRecord): string | undefined {
+    const { publishers, timeoutMs, clock } = this.#options;
+    for (const { topic, startedMs } of publishers.pendingCalls)
+      if (startedMs >= record.startedMs && clock.now() - startedMs >= timeoutMs / 2) return topic;
+    return undefined;
+  }
+
+  /** A timeout that an unavailable topic caused uses no attempt. */
+  #timeoutOutcome(stalledTopic: string | undefined): Outcome {
+    const error = this.#timeoutError();
+    if (stalledTopic === undefined) return retry(error);
+    tagErrorAsOutage({ kind: 'transient', error, topic: stalledTopic });
+    return dependencyDown(stalledTopic, { scope: 'key', reason: error });
   }
 
   #timeoutError(): PulseworkError {

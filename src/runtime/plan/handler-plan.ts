@@ -139,6 +139,8 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     concurrency,
     batch,
     maxInFlight,
+    // An older value of a compacted key must not be applied last.
+    ordering: spec.readCompacted === true && options.ordering === 'none' && concurrency > 1 ? 'key' : options.ordering,
     brokerMayKeepOrder: usesOrderedNegativeAck(spec, context.capabilities),
     policy: resolveRedeliveryPolicy(options.redelivery, resolveRedeliveryPolicy(context.redelivery)),
     abandonAfterMs: options.abandonAfterMs ?? options.timeoutMs ?? 0,

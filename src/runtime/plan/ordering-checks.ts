@@ -30,11 +30,12 @@ export function checkOrdering(
   checkOrderedNegativeAck(options, transport, check);
 }
 
-/** Only a warning, because a handler can be correct without an order, for example if it compares `position`. */
-export function warnAboutUnorderedCompaction(plan: HandlerPlan, logger: Logger): void {
-  if (plan.spec.readCompacted !== true || plan.ordering !== 'none' || plan.concurrency === 1) return;
+/** Only a cumulative acknowledgement keeps order through a crash, and it cannot cover a single key. */
+export function warnAboutTransactionalKeyOrder(plan: HandlerPlan, logger: Logger): void {
+  if (plan.transactional === undefined || plan.definition.options.ordering !== 'key') return;
+  const alternative = plan.spec.type === 'key-shared' ? '' : ', or "ordering: partition"';
   logger.warn(
-    'with "readCompacted" and "concurrency" above 1, an older value of a key can be processed last; set "ordering: key"',
+    `with "transactional", a crash can break the order of a key; use "effects" with an outbox${alternative}`,
     { handler: plan.name },
   );
 }

@@ -25,7 +25,12 @@ export class RowRejected extends Error {
 /** Permanent errors when opening a producer. */
 const PERMANENT_TOPIC_ERRORS: readonly string[] = ['TOPIC_TERMINATED', 'TOPIC_NAME_INVALID'];
 
+/** A row is rejected if the plugins still fail for it this long after they have accepted another row of its topic. */
+const PLUGIN_FAILURE_LIMIT_MS = 60_000;
+
 export class OutboxSender {
+  /** For each row that the plugins fail for, when they first accepted another row instead. */
+  readonly #pluginFailures: Map<ClaimedRow, { othersPassedMs?: number }> = new Map();
   readonly #deps: OutboxSenderDependencies;
   readonly #outboxId: string;
   readonly #producersByTopic: Map<string, OutboxProducers> = new Map();
@@ -52,9 +57,13 @@ export class OutboxSender {
     const topic = this.#topicOf(row, hasFullTopicName);
     const lane = slot === undefined ? `${outboxBaseProducerIndex(row)}` : `${outboxBaseProducerIndex(row)}-${slot}`;
     let cache: ProducerCache | undefined;
+    const progress = { hasPassedPlugins: false };
+    // A row that was already in flight when another one failed says nothing about the plugins.
+    const earlierFailures = [...this.#pluginFailures].filter(([failed]) => failed.topic === row.topic);
     const producer: OwnProducer = {
       sequenceId: row.number,
       withProducer: (route, send, notOpened) => {
+        progress.hasPassedPlugins = true;
         const producerName = this.#producerName(lane, topic, route.topic);
         // The lanes share the topic, and each sends one message at a time.
         const producerOptions = { ...route.producerOptions, producerName, accessMode: undefined, batching: undefined };
@@ -69,8 +78,14 @@ export class OutboxSender {
     };
     const pending = { kind: 'message', topic, message, isRelayed: true, receipt: undefined } as const;
     const failure = await this.#deps.publishers.publishThrough(producer, pending);
-    if (failure === undefined) return;
+    if (failure === undefined) {
+      this.#pluginFailures.delete(row);
+      for (const [, earlier] of earlierFailures) earlier.othersPassedMs ??= this.#deps.clock.elapsedMs();
+      return;
+    }
     const { kind, error } = failure;
+    if (!progress.hasPassedPlugins) throw this.#failsAloneInPlugins(row) ? rowRejectedError(error) : error;
+    this.#pluginFailures.delete(row);
     const isRejected = cache === undefined ? isPermanentTopicError(error) : isPermanent(failure);
     throw kind !== 'user-code' && (isRejected || isRowSchemaRejection(error, message.schema))
       ? rowRejectedError(error)
@@ -80,6 +95,15 @@ export class OutboxSender {
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#producersByTopic.values()].map((producers) => producers.close()));
+  }
+
+  /** Tells a bad row from an outage of something that a plugin needs, which must not need manual intervention. */
+  #failsAloneInPlugins(row: ClaimedRow): boolean {
+    const failure = this.#pluginFailures.get(row) ?? {};
+    const failsAlone = this.#deps.clock.elapsedMs() - (failure.othersPassedMs ?? Infinity) >= PLUGIN_FAILURE_LIMIT_MS;
+    if (failsAlone) this.#pluginFailures.delete(row);
+    else this.#pluginFailures.set(row, failure);
+    return failsAlone;
   }
 
   /** A plugin may send the rows of several topics to one. Their lanes overtake each other, so they must not share a name. */

@@ -1,4 +1,4 @@
-// Opens producers on first use, shares them, and replaces a producer that the broker has rejected.
+// Opens producers on first use, shares them, closes idle ones, and replaces a producer that the broker has rejected.
 import { evictOldest } from '../../core/base/bounded.js';
 import { TransportError, catchIfPromise, isClosedError } from '../../core/base/errors.js';
 import type { ProducerOptions } from '../../core/message/producer-options.js';
@@ -7,6 +7,9 @@ import { describeUnsupportedOptions } from '../base/client-options.js';
 import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
 import type { TimedCalls } from '../base/timed-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
+import { minutes } from '../../core/base/options.js';
+import { Alarm, type Timers } from '../../core/base/timers.js';
+import type { Clock } from '../../ports/clock.js';
 
 /** Selects a producer. Routes with equal values share one. */
 export interface ProducerRoute {
@@ -23,10 +26,13 @@ interface CachedProducer {
   publisher: Publisher | undefined;
   /** Callers of `withProducer` that wait for `openPromise`. A later caller must not overtake them. */
   waitingCallerCount: number;
+  wasUsedSinceSweep: boolean;
 }
 
 /** Topic names can be generated at run time. */
 const MAX_RECENT_ROUTES = 10_000;
+/** A broker cannot delete an inactive topic while it has a producer. */
+const IDLE_SWEEP_INTERVAL_MS = minutes(10);
 
 export class ProducerCache {
   readonly #transport: Transport;
@@ -40,8 +46,11 @@ export class ProducerCache {
   readonly #exclusiveProducers: WeakSet<Publisher> = new WeakSet();
   /** Short stand-ins for schema definitions, which would make keys slow to compare. */
   readonly #schemaIdByIdentity: Map<string, number> = new Map();
+  readonly #idleSweep: Alarm | undefined;
 
-  constructor(transport: Transport, calls: TimedCalls) {
+  /** @param clock omit it if the caller closes idle producers itself. */
+  constructor(transport: Transport, calls: TimedCalls, clock?: Clock) {
+    this.#idleSweep = clock && new Alarm(backgroundTimers(clock), () => this.#closeIdleProducers());
     this.#transport = transport;
     this.#calls = calls;
   }
@@ -57,6 +66,7 @@ export class ProducerCache {
   ): Promise<T> {
     const key = this.#cacheKeyOf(route);
     const cached = this.#producersByKey.get(key) ?? this.#openAndCache(route, key);
+    cached.wasUsedSinceSweep = true;
     if (cached.publisher !== undefined && cached.waitingCallerCount === 0) return send(cached.publisher);
     cached.waitingCallerCount++;
     return cached.openPromise.then((publisher) => {
@@ -75,12 +85,28 @@ export class ProducerCache {
     // Reopening would take the topic back from the producer that fenced this one.
     const isFenced = error instanceof TransportError && error.code === 'PRODUCER_FENCED';
     if (isFenced && this.#exclusiveProducers.has(publisher)) return;
+    this.#evict(key, publisher);
+  }
+
+  #closeIdleProducers(): void {
+    // Closing would let another process take the producer's name or its exclusive access.
+    const reserved = new Set(this.#exclusiveKeyByTopic.values());
+    for (const [key, cached] of this.#producersByKey) {
+      if (reserved.has(key)) continue;
+      if (cached.publisher !== undefined && !cached.wasUsedSinceSweep) this.#evict(key, cached.publisher);
+      else this.#idleSweep?.ensureSet(IDLE_SWEEP_INTERVAL_MS);
+      cached.wasUsedSinceSweep = false;
+    }
+  }
+
+  #evict(key: string, publisher: Publisher): void {
     this.#keyByProducer.delete(publisher);
     this.#producersByKey.delete(key);
     catchIfPromise(this.#closeProducer(publisher));
   }
 
   async close(): Promise<void> {
+    this.#idleSweep?.close();
     await Promise.allSettled(
       [...this.#producersByKey.values()].map(async ({ openPromise }) => this.#closeProducer(await openPromise)),
     );
@@ -104,7 +130,13 @@ export class ProducerCache {
       undefined,
       topic,
     );
-    const cached: CachedProducer = { openPromise: opening, publisher: undefined, waitingCallerCount: 0 };
+    const cached: CachedProducer = {
+      openPromise: opening,
+      publisher: undefined,
+      waitingCallerCount: 0,
+      wasUsedSinceSweep: true,
+    };
+    this.#idleSweep?.ensureSet(IDLE_SWEEP_INTERVAL_MS);
     this.#producersByKey.set(key, cached);
     opening.then(
       (publisher) => {
@@ -178,4 +210,15 @@ function hasSameProducerSettings(a: ProducerRoute, b: ProducerRoute): boolean {
   return (
     a.producerOptions === b.producerOptions && a.schema === b.schema && a.initialSubscription === b.initialSubscription
   );
+}
+
+/** A script that only publishes to the embedded broker must be able to exit. */
+function backgroundTimers(clock: Clock): Timers {
+  return {
+    setTimer(delayMs, run) {
+      const timer = clock.setTimer(delayMs, run);
+      timer.unref?.();
+      return timer;
+    },
+  };
 }

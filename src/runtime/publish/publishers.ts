@@ -6,7 +6,6 @@ import { copyMessage } from '../../core/message/copy-bytes.js';
 import { estimateMessageBytes } from '../../core/message/message-bytes.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
-import { effectiveOrderingKey } from '../../core/message/message-key.js';
 import { isNonPersistentTopic } from '../../core/message/topic-name.js';
 import type { PublishRequest } from '../../ports/plugin.js';
 import type { RunObserver } from '../../ports/telemetry.js';
@@ -20,19 +19,23 @@ import type { TimedCalls } from '../base/timed-calls.js';
 import { ProducerCache } from './producer-cache.js';
 import {
   exceedsTopicSizeLimit,
-  isOutage,
   classifyPublishFailure,
   type PublishFailure,
+  worstFailure,
 } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { EncodingContext } from '../base/payload-encoder.js';
 import { createSchemaRegistry } from '../base/schema-registry.js';
+import type { Clock } from '../../ports/clock.js';
+import { forgetReceiptsBehindFailures, splitIntoRounds } from './send-rounds.js';
+import { RejectedMessages } from './rejected-messages.js';
 
 /** Topic names can be generated at run time. */
 const MAX_TOPICS_WITH_OWN_SIZE_LIMIT = 10_000;
 
 export interface PublishersDependencies {
   readonly calls: TimedCalls;
+  readonly clock: Clock;
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
   readonly audience?: EncodingContext | undefined;
@@ -53,6 +56,9 @@ export class Publishers {
   readonly audience: EncodingContext | undefined;
   /** The transport's schema lookup, with the call timeout. */
   readonly registry: Pick<Transport, 'schemaOf'>;
+  /** The calls of `TopicPublisher.publish` that wait for the broker. */
+  readonly pendingCalls: Set<{ readonly topic: string; readonly startedMs: number }> = new Set();
+  readonly rejectedMessages: RejectedMessages = new RejectedMessages();
   readonly #transport: Transport;
   readonly #calls: TimedCalls;
   readonly #plugins: PluginHost;
@@ -68,7 +74,7 @@ export class Publishers {
     this.#calls = deps.calls;
     this.#plugins = deps.plugins;
     this.#telemetry = deps.telemetry;
-    this.#producers = new ProducerCache(transport, deps.calls);
+    this.#producers = new ProducerCache(transport, deps.calls, deps.clock);
   }
 
   /**
@@ -84,11 +90,25 @@ export class Publishers {
     const [first] = publishes;
     if (publishes.length === 1 && first !== undefined && first.receipt === undefined)
       return this.#publish(first, observer, where);
-    return this.#publishInGroups(
-      publishes.filter((publish) => publish.receipt === undefined),
-      observer,
-      where,
-    );
+    return this.publishInOrder([publishes], observer, where);
+  }
+
+  /** Like `publishAll`, for the messages of consecutive outcomes. */
+  async publishInOrder(
+    outputs: readonly (readonly PendingPublish[])[],
+    observer: RunObserver | undefined,
+    where?: InTransaction,
+  ): Promise<PublishFailure | undefined> {
+    for (const round of splitIntoRounds(outputs, {
+      hasPlugins: this.hasPlugins,
+      isTransactional: where !== undefined,
+    })) {
+      const failure = worstFailure(await Promise.all(round.map((publish) => this.#publish(publish, observer, where))));
+      if (failure === undefined) continue;
+      forgetReceiptsBehindFailures(round);
+      return failure;
+    }
+    return undefined;
   }
 
   /** Publishes one message without plugins, which must not delay or change a dead letter or a retry letter. */
@@ -125,27 +145,6 @@ export class Publishers {
     return this.#producers.close();
   }
 
-  async #publishInGroups(
-    publishes: PendingPublish[],
-    observer: RunObserver | undefined,
-    where: InTransaction | undefined,
-  ): Promise<PublishFailure | undefined> {
-    for (const group of this.#splitIntoSendGroups(publishes, where)) {
-      const results = await Promise.all(group.map((publish) => this.#publish(publish, observer, where)));
-      const failures = results.filter((result) => result !== undefined);
-      if (failures.length > 0) return failures.find((failure) => !isOutage(failure)) ?? failures[0];
-    }
-    return undefined;
-  }
-
-  /** The messages of a group are sent together, once the previous group is stored. */
-  #splitIntoSendGroups(publishes: PendingPublish[], where: InTransaction | undefined): PendingPublish[][] {
-    // A plugin may delay one message longer than the next.
-    if (this.#plugins.wrapsPublish) return publishes.map((publish) => [publish]);
-    // A transaction fails as a whole, so no message can overtake a failed one.
-    return where !== undefined ? [publishes] : splitAtRepeatedKeys(publishes);
-  }
-
   #publish(
     publish: PendingPublish,
     observer: RunObserver | undefined,
@@ -156,8 +155,23 @@ export class Publishers {
       : this.#send(publish, publish, observer, where);
   }
 
+  /** A slow plugin is a stall. Only the send has a timeout, because a long upload would otherwise never succeed. */
+  #publishWithPlugins(
+    publish: PendingPublish,
+    deliver: (request: PublishRequest) => Promise<PublishFailure | undefined>,
+  ): Promise<PublishFailure | undefined> {
+    if (!this.hasPlugins) return this.#runPlugins(publish, deliver);
+    const { topic } = publish;
+    return this.#calls.watch(
+      `publishing to ${topic}`,
+      this.#runPlugins(publish, deliver),
+      'an aroundPublish plugin or the broker',
+      topic,
+    );
+  }
+
   /** The message must not count as sent if a plugin skips `next`, does not await it or swallows its error. */
-  async #publishWithPlugins(
+  async #runPlugins(
     publish: PendingPublish,
     deliver: (request: PublishRequest) => Promise<PublishFailure | undefined>,
   ): Promise<PublishFailure | undefined> {
@@ -179,7 +193,9 @@ export class Publishers {
       await sending;
       return undefined;
     } catch (error) {
-      return failure !== undefined && error === failure.error ? failure : { kind: 'user-code', error: toError(error) };
+      return failure !== undefined && error === failure.error
+        ? failure
+        : { kind: 'user-code', error: toError(error), topic: publish.topic };
     }
   }
 
@@ -235,11 +251,13 @@ export class Publishers {
     return this.#calls.run(`publishing to ${topic}`, send, undefined, topic).then(
       (receipt) => {
         publish.receipt = receipt;
+        this.rejectedMessages.delete(publish.message);
         this.#telemetry.published(observed, receipt);
         return undefined;
       },
       (error: unknown) => {
         const failure = classifyPublishFailure(error, topic, message);
+        if (failure.kind === 'message-rejected') this.rejectedMessages.add(publish.message);
         this.#telemetry.failed(observed?.observer, failure.error);
         (ownProducer ?? this.#producers).evictIfUnusable(publisher, failure);
         return isBatched && exceedsTopicSizeLimit(failure)
@@ -276,30 +294,4 @@ function withProducerSettingsOf(original: EncodedMessage, request: PublishReques
   const { producer = original.producer, schema = original.schema } = message;
   if (producer === message.producer && schema === message.schema) return request;
   return { ...request, message: { ...message, producer, schema } };
-}
-
-/** Messages for which this is equal must be stored in order. Undefined without a key. */
-export function topicAndKeyOf({ topic, message }: PendingPublish): string | undefined {
-  const key = effectiveOrderingKey(message);
-  return key === undefined ? undefined : `${topic} ${key}`;
-}
-
-/** If two messages with the same topic and key were in flight together, the second could be stored while the first fails. */
-function splitAtRepeatedKeys(publishes: readonly PendingPublish[]): PendingPublish[][] {
-  let group: PendingPublish[] = [];
-  const groups = [group];
-  const seen = new Set<string>();
-  for (const publish of publishes) {
-    const topicAndKey = topicAndKeyOf(publish);
-    if (topicAndKey !== undefined) {
-      if (seen.has(topicAndKey)) {
-        group = [];
-        groups.push(group);
-        seen.clear();
-      }
-      seen.add(topicAndKey);
-    }
-    group.push(publish);
-  }
-  return groups;
 }

@@ -6,7 +6,7 @@ import type { MessageId } from '../../core/message/message-id.js';
 import { isTopic, type Topic } from '../../core/message/topic.js';
 import type { Clock } from '../../ports/clock.js';
 import type { InTransaction } from '../../ports/transaction.js';
-import { replaceForwardedId } from '../base/forwarded-ids.js';
+import { linkToHandledMessage } from '../base/forwarded-ids.js';
 import { encodeMessageSyncIfPossible } from '../base/message-encoder.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 import { tagErrorAsOutage, type PublishFailure } from '../base/publish-failure.js';
@@ -48,14 +48,21 @@ export function createTopicPublisher<In>(
         {},
         parts.publishers.audience,
       );
-      const message = replaceForwardedId(name, isPromise(encoded) ? await encoded : encoded);
+      const message = linkToHandledMessage(name, isPromise(encoded) ? await encoded : encoded);
       const pending: PendingPublish = {
         kind: 'message',
         topic: name,
         message,
         receipt: undefined,
       };
-      const failure = await parts.publishers.publishAll([pending], undefined, parts.where);
+      const call = { topic: name, startedMs: parts.clock.now() };
+      parts.publishers.pendingCalls.add(call);
+      let failure: PublishFailure | undefined;
+      try {
+        failure = await parts.publishers.publishAll([pending], undefined, parts.where);
+      } finally {
+        parts.publishers.pendingCalls.delete(call);
+      }
       if (failure === undefined) return pending.receipt as MessageId;
       throw toPublishError(name, failure);
     },

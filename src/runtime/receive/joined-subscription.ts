@@ -190,6 +190,10 @@ export class JoinedSubscription implements Subscription {
     return this.#subscriptionOf(id).subscription.acknowledgeCumulative(id, where);
   }
 
+  async markDeletePosition(topic: string): Promise<Pick<MessageId, 'ledgerId' | 'entryId'> | undefined> {
+    return this.#source.subscription.markDeletePosition?.(topic);
+  }
+
   redeliver(ids: readonly MessageId[]): Promise<void> {
     if (this.#parts.length === 1) return this.#source.subscription.redeliver(ids);
     return this.#forEachSubscription(ids, (subscription, partIds) => subscription.redeliver(partIds));

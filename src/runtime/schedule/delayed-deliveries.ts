@@ -17,6 +17,8 @@ export class DelayedDeliveries {
   readonly #waitingCountByBatch: EntryMap<number> = new EntryMap();
   /** Only for records whose outgoing messages wait with them. */
   readonly #outputBytesByRecord: Map<DeliveryRecord, number> = new Map();
+  /** Records whose batch times their retry. They only count towards the limits. */
+  readonly #bytesByHeldRecord: Map<DeliveryRecord, number> = new Map();
   #unackedBatchMessageCount = 0;
   #totalPayloadBytes = 0;
 
@@ -27,7 +29,7 @@ export class DelayedDeliveries {
   }
 
   get size(): number {
-    return this.#timerByRecord.size;
+    return this.#timerByRecord.size + this.#bytesByHeldRecord.size;
   }
 
   /** Number of records that wait only for their delivery time. */
@@ -74,6 +76,13 @@ export class DelayedDeliveries {
     if (outputBytes > 0) this.#outputBytesByRecord.set(record, outputBytes);
     this.#totalPayloadBytes += record.payloadBytes + outputBytes;
     this.#adjustBatchWaitingCount(record.message.id, 1);
+  }
+
+  setHeldByBatch(record: DeliveryRecord, isHeld: boolean): void {
+    const bytes = isHeld ? record.payloadBytes + (record.pending?.outputBytes ?? 0) : 0;
+    this.#totalPayloadBytes += bytes - (this.#bytesByHeldRecord.get(record) ?? 0);
+    if (isHeld) this.#bytesByHeldRecord.set(record, bytes);
+    else this.#bytesByHeldRecord.delete(record);
   }
 
   /** Ends the wait of a record early. */

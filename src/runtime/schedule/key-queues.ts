@@ -2,6 +2,7 @@
 import { effectiveOrderingKey, orderingKeyAsString } from '../../core/message/message-key.js';
 import type { Ordering } from '../../core/message/subscription-spec.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
+import { compareMessageIds } from '../../core/message/message-id.js';
 
 /** A queue counts as full until it drops below this fraction, to avoid pausing and resuming for each message. */
 const QUEUE_LOW_WATERMARK_RATIO = 0.9;
@@ -123,7 +124,11 @@ export class KeyQueues {
   requeueAtFront(record: DeliveryRecord): void {
     const key = this.keyOf(record) ?? '';
     const waiting = this.#waitingRecordsByKey.get(key) ?? [];
-    waiting.unshift(record);
+    // After a disconnect, copies of earlier messages may have arrived in the meantime.
+    const { id } = record.message;
+    const isEarlier = ({ message }: DeliveryRecord): boolean =>
+      message.id.topic === id.topic && compareMessageIds(message.id, id) < 0;
+    waiting.splice(waiting.findLastIndex(isEarlier) + 1, 0, record);
     this.#updateWaitingCounters(record, 1);
     this.#updateFullKeySets(key, waiting.length);
   }

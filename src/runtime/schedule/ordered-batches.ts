@@ -1,32 +1,19 @@
 // Combines `ordering` with a batch handler. With `batch.maxMessagesPerKey`, the head of a key queue and the messages behind
-// it run as a *group*. A member reaches the handler only after its predecessor, and its result counts only if the
-// predecessor's did. The other members return to the key queue without using an attempt.
-import { deferred, type Deferred } from '../../core/base/waits.js';
+// it run as a *group*. A group belongs to one batch, and its unsettled members return to the key queue together.
 import type { BatchLimits } from '../../core/handler/batch-handler.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
-import type { Disposition, RunResult } from '../state/disposition.js';
-import { KeyGroupPosition } from '../state/key-group-position.js';
+import type { Disposition } from '../state/disposition.js';
 import type { TopicConnections } from '../state/topic-connections.js';
 import type { KeyQueues } from './key-queues.js';
 
 interface KeyGroup {
   readonly key: string;
   readonly head: DeliveryRecord;
-  readonly members: KeyGroupMember[];
+  readonly members: DeliveryRecord[];
   readonly finishedMembers: FinishedGroupMember[];
   totalPayloadBytes: number;
-  /** Whether a member has a result, so that no message may join. */
-  hasAnyMemberResult: boolean;
-}
-
-interface KeyGroupMember {
-  readonly group: KeyGroup;
-  readonly previous: KeyGroupMember | undefined;
-  readonly position: KeyGroupPosition;
-  /** Whether this message and all before it are being acknowledged. Acknowledgements reach the broker in order. */
-  readonly ackStartedDeferred: Deferred<boolean>;
-  /** Whether this message and all before it are settled. */
-  readonly settledDeferred: Deferred<boolean>;
+  /** Whether its batch has started or a member has left, so that no message may join. */
+  isClosed: boolean;
 }
 
 export interface FinishedGroupMember {
@@ -43,7 +30,7 @@ export class OrderedBatches {
   readonly #keyQueues: KeyQueues;
   readonly #connections: TopicConnections;
   readonly #groupByKey = new Map<string, KeyGroup>();
-  readonly #memberByRecord = new Map<DeliveryRecord, KeyGroupMember>();
+  readonly #groupByRecord = new Map<DeliveryRecord, KeyGroup>();
   /** The groups whose key queue may have a message that can join. */
   readonly #joinableGroups = new Set<KeyGroup>();
 
@@ -67,8 +54,17 @@ export class OrderedBatches {
     return this.#maxMessagesPerKey === 1 || [...this.#groupByKey.values()].every((group) => !this.#canAddMember(group));
   }
 
-  groupPositionOf(record: DeliveryRecord): KeyGroupPosition | undefined {
-    return this.#memberByRecord.get(record)?.position;
+  groupKeyOf(record: DeliveryRecord): string | undefined {
+    return this.#groupByRecord.get(record)?.key;
+  }
+
+  /** Call when a batch is taken. @returns the members of its groups that did not fit, which must not start another batch. */
+  closeGroupsOf(batch: readonly DeliveryRecord[]): ReadonlySet<DeliveryRecord> {
+    const groups = new Set(batch.flatMap((record) => this.#groupByRecord.get(record) ?? []));
+    const leftOut = new Set([...groups].flatMap(({ members }) => members));
+    for (const group of groups) group.isClosed = true;
+    for (const record of batch) leftOut.delete(record);
+    return leftOut;
   }
 
   /** Call when the head of a key queue gets a slot. */
@@ -81,7 +77,7 @@ export class OrderedBatches {
       members: [],
       finishedMembers: [],
       totalPayloadBytes: 0,
-      hasAnyMemberResult: false,
+      isClosed: false,
     };
     this.#groupByKey.set(key, group);
     this.#joinableGroups.add(group);
@@ -107,67 +103,27 @@ export class OrderedBatches {
     return undefined;
   }
 
-  /** Withholds a member's result until it may be settled, and discards it if an earlier member has failed. */
-  awaitResultInKeyOrder(
-    record: DeliveryRecord,
-    result: RunResult | Promise<RunResult>,
-  ): RunResult | Promise<RunResult> {
-    const member = this.#memberByRecord.get(record);
-    return member === undefined ? result : awaitPredecessors(member, result);
-  }
-
   /** @returns the members in key order once all have finished, none before that, or undefined without a group. */
   finishGroupMember(record: DeliveryRecord, disposition: Disposition): readonly FinishedGroupMember[] | undefined {
-    const member = this.#memberByRecord.get(record);
-    if (member === undefined) return undefined;
-    const { group, previous } = member;
-    const isSettled = disposition.kind === 'settled' && (previous?.settledDeferred.promise ?? true);
-    member.ackStartedDeferred.resolve(isSettled);
-    member.settledDeferred.resolve(isSettled);
-    this.#memberByRecord.delete(record);
-    group.hasAnyMemberResult = true;
-    group.finishedMembers.push({ record, disposition, indexInGroup: member.position.index });
+    const group = this.#groupByRecord.get(record);
+    if (group === undefined) return undefined;
+    this.#groupByRecord.delete(record);
+    group.isClosed = true;
+    group.finishedMembers.push({ record, disposition, indexInGroup: group.members.indexOf(record) });
     if (group.finishedMembers.length < group.members.length) return [];
     this.#groupByKey.delete(group.key);
     return group.finishedMembers.sort((a, b) => a.indexInGroup - b.indexInGroup);
   }
 
-  #canAddMember({ head, members, hasAnyMemberResult }: KeyGroup): boolean {
+  #canAddMember({ head, members, isClosed }: KeyGroup): boolean {
     const limit = Math.min(this.#maxMessagesPerKey, head.maxBatchSize ?? Infinity);
-    return !hasAnyMemberResult && members.length < limit && members[0]?.position.lastBatchHandlerCall === undefined;
+    return !isClosed && members.length < limit;
   }
 
   #addMember(group: KeyGroup, record: DeliveryRecord): DeliveryRecord {
-    const previous = group.members.at(-1);
-    const position = new KeyGroupPosition(previous?.position);
-    const member: KeyGroupMember = {
-      group,
-      previous,
-      position,
-      ackStartedDeferred: deferred(),
-      settledDeferred: deferred(),
-    };
-    group.members.push(member);
+    group.members.push(record);
     group.totalPayloadBytes += record.payloadBytes;
-    this.#memberByRecord.set(record, member);
+    this.#groupByRecord.set(record, group);
     return record;
   }
-}
-
-async function awaitPredecessors(member: KeyGroupMember, running: RunResult | Promise<RunResult>): Promise<RunResult> {
-  const { group, previous, position } = member;
-  const result = await running;
-  group.hasAnyMemberResult = true;
-  if (typeof result === 'string') return result;
-  const onlyAcknowledges = result.kind === 'skip' || (result.kind === 'success' && result.messages.length === 0);
-  if (previous !== undefined) {
-    // A member that did not reach the handler must not wait, because its predecessor may be waiting for it to finish.
-    if (position.lastBatchHandlerCall === undefined) return 'postponed';
-    if (!(await (onlyAcknowledges ? previous.ackStartedDeferred : previous.settledDeferred).promise))
-      return 'postponed';
-    // The predecessor was dead-lettered, so the handler may have stopped there without trying this message.
-    if (!previous.position.hasSucceededOrSkipped && result.kind.startsWith('retry')) return 'postponed';
-  }
-  if (onlyAcknowledges) member.ackStartedDeferred.resolve(true);
-  return result;
 }

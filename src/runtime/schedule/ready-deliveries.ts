@@ -1,14 +1,17 @@
-// A FIFO queue of deliveries that wait for a slot. With `fairness`, each first waits for its key's quota.
+// A queue of deliveries that wait for a slot. With `fairness`, each first waits for its key's quota.
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { FairnessLimiter, type FairnessDependencies } from './fairness-limiter.js';
+import { insertByPosition } from './position-order.js';
 
 export class ReadyDeliveries {
   #records: DeliveryRecord[] = [];
   readonly #fairness: FairnessLimiter | undefined;
+  readonly #admit: (record: DeliveryRecord) => void;
 
-  constructor(deps: Omit<FairnessDependencies, 'onAdmitted'>) {
-    const onAdmitted = (record: DeliveryRecord): void => void this.#records.push(record);
-    this.#fairness = deps.plan.fairness && new FairnessLimiter({ ...deps, onAdmitted });
+  /** @param isSorted whether deliveries leave in broker order. Otherwise they leave in the order added. */
+  constructor(deps: Omit<FairnessDependencies, 'onAdmitted'>, isSorted = false) {
+    this.#admit = (record) => (isSorted ? insertByPosition(this.#records, record) : void this.#records.push(record));
+    this.#fairness = deps.plan.fairness && new FairnessLimiter({ ...deps, onAdmitted: this.#admit });
   }
 
   /** Number of admitted deliveries that wait for a slot. */
@@ -36,14 +39,8 @@ export class ReadyDeliveries {
   }
 
   add(record: DeliveryRecord): void {
-    if (this.#fairness === undefined) this.#records.push(record);
+    if (this.#fairness === undefined) this.#admit(record);
     else this.#fairness.enqueue(record);
-  }
-
-  /** Like `add`, but ahead of the deliveries that have never had a slot. With `fairness`, the quotas decide the order. */
-  addAheadOfUnstarted(record: DeliveryRecord): void {
-    if (this.#fairness !== undefined) return this.add(record);
-    this.#records.splice(this.#records.findLastIndex(({ isUnstarted }) => !isUnstarted) + 1, 0, record);
   }
 
   /** Removes the next record to run. Call `onRunEnded` when its run finishes. */

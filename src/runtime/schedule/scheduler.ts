@@ -13,7 +13,6 @@ import { POSTPONED_DISPOSITION, type Disposition, type RunResult } from '../stat
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import type { ConcurrencySlots } from '../state/concurrency-slots.js';
 import type { TopicConnections } from '../state/topic-connections.js';
-import { BatchOutputOrder } from './batch-output-order.js';
 import { BlockedKeys } from './blocked-keys.js';
 import type { DeliveryPause } from './delivery-pause.js';
 import { BackpressureLimits } from './backpressure-limits.js';
@@ -25,9 +24,12 @@ import { ReadyDeliveries } from './ready-deliveries.js';
 import type { StalledDeliveries } from './stalled-deliveries.js';
 import type { DeliveryStartGate } from './delivery-start-gate.js';
 import { TimeSlice } from './time-slice.js';
+import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 
 /** How long to wait for a redelivery after the message's transaction has timed out. */
 const REDELIVERY_TIMEOUT_MS = 30_000;
+/** The redelivery comes through the receiver, so later messages are still received, up to this limit. */
+const MAX_READY_BEHIND_ABORTED = 10_000;
 
 export interface SchedulerOptions {
   readonly plan: HandlerPlan;
@@ -57,8 +59,6 @@ export class Scheduler {
   readonly blockedKeys: BlockedKeys;
   /** Undefined unless a batch handler has `ordering`. */
   readonly orderedBatches: OrderedBatches | undefined;
-  /** Undefined unless a batch handler has `concurrency: 1`. */
-  readonly outputOrder: BatchOutputOrder | undefined;
   readonly #options: SchedulerOptions;
   /** Undefined without `ordering`. */
   readonly #keyQueues: KeyQueues | undefined;
@@ -66,6 +66,10 @@ export class Scheduler {
   readonly #delayedDeliveries: DelayedDeliveries;
   readonly #dueSettlementRetries: DeliveryRecord[] = [];
   readonly #timeSlice: TimeSlice;
+  /** Whether a handler without `ordering` starts its messages in broker order. */
+  readonly #isOneQueue: boolean;
+  /** The ordered messages that must arrive again after an abort. In a single queue, nothing starts until they have. */
+  readonly #abortedRecords: Set<DeliveryRecord> = new Set();
   /** The payload bytes that a batch handler's slots hold. An oversized message counts as one full batch. */
   #inProgressBatchBytes = 0;
   readonly #maxInProgressBatchBytes: number;
@@ -80,7 +84,11 @@ export class Scheduler {
       plan.ordering === 'none'
         ? undefined
         : new KeyQueues(plan.ordering, plan.maxLaneMessages, plan.maxDelayedLaneMessages);
-    this.#readyDeliveries = new ReadyDeliveries({ plan, clock, logger, onRateLimitTimer: wake });
+    const isSingleActive = !supportsIndividualRedelivery(plan.spec.type);
+    this.#isOneQueue =
+      plan.ordering === 'none' &&
+      (plan.batch === undefined ? isSingleActive && plan.concurrency === 1 : isSingleActive || plan.concurrency === 1);
+    this.#readyDeliveries = new ReadyDeliveries({ plan, clock, logger, onRateLimitTimer: wake }, this.#isOneQueue);
     this.#delayedDeliveries = new DelayedDeliveries(clock, (record) => this.#onDelayEnded(record));
     this.#timeSlice = new TimeSlice(clock, wake);
     this.limits = new BackpressureLimits({
@@ -92,10 +100,6 @@ export class Scheduler {
     this.blockedKeys = new BlockedKeys(this.#keyQueues, this.#delayedDeliveries);
     this.orderedBatches =
       plan.batch && this.#keyQueues && new OrderedBatches(plan.batch, this.#keyQueues, options.connections);
-    this.outputOrder =
-      plan.batch && plan.concurrency === 1
-        ? new BatchOutputOrder({ ...options, orderedBatches: this.orderedBatches })
-        : undefined;
     options.outage.setRetryProbeCallback((probe) => this.#delayedDeliveries.makeDueNow(probe));
   }
 
@@ -145,6 +149,7 @@ export class Scheduler {
     const busy = this.limits.mayReadAhead(slots.settlingWithoutSlotCount) ? slots.occupiedCount : slots.inProgressCount;
     if (busy >= outage.maxInFlight || this.#timeSlice.isExhausted) return false;
     if (this.#inProgressBatchBytes >= this.#maxInProgressBatchBytes) return false;
+    if (this.#awaitsAbortedMessage && this.#readyDeliveries.size >= MAX_READY_BEHIND_ABORTED) return false;
     if (deliveryPause?.canReceive(slots.unacknowledgedCount + this.#readyDeliveries.size) === false) return false;
     const isLimitReached = this.limits.mustPauseReceiving(pauses.has('held-full'));
     const isKeyQueueFull = this.limits.keyWithFullQueue !== undefined;
@@ -158,6 +163,10 @@ export class Scheduler {
   /** Queues a new delivery, or a delivery whose awaited redelivery has arrived. */
   add(record: DeliveryRecord): void {
     if (record.state === 'awaiting-redelivery') {
+      record.delayUntil(this.#options.clock.now());
+      this.#abortedRecords.delete(record);
+      // A later member of a key group waits in its key queue.
+      if (!this.#delayedDeliveries.has(record)) return record.requeue();
       this.#delayedDeliveries.remove(record);
       this.#requeue(record);
     } else if (this.#keyQueues?.enqueue(record) ?? true) {
@@ -177,7 +186,7 @@ export class Scheduler {
       return undefined;
     if (slots.occupiedCount >= outage.maxInFlight || pauses.stopsHandlerRuns || gate.mode === 'quiescing')
       return undefined;
-    if (stalled.holdsBackRuns || gate.doubtsConnections) return undefined;
+    if (stalled.holdsBackRuns || gate.doubtsConnections || this.#awaitsAbortedMessage) return undefined;
     const nowMs = clock.now();
     if (!this.#timeSlice.allowsHandlerStart(nowMs)) return undefined;
     const record =
@@ -197,7 +206,6 @@ export class Scheduler {
   /** Call before settling. @returns the result to settle, which differs if a reported outage is the message's fault. */
   onHandlerFinished(record: DeliveryRecord, result: RunResult): RunResult {
     this.blockedKeys.onRunEnded(record);
-    if (this.outputOrder !== undefined && !hasOutgoingMessages(result)) this.outputOrder.release(record);
     return typeof result === 'string' ? result : this.#options.outage.classifyOutcome(record, result);
   }
 
@@ -209,6 +217,31 @@ export class Scheduler {
     this.#readyDeliveries.onRunEnded(record);
   }
 
+  /** Names the messages that the record must stay in order with inside its batch. */
+  orderedQueueOf(record: DeliveryRecord): string | undefined {
+    return this.#isOneQueue ? '' : this.orderedBatches?.groupKeyOf(record);
+  }
+
+  /** The output of a batch waits for a retry. Its members free their slots, and count as waiting until `endBatchHold`. */
+  holdBatch(records: readonly DeliveryRecord[], delayMs: number, cause: StallCause): void {
+    const { stalled, clock } = this.#options;
+    for (const record of records) {
+      if (record.hasSlot) this.releaseSlot(record);
+      record.enterWait('retrying-settlement');
+      record.delayUntil(clock.now() + delayMs);
+      this.#delayedDeliveries.setHeldByBatch(record, true);
+      this.#keyQueues?.markHeadDelayed(record);
+      stalled.set(record, cause, true);
+    }
+  }
+
+  endBatchHold(record: DeliveryRecord): void {
+    record.discardSettlement();
+    record.delayUntil(this.#options.clock.now());
+    this.#delayedDeliveries.setHeldByBatch(record, false);
+    this.#options.stalled.delete(record);
+  }
+
   /** Forgets the matching deliveries that wait for a slot or a quota. Not for handlers with `ordering`. */
   removeReadyDeliveries(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
     const removed = this.#readyDeliveries.remove(matches);
@@ -218,14 +251,10 @@ export class Scheduler {
 
   /** Acts on the result of a settlement: the delivery is done, waits in memory, or returns to the broker. */
   completeDelivery(record: DeliveryRecord, disposition: Disposition): void {
-    const { pauses, stalls, stalled } = this.#options;
-    this.outputOrder?.release(record);
+    const { pauses, stalls } = this.#options;
     const group = this.orderedBatches?.finishGroupMember(record, disposition);
     if (group === undefined) this.#applyDisposition(record, disposition);
     else if (group.length > 0) this.#completeKeyGroup(group);
-    // Later runs must not overtake the failed output while the rest of the group finishes.
-    else if (disposition.kind === 'retrying-settlement' && record.pending?.stalledBy !== undefined)
-      stalled.set(record, record.pending.stalledBy);
     if (pauses.isPaused)
       stalls.updateBackpressure(
         disposition.kind === 'settled' || disposition.kind === 'republished',
@@ -238,12 +267,15 @@ export class Scheduler {
     const { gate, connections, registry } = this.#options;
     for (const { record, disposition } of members) if (disposition.kind === 'settled') this.#forget(record);
     const [head = members[0], ...later] = members.filter(({ disposition }) => disposition.kind !== 'settled');
-    for (const { record } of later.toReversed()) {
+    for (const { record, disposition } of later.toReversed()) {
       this.#forget(record);
       if (record.state === 'ended') continue;
-      record.requeue();
+      if (disposition.kind === 'awaiting-redelivery' && !record.hasBeenRedelivered)
+        this.#beginRedeliveryWait(record, disposition.isAborted);
+      else record.requeue();
       if (gate.isDraining) this.#leaveUnacked(record);
-      else if (connections.isConnected(record.message)) this.#keyQueues?.requeueAtFront(record);
+      else if (record.survivesReconnect || connections.isConnected(record.message))
+        this.#keyQueues?.requeueAtFront(record);
       else {
         this.#options.telemetry.dropped(record.detachSettlementObserver());
         registry.suspendUntilRedelivery(record);
@@ -270,12 +302,22 @@ export class Scheduler {
       case 'delayed':
         record.delayUntil(clock.now() + disposition.delayMs);
         this.#delayRecord(record, 'delayed', disposition.stalledBy);
+        // A timer would let later messages start first.
+        if (disposition === POSTPONED_DISPOSITION && plan.ordering === 'none' && this.#delayedDeliveries.has(record)) {
+          // Without a slot or a delay it counts as unstarted, so a paused worker returns it to the broker.
+          if (record.history.failures === 0 && record.probes === 0) {
+            record.beginSettlement(clock.now());
+            record.delayUntil(0);
+          }
+          this.#delayedDeliveries.remove(record);
+          this.#requeue(record);
+        }
         if (disposition.outage !== undefined) outage.reportDependencyDown(disposition.outage, record);
         return;
       case 'awaiting-redelivery':
         // The copy can arrive at any step of the settlement, before the record begins to wait.
         if (record.hasBeenRedelivered) return this.#applyDisposition(record, POSTPONED_DISPOSITION);
-        record.delayUntil(clock.now() + (plan.transactional?.timeoutMs ?? 0) + REDELIVERY_TIMEOUT_MS);
+        this.#beginRedeliveryWait(record, disposition.isAborted);
         return this.#delayRecord(record, 'awaiting-redelivery');
       case 'retrying-settlement':
         record.delayUntil(clock.now() + disposition.delayMs);
@@ -291,7 +333,7 @@ export class Scheduler {
     const { registry, orderedNegativeAcks, wake } = this.#options;
     orderedNegativeAcks?.connectionLost(topic);
     const isOfTopic = ({ message }: DeliveryRecord): boolean => message.id.topic === topic;
-    this.#keyQueues?.removeWaiting(isOfTopic);
+    this.#keyQueues?.removeWaiting((record) => isOfTopic(record) && !record.survivesReconnect);
     // The next message in the key queue may belong to another connection.
     for (const record of this.#readyDeliveries.remove(isOfTopic)) this.#advanceKeyQueue(record);
     for (const record of this.#delayedDeliveries.takeMatching(
@@ -355,7 +397,8 @@ export class Scheduler {
   #scheduleKeyQueueHead(record: DeliveryRecord): void {
     // After a reconnect the broker does not know that the key is blocked.
     if (record.blockedBy !== undefined) this.#nackInOrder(record);
-    if (record.pending !== undefined) this.#delayRecord(record, 'retrying-settlement');
+    if (record.state === 'awaiting-redelivery') this.#delayRecord(record, 'awaiting-redelivery');
+    else if (record.pending !== undefined) this.#delayRecord(record, 'retrying-settlement');
     else if (record.dueMs > 0 && record.dueMs > this.#options.clock.now()) this.#delayRecord(record, 'delayed');
     else if (!this.blockedKeys.delayIfBlocked(record)) this.#readyDeliveries.add(record);
   }
@@ -368,6 +411,7 @@ export class Scheduler {
 
   /** The one exit of a delivery, whatever its result. No pause may wait for it afterwards. */
   #forget(record: DeliveryRecord): void {
+    if (this.#abortedRecords.size > 0) this.#abortedRecords.delete(record);
     this.#options.stalled.delete(record);
     this.#options.outage.forget(record);
   }
@@ -412,21 +456,50 @@ export class Scheduler {
   }
 
   #onDelayEnded(record: DeliveryRecord): void {
-    const { registry, clock, wake } = this.#options;
-    if (record.state === 'awaiting-redelivery') registry.scheduleNack(record, clock.now());
-    if (record.state === 'retrying-settlement') this.#dueSettlementRetries.push(record);
+    if (record.state === 'awaiting-redelivery') this.#onRedeliveryOverdue(record);
+    else if (record.state === 'retrying-settlement') this.#dueSettlementRetries.push(record);
     else if (record.state === 'ended') this.#advanceKeyQueue(record);
     else this.#requeue(record);
-    wake();
+    this.#options.wake();
+  }
+
+  get #awaitsAbortedMessage(): boolean {
+    return this.#isOneQueue && this.#abortedRecords.size > 0;
+  }
+
+  #beginRedeliveryWait(record: DeliveryRecord, isAborted: boolean): void {
+    const { plan, clock } = this.#options;
+    const isOrdered =
+      this.#keyQueues !== undefined || (this.#isOneQueue && !supportsIndividualRedelivery(plan.spec.type));
+    if (isAborted && isOrdered) this.#abortedRecords.add(record);
+    else this.#abortedRecords.delete(record);
+    record.enterWait('awaiting-redelivery');
+    record.delayUntil(clock.now() + (plan.transactional?.timeoutMs ?? 0) + REDELIVERY_TIMEOUT_MS);
+  }
+
+  /** Only the broker's silence shows that an unknown transaction has committed, or that another worker took the message. */
+  #onRedeliveryOverdue(record: DeliveryRecord): void {
+    const { registry, connections, pauses, clock } = this.#options;
+    const isAborted = this.#abortedRecords.has(record);
+    const isOrdered = this.#keyQueues !== undefined || isAborted;
+    if (isOrdered && (pauses.stopsHandlerRuns || pauses.has('outage') || pauses.has('broad-failure'))) {
+      this.#beginRedeliveryWait(record, isAborted);
+      this.#delayedDeliveries.add(record);
+    } else if (isAborted && connections.isConnected(record.message)) this.#requeue(record);
+    else {
+      // The broker holds back a key that has moved until this worker has returned its later messages too.
+      const rest = (isAborted ? this.#keyQueues?.takeQueuedBehind(record) : undefined) ?? [];
+      for (const returned of [record, ...rest]) registry.scheduleNack(returned, clock.now());
+      for (const returned of rest) this.#forget(returned);
+      this.#advanceKeyQueue(record);
+    }
   }
 
   #requeue(record: DeliveryRecord): void {
+    this.#abortedRecords.delete(record);
     if (this.blockedKeys.delayIfBlocked(record)) return;
     record.requeue();
-    // A pause returns the collected deliveries. Without key queues, only this queue keeps later ones behind them.
-    if (this.outputOrder !== undefined && this.#keyQueues === undefined)
-      this.#readyDeliveries.addAheadOfUnstarted(record);
-    else this.#readyDeliveries.add(record);
+    this.#readyDeliveries.add(record);
   }
 
   #leaveUnacked(record: DeliveryRecord): void {
@@ -443,8 +516,4 @@ export class Scheduler {
     registry.suspendUntilRedelivery(record);
     this.#advanceKeyQueue(record);
   }
-}
-
-function hasOutgoingMessages(result: RunResult): boolean {
-  return typeof result !== 'string' && result.kind === 'success' && result.messages.length > 0;
 }

@@ -2,7 +2,7 @@
 // A message can choose its output topic, so a rejected topic is an outage only if no message succeeds without it.
 import { isPermanentError } from '../../core/base/errors.js';
 import { Alarm } from '../../core/base/timers.js';
-import { type StallCause, stallOfTopic } from '../base/publish-failure.js';
+import { type StallCause, stallOfTopic, type PublishFailure, concernsOneTopic } from '../base/publish-failure.js';
 import { OperationStalls } from '../../ports/operation-stalls.js';
 import type { Clock } from '../../ports/clock.js';
 import type { StallReporter } from '../../ports/operation-stall-tracker.js';
@@ -25,6 +25,8 @@ interface RejectedTopic {
   readonly name: string;
   readonly rejectedSinceMs: number;
   readonly waitingRecords: Set<DeliveryRecord>;
+  /** Cleared when a publish to the topic succeeds. */
+  latestError?: Error | undefined;
 }
 
 export class StalledDeliveries {
@@ -73,11 +75,13 @@ export class StalledDeliveries {
     this.#scheduleTrialDelivery();
   }
 
-  set(record: DeliveryRecord, cause: StallCause): void {
+  /** @param awaitsOutput whether it waits for outgoing messages, which may be those of its batch. */
+  set(record: DeliveryRecord, cause: StallCause, awaitsOutput: boolean = hasOutgoingMessages(record)): void {
     this.#stalls.addWaiter(record, stallOfTopic(cause));
-    const rejected = hasOutgoingMessages(record) ? this.#rejectedTopicOf(cause) : undefined;
+    const rejected = awaitsOutput ? this.#rejectedTopicOf(cause) : undefined;
+    if (rejected !== undefined) rejected.latestError = cause.error;
     this.#setRejectedTopic(record, rejected);
-    if (rejected === undefined ? hasOutgoingMessages(record) : this.#rejectedTopicsNeededByAll.has(rejected))
+    if (rejected === undefined ? awaitsOutput : this.#rejectedTopicsNeededByAll.has(rejected))
       this.#recordsCountedTowardsPause.add(record);
     else this.#recordsCountedTowardsPause.delete(record);
     this.#scheduleTrialDelivery();
@@ -95,7 +99,8 @@ export class StalledDeliveries {
   acknowledged({ outcome, publishes, startedMs }: PendingSettlement): void {
     if (outcome.kind !== 'success') return;
     this.#lastSuccessfulPublishes = publishes ?? this.#lastSuccessfulPublishes;
-    if (this.#rejectedTopicsNeededByAll.size === 0) return;
+    if (this.#rejectedTopicByName.size === 0) return;
+    for (const rejected of this.#rejectedTopicsOf(publishes)) rejected.latestError = undefined;
     for (const rejected of this.#rejectedTopicsNeededByAll) {
       if (startedMs <= rejected.rejectedSinceMs && !this.#lastSucceededWithoutTopic(rejected.name)) continue;
       this.#rejectedTopicsNeededByAll.delete(rejected);
@@ -104,10 +109,22 @@ export class StalledDeliveries {
     this.#scheduleTrialDelivery();
   }
 
+  /** A publish to a topic over its quota fails only at the send timeout. A new result must not hold its slot that long. */
+  knownFailureOf({ publishes, failures }: PendingSettlement): PublishFailure | undefined {
+    if (this.#rejectedTopicByName.size === 0 || failures > 0) return undefined;
+    for (const { name: topic, latestError: error } of this.#rejectedTopicsOf(publishes))
+      if (error !== undefined && !isPermanentError(error)) return { kind: 'transient', error, topic };
+    return undefined;
+  }
+
+  #rejectedTopicsOf(publishes: PendingSettlement['publishes'] = []): RejectedTopic[] {
+    return publishes.flatMap(({ topic }) => this.#rejectedTopicByName.get(topic) ?? []);
+  }
+
   #rejectedTopicOf({ topic: name, error }: StallCause): RejectedTopic | undefined {
     const { plan, clock } = this.#options;
     // With one slot, outgoing messages must be stored in input order.
-    if (name === undefined || plan.concurrency === 1 || !isPermanentError(error)) return undefined;
+    if (name === undefined || plan.concurrency === 1 || !concernsOneTopic(error)) return undefined;
     const known = this.#rejectedTopicByName.get(name);
     if (known !== undefined) return known;
     const rejected: RejectedTopic = { name, rejectedSinceMs: clock.now(), waitingRecords: new Set() };

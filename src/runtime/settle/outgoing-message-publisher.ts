@@ -14,10 +14,10 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import { encodeMessageSyncIfPossible, type MessageCorrelationIds } from '../base/message-encoder.js';
 import type { PendingPublish, PendingSettlement } from '../state/pending-settlement.js';
 import type { TimedCalls } from '../base/timed-calls.js';
-import type { PublishFailure } from '../base/publish-failure.js';
+import { type PublishFailure, isOutage } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
-import { OutputKeyOrder } from './output-key-order.js';
 import { handlersThatRepliedToSteps } from './step-failure-reply.js';
+import { hasErrorClass } from '../../core/base/error-class.js';
 
 export class OutgoingMessagePublisher {
   readonly #plan: HandlerPlan;
@@ -25,8 +25,8 @@ export class OutgoingMessagePublisher {
   readonly #toFullTopicName: (name: string) => string;
   readonly #clock: Clock;
   readonly #calls: TimedCalls;
-  /** Undefined unless a batch handler has `concurrency: 1`. */
-  readonly #keyOrder: OutputKeyOrder | undefined;
+  /** False until a publish has succeeded, and again after a failure. */
+  #isOutputAvailable = false;
 
   constructor(
     plan: HandlerPlan,
@@ -42,13 +42,32 @@ export class OutgoingMessagePublisher {
     this.#toFullTopicName = parts.fullName;
     this.#clock = parts.clock;
     this.#calls = parts.calls;
-    this.#keyOrder =
-      plan.batch !== undefined && plan.concurrency === 1 ? new OutputKeyOrder(parts.publishers) : undefined;
   }
 
   /** Publishes the encoded messages that have no receipt yet, and waits for their receipts. */
   publish({ publishes = [], observer }: PendingSettlement): Promise<PublishFailure | undefined> {
-    return (this.#keyOrder ?? this.#publishers).publishAll(publishes, observer);
+    return this.#publishers.publishAll(publishes, observer);
+  }
+
+  /** Pipelines the messages of consecutive outcomes. Outside a transaction, a retry resumes from the first failure. */
+  async publishInOrder(
+    queue: readonly PendingSettlement[],
+    transaction: Transaction | undefined,
+  ): Promise<PublishFailure | undefined> {
+    const outputs = queue.map(({ publishes = [] }) => publishes);
+    if (transaction !== undefined) {
+      for (const publish of outputs.flat()) publish.receipt = undefined;
+      return this.#publishers.publishInOrder(outputs, undefined, { transaction });
+    }
+    const first = outputs.flat().find(({ receipt }) => receipt === undefined);
+    if (first === undefined) return undefined;
+    // An outage that ends in the middle of the pipeline would let later messages overtake, so one message tests the topic.
+    const needsTest = queue.length > 1 && (!this.#isOutputAvailable || queue.some(({ failures }) => failures > 0));
+    const failure =
+      (needsTest ? await this.#publishers.publishAll([first], undefined) : undefined) ??
+      (await this.#publishers.publishInOrder(outputs, undefined));
+    this.#isOutputAvailable = failure === undefined;
+    return failure;
   }
 
   /** Publishes the encoded messages in a transaction. Receipts from an earlier transaction are discarded. */
@@ -60,8 +79,16 @@ export class OutgoingMessagePublisher {
     return this.#publishers.publishAll(publishes, observer, { transaction });
   }
 
+  /** Whether the publish should be retried without using an attempt. */
+  isOutage(pending: PendingSettlement, failure: PublishFailure): boolean {
+    if (failure.kind !== 'user-code') return isOutage(failure) && !this.#hasUnknownReplyAddress(pending, failure);
+    return this.#plan.outage.some(({ errors }) =>
+      errors.some((errorClass) => hasErrorClass(failure.error, errorClass)),
+    );
+  }
+
   /** Whether the missing topic is a reply address that came from the incoming message, not from this worker's code. */
-  hasUnknownReplyAddress({ settlement }: PendingSettlement, { error, topic: missing }: PublishFailure): boolean {
+  #hasUnknownReplyAddress({ settlement }: PendingSettlement, { error, topic: missing }: PublishFailure): boolean {
     if (settlement.kind !== 'acknowledge' || !(error instanceof PulseworkError) || error.code !== 'TOPIC_NOT_FOUND')
       return false;
     return settlement.messages.some(
@@ -77,15 +104,6 @@ export class OutgoingMessagePublisher {
     pending: PendingSettlement,
   ): PublishFailure | undefined | Promise<PublishFailure | undefined> {
     if (pending.publishes !== undefined) return undefined;
-    const encoding = this.#encodeAll(record, messages, pending);
-    return this.#keyOrder === undefined ? encoding : this.#keyOrder.encodings.keep(encoding);
-  }
-
-  #encodeAll(
-    record: DeliveryRecord,
-    messages: readonly OutgoingMessage[],
-    pending: PendingSettlement,
-  ): PublishFailure | undefined | Promise<PublishFailure | undefined> {
     const encoded: (PendingPublish | Promise<PendingPublish>)[] = [];
     try {
       for (const message of messages) encoded.push(this.#encodeOne(record, message, encoded.length, pending.observer));

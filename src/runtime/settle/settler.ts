@@ -41,18 +41,18 @@ import type { RetryLetterPublisher } from './retry-letter-publisher.js';
 import { SentAcknowledgement } from './sent-acknowledgement.js';
 import type { SettlementReporter } from './settlement-reporter.js';
 import type { TransactionResult, TransactionalSettlement } from './transactional-settlement.js';
+import type { TransactionGroupMember } from './transaction-batcher.js';
+import { andThen } from '../base/payload.js';
 
 const SETTLED: Disposition = { kind: 'settled' };
 const DELAYED_NACK: Disposition = { kind: 'nacked' };
 const BLOCKED: Disposition = { kind: 'blocked' };
-const AWAITING_REDELIVERY: Disposition = { kind: 'awaiting-redelivery' };
 const LEFT_UNACKED: Disposition = { kind: 'left-unacked', fatal: undefined };
 
 /** Retry delay after an internal error. Long enough to avoid flooding the log. */
 const INTERNAL_ERROR_RETRY_DELAY_MS = 60_000;
 /** Settlement retries start quickly, because most failures are reconnects. */
 const RETRY_BACKOFF = exponentialBackoff({ minMs: 1_000, maxMs: 60_000 });
-const WITHOUT_JITTER = (): number => 0.5;
 /** A rejected dead letter needs manual intervention, so frequent retries would only fill the log. */
 const REJECTED_DEAD_LETTER_BACKOFF = exponentialBackoff({ minMs: 10_000, maxMs: 600_000 });
 /** A grouped transaction that takes longer than this part of its timeout shrinks the settlement window. */
@@ -75,7 +75,10 @@ export interface SettlerOptions {
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
   readonly random: () => number;
-  readonly stalledOutput: { acknowledged(pending: PendingSettlement): void };
+  readonly stalledOutput: {
+    acknowledged(pending: PendingSettlement): void;
+    knownFailureOf(pending: PendingSettlement): PublishFailure | undefined;
+  };
   readonly stalls: { addDestination(topic: string): void };
   /** Whether `maxHeld` is reached. */
   readonly limits: { readonly isFull: boolean };
@@ -97,7 +100,7 @@ export class Settler {
   /** Decides and performs the settlement of a run. Returns a disposition at once unless it calls the broker. */
   settle(record: DeliveryRecord, result: RunResult): Disposition | SentAcknowledgement | Promise<Disposition> {
     if (typeof result !== 'string') {
-      const pending = new PendingSettlement(result, this.#decideSettlement(record, result), record);
+      const pending = this.prepare(record, result);
       const isPlainSuccess = result.kind === 'success' && result.messages.length === 0;
       if (!isPlainSuccess) return this.#performSettlement(record, pending);
       return this.#leaveForReplay(record, pending) ?? this.#sendAcknowledgement(record, pending);
@@ -108,6 +111,41 @@ export class Settler {
     if (result === 'reassigned') return LEFT_UNACKED;
     reporter.logInterruptedRun(record);
     return this.leaveUnacked(record);
+  }
+
+  get transactions(): TransactionalSettlement | undefined {
+    return this.#options.transactions;
+  }
+
+  /** Decides the settlement of an outcome. A batch performs the steps for all its members together. */
+  prepare(record: DeliveryRecord, outcome: Outcome): PendingSettlement {
+    return new PendingSettlement(outcome, this.#decideSettlement(record, outcome), record);
+  }
+
+  /** Encodes the outgoing messages. @returns a failure that is known before they are sent. */
+  encodeOutput(
+    record: DeliveryRecord,
+    pending: PendingSettlement,
+  ): PublishFailure | undefined | Promise<PublishFailure | undefined> {
+    const { outgoingPublisher, stalledOutput } = this.#options;
+    const { settlement } = pending;
+    if (settlement.kind !== 'acknowledge' || settlement.messages.length === 0) return undefined;
+    return andThen(outgoingPublisher.encode(record, settlement.messages, pending), (failure) => {
+      this.#recordDestinations(pending);
+      return failure ?? stalledOutput.knownFailureOf(pending);
+    });
+  }
+
+  /** Reports a failed call that the members of a batch retry together. @returns the delay. */
+  recordSharedFailure(members: readonly TransactionGroupMember[], call: string, failure: PublishFailure): number {
+    const { reporter, random } = this.#options;
+    const delayMs = RETRY_BACKOFF(members[0]?.pendingSettlement.failures ?? 0, random);
+    for (const [i, { record, pendingSettlement: pending }] of members.entries()) {
+      saveFailure(record, pending, failure);
+      if (i === 0) reporter.reportSettlementFailure(record, pending, call, failure.error, delayMs);
+      else reporter.reportFailureToTelemetry(record, pending, call, failure.error);
+    }
+    return delayMs;
   }
 
   /** Finishes a settlement when the receipt of its acknowledgement has arrived. */
@@ -215,7 +253,7 @@ export class Settler {
     switch (settlement.kind) {
       case 'acknowledge':
         if (settlement.messages.length > 0) return this.#publishOutgoingAndAck(record, pending, settlement.messages);
-        return this.#acknowledge(record, pending);
+        return this.acknowledge(record, pending);
       case 'dead-letter':
         return this.#deadLetter(record, pending, settlement);
       case 'redeliver':
@@ -238,10 +276,9 @@ export class Settler {
     messages: readonly OutgoingMessage[],
   ): Promise<Disposition> {
     const { transactions, outgoingPublisher } = this.#options;
-    const encoding = outgoingPublisher.encode(record, messages, pending);
-    const encodingFailure = isPromise(encoding) ? await encoding : encoding;
-    if (encodingFailure !== undefined) return this.#onPublishFailed(record, pending, encodingFailure);
-    this.#recordDestinations(pending);
+    const encoding = this.encodeOutput(record, pending);
+    const earlyFailure = isPromise(encoding) ? await encoding : encoding;
+    if (earlyFailure !== undefined) return this.onPublishFailed(record, pending, earlyFailure);
     if (transactions !== undefined) return this.#settleInTransaction(record, pending, transactions);
 
     // The delivery frees its slot while it waits for the receipts.
@@ -255,7 +292,7 @@ export class Settler {
     } finally {
       slots?.onPublishFinished(messages.length, bytes, failure === undefined);
     }
-    if (failure !== undefined) return this.#onPublishFailed(record, pending, failure);
+    if (failure !== undefined) return this.onPublishFailed(record, pending, failure);
     const sent = this.#leaveForReplay(record, pending) ?? this.#sendAcknowledgement(record, pending);
     return sent instanceof SentAcknowledgement ? this.onAckReceipt(sent, await sent.receipt) : sent;
   }
@@ -273,7 +310,7 @@ export class Settler {
     const { plan, slots, clock } = this.#options;
     const ending = transactions.settleInTransaction(record, pending);
     if (plan.transactional?.group !== true || !record.hasSlot)
-      return this.#handleTransactionResult(record, pending, await ending);
+      return this.handleTransactionResult(record, pending, await ending);
     const bytes = inputAndOutputBytes(record, pending);
     const slowAtMs = clock.elapsedMs() + plan.transactional.timeoutMs * SLOW_COMMIT_TIMEOUT_RATIO;
     let end: TransactionResult | undefined;
@@ -284,7 +321,7 @@ export class Settler {
       const pace = clock.elapsedMs() > slowAtMs ? 'slow' : 'fast';
       slots.onTransactionEnded(bytes, end === undefined || suggestsOutage(end) ? 'outage' : pace);
     }
-    return this.#handleTransactionResult(record, pending, end);
+    return this.handleTransactionResult(record, pending, end);
   }
 
   /** Frees the delivery's slot while it waits for the receipt of its retry letter or dead letter. */
@@ -300,7 +337,7 @@ export class Settler {
     return publishing.finally(() => slots.onDeadOrRetryLetterFinished(payloadBytes));
   }
 
-  async #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
+  async acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
     const sent = this.#leaveForReplay(record, pending) ?? this.#sendAcknowledgement(record, pending);
     return sent instanceof SentAcknowledgement ? this.onAckReceipt(sent, await sent.receipt) : sent;
   }
@@ -337,7 +374,7 @@ export class Settler {
   }
 
   /** Converts the result of a transactional settlement to a disposition. */
-  #handleTransactionResult(
+  handleTransactionResult(
     record: DeliveryRecord,
     pending: PendingSettlement,
     end: TransactionResult,
@@ -347,14 +384,14 @@ export class Settler {
       case 'committed':
         return this.#markSettled(record, pending);
       case 'not-published':
-        return this.#onPublishFailed(record, pending, end.failure);
+        return this.onPublishFailed(record, pending, end.failure);
       case 'retrying-settlement':
         return this.#retrySettlement(record, pending, end.call, { kind: 'transient', error: end.error });
       case 'awaiting-redelivery':
         reporter.reportSettlementFailure(record, pending, end.call, end.error, undefined);
         telemetry.dropped(pending.observer);
         record.discardSettlement();
-        return AWAITING_REDELIVERY;
+        return { kind: 'awaiting-redelivery', isAborted: end.isAborted };
     }
   }
 
@@ -380,7 +417,7 @@ export class Settler {
     settlement: DeadLetterSettlement | PermanentFailure,
   ): Promise<Disposition> {
     const failure = await this.#options.deadLetters.publishWorkflowStepFailure(record, settlement, pending);
-    if (failure === undefined) return this.#acknowledge(record, pending);
+    if (failure === undefined) return this.acknowledge(record, pending);
     return this.#retrySettlement(record, pending, 'publishing the failure of a remote step', failure);
   }
 
@@ -410,7 +447,7 @@ export class Settler {
     );
     if (failure === undefined) {
       const attempts = settlement.spendsAttempt ? record.attempt : record.attempt - 1;
-      const disposition = await this.#acknowledge(record, pending);
+      const disposition = await this.acknowledge(record, pending);
       return disposition.kind === 'settled' ? { kind: 'republished', attempts } : disposition;
     }
     if (failure.kind === 'transient')
@@ -446,12 +483,12 @@ export class Settler {
   }
 
   /** An invalid outgoing message or a plugin error fails the run. Other failures retry the publish. */
-  #onPublishFailed(
+  onPublishFailed(
     record: DeliveryRecord,
     pending: PendingSettlement,
     failure: PublishFailure,
   ): Promise<Disposition> | Disposition {
-    if (isOutage(failure) && !this.#options.outgoingPublisher.hasUnknownReplyAddress(pending, failure))
+    if (this.#options.outgoingPublisher.isOutage(pending, failure))
       return this.#retrySettlement(record, pending, 'publishing', failure);
     const outcome = failure.kind === 'user-code' ? retry(failure.error) : publishRejectedOutcome(failure.error);
     return this.#performSettlement(
@@ -468,22 +505,25 @@ export class Settler {
     { kind, error, topic, isLogged }: PublishFailure & { readonly isLogged?: boolean },
     backoff: typeof RETRY_BACKOFF = RETRY_BACKOFF,
   ): Disposition {
-    const { plan, registry, reporter, telemetry, random, calls } = this.#options;
+    const { registry, reporter, telemetry, random, calls } = this.#options;
     if (calls.closed || (call === 'acknowledging' && isClosedError(error))) {
       telemetry.dropped(pending.observer);
       registry.leaveUnacked(record);
       return LEFT_UNACKED;
     }
-    // With one slot, jitter would change the order of a batch's outgoing messages.
-    const delayMs = backoff(pending.failures, plan.concurrency === 1 ? WITHOUT_JITTER : random);
-    pending.failures += 1;
-    pending.isRejected = kind !== 'transient';
-    pending.stalledBy = { error, topic };
-    record.settlementFailed(pending);
+    const delayMs = backoff(pending.failures, random);
+    saveFailure(record, pending, { kind, error, topic });
     if (isLogged === true) reporter.reportFailureToTelemetry(record, pending, call, error);
     else reporter.reportSettlementFailure(record, pending, call, error, delayMs);
     return { kind: 'retrying-settlement', delayMs };
   }
+}
+
+function saveFailure(record: DeliveryRecord, pending: PendingSettlement, { kind, error, topic }: PublishFailure): void {
+  pending.failures += 1;
+  pending.isRejected = kind !== 'transient';
+  pending.stalledBy = { error, topic };
+  record.settlementFailed(pending);
 }
 
 function inputAndOutputBytes({ payloadBytes }: DeliveryRecord, { outputBytes }: PendingSettlement): number {

@@ -38,8 +38,6 @@ interface GroupQueue<M> {
 export class TransactionBatcher<M extends TransactionGroupMember> {
   readonly #runTransaction: RunTransaction<M>;
   readonly #maxOpenTransactionsPerQueue: number;
-  /** With `concurrency: 1`, all outcomes share a queue, because separate queues would overtake each other. */
-  readonly #keepsOutputOrder: boolean;
   readonly #queueByOutputTopics = new Map<string, GroupQueue<M>>();
   /** The queues that may need another transaction, longest waiting first. */
   readonly #queuesNeedingTransaction = new Set<GroupQueue<M>>();
@@ -50,13 +48,12 @@ export class TransactionBatcher<M extends TransactionGroupMember> {
 
   constructor(concurrency: number, runTransaction: RunTransaction<M>) {
     this.#maxOpenTransactionsPerQueue = Math.min(concurrency, MAX_OPEN_TRANSACTIONS_PER_QUEUE);
-    this.#keepsOutputOrder = concurrency === 1;
     this.#runTransaction = runTransaction;
   }
 
   add(member: M): void {
     const limit = this.#maxGroupSizeByRecord.get(member.record);
-    const topics = this.#keepsOutputOrder ? '' : outputTopicsKey(member.pendingSettlement);
+    const topics = outputTopicsKey(member.pendingSettlement);
     const key = limit === undefined ? topics : `${limit} ${topics}`;
     let queue = this.#queueByOutputTopics.get(key);
     if (queue === undefined) {
@@ -116,7 +113,7 @@ export class TransactionBatcher<M extends TransactionGroupMember> {
     queue.beginningTransactionCount++;
     await this.#runTransaction(first, () => {
       queue.beginningTransactionCount--;
-      const members = queue.waitingMembers.splice(0, countMembersThatFit(queue));
+      const members = queue.waitingMembers.splice(0, countMembersThatFit(queue.waitingMembers, queue.maxMembers));
       this.#scheduleBeginIfNeeded(queue);
       return members;
     });
@@ -128,16 +125,20 @@ export class TransactionBatcher<M extends TransactionGroupMember> {
 }
 
 /** How many of the oldest members fit into one transaction. */
-function countMembersThatFit({ waitingMembers, maxMembers }: GroupQueue<TransactionGroupMember>): number {
+export function countMembersThatFit(waitingMembers: readonly TransactionGroupMember[], maxMembers = Infinity): number {
   const inputs = new Set<string>();
   let messages = 0;
   let bytes = 0;
   for (const { record, pendingSettlement } of waitingMembers) {
+    const messagesBefore = messages;
     for (const { message } of pendingSettlement.publishes ?? []) {
       messages++;
       bytes += message.payload?.length ?? 0;
     }
-    const isFull = inputs.size === maxMembers || messages > MAX_GROUP_MESSAGES || bytes > MAX_GROUP_BYTES;
+    // An input without messages stays with the output that may stand for it.
+    const maySplit = messagesBefore > 0 && messages > messagesBefore;
+    const isFull =
+      inputs.size === maxMembers || (maySplit && (messages > MAX_GROUP_MESSAGES || bytes > MAX_GROUP_BYTES));
     // After a reconnect, two runs can have the same input. The broker detects that only in separate transactions.
     const input = `${record.message.id.topic} ${formatMessageId(record.message.id)}`;
     if (inputs.size > 0 && (isFull || inputs.has(input))) break;

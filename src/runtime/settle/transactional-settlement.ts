@@ -1,7 +1,7 @@
 // Publishes outgoing messages and acknowledges their inputs in one transaction. A failure before the acknowledgement is
 // sent (`TransportError.sent`) retries the same outcome in a new transaction. After that, an abort causes redelivery.
 import { TransportError, toError, isError } from '../../core/base/errors.js';
-import { endsWithin } from '../../core/base/waits.js';
+import { endsWithin, deferred } from '../../core/base/waits.js';
 import type { ResolvedTransactionalOptions } from '../../core/handler/transactional-options.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import { isScalableTopic } from '../../core/message/topic-name.js';
@@ -27,6 +27,8 @@ import {
 } from '../publish/transaction-runner.js';
 import { withProducerBatching } from './group-batching.js';
 import { TransactionBatcher, type TransactionGroupMember } from './transaction-batcher.js';
+import type { Logger } from '../../ports/logger.js';
+import { PrefixAcknowledger } from './prefix-acknowledger.js';
 
 /** The result of one try. `call` names the call that failed. */
 export type TransactionResult =
@@ -38,6 +40,7 @@ export type TransactionResult =
   /** The message will be redelivered, unless the transaction did commit. */
   | {
       readonly kind: 'awaiting-redelivery';
+      readonly isAborted: boolean;
       readonly call: string;
       readonly error: Error;
     };
@@ -49,13 +52,19 @@ const ACK_CALL_DESCRIPTION = 'acknowledging';
 /** A failed publish names its message, so a group is only halved. Other failures need a search for the culprit. */
 const SUBGROUPS_AFTER_PUBLISH_FAILURE = 2;
 const SUBGROUPS_AFTER_ACK_FAILURE = 8;
+/** The broker redelivers a message that a crashed worker has acknowledged cumulatively, but rejects it until the timeout. */
+const CONFLICT_RETRY_DELAY_MS = 1_000;
+/** A handler has a backlog if this many inputs in a row are older than `BACKLOG_AGE_MS`. */
+const BACKLOG_INPUT_COUNT = 200;
+const BACKLOG_AGE_MS = 5_000;
 
 export interface TransactionalSettlementOptions {
   readonly plan: HandlerPlan;
   readonly transactional: ResolvedTransactionalOptions;
   readonly runner: TransactionRunner;
   readonly subscription: Subscription;
-  readonly registry: Pick<DeliveryRegistry, 'requestRedelivery'>;
+  readonly registry: Pick<DeliveryRegistry, 'requestRedelivery' | 'wasJustAcknowledged'>;
+  readonly logger: Logger;
   readonly orderedNegativeAcks: Pick<OrderedNegativeAcks, 'acknowledging'> | undefined;
   readonly outgoingPublisher: Pick<OutgoingMessagePublisher, 'publishIn'>;
   readonly calls: TimedCalls;
@@ -86,21 +95,28 @@ export class TransactionalSettlement {
   readonly #options: TransactionalSettlementOptions;
   /** The input of a handler decides whether its transactions are scalable. */
   readonly #isScalable: boolean;
-  /** Undefined if each input has its own transaction. */
+  /** Undefined if each input or batch has its own transaction. */
   readonly #groups: TransactionBatcher<TransactionMember> | undefined;
+  /** Undefined without `ordering: partition`. */
+  readonly #prefixes: PrefixAcknowledger | undefined;
+  #oldInputCount = 0;
 
   constructor(options: TransactionalSettlementOptions) {
     this.#options = options;
     this.#isScalable = options.plan.spec.topics.some(isScalableTopic);
-    this.#groups = options.transactional.group
-      ? new TransactionBatcher<TransactionMember>(options.plan.concurrency, (first, take) =>
-          this.#runGroupTransaction(first, take),
-        )
-      : undefined;
+    const keepsPartitionOrder = options.plan.ordering === 'partition' && !this.#isScalable;
+    this.#prefixes = keepsPartitionOrder ? new PrefixAcknowledger(options.subscription, options.registry) : undefined;
+    this.#groups =
+      options.transactional.group && options.plan.batch === undefined
+        ? new TransactionBatcher<TransactionMember>(options.plan.concurrency, (first, take) =>
+            this.#runGroupTransaction(first, take),
+          )
+        : undefined;
   }
 
   /** The outgoing messages must be encoded. A retry resumes from the progress in `pending`. */
   settleInTransaction(record: DeliveryRecord, pending: PendingSettlement): Promise<TransactionResult> {
+    if (this.#groups === undefined) this.#suggestGroupsOnBacklog(record);
     return new Promise((resolve, reject) => {
       const member: TransactionMember = { record, pendingSettlement: pending, resolve, reject };
       const ack = pending.transaction;
@@ -113,8 +129,55 @@ export class TransactionalSettlement {
     });
   }
 
+  /** Like `settleInTransaction`, for members that commit together or not at all. @returns the result of each member. */
+  settleTogether(
+    batch: readonly TransactionGroupMember[],
+    publish: (transaction: Transaction) => Promise<PublishFailure | undefined>,
+  ): Promise<TransactionResult[]> {
+    const members = batch.map((member) => ({ ...member, ...deferred<TransactionResult>() }));
+    const results = Promise.all(members.map(({ promise }) => promise));
+    return this.#runBatchTransaction(members, publish).then(() => results);
+  }
+
+  async #runBatchTransaction(
+    members: readonly TransactionMember[],
+    publish: (transaction: Transaction) => Promise<PublishFailure | undefined>,
+  ): Promise<void> {
+    const acknowledged = members.flatMap((member) => {
+      const ack = member.pendingSettlement.transaction;
+      return ack === undefined ? [] : { member, ack };
+    });
+    const open = acknowledged[0]?.ack;
+    if (open !== undefined) return this.#commitOrAbort(open.transaction, open.abortCause, acknowledged);
+    if (this.#options.transactional.group)
+      for (const { pendingSettlement: pending } of members)
+        pending.publishes = pending.publishes?.map(withProducerBatching);
+    const transaction = await this.#begin(members);
+    if (isError(transaction))
+      return resolveAllMembers(members, {
+        kind: 'retrying-settlement',
+        call: TRANSACTION_CALL_DESCRIPTIONS.begin,
+        error: transaction,
+      });
+    const failure = await publish(transaction);
+    if (failure === undefined) return this.#acknowledgeThenCommitOrAbort(transaction, members);
+    await this.#abortBeforeAnyAck(transaction, members);
+    resolveAllMembers(members, { kind: 'not-published', failure });
+  }
+
+  #suggestGroupsOnBacklog({ message }: DeliveryRecord): void {
+    const { plan, logger, clock } = this.#options;
+    if (this.#oldInputCount === BACKLOG_INPUT_COUNT) return;
+    this.#oldInputCount = clock.now() - message.publishTimeMs < BACKLOG_AGE_MS ? 0 : this.#oldInputCount + 1;
+    if (this.#oldInputCount === BACKLOG_INPUT_COUNT)
+      logger.info(
+        'the handler has a backlog and commits one transaction per message; use "batch", or "transactional: { group: true }" with "concurrency" above 1',
+        { handler: plan.name },
+      );
+  }
+
   async #runGroupTransaction(first: TransactionMember, takeMembers: () => readonly TransactionMember[]): Promise<void> {
-    const transaction = await this.#begin(first);
+    const transaction = await this.#begin([first]);
     const members = takeMembers();
     try {
       if (isError(transaction))
@@ -131,9 +194,9 @@ export class TransactionalSettlement {
     }
   }
 
-  #begin(first: TransactionMember): Promise<Transaction | Error> {
+  #begin(members: readonly TransactionMember[]): Promise<Transaction | Error> {
     const { runner, transactional } = this.#options;
-    return runner.begin(transactional.timeoutMs, this.#isScalable, this.#observeFor([first])).catch(toError);
+    return runner.begin(transactional.timeoutMs, this.#isScalable, this.#observeFor(members)).catch(toError);
   }
 
   /** @returns false if the transaction is aborted. The members that were not at fault then get a new one at once. */
@@ -187,8 +250,8 @@ export class TransactionalSettlement {
     for (const call of ackCalls) {
       if (!canRetryWithoutRedelivery(call)) continue;
       // Another member may have caused a rejection, and waiting would not help.
-      if (members.length > 1 && isNonRetriable(call.failure))
-        for (const member of call.members) this.#groups?.add(member);
+      if (this.#groups !== undefined && members.length > 1 && isNonRetriable(call.failure))
+        for (const member of call.members) this.#groups.add(member);
       else
         resolveAllMembers(call.members, {
           kind: 'retrying-settlement',
@@ -198,7 +261,7 @@ export class TransactionalSettlement {
     }
   }
 
-  /** The last operation before the commit. A cumulative acknowledgement would include unrelated messages. */
+  /** The last operation before the commit. */
   async #acknowledge(transaction: Transaction, members: readonly TransactionMember[]): Promise<AckCall> {
     const { subscription, orderedNegativeAcks, telemetry, calls } = this.#options;
     const copies = members.map(({ record }) => record.message);
@@ -206,7 +269,10 @@ export class TransactionalSettlement {
     const observers = members.map(({ pendingSettlement }) => telemetry.startAcknowledge(pendingSettlement.observer));
     for (const id of ids) orderedNegativeAcks?.acknowledging(id);
     try {
-      await calls.run(ACK_CALL_DESCRIPTION, () => subscription.acknowledge(ids, { transaction }));
+      await calls.run(
+        ACK_CALL_DESCRIPTION,
+        () => this.#prefixes?.acknowledge(copies, transaction) ?? subscription.acknowledge(ids, { transaction }),
+      );
       for (const observer of observers) telemetry.done(observer);
       return { members, ackedMessages: copies, failure: undefined };
     } catch (error) {
@@ -275,9 +341,11 @@ export class TransactionalSettlement {
     // An unrequested copy may belong to an acknowledged message. Run it only after a known abort.
     const isRedelivered = isAborted && record.message !== message;
     const isRedeliveredByBroker = isAborted && isHeldByTransaction && supportsIndividualRedelivery(plan.spec.type);
+    const isConflict = isTransactionConflict(why.error);
     record.expectRedelivery(isRedelivered);
-    if (!isRedelivered && !isRedeliveredByBroker) registry.requestRedelivery(record);
-    return { kind: 'awaiting-redelivery', ...why };
+    if (!isRedelivered && !isRedeliveredByBroker)
+      registry.requestRedelivery(record, isConflict && this.#prefixes !== undefined ? CONFLICT_RETRY_DELAY_MS : 0);
+    return { kind: 'awaiting-redelivery', isAborted: isAborted && !isConflict, ...why };
   }
 
   /** One request is observed once, by the run of the first member. */

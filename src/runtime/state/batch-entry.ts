@@ -22,12 +22,16 @@ export class BatchEntry {
     this.id = id;
   }
 
-  /** Whether no message is queued or running, so a redelivery would not duplicate work in progress. */
-  get hasNoQueuedOrRunningMessage(): boolean {
-    for (const record of this.recordByBatchIndex.values()) {
-      if (record.state === 'queued' || record.state === 'running') return false;
+  /** Whether a redelivery would duplicate no work in progress. After an abort, the queued messages may be waiting for it. */
+  get mayBeRedelivered(): boolean {
+    let hasQueued = false;
+    let isAwaited = false;
+    for (const { state } of this.recordByBatchIndex.values()) {
+      if (state === 'running') return false;
+      hasQueued ||= state === 'queued';
+      isAwaited ||= state === 'awaiting-redelivery';
     }
-    return true;
+    return isAwaited || !hasQueued;
   }
 
   /** Whether a redelivery of the entry would repeat work. */

@@ -277,9 +277,14 @@ export class DeliveryRegistry {
    * Requests redelivery on the current connection and keeps the record. A reconnect alone does not redeliver a message
    * that was pending in a transaction.
    */
-  requestRedelivery(record: DeliveryRecord): void {
+  requestRedelivery(record: DeliveryRecord, delayMs = 0): void {
     record.redeliveryScheduled();
-    this.#nackTracker.add(record.message.id, this.#clock.now());
+    this.#nackTracker.add(record.message.id, this.#clock.now() + delayMs);
+  }
+
+  /** Whether the whole entry was acknowledged a moment ago, on the current connection. */
+  wasJustAcknowledged(id: MessageId): boolean {
+    return this.#duplicateFilter.isDuplicate(id);
   }
 
   /** Schedules a nack for a message that arrived early. The redelivery is not an attempt (Y-22). */
@@ -441,7 +446,7 @@ export class DeliveryRegistry {
 
   #canRequestRedelivery(id: MessageId): boolean {
     const known = this.#unsettledEntries.get(id);
-    if (!(known instanceof BatchEntry) || known.hasNoQueuedOrRunningMessage) return true;
+    if (!(known instanceof BatchEntry) || known.mayBeRedelivered) return true;
     known.shouldRedeliverWhenIdle = true;
     return false;
   }
@@ -455,7 +460,7 @@ export class DeliveryRegistry {
   }
 
   #handleBatchIfIdle(batch: BatchEntry): void {
-    if (batch.shouldRedeliverWhenIdle && batch.hasNoQueuedOrRunningMessage) {
+    if (batch.shouldRedeliverWhenIdle && batch.mayBeRedelivered) {
       batch.shouldRedeliverWhenIdle = false;
       this.#nackTracker.add(batch.id, this.#clock.now());
     }

@@ -20,7 +20,9 @@ export type RunResult = Outcome | 'interrupted' | 'postponed' | 'reassigned';
  * - `awaiting-redelivery`: block the key and wait for redelivery, because the transaction may not have committed.
  */
 export type Disposition =
-  | { readonly kind: 'settled' | 'nacked' | 'blocked' | 'awaiting-redelivery' }
+  | { readonly kind: 'settled' | 'nacked' | 'blocked' }
+  /** `isAborted` if the transaction is known to have aborted, and no other one is known to hold the message. */
+  | { readonly kind: 'awaiting-redelivery'; readonly isAborted: boolean }
   /** The message is acknowledged, and its retry letter carries `attempts`. */
   | { readonly kind: 'republished'; readonly attempts: number }
   | { readonly kind: 'left-unacked'; readonly fatal: Error | undefined }

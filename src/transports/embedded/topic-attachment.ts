@@ -171,6 +171,10 @@ export class TopicAttachment implements ExtendedChannel, PermitChannel, TopicLin
     return { last: this.checkConnected().consumerHandle.lastMessage(), entries };
   }
 
+  fetchMarkDeletePosition(): Promise<Pick<MessageId, 'ledgerId' | 'entryId'> | undefined> {
+    return Promise.resolve(this.checkConnected().consumerHandle.positions().markDelete);
+  }
+
   /** @throws TransportError CONSUMER_BUSY, TOPIC_NOT_FOUND. */
   connect(): void {
     const link = new TopicLink(this.topic, this.#connectionGeneration + 1, this);

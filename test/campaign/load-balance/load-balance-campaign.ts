@@ -182,8 +182,13 @@ class LoadProgram {
     const maxInPipeline = batches ? concurrency * MAX_BATCH_BYTES + MAX_PADDING : concurrency * MAX_PADDING;
     for (let second = 0; second < durationSeconds; second++) {
       await this.#clock.advanceBy(seconds(1));
+      // The meter sees a job only once its batch starts.
+      const awaitingBatch = this.#workers.reduce(
+        (sum, { runtime, messages }) => sum + Math.max(0, (runtime?.health()[0]?.running ?? 0) - messages),
+        0,
+      );
       // On Key_Shared, a job cannot move to any idle worker.
-      const isWorkWaiting = mode !== 'ordered' && this.#published > this.#accepted.size;
+      const isWorkWaiting = mode !== 'ordered' && this.#published > this.#accepted.size + awaitingBatch;
       for (const worker of this.#workers) {
         worker.idleMs = isWorkWaiting && worker.isTakingWork && worker.messages === 0 ? worker.idleMs + seconds(1) : 0;
         if (worker.idleMs > MAX_IDLE_MS) this.#violations.add('a worker was idle while another held unstarted jobs');

@@ -1,5 +1,6 @@
 // `ordering-model`: random interleavings of all that can happen to the messages of a key, on the embedded broker in virtual time,
 // watched from outside. The rules, with each exception, are in `test/campaign/ordering-model/ordering-model.ts`.
+import { checkFeatureScenario } from './features/run-scenario.js';
 import { programOf } from './generator.js';
 import { explained, runModel } from './ordering-model.js';
 import { MODES, type Mode } from './program.js';
@@ -13,7 +14,7 @@ export function modeOf(seed: number): Mode {
 
 export const orderingModelCampaign: Campaign = {
   name: 'ordering-model',
-  says: 'simulates failures, rebalances, crashes and unloads; no message may be lost, stuck or out of key order',
+  says: 'simulates failures, rebalances, crashes and unloads, also with batches, plugins and transactions; no message may be lost, stuck or out of key order',
   defaultRuns: 100_000,
   // One that violates a rule is made smaller, in up to two thousand runs.
   runLimitMs: 600_000,
@@ -22,7 +23,7 @@ export const orderingModelCampaign: Campaign = {
     const program = programOf(seed, mode);
     const { violations } = await runModel(program);
     runs.set(mode, (runs.get(mode) ?? 0) + 1);
-    return explained(program, violations);
+    return [...(await explained(program, violations)), ...(await checkFeatureScenario(seed))];
   },
   summary: () => [...runs].map(([mode, count]) => `${count} in mode ${mode}`).join(', '),
 };

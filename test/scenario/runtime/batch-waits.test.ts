@@ -56,6 +56,7 @@ describe("a message that waits for a batch handler's batch to fill", () => {
   it("makes a plugin's next() throw DELIVERY_PUT_OFF on a pause, and is not acknowledged even if the plugin then returns success", async () => {
     const seen: string[] = [];
     const aroundHandler = async (_: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> => {
+      await world.wait(200);
       try {
         return await next();
       } catch (error) {
@@ -68,7 +69,7 @@ describe("a message that waits for a batch handler's batch to fill", () => {
       runtime: { plugins: [{ name: 'swallows', aroundHandler }] },
     });
     await world.publishAll('a');
-    await world.clock.advanceBy(100);
+    await world.clock.advanceBy(600);
     runtime.subscription('s', 'orders').pause();
     await world.clock.advanceBy(seconds(1));
     expect(seen).toEqual(['DELIVERY_PUT_OFF']);

@@ -65,6 +65,8 @@ it('a long publish failure logs one warning and then summaries, and each "progre
   expect(runtime.stalls()).toEqual([]);
   expect(ids('warn', 'progress stalled')).toEqual([1, 2]);
   expect(ids('info', 'stall ended').toSorted()).toEqual([1, 2]);
+  // The idle producer has a timer until it closes.
+  await world.clock.advanceBy(20 * 60_000);
   expect(world.clock.pendingTimers).toEqual([]);
 });
 

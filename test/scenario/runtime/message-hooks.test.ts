@@ -270,8 +270,8 @@ it('onCreate runs for the outbox messages of an effects handler, even if another
   expect(append.mock.calls[0]?.[1][0]?.headers).toContain('"tenant":"acme"');
 });
 
-it('a hanging aroundPublish causes one warning, and its messages are published when it continues', async () => {
-  const warn = vi.fn<() => void>();
+it('a hanging aroundPublish is a stall with one warning that names the plugin, and its messages are published when it continues', async () => {
+  const warn = vi.fn<(message: string) => void>();
   const logger = { debug: () => undefined, info: () => undefined, warn, error: warn };
   const resumes: (() => void)[] = [];
   const aroundPublish: Plugin['aroundPublish'] = (request, next) =>
@@ -280,9 +280,13 @@ it('a hanging aroundPublish causes one warning, and its messages are published w
 
   await Promise.all([kit.publish(notes, 'a'), kit.publish(notes, 'b')]);
   await kit.clock.advanceBy(600_000);
+  expect(kit.runtime.stalls()).toMatchObject([{ kind: 'slow-call' }]);
   for (const resume of resumes) resume();
   await kit.settled();
 
-  expect(warn.mock.calls).toEqual([['plugin hook is still running', { plugin: 'p', hook: 'aroundPublish' }]]);
+  expect(kit.runtime.stalls()).toEqual([]);
+  expect(warn.mock.calls.filter(([message]) => !message.includes('stalled'))).toEqual([
+    ['plugin hook is still running', { plugin: 'p', hook: 'aroundPublish' }],
+  ]);
   expect(kit.published(replies)).toHaveLength(2);
 });

@@ -1,6 +1,7 @@
 // A sample of the campaign `ordering-model`: random interleavings of all that can happen to the messages of a key, and those in
 // which something was wrong once.
 import { describe, expect, it } from 'vitest';
+import { checkFeatureScenario } from '../../campaign/ordering-model/features/run-scenario.js';
 import { programOf } from '../../campaign/ordering-model/generator.js';
 import { explained, runModel } from '../../campaign/ordering-model/ordering-model.js';
 import { MODES, type Program } from '../../campaign/ordering-model/program.js';
@@ -28,3 +29,10 @@ describe('in a scenario that once exposed a key ordering bug', () => {
     expect(await violationsOf(program)).toEqual([]);
   });
 });
+
+it.each([0, 25, 50, 75])(
+  'batches, plugins and transactions behave like a sequential loop (25 seeds starting at %i)',
+  async (first) => {
+    for (let seed = first; seed < first + 25; seed++) expect(await checkFeatureScenario(seed)).toEqual([]);
+  },
+);

@@ -167,13 +167,31 @@ it('a restart does not repeat an older value whose newer one was committed', asy
 });
 
 it.for([
-  [{ concurrency: 4 }, 1],
-  [ordered, 0],
-  [{}, 0],
-  [{ concurrency: 4, consumer: {} }, 0],
-] as const)('warns at start only if values of a key can run concurrently: %j', async ([options, count]) => {
-  await startBehindRetry(options, () => success());
+  [{ concurrency: 4 }, ['old', 'new']],
+  [ordered, ['old', 'new']],
+  [{}, ['old', 'new']],
+  [{ concurrency: 4, consumer: {} }, ['new', 'old']],
+] as const)('a slow old value is overtaken only without readCompacted: %j', async ([options, expected]) => {
+  const handle = async ({ payload }: Delivery) => {
+    await sleep(world.clock, payload === 'old' ? 50 : 1);
+    applied.push(payload);
+    return success();
+  };
+  await world.start({
+    handlers: [
+      defineHandler({
+        name: 'h',
+        source: 'in',
+        subscription: 's',
+        type: 'exclusive',
+        consumer: { readCompacted: true },
+        ...options,
+        handle,
+      }),
+    ],
+  });
+  for (const value of ['old', 'new']) await world.publish('in', value, { key: 'k' });
+  await world.clock.advanceBy(seconds(1));
 
-  const warnings = world.log.filter(({ level, message }) => level === 'warn' && message.includes('"readCompacted"'));
-  expect(warnings).toHaveLength(count);
+  expect(applied).toEqual(expected);
 });

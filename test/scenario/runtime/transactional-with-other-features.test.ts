@@ -175,7 +175,7 @@ describe('with transactional handlers and batches', () => {
     },
   );
 
-  it('a batch handler settles each delivery in a transaction of its own', async () => {
+  it('a batch handler commits one transaction per batch', async () => {
     const handler = defineHandler({
       ...{ name: 'b', source: jobs, subscription: 's', publishes: [out], transactional: true, batch: {} },
       handle: (deliveries) => deliveries.map(({ payload }) => success(out.message(payload))),
@@ -184,7 +184,7 @@ describe('with transactional handlers and batches', () => {
     for (const value of [1, 2, 3]) await world.publish('jobs', value);
     await world.clock.advanceBy(seconds(10));
 
-    expect(scripted.asked.filter((asked) => asked.endsWith('commit'))).toHaveLength(3);
+    expect(scripted.asked.filter((asked) => asked.endsWith('commit'))).toHaveLength(1);
     expect((await outputs()).toSorted()).toEqual([1, 2, 3]);
     await world.drain(runtime);
   });

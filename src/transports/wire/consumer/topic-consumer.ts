@@ -275,6 +275,10 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
     return { last, entries: await this.fetchBacklogEntryCount() };
   }
 
+  async fetchMarkDeletePosition(): Promise<Pick<MessageId, 'ledgerId' | 'entryId'> | undefined> {
+    return (await this.fetchLastMessage()).markDeletePosition;
+  }
+
   /** The unacknowledged entries of the whole subscription. @throws TransportError */
   async fetchBacklogEntryCount(): Promise<number | undefined> {
     return (await this.checkCanSettle().fetchStats())?.msgBacklog;

@@ -1,63 +1,96 @@
 // When batches start and what is in them; what each delivery gets of the answer.
+import {
+  Runtime,
+  bytesCodec,
+  defineHandler,
+  fixedBackoff,
+  hours,
+  poison,
+  retry,
+  skip,
+  success,
+  topic,
+  type BatchOptions,
+  type HandlerOptions,
+  type Outcome,
+  type Plugin,
+} from 'pulsework';
+import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
-import { poison, retry, skip, success, topic, type BatchOptions, type Delivery, type Outcome } from 'pulsework';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { withDefaults } from '../../../../src/core/base/option-table.js';
-import { BATCH_OPTIONS } from '../../../../src/core/handler/batch-handler.js';
-import { BatchCollector } from '../../../../src/runtime/invoke/batch-collector.js';
-import { HandlerRun } from '../../../../src/runtime/invoke/handler-run.js';
 
 type Answer = (names: readonly string[]) => unknown;
 
-/** A collector whose batches are written down as `time: names`. */
+type Options = BatchOptions & { concurrency?: number; takesMs?: number; answer?: Answer };
+
+/** A worker whose batches are written down as `time: names`. */
 class Bench {
   readonly clock = new FakeClock(0);
+  readonly broker = new EmbeddedBroker({ clock: this.clock });
   readonly batches: string[] = [];
   readonly errors: unknown[] = [];
-  readonly runs = new Map<string, HandlerRun>();
+  readonly #resolvers = new Map<string | undefined, (text: string) => void>();
   /** Runs of the batch handler going on now, and the most at a time. */
   running = 0;
   most = 0;
-  readonly collector: BatchCollector;
+  runtime!: Runtime;
 
-  constructor(options: BatchOptions & { concurrency?: number; takesMs?: number; answer?: Answer } = {}) {
-    const { concurrency = 1, takesMs = 0, answer = () => success(), ...limits } = options;
+  async start(options: Options, more: HandlerOptions = {}): Promise<this> {
+    const { concurrency = 1, takesMs = 0, answer = () => success(), ...batch } = options;
     const silent = (): void => undefined;
-    this.collector = new BatchCollector({
-      handlerName: 'h',
-      limits: withDefaults(BATCH_OPTIONS, limits),
-      concurrency,
-      clock: this.clock,
-      mayStart: () => true,
-      wrapBatchCall: (_, run) => run(),
-      logger: {
-        debug: silent,
-        info: silent,
-        warn: silent,
-        error: (message, fields) => this.errors.push([message, fields]),
+    const error = (message: string, fields: unknown) =>
+      void (message.startsWith('a batch') && this.errors.push([message, fields]));
+    const observer: Plugin = {
+      name: 'observer',
+      aroundHandler: async ({ key }, next) => {
+        try {
+          const outcome = await next();
+          this.#resolvers.get(key)?.(
+            outcome.kind === 'success' ? 'success' : `${outcome.kind}: ${outcome.failure.reason}`,
+          );
+          return outcome;
+        } catch (thrown) {
+          if (!String(thrown).includes('its batch is split'))
+            this.#resolvers.get(key)?.(`error: ${(thrown as Error).message}`);
+          throw thrown;
+        }
       },
-      handle: async (deliveries: readonly Delivery<string>[]) => {
-        const names = deliveries.map(({ payload }) => payload);
+    };
+    const handler = defineHandler({
+      name: 'h',
+      source: topic('in', { codec: bytesCodec }),
+      subscription: 's',
+      concurrency,
+      batch,
+      redelivery: { backoff: fixedBackoff(hours(1)) },
+      ...more,
+      handle: async (deliveries) => {
+        const names = deliveries.map(({ key }) => key!);
         this.batches.push(`${this.clock.now()}: ${names.join(' ')}`);
         this.most = Math.max(this.most, ++this.running);
-        if (takesMs > 0) await new Promise<void>((resolve) => this.clock.setTimer(takesMs, resolve));
+        if (takesMs > 0) await this.wait(takesMs);
         this.running--;
         return answer(names) as Outcome;
       },
     });
+    this.runtime = await Runtime.start({
+      transport: embedded({ broker: this.broker }),
+      handlers: [handler],
+      plugins: [observer],
+      logger: { debug: silent, info: silent, warn: silent, error },
+    });
+    return this;
+  }
+
+  wait(ms: number): Promise<void> {
+    return new Promise((resolve) => this.clock.setTimer(ms, resolve));
   }
 
   /** What the delivery gets, as a text. */
-  async join(name: string, payloadBytes = 1): Promise<string> {
-    const run = new HandlerRun();
-    this.runs.set(name, run);
-    try {
-      const outcome = await this.collector.addToBatch({ delivery: { payload: name } as Delivery, run, payloadBytes });
-      return outcome.kind === 'success' ? 'success' : `${outcome.kind}: ${outcome.failure.reason}`;
-    } catch (error) {
-      return `error: ${(error as Error).message}`;
-    }
+  join(key: string, payloadBytes = 1): Promise<string> {
+    void this.broker.publish('in', { key, payload: new Uint8Array(payloadBytes), properties: {} });
+    return new Promise((resolve) => this.#resolvers.set(key, resolve));
   }
 
   joinAll(names: string): Promise<string[]> {
@@ -67,7 +100,7 @@ class Bench {
 
 describe('a call of a batch handler starts', () => {
   it('immediately when the batch is full', async () => {
-    const bench = new Bench({ maxMessages: 3, maxWaitMs: 1_000 });
+    const bench = await new Bench().start({ maxMessages: 3, maxWaitMs: 1_000 });
     void bench.joinAll('a b c');
     await bench.clock.advanceBy(0);
 
@@ -75,7 +108,7 @@ describe('a call of a batch handler starts', () => {
   });
 
   it("maxWaitMs after the batch's first message, not its last", async () => {
-    const bench = new Bench({ maxWaitMs: 100 });
+    const bench = await new Bench().start({ maxWaitMs: 100 });
     void bench.join('a');
     await bench.clock.advanceBy(60);
     void bench.join('b');
@@ -87,7 +120,7 @@ describe('a call of a batch handler starts', () => {
   });
 
   it('on a later event loop turn, not synchronously, when maxWaitMs is 0', async () => {
-    const bench = new Bench({ maxWaitMs: 0 });
+    const bench = await new Bench().start({ maxWaitMs: 0 });
     void bench.joinAll('a b');
     expect(bench.batches).toEqual([]);
     await bench.clock.advanceBy(0);
@@ -96,7 +129,7 @@ describe('a call of a batch handler starts', () => {
   });
 
   it('before the batch would exceed maxBytes', async () => {
-    const bench = new Bench({ maxBytes: 10, maxWaitMs: 100 });
+    const bench = await new Bench().start({ maxBytes: 10, maxWaitMs: 100 });
     for (const [name, bytes] of [
       ['a', 4],
       ['b', 4],
@@ -109,7 +142,7 @@ describe('a call of a batch handler starts', () => {
   });
 
   it('with only one message if that message alone exceeds maxBytes', async () => {
-    const bench = new Bench({ maxBytes: 10, concurrency: 9 });
+    const bench = await new Bench().start({ maxBytes: 10, concurrency: 9 });
     void bench.join('small', 1);
     void bench.join('large', 50);
     await bench.clock.advanceBy(0);
@@ -117,19 +150,18 @@ describe('a call of a batch handler starts', () => {
     expect(bench.batches).toEqual(['0: small', '0: large']);
   });
 
-  it('without waiting for maxWaitMs once flush() was called, and so do later calls', async () => {
-    const bench = new Bench({ maxWaitMs: 1_000 });
+  it('without waiting for maxWaitMs during a shutdown', async () => {
+    const bench = await new Bench().start({ maxWaitMs: 1_000 });
     void bench.joinAll('a b');
-    bench.collector.flush();
     await bench.clock.advanceBy(1);
-    void bench.join('c');
+    void bench.runtime.drain();
     await bench.clock.advanceBy(0);
 
-    expect(bench.batches).toEqual(['0: a b', '1: c']);
+    expect(bench.batches).toEqual(['1: a b']);
   });
 
   it('only when a concurrency slot is free, and includes the messages that arrived during the wait', async () => {
-    const bench = new Bench({ maxMessages: 4, maxWaitMs: 10, takesMs: 100 });
+    const bench = await new Bench().start({ maxMessages: 4, maxWaitMs: 10, takesMs: 100 });
     void bench.join('a');
     await bench.clock.advanceBy(20);
     void bench.join('b');
@@ -137,11 +169,11 @@ describe('a call of a batch handler starts', () => {
     void bench.joinAll('c d e f');
     await bench.clock.advanceBy(500);
 
-    expect(bench.batches).toEqual(['10: a', '110: b c d e', '210: f']);
+    expect(bench.batches).toEqual(['10: a', '110: b c d', '210: e f']);
   });
 
   it('while other batches are still running, up to the concurrency limit', async () => {
-    const bench = new Bench({ maxMessages: 1, concurrency: 3, takesMs: 100 });
+    const bench = await new Bench().start({ maxMessages: 1, concurrency: 3, takesMs: 100 });
     void bench.joinAll('a b c d e');
     await bench.clock.advanceBy(500);
 
@@ -153,7 +185,7 @@ describe('a call of a batch handler starts', () => {
     const thrower: Answer = () => {
       throw boom;
     };
-    const bench = new Bench({ maxMessages: 1, answer: thrower });
+    const bench = await new Bench().start({ maxMessages: 1, answer: thrower });
     const outcomes = Promise.all(Array.from({ length: 100 }, (_, i) => bench.join(String(i))));
     await bench.clock.advanceBy(0);
 
@@ -163,8 +195,10 @@ describe('a call of a batch handler starts', () => {
 
 describe('each message passed to a batch handler gets', () => {
   const outcomesOf = async (answer: Answer): Promise<[string[], Bench]> => {
-    const bench = new Bench({ maxMessages: 3, answer });
-    return [await bench.joinAll('a b c'), bench];
+    const bench = await new Bench().start({ maxMessages: 3, answer });
+    const outcomes = bench.joinAll('a b c');
+    await bench.clock.advanceBy(0);
+    return [await outcomes, bench];
   };
 
   it('the single outcome returned for the batch', async () => {
@@ -239,47 +273,46 @@ describe('each message passed to a batch handler gets', () => {
 });
 
 describe('a message waiting to be passed to a batch handler', () => {
-  it('is rejected without reaching the handler when the batch collector is interrupted, and no timer remains', async () => {
-    const bench = new Bench({ takesMs: 100, maxMessages: 1 });
-    const outcomes = bench.joinAll('a b');
-    bench.collector.interrupt(new Error('the end'));
-    await bench.clock.advanceBy(1_000);
+  it('does not reach the handler after the shutdown deadline, and no timer remains', async () => {
+    const bench = await new Bench().start({ takesMs: 100, maxWaitMs: 0 });
+    void bench.join('a');
+    await bench.clock.advanceBy(10);
+    void bench.join('b');
+    await bench.clock.advanceBy(10);
+    void bench.runtime.drain({ deadlineMs: 0 });
+    await bench.clock.advanceBy(10_000);
 
     expect(bench.batches).toEqual(['0: a']);
-    expect(await outcomes).toEqual(['success', 'error: the end']);
     expect(bench.clock.pendingTimers).toEqual([]);
   });
 
-  it('is rejected without reaching the handler if it was aborted before it was added to the batch', async () => {
-    const bench = new Bench({ maxMessages: 1 });
-    const run = new HandlerRun();
-    run.interrupt(new Error('too late'));
-    const joining = bench.collector.addToBatch({ delivery: { payload: 'a' } as Delivery, run, payloadBytes: 1 });
+  it('is rejected without reaching the handler if it timed out in a plugin', async () => {
+    const slow: Plugin = { name: 'slow', aroundHandler: (_, next) => bench.wait(15).then(next) };
+    const bench: Bench = await new Bench().start({ maxMessages: 1 }, { timeoutMs: 10, plugins: [slow] });
+    const outcome = bench.join('a');
+    await bench.clock.advanceBy(100);
 
-    await expect(joining).rejects.toThrow('too late');
+    expect(await outcome).toContain('timed out');
     expect(bench.batches).toEqual([]);
   });
 
-  it('is not passed to the batch handler if its attempt is ended with end() before the batch starts', async () => {
-    const bench = new Bench({ maxWaitMs: 100 });
+  it('is not passed to the batch handler if a plugin ends its attempt before the call', async () => {
+    const aroundHandler: Plugin['aroundHandler'] = ({ key }, next) =>
+      key === 'a' ? Promise.race([next(), skip('cached')]) : bench.wait(5).then(next);
+    const bench: Bench = await new Bench().start({ maxWaitMs: 100 }, { plugins: [{ name: 'cache', aroundHandler }] });
     void bench.joinAll('a b');
-    bench.runs.get('a')?.end();
-    await bench.clock.advanceBy(100);
+    await bench.clock.advanceBy(200);
 
-    expect(bench.batches).toEqual(['100: b']);
+    expect(bench.batches).toEqual(['105: b']);
   });
 });
 
 it('when two messages of one running batch are abandoned, only one concurrency slot is freed for the next batch', async () => {
-  const bench = new Bench({ maxMessages: 2, takesMs: 1_000 });
+  const bench = await new Bench().start({ maxMessages: 2, takesMs: 1_000 }, { timeoutMs: 100, abandonAfterMs: 100 });
   void bench.joinAll('a b c d e f');
-  const run = (name: string): HandlerRun => bench.runs.get(name)!;
-  expect([run('a').abandon(), run('b').abandon()]).toEqual([true, false]);
-  await bench.clock.advanceBy(10);
-  expect(bench.batches).toEqual(['0: a b', '0: c d']);
-  await bench.clock.advanceBy(1_010);
+  await bench.clock.advanceBy(1_100);
 
-  expect(bench.batches).toEqual(['0: a b', '0: c d', '1000: e f']);
+  expect(bench.batches).toEqual(['0: a b', '200: c d', '1000: e f']);
 });
 
 it('under random arrivals, each message joins exactly one batch, in order, and maxMessages, maxBytes and concurrency are not exceeded', async () => {
@@ -293,7 +326,7 @@ it('under random arrivals, each message joins exactly one batch, in order, and m
   });
   await fc.assert(
     fc.asyncProperty(joins, limits, async (members, options) => {
-      const bench = new Bench(options);
+      const bench = await new Bench().start(options);
       const outcomes: Promise<string>[] = [];
       for (const [i, { afterMs, bytes }] of members.entries()) {
         await bench.clock.advanceBy(afterMs);

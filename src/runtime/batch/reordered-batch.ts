@@ -2,11 +2,9 @@
 // not show which, so an outcome counts only if both readings settle its delivery in the same way.
 import type { Delivery } from '../../core/handler/delivery.js';
 import { isOutcome, type Outcome } from '../../core/outcome/outcome.js';
-import type { KeyGroupPosition } from '../state/key-group-position.js';
 
 interface Member {
   readonly delivery: Delivery;
-  readonly keyOrderPosition?: KeyGroupPosition | undefined;
 }
 
 /** Whether the handler's array holds the same deliveries in another order. One that lost elements says nothing. */
@@ -21,6 +19,7 @@ export function membersInDoubt<M extends Member>(
   members: readonly M[],
   argument: readonly Delivery[],
   outcomes: readonly unknown[],
+  isOrderedByKey: boolean,
 ): readonly M[] {
   const kindInNewOrder = new Map(argument.map((delivery, i) => [delivery, kindOf(outcomes[i])]));
   const doubtful = members.filter(({ delivery }, i) => kindOf(outcomes[i]) !== kindInNewOrder.get(delivery));
@@ -28,7 +27,7 @@ export function membersInDoubt<M extends Member>(
   // Repeating only some could drop an outgoing message of the others, or break the order of a key.
   const mustRepeatAll =
     outcomes.some((outcome) => isOutcome(outcome) && outcome.kind === 'success' && outcome.messages.length > 0) ||
-    members.some(({ keyOrderPosition }) => keyOrderPosition !== undefined);
+    isOrderedByKey;
   return mustRepeatAll ? members : doubtful;
 }
 

@@ -1,0 +1,102 @@
+// Calls a batch handler and gives each delivery its outcome. A batch that throws is halved until the failing deliveries are
+// alone.
+import { toError } from '../../core/base/errors.js';
+import { deferred } from '../../core/base/waits.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { Outcome } from '../../core/outcome/outcome.js';
+import type { BatchRun, CallRequest } from '../invoke/handler-run.js';
+import { type BatchMember, type BatchServices, hasOutput, isHandled } from './batch-member.js';
+import { invalidBatchResultError, outcomesOfBatch } from './batch-outcomes.js';
+import { BatchSplitBackoff } from './batch-split-backoff.js';
+import { isReordered, membersInDoubt } from './reordered-batch.js';
+
+/** These outcomes say that no single message caused the error. */
+const UNSPLITTABLE_OUTCOMES: readonly Outcome['kind'][] = ['dependency-down', 'defer', 'fatal'];
+const REORDERING_PROBLEM =
+  'reordered its array, so its outcomes are ambiguous; sort a copy, and return the outcomes in the order received';
+
+/** One call of the batch handler. */
+export interface BatchCall {
+  /** Resolves when the handler has returned or is abandoned. */
+  readonly ended: Promise<void>;
+  /** The members that must run again in smaller calls, within the same attempt. */
+  readonly toRepeat: Set<BatchMember>;
+  /** Set if the call had one member and threw an error that is retried. */
+  loneFailure: Error | undefined;
+}
+
+type Caller = CallRequest & { readonly member: BatchMember };
+
+export class BatchCaller {
+  readonly splitBackoff: BatchSplitBackoff;
+  readonly #services: BatchServices;
+  #hasWarnedAboutReordering = false;
+
+  constructor(services: BatchServices) {
+    this.#services = services;
+    this.splitBackoff = new BatchSplitBackoff(services.clock);
+  }
+
+  call(members: readonly BatchMember[]): BatchCall {
+    const callers = members.flatMap((member) => (member.request === undefined ? [] : { member, ...member.request }));
+    const ended = deferred();
+    const call: BatchCall = { ended: ended.promise, toRepeat: new Set(), loneFailure: undefined };
+    let abandonCount = 0;
+    const abandon = (): boolean => {
+      ended.resolve();
+      return ++abandonCount === 1;
+    };
+    const shared: BatchRun = { size: callers.length, abandon };
+    for (const { member, run } of callers) {
+      member.state = 'called';
+      run.begin(shared);
+    }
+    void this.#run(callers, call).then(ended.resolve);
+    return call;
+  }
+
+  async #run(callers: readonly Caller[], call: BatchCall): Promise<void> {
+    const { plan, invoker, logger } = this.#services;
+    try {
+      const argument = callers.map(({ delivery }) => delivery);
+      const result = await invoker.callBatchHandler(argument);
+      const outcomes = outcomesOfBatch(result, callers.length, plan.name, logger);
+      if (Array.isArray(result) && result.length <= callers.length && isReordered(callers, argument))
+        this.#repeatDoubtful(callers, argument, result, call);
+      for (const [i, { member, resolve }] of callers.entries()) {
+        const outcome = outcomes[i];
+        if (outcome === undefined || call.toRepeat.has(member)) continue;
+        if (isHandled(outcome)) this.splitBackoff.recordSuccess();
+        member.hasReturnedOutput = hasOutput(outcome);
+        resolve(outcome);
+      }
+    } catch (error) {
+      const { kind } = invoker.outcomeRules.fromError(error);
+      if (callers.length > 1 && !UNSPLITTABLE_OUTCOMES.includes(kind)) return repeatOrReject(callers, error, call);
+      if (kind.startsWith('retry')) call.loneFailure = toError(error);
+      for (const { reject } of callers) reject(error);
+    }
+  }
+
+  #repeatDoubtful(
+    callers: readonly Caller[],
+    argument: readonly Delivery[],
+    outcomes: readonly unknown[],
+    call: BatchCall,
+  ): void {
+    const { plan, limits, logger } = this.#services;
+    if (!this.#hasWarnedAboutReordering) logger.warn(`a batch handler ${REORDERING_PROBLEM}`, { handler: plan.name });
+    this.#hasWarnedAboutReordering = true;
+    const doubtful = membersInDoubt(callers, argument, outcomes, (limits.maxMessagesPerKey ?? 1) > 1);
+    repeatOrReject(doubtful, invalidBatchResultError(plan.name, `it ${REORDERING_PROBLEM}`), call);
+  }
+}
+
+/** A run that has timed out, or that a plugin has ended, keeps its failure. */
+function repeatOrReject(callers: readonly Caller[], error: unknown, { toRepeat }: BatchCall): void {
+  for (const { member, run, reject } of callers) {
+    const isRepeated = run.hasStarted && run.interruption === undefined;
+    if (isRepeated) toRepeat.add(member);
+    reject(isRepeated ? run.postpone('its batch is split') : error);
+  }
+}

@@ -1,0 +1,138 @@
+// Starts the batches of one handler, up to `concurrency` at a time.
+import { Alarm } from '../../core/base/timers.js';
+import { handledMessageIds } from '../base/forwarded-ids.js';
+import { BatchQueue } from '../schedule/batch-queue.js';
+import type { DeliveryRecord } from '../state/delivery-record.js';
+import { POSTPONED_DISPOSITION } from '../state/disposition.js';
+import { BatchCaller } from './batch-caller.js';
+import type { BatchMember, BatchServices } from './batch-member.js';
+import { Batch } from './batch.js';
+
+const NOT_RUNNING: Promise<void> = Promise.resolve();
+
+export class BatchRunner {
+  readonly #services: BatchServices;
+  readonly #queue: BatchQueue;
+  readonly #caller: BatchCaller;
+  readonly #earlyStartCheck: Alarm;
+  readonly #unfinishedBatches: Set<Batch> = new Set();
+  readonly #batchesWithSlot: Set<Batch> = new Set();
+
+  constructor(services: BatchServices) {
+    const {
+      limits,
+      clock,
+      loop,
+      scheduler: { orderedBatches },
+    } = services;
+    this.#services = services;
+    this.#queue = new BatchQueue(limits, clock, () => loop.wake());
+    this.#caller = new BatchCaller(services);
+    // The timer lets the deliveries that are ready now join first.
+    this.#earlyStartCheck = new Alarm(clock, () => {
+      this.#queue.endWaitIfAny((record) => orderedBatches?.shouldFlushBatchNow(record) === true);
+      loop.wake();
+    });
+    if (orderedBatches !== undefined) orderedBatches.onMessageQueued = () => this.#earlyStartCheck.ensureSet(0);
+  }
+
+  /** How many more deliveries fit into batches that could start now. */
+  get freeCapacity(): number {
+    const { plan, limits } = this.#services;
+    return Math.max(0, (plan.concurrency - this.#batchesWithSlot.size) * limits.maxMessages - this.#queue.size);
+  }
+
+  get isIdle(): boolean {
+    return this.#unfinishedBatches.size === 0;
+  }
+
+  add(record: DeliveryRecord): void {
+    this.#queue.add(record);
+    if (this.#services.scheduler.orderedBatches !== undefined) this.#earlyStartCheck.ensureSet(0);
+  }
+
+  startDueBatches(): void {
+    while (this.#batchesWithSlot.size < this.#services.plan.concurrency) {
+      const records = this.#queue.takePrefix();
+      if (records === undefined) return;
+      void this.#run(records);
+    }
+  }
+
+  /** Starts partial batches without waiting for more messages. */
+  flush(): void {
+    this.#queue.flush();
+    this.#services.loop.wake();
+  }
+
+  connectionLost(topic: string): void {
+    this.#returnToScheduler(this.#queue.remove(({ message }) => message.id.topic === topic));
+    this.reviewHeldBatches();
+  }
+
+  reviewHeldBatches(): void {
+    for (const { settlement } of this.#unfinishedBatches) settlement.sender.reviewWait();
+  }
+
+  /** Returns every delivery that has not reached the handler. */
+  interrupt(): void {
+    this.#returnToScheduler(this.#queue.remove(() => true));
+    for (const batch of this.#unfinishedBatches) batch.interrupt();
+  }
+
+  close(): void {
+    this.#queue.close();
+    this.#earlyStartCheck.close();
+    for (const batch of this.#unfinishedBatches) {
+      batch.interrupt();
+      batch.settlement.sender.close();
+    }
+  }
+
+  async #run(records: readonly DeliveryRecord[]): Promise<void> {
+    const { plan, scheduler, loop } = this.#services;
+    const members = records.map((record, index) => this.#toMember(record, index));
+    const batch: Batch = new Batch(members, this.#services, this.#caller, () => {
+      // A single slot keeps the output in input order, so it stays taken until that is stored.
+      if (plan.concurrency > 1 && this.#batchesWithSlot.delete(batch)) loop.wake();
+    });
+    this.#unfinishedBatches.add(batch);
+    this.#batchesWithSlot.add(batch);
+    const leftOut = scheduler.orderedBatches?.closeGroupsOf(records);
+    if (leftOut !== undefined && leftOut.size > 0)
+      this.#returnToScheduler(this.#queue.remove((record) => leftOut.has(record)));
+    const messageIds = records.flatMap(({ message }) => message.properties['pulsework-message-id'] ?? []);
+    for (const id of messageIds) handledMessageIds.add(id);
+    await batch.run();
+    for (const id of messageIds) handledMessageIds.delete(id);
+    const { settlement } = batch;
+    const returning = await settlement.takeReturning();
+    this.#batchesWithSlot.delete(batch);
+    this.#returnToScheduler(settlement.blocksNextBatch ? [...returning, ...this.#queue.remove(() => true)] : returning);
+    await settlement.whenFinished();
+    this.#unfinishedBatches.delete(batch);
+    loop.wake();
+  }
+
+  #returnToScheduler(records: readonly DeliveryRecord[]): void {
+    const { loop } = this.#services;
+    loop.inOneStep(() => {
+      for (const record of records) loop.complete(record, POSTPONED_DISPOSITION);
+    });
+  }
+
+  #toMember(record: DeliveryRecord, index: number): BatchMember {
+    return {
+      record,
+      index,
+      queue: this.#services.scheduler.orderedQueueOf(record),
+      connection: record.message.connection,
+      state: 'idle',
+      attempt: undefined,
+      request: undefined,
+      running: NOT_RUNNING,
+      result: 'postponed',
+      hasReturnedOutput: false,
+    };
+  }
+}
