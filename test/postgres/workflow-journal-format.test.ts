@@ -62,14 +62,15 @@ onEveryStore('format 1 histories keep their results and are upgraded only when n
   });
 });
 
-onEveryStore('a journal in a newer format blocks the workflow', async (fleet) => {
+onEveryStore('a journal in a newer format is left to newer workers', async (fleet) => {
   const newer = histories.slice(0, 1).map((history) => ({
     ...history,
     journal: [...history.journal, createFormatVersionEntry(JOURNAL_FORMAT_VERSION + 1, 0)],
   }));
   const workflows = await workerWith(fleet, newer);
 
-  await eventually(async () => (await workflows.describe('keys', '1'))?.error?.message).toContain(
-    'upgrade this worker',
+  await eventually(async () => (await workflows.describe('keys', '1'))?.waits.at(-1)?.name).toBe(
+    `a worker that knows journal format ${JOURNAL_FORMAT_VERSION + 1}`,
   );
+  expect(await workflows.describe('keys', '1')).toMatchObject({ status: 'running' });
 });

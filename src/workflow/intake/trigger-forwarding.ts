@@ -19,7 +19,7 @@ import {
   withPayload,
   eventsByVersion,
   decodeForTrigger,
-  versionOfUnfinishedRun,
+  versionOfRun,
   type TriggerSubscription,
 } from './trigger-versions.js';
 
@@ -184,8 +184,8 @@ async function applyCopy(workflow: DeclaredWorkflow, copy: MessageCopy, deps: In
   }
   const selected: EventMessage[] = [];
   for (const event of events) {
-    const running = await versionOfUnfinishedRun({ name, id: event.id }, deps);
-    const applies = running === undefined ? !copy.startedIds.includes(event.id) : running === version;
+    const runVersion = await versionOfRun({ name, id: event.id }, deps);
+    const applies = runVersion === undefined ? !copy.startedIds.includes(event.id) : runVersion === version;
     if (applies) selected.push(event.kind === 'start' ? { ...event, version } : event);
   }
   const reason = await storeTriggerEvents(name, selected, message, deps);

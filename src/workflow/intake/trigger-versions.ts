@@ -2,7 +2,6 @@
 // the signals that its own version describes.
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { decodePayload, DecodeFailure } from '../../runtime/base/payload.js';
 import { PayloadWithRoundedIntegers } from '../../runtime/base/rounded-integers.js';
@@ -12,6 +11,7 @@ import { eventTopicName, type EventMessage, type InboxMessage } from '../events/
 import { withoutCodec } from '../events/stored-records.js';
 import type { IntakeDependencies } from './event-intake.js';
 import { takesSignal } from './event-validation.js';
+import { allowsReuse, idReuseOf } from './id-reuse.js';
 import { eventOf } from './trigger-events.js';
 
 /** The triggers of one version on one subscription. */
@@ -104,14 +104,14 @@ export async function selectEvents(
   name: string,
   [newest, ...older]: readonly VersionEvents[],
   forwardedTo: readonly number[],
-  deps: Pick<IntakeDependencies, 'store'>,
+  deps: IntakeDependencies,
 ): Promise<readonly EventMessage[]> {
   const latest = newest?.events ?? [];
   if (older.length === 0 && forwardedTo.length === 0) return latest;
   const selected: EventMessage[] = latest.filter(({ kind }) => kind === 'start');
   const signals = [...latest, ...older.flatMap(({ events }) => events)].filter(({ kind }) => kind === 'signal');
   for (const id of new Set(signals.map((event) => event.id))) {
-    const version = await versionOfUnfinishedRun({ name, id }, deps);
+    const version = await versionOfRun({ name, id }, deps);
     if (version !== undefined && forwardedTo.includes(version)) continue;
     selected.push(
       ...signalsForRun(
@@ -124,12 +124,12 @@ export async function selectEvents(
   return selected;
 }
 
-export async function versionOfUnfinishedRun(
-  key: WorkflowKey,
-  deps: Pick<IntakeDependencies, 'store'>,
-): Promise<number | undefined> {
+/** Returns undefined if a start would begin a new run under the id. */
+export async function versionOfRun(key: WorkflowKey, deps: IntakeDependencies): Promise<number | undefined> {
   const record = await deps.store('reading a workflow', (store) => withoutCodec(store).get(key));
-  return record === undefined || hasEnded(record.status) ? undefined : record.version;
+  return record === undefined || allowsReuse(idReuseOf({ record }, deps.versions(key.name)), record.status)
+    ? undefined
+    : record.version;
 }
 
 /** An older version may leave its triggers to the newest one. */
