@@ -113,8 +113,9 @@ export interface StallHealth extends Omit<Stall, 'kind' | 'error'> {
    * A kind of `Stall`, or one that only the runtime detects. Later versions may add kinds.
    * - `paused`: a subscription is paused for any reason except `operator`.
    * - `slow-call`: a call to the transport or a store has not returned for 8 seconds.
+   * - `missing-release`: a workflow has waited a minute for a worker with its version, patch or journal format.
    */
-  readonly kind: Stall['kind'] | 'paused' | 'slow-call';
+  readonly kind: Stall['kind'] | 'paused' | 'slow-call' | 'missing-release';
   /** Name of the affected handler, if known. */
   readonly handler?: string | undefined;
   /** The most recent cause. */

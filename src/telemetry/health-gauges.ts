@@ -32,6 +32,7 @@ const ZERO_STALL_COUNTS: Readonly<Record<StallHealth['kind'], number>> = {
   storage: 0,
   paused: 0,
   'slow-call': 0,
+  'missing-release': 0,
 };
 
 type ObserveGauge = (gauge: GaugeName, value: number, more?: Attributes) => void;

@@ -41,6 +41,7 @@ const STALL_TITLES: Readonly<Record<StallHealth['kind'], string>> = {
   storage: 'A store is failing',
   paused: 'A subscription is paused',
   'slow-call': 'A call is not returning',
+  'missing-release': 'Workflows wait for another release',
 };
 
 export function buildAttentionItems(inputs: AttentionInputs): AttentionItem[] {

@@ -33,7 +33,7 @@ export class StrandedWorkflowMonitor {
 
   constructor(deps: ActivationDependencies, stalls: StallReporter<RuntimeStall>) {
     this.#deps = deps;
-    this.#stalls = new OperationStalls({ clock: deps.clock, stalls, scope: { kind: 'storage' } });
+    this.#stalls = new OperationStalls({ clock: deps.clock, stalls, scope: { kind: 'missing-release' } });
   }
 
   close(): void {
