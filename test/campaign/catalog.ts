@@ -42,6 +42,8 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
       (await import('./transaction-kills/transaction-kills-campaign.js')).transactionKillsCampaign,
     'workflow-crashes': async () =>
       (await import('./workflow-crashes/workflow-crashes-campaign.js')).workflowCrashesCampaign,
+    'workflow-deploys': async () =>
+      (await import('./workflow-deploys/workflow-deploys-campaign.js')).workflowDeploysCampaign,
     'workflow-identity': async () =>
       (await import('./workflow-identity/workflow-identity-campaign.js')).workflowIdentityCampaign,
     'workflow-kills': async () => (await import('./workflow-kills/workflow-kills-campaign.js')).workflowKillsCampaign,
