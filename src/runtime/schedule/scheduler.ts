@@ -304,11 +304,7 @@ export class Scheduler {
         this.#delayRecord(record, 'delayed', disposition.stalledBy);
         // A timer would let later messages start first.
         if (disposition === POSTPONED_DISPOSITION && plan.ordering === 'none' && this.#delayedDeliveries.has(record)) {
-          // Without a slot or a delay it counts as unstarted, so a paused worker returns it to the broker.
-          if (record.history.failures === 0 && record.probes === 0) {
-            record.beginSettlement(clock.now());
-            record.delayUntil(0);
-          }
+          record.forgetStart();
           this.#delayedDeliveries.remove(record);
           this.#requeue(record);
         }

@@ -241,6 +241,13 @@ export class DeliveryRecord {
     this.#state = 'queued';
   }
 
+  /** Lets a postponed message go back to the broker like a new one, unless only this worker knows of its failures. */
+  forgetStart(): void {
+    if (this.#failureHistory.failures > 0 || this.#failedOutageProbeCount > 0) return;
+    this.#holdsConcurrencySlot = false;
+    this.#retryDueMs = 0;
+  }
+
   /** The message is settled or left for redelivery. */
   end(): void {
     this.#state = 'ended';

@@ -91,6 +91,9 @@ export class Scenario {
   /** The documented limits: the open transaction or the idempotency claim of a crashed worker holds back its input. */
   get mayReorder(): boolean {
     const { ordering } = this.mode;
+    // On Key_Shared, a key can move to another worker while a transaction that later aborts holds its message.
+    const movesKeys = this.mode.type === 'key-shared' && (this.has('scaleUp') || this.has('deploy'));
+    if (movesKeys && this.has('transactional') && (this.has('abort') || this.has('unload'))) return true;
     const hidesInput = this.has('transactional') && (ordering !== 'partition' || this.has('batchedInput'));
     return this.has('crash') && (hidesInput || (this.has('idempotent') && ordering === 'none'));
   }
