@@ -11,6 +11,8 @@ export interface RuntimeExtension {
   readonly handlers: RuntimeOptions['handlers'];
   /** Called once its subscriptions are open, unless the runtime has begun to drain. */
   start(): void;
+  /** Called when the subscription of one of its handlers pauses or resumes, for any reason. */
+  onPauseChanged?(handler: string, isPaused: boolean): void;
   /** Stops accepting work and resolves when running work ends. Runs concurrently with the handlers' drain. */
   drain(): Promise<void>;
   /** Interrupts running work after the shutdown deadline. */

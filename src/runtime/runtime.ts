@@ -438,6 +438,8 @@ export class Runtime {
     // No await from the last state check on: a drain sees either all of the extension or none of it.
     this.#runners.push(...runners);
     this.#extensions.push(extension);
+    for (const runner of runners)
+      runner.watchPauses((isPaused) => extension.onPauseChanged?.(runner.plan.name, isPaused));
     this.#addNewRunnersToStatus();
     for (const runner of runners) runner.start();
     extension.start();

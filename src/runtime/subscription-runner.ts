@@ -179,6 +179,10 @@ export class SubscriptionRunner {
     this.#pipeline.loop.batches?.connectionLost(topic);
   }
 
+  watchPauses(listener: (isPaused: boolean) => void): void {
+    this.#pipeline.pauses.onChange = listener;
+  }
+
   #updatePause(): void {
     const { pauses, outage, limiter, loop } = this.#pipeline;
     if (this.#isPausedLocally || this.#isPausedOnAllWorkers) {

@@ -5,11 +5,10 @@ import type { MessageProperties } from '../message/properties.js';
 import { fullTopicName, localName } from '../message/topic-name.js';
 import { STEP_ADDRESS_PROPERTY, parseStepAddress, type StepAddress, type StepDonePayload } from './step-address.js';
 import { EVENT_TOPIC_PREFIX, encodeEventPayload, type WorkflowCodec } from './workflow-codec.js';
+import { topic, type OutgoingMessage } from '../message/topic.js';
 
 /** How long another subscription has to reply. It ends before the workflow repeats an unanswered request. */
 const FAILURE_REPLY_DELAY_MS = minutes(30);
-
-export const EXPIRED_REQUEST_REASON = 'the request has expired: its workflow step has timed out';
 
 interface FailureReplyOptions {
   /** Whether another subscription may be the one that executes the step. */
@@ -27,7 +26,7 @@ export interface StepRequest {
   readonly isReplyTopic: (topic: string) => boolean;
   /** Counts from the publish time. Infinity if the request never expires. */
   readonly expiresAfterMs: number;
-  readonly createExpiryReply: (codec: WorkflowCodec | undefined) => EncodedMessage;
+  readonly createExpiryReply: () => OutgoingMessage;
   /** Creates the reply that fails the step without a retry. */
   readonly createFailureReply: (reason: string, options: FailureReplyOptions) => EncodedMessage;
 }
@@ -43,8 +42,8 @@ export function readStepRequest(properties: MessageProperties): StepRequest | un
   return {
     replyTopic,
     expiresAfterMs: typeof address.expiresAfterMs === 'number' ? address.expiresAfterMs : Infinity,
-    createExpiryReply: (codec) => createExpiryReply(address, codec),
-    isReplyTopic: (topic) => [declaredName, localName(replyTopic)].includes(localName(topic)),
+    createExpiryReply: () => createExpiryReply(address),
+    isReplyTopic: (name) => [declaredName, localName(replyTopic)].includes(localName(name)),
     createFailureReply: (reason, options) => createFailureReply(address, reason, options),
   };
 }
@@ -64,14 +63,11 @@ function createFailureReply(
 }
 
 /** `onlyFor` makes workers of release 1.1 ignore this reply. */
-function createExpiryReply(
-  { id, run, at, attempt, idempotencyKey }: StepAddress,
-  codec: WorkflowCodec | undefined,
-): EncodedMessage {
-  const error = { name: 'Error', message: EXPIRED_REQUEST_REASON };
+function createExpiryReply({ replyTo, name, id, run, at, attempt, idempotencyKey }: StepAddress): OutgoingMessage {
+  const error = { name: 'Error', message: 'the request has expired' };
   const payload: StepDonePayload = { run, at, attempt, error, onlyFor: idempotencyKey, isExpired: true };
   const event = { v: 1, id, kind: 'step-done', eventId: `expired/${idempotencyKey}/${attempt}`, payload } as const;
-  return { payload: encodeEventPayload(event, codec), properties: {}, key: id };
+  return { ...topic(EVENT_TOPIC_PREFIX + name).message(event, { key: id }), replyTo };
 }
 
 function parseStepAddressIfValid(text: string | undefined): StepAddress | undefined {

@@ -217,7 +217,7 @@ export class Effects<Tx extends object = object, P = unknown> {
       if (transaction.abort === undefined) endStall = this.#reportOpenTransaction(context);
       else transaction.abort();
     };
-    delivery.signal.addEventListener('abort', onInterrupted);
+    context.run.signal.addEventListener('abort', onInterrupted);
     let messages = 0;
     setTransactionContext(tx, {
       encodingContext: context.audience,
@@ -226,12 +226,12 @@ export class Effects<Tx extends object = object, P = unknown> {
     this.#transactionByRun.set(delivery, tx);
     try {
       // The run may have been interrupted while it waited for the transaction.
-      delivery.signal.throwIfAborted();
+      context.run.signal.throwIfAborted();
       return await next();
     } finally {
       this.#transactionByRun.delete(delivery);
       clearTransactionContext(tx);
-      delivery.signal.removeEventListener('abort', onInterrupted);
+      context.run.signal.removeEventListener('abort', onInterrupted);
       endStall?.();
     }
   }

@@ -88,7 +88,11 @@ export interface IdempotencyContext {
 /** Adds access to the run that `idempotent` or `effects` guards. */
 export interface IdempotentRunContext extends IdempotencyContext {
   /** The handler timeout excludes the time to claim a key, or to begin and commit a transaction. */
-  readonly run: { readonly interruption: Error | undefined; limit(counts: boolean): void };
+  readonly run: {
+    readonly signal: AbortSignal;
+    readonly interruption: Error | undefined;
+    limit(counts: boolean): void;
+  };
   /** Applies the handler's error rules. Returns undefined if none matches. */
   readonly ruled: (error: Error) => Outcome | undefined;
 }
@@ -236,7 +240,7 @@ export class Idempotency<P = unknown> {
     context.run.limit(true);
     try {
       // The run may have been interrupted while claiming the key.
-      delivery.signal.throwIfAborted();
+      context.run.signal.throwIfAborted();
       const outcome = await next();
       // The caller reports invalid outcomes.
       if (!isOutcome(outcome) || outcomeProblem(outcome) !== undefined || !isFinalOutcome(outcome)) {
@@ -305,9 +309,9 @@ async function recordOutcome(
 /** The claim of one run. */
 class IdempotencyKeyLease {
   readonly #key: string;
-  readonly #delivery: Pick<Delivery, 'handler' | 'topic' | 'originId' | 'attempt' | 'signal'>;
+  readonly #delivery: Pick<Delivery, 'handler' | 'topic' | 'originId' | 'attempt'>;
   readonly #options: Pick<IdempotentOptions, 'store' | 'ttlMs' | 'leaseMs'>;
-  readonly #context: IdempotencyContext;
+  readonly #context: IdempotentRunContext;
   #ownerId = '';
   #renewalTimer: Timer | undefined;
   #isRenewalStopped = false;
@@ -316,9 +320,9 @@ class IdempotencyKeyLease {
 
   constructor(
     key: string,
-    delivery: Pick<Delivery, 'handler' | 'topic' | 'originId' | 'attempt' | 'signal'>,
+    delivery: Pick<Delivery, 'handler' | 'topic' | 'originId' | 'attempt'>,
     options: Pick<IdempotentOptions, 'store' | 'ttlMs' | 'leaseMs'>,
-    context: IdempotencyContext,
+    context: IdempotentRunContext,
   ) {
     this.#key = key;
     this.#delivery = delivery;
@@ -342,7 +346,7 @@ class IdempotencyKeyLease {
     this.stopRenewing();
     const { store, ttlMs } = this.#options;
     const { clock } = this.#context;
-    const { signal } = this.#delivery;
+    const { signal } = this.#context.run;
     for (let failures = 0, rejections = 0; ; failures++) {
       try {
         const times = { nowMs: clock.now(), ttlMs };
@@ -367,11 +371,11 @@ class IdempotencyKeyLease {
   stopRenewing(): void {
     this.#isRenewalStopped = true;
     this.#renewalTimer?.cancel();
-    this.#delivery.signal.removeEventListener('abort', this.#onAbort);
+    this.#context.run.signal.removeEventListener('abort', this.#onAbort);
   }
 
   #scheduleRenewal(): void {
-    const { signal } = this.#delivery;
+    const { signal } = this.#context.run;
     this.#isRenewalStopped = false;
     if (signal.aborted) return;
     signal.addEventListener('abort', this.#onAbort);
@@ -380,7 +384,7 @@ class IdempotencyKeyLease {
 
   /** An interrupted run must not hold its key forever. */
   async #renew(): Promise<void> {
-    if (this.#delivery.signal.aborted) return;
+    if (this.#context.run.signal.aborted) return;
     const owner = this.#ownerId;
     const held = (await this.#extendLease()) ?? true;
     if (this.#isRenewalStopped || owner !== this.#ownerId) return;

@@ -23,6 +23,8 @@ import { HandlerRun, HandlerDelivery, type RequestCall } from './handler-run.js'
 import { OutcomeRules } from './outcome-rules.js';
 import type { RunTimeouts } from './run-timeouts.js';
 import { PayloadDecoder } from './payload-decoder.js';
+import { resultAfterStop } from '../../core/outcome/stop-reason.js';
+import { withStepRequestChecks } from './step-request-checks.js';
 
 /** Returns a promise only if the schema, a plugin or the handler does. */
 export type InvokeHandler = (record: DeliveryRecord, requestCall?: RequestCall) => RunResult | Promise<RunResult>;
@@ -75,6 +77,7 @@ export class HandlerInvoker {
     let handle: HandleDelivery = plugins.wrapHandler(innermost, plan.plugins);
     if (options.isCurrentDeliveryEnabled) handle = withDeliveryContext(handle);
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
+    handle = withStepRequestChecks(handle, plan, options.clock, options.logger);
     let call: HandlerCall = withDecoding(handle, decoder);
     if (telemetry.observesRuns && plan.batch === undefined) call = withTracing(call, options);
     let step: InvocationStage = this.#withOutcomeRules(call);
@@ -264,7 +267,9 @@ function handlerOrBatchJoiner(plan: HandlerPlan, decoder: PayloadDecoder): Handl
     });
 }
 
-/** Completed work counts even if the run was interrupted. */
+/** Completed work counts even if the run was interrupted, unless a shutdown may have cut it short. */
 function ranToSuccessOrSkip(run: HandlerRun, { kind }: Outcome): boolean {
+  if (run.isInterruptedBy('DRAIN_DEADLINE_PASSED') && resultAfterStop('shutdown', run.hasReadSignal) !== 'counts')
+    return false;
   return run.hasStarted && (kind === 'success' || kind === 'skip');
 }

@@ -15,6 +15,8 @@ import type { Outcome } from '../../core/outcome/outcome.js';
 /** The call that several runs share. */
 export interface BatchRun {
   readonly size: number;
+  /** A batch handler may use the signal of any one delivery for the whole call. */
+  hasReadSignal?: boolean;
   /** Abandons the run and frees its slot. Returns false if its batch was already abandoned. */
   abandon(): boolean;
 }
@@ -38,6 +40,7 @@ export class HandlerRun {
   #phase: 'reading' | 'collecting' | 'running' | 'ended' = 'reading';
   #batch: BatchRun | undefined;
   #isTimeoutActive = true;
+  #hasReadSignal = false;
   #onTimeoutChange: ((isTimeoutActive: boolean) => void) | undefined;
   #onBatchWaitChange: ((collecting: boolean) => void) | undefined;
 
@@ -49,6 +52,18 @@ export class HandlerRun {
     this.#abortController ??= new AbortController();
     if (this.#interruptReason !== undefined) this.#abortController.abort(this.#interruptReason);
     return this.#abortController.signal;
+  }
+
+  /** Whether user code can have seen an interruption. */
+  get hasReadSignal(): boolean {
+    return this.#hasReadSignal || this.#batch?.hasReadSignal === true;
+  }
+
+  /** Returns the signal for user code. */
+  readSignal(): AbortSignal {
+    this.#hasReadSignal = true;
+    if (this.#batch !== undefined) this.#batch.hasReadSignal = true;
+    return this.signal;
   }
 
   /** The reason, if the run was interrupted. */
@@ -205,7 +220,7 @@ export class HandlerDelivery implements Delivery {
   }
 
   get signal(): AbortSignal {
-    return this.#run.signal;
+    return this.#run.readSignal();
   }
 
   [WAIT_UNTIMED](wait: Promise<void>): Promise<void> {

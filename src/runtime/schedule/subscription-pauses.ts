@@ -9,6 +9,7 @@ interface PauseTarget {
 }
 
 export class SubscriptionPauses {
+  onChange: ((isPaused: boolean) => void) | undefined;
   readonly #reasons = new Set<PauseReason>();
   readonly #handlerName: string;
   readonly #logger: Logger;
@@ -57,6 +58,7 @@ export class SubscriptionPauses {
     if (on) this.#logger[level]('subscription paused', { handler: this.#handlerName, reason, ...cause });
     else this.#logger.info('pause ended', { handler: this.#handlerName, reason, stillPaused: this.reasons });
     this.#target.onReasonChanged(reason, on);
+    this.onChange?.(this.isPaused);
     this.#pauseOrResumeTarget();
     return true;
   }

@@ -16,7 +16,7 @@ import type { PendingPublish, PendingSettlement } from '../state/pending-settlem
 import type { TimedCalls } from '../base/timed-calls.js';
 import { type PublishFailure, isOutage } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
-import { handlersThatRepliedToSteps } from './step-failure-reply.js';
+import { handlersThatRepliedToSteps, rememberRejectedReply } from './step-failure-reply.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
 
 export class OutgoingMessagePublisher {
@@ -182,6 +182,7 @@ export class OutgoingMessagePublisher {
     const { publishes, name } = this.#plan;
     const isListed = publishes === undefined || publishes.has(to);
     if (isListed || (publishes.has(declared) && localName(to) === localName(topic.name))) return to;
+    if (replyTo !== undefined) rememberRejectedReply(this.#plan, to);
     const topicName = JSON.stringify(replyTo ?? topic.name);
     const rule = `handler ${JSON.stringify(name)} sends to topic ${topicName}, which its "publishes" does not list; add it there`;
     throw new PulseworkError('PUBLISH_REFUSED', rule);

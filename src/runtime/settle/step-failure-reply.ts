@@ -12,6 +12,19 @@ import type { PendingPublish } from '../state/pending-settlement.js';
 /** The handlers that have replied to a remote step since they started. */
 export const handlersThatRepliedToSteps: WeakSet<HandlerPlan> = new WeakSet();
 
+/** Per handler, because reply topics come from messages. */
+const MAX_REJECTED_REPLY_TOPICS = 100;
+const rejectedReplyTopics = new WeakMap<HandlerPlan, ReadonlySet<string>>();
+
+/** The topics to which a handler has tried to reply, although its `publishes` does not list them. */
+export function rejectedReplyTopicsOf(plan: HandlerPlan): ReadonlySet<string> {
+  return rejectedReplyTopics.get(plan) ?? new Set();
+}
+
+export function rememberRejectedReply(plan: HandlerPlan, topic: string): void {
+  rejectedReplyTopics.set(plan, new Set([...rejectedReplyTopicsOf(plan), topic].slice(-MAX_REJECTED_REPLY_TOPICS)));
+}
+
 /** Returns undefined if no workflow sent the message, or if the handler's `publishes` shows that it never replies. */
 export function buildStepFailureReply(
   { message: { properties }, originTopic }: DeliveryRecord,

@@ -85,14 +85,14 @@ describe('a graceful shutdown', () => {
     expect(attempts).toEqual([1, 0]);
   });
 
-  it('still acknowledges a message whose handler returns success after its signal aborts', async () => {
+  it('returns a message to the broker if its handler returns success because its signal aborted', async () => {
     const runtime = await startHandler(
       (order) => new Promise((resolve) => order.signal.addEventListener('abort', () => resolve(success()))),
     );
     await world.publish('orders', 1);
     await world.clock.advanceBy(0);
     await world.drain(runtime, 0);
-    expect(world.backlog('orders', 's')).toBe(0);
+    expect(world.backlog('orders', 's')).toBe(1);
   });
 
   it('never acknowledges a message that no handler has seen, whatever `onError` says', async () => {
@@ -225,10 +225,7 @@ describe('close() during a graceful shutdown', () => {
   );
 
   it('called twice still gives handlers a second after their signal aborts', async () => {
-    const runtime = await startHandler(
-      ({ signal }) =>
-        new Promise((resolve) => signal.addEventListener('abort', () => void wait(900).then(() => resolve(success())))),
-    );
+    const runtime = await startHandler(() => wait(900).then(() => success()));
     await world.publish('orders', 1);
     await world.clock.advanceBy(0);
     const closing = runtime.close();
