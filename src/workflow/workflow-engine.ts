@@ -6,7 +6,7 @@ import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js
 import { pollTimersByStore } from '../ports/poll-timers.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
 import { TimedCalls } from '../runtime/base/timed-calls.js';
-import type { ActivationDependencies } from './base/activation-dependencies.js';
+import type { ActivationDependencies, PublishOutage } from './base/activation-dependencies.js';
 import { SkippedRecords } from './base/handover.js';
 import { PatchPresence } from './base/patch-presence.js';
 import { hasTriggerRecord, TRIGGER_RECORD_PREFIX } from './intake/trigger-forwarding.js';
@@ -25,11 +25,11 @@ import { createControllerActivation } from './worker/controllers.js';
 import { controllerRecordVersions } from './client/record-names.js';
 import { createQueryTask } from './worker/query-task.js';
 import { createTriggerHandlers } from './intake/trigger-handlers.js';
-import { TriggerLagTracker } from './intake/trigger-lag-tracker.js';
+import { HeldTimeouts } from './intake/held-timeouts.js';
 import { ProgressFeed } from './base/progress-feed.js';
 import { withPayloadCodec } from './base/encoded-store.js';
 import { WorkflowEndNotifier } from './client/workflow-end-notifier.js';
-import { WAKE_ONLY_MARKER_TIME } from './events/marker-event.js';
+import { WAKE_ONLY_MARKER_TIME, type TimerTimes } from './events/marker-event.js';
 import { randomSeed } from './events/workflow-ids.js';
 import { DirectEventWriter } from './intake/direct-event-writer.js';
 import type { IntakeDependencies } from './intake/event-intake.js';
@@ -92,7 +92,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   /** Unregistered child workflow names that were already logged. */
   readonly #unregisteredChildren = new Set<string>();
   /** For the workflow types that topics signal. */
-  readonly #triggerLagByWorkflow = new Map<string, TriggerLagTracker>();
+  readonly #heldTimeoutsByWorkflow = new Map<string, HeldTimeouts>();
+  #hasStoreFailed = false;
   #uninstallDeterminismGuard: (() => void) | undefined;
 
   constructor(
@@ -205,7 +206,14 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   #createHandlers(name: string): RuntimeExtension['handlers'] {
     const triggers = this.versions(name).flatMap(({ options }) => options.triggers ?? []);
     if (triggers.some(({ kind }) => kind === 'signal'))
-      this.#triggerLagByWorkflow.set(name, new TriggerLagTracker(this.clock));
+      this.#heldTimeoutsByWorkflow.set(
+        name,
+        new HeldTimeouts(
+          name,
+          this,
+          (id, { waitsMs, deadlinesMs }) => void this.#barrierMarkerPublisher.send({ name, id }, waitsMs, deadlinesMs),
+        ),
+      );
     return [
       createEventHandler(name, () => this, this.redact, this.outgoing.audience?.workflowCodec),
       ...createTriggerHandlers(
@@ -213,7 +221,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
         this.versions(name),
         () => this,
         this.redact,
-        this.#triggerLagByWorkflow.get(name),
+        this.#heldTimeoutsByWorkflow.get(name)?.lag,
       ),
     ];
   }
@@ -240,7 +248,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       store: this.#options.store.name,
       leaseMs: this.leaseMs,
     });
-    for (const lag of this.#triggerLagByWorkflow.values()) lag.start();
+    for (const { lag } of this.#heldTimeoutsByWorkflow.values()) lag.start();
     this.#activationScheduler.start();
   }
 
@@ -278,7 +286,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.patchPresence.close();
     this.#strandedMonitor.close();
     this.#uninstallDeterminismGuard?.();
-    for (const lag of this.#triggerLagByWorkflow.values()) lag.close();
+    for (const held of this.#heldTimeoutsByWorkflow.values()) held.close();
     this.#barrierMarkerPublisher.close();
     this.endNotifier.close();
   }
@@ -286,13 +294,22 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
     const answer = this.storeOnce(what, call);
     answer.then(
-      () => this.#storeStalls.clear(what),
+      () => this.#onStoreAnswered(what),
       (error: unknown) => {
         if (error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST') this.#storeStalls.clear(what);
-        else this.#storeStalls.failed(what, toError(error));
+        else {
+          this.#hasStoreFailed = true;
+          this.#storeStalls.failed(what, toError(error));
+        }
       },
     );
     return answer;
+  }
+
+  #onStoreAnswered(what: string): void {
+    this.#storeStalls.clear(what);
+    if (this.#hasStoreFailed) for (const { lag } of this.#heldTimeoutsByWorkflow.values()) lag.onStoreRecovered();
+    this.#hasStoreFailed = false;
   }
 
   storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
@@ -357,13 +374,21 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
 
   dispatch(key: WorkflowKey, terminates: boolean): void {
     if (!this.names.includes(key.name) || !this.#activationScheduler.wakeUnlessBusy(key, terminates))
-      this.sendMarker(key, WAKE_ONLY_MARKER_TIME);
+      void this.#barrierMarkerPublisher.send(key, WAKE_ONLY_MARKER_TIME);
   }
 
-  sendMarker(key: WorkflowKey, sentMs: number): void {
-    const lag = this.#triggerLagByWorkflow.get(key.name);
-    if (lag === undefined) void this.#barrierMarkerPublisher.send(key, sentMs);
-    else lag.reportWatermark(sentMs, (readUpToMs) => void this.#barrierMarkerPublisher.send(key, readUpToMs));
+  requestMarker(key: WorkflowKey, due: TimerTimes): void {
+    const held = this.#heldTimeoutsByWorkflow.get(key.name);
+    if (held === undefined) void this.#barrierMarkerPublisher.send(key, this.clock.now());
+    else held.request(key.id, due);
+  }
+
+  lastPublishOutage(topic: string): PublishOutage | undefined {
+    return this.#outboxRelay.lastOutageByTopic.get(this.outgoing.fullName(topic));
+  }
+
+  onPauseChanged(handler: string, isPaused: boolean): void {
+    for (const { lag } of this.#heldTimeoutsByWorkflow.values()) lag.onPauseChanged(handler, isPaused);
   }
 }
 

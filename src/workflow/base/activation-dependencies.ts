@@ -22,6 +22,12 @@ import { PatchPresence } from './patch-presence.js';
 import type { ProgressFeed } from './progress-feed.js';
 import type { AroundStep } from './step-plugins.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
+import type { TimerTimes } from '../events/marker-event.js';
+
+export interface PublishOutage {
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
 
 export interface ActivationDependencies extends ExecutionDependencies {
   /** Calls the store with a timeout. */
@@ -61,7 +67,10 @@ export interface ActivationDependencies extends ExecutionDependencies {
   readonly reportStatus?: ((report: WorkflowStatusReport) => void) | undefined;
   /** Called when a child workflow is started. */
   onChild(name: string): void;
-  sendMarker(key: WorkflowKey, sentMs: number): void;
+  /** Sends a marker once no trigger holds one of the timers that expired at these times. */
+  requestMarker(key: WorkflowKey, due: TimerTimes): void;
+  /** The latest period in which this worker could not publish workflow messages to a topic. */
+  lastPublishOutage(topic: string): PublishOutage | undefined;
   /** Queues a workflow or controller on this worker. */
   wake(key: WorkflowKey, terminates: boolean): void;
   onOutgoing(): void;

@@ -30,10 +30,12 @@ export class BarrierMarkerPublisher {
     });
   }
 
-  async send({ name, id }: WorkflowKey, sentMs: number): Promise<void> {
+  async send({ name, id }: WorkflowKey, sentMs: number, deadlinesMs?: number): Promise<void> {
     if (this.#pendingCount >= MAX_PENDING_PUBLISHES) return;
     const topic = this.#context.fullName(eventTopicName(name));
-    const payload = jsonCodec.encode(createBarrierMarkerEvent(id, sentMs, `${this.#senderId}/${++this.#sentCount}`));
+    const payload = jsonCodec.encode(
+      createBarrierMarkerEvent(id, sentMs, `${this.#senderId}/${++this.#sentCount}`, deadlinesMs),
+    );
     const message = { payload, key: id, properties: {} };
     const publish: PendingPublish = { kind: 'message', topic, message, isRelayed: true, receipt: undefined };
     this.#pendingCount += 1;

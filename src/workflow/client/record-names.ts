@@ -5,6 +5,7 @@ import { TRIGGER_RECORD_PREFIX } from '../intake/trigger-forwarding.js';
 import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
 import { SCHEDULE_RECORD_PREFIX } from '../schedules/schedule-state.js';
 import { queryRecordVersionOf } from './remote-query.js';
+import { HOLDS_RECORD_PREFIX } from '../intake/shared-holds.js';
 
 /** Whether a record belongs to a schedule, a limit or a query instead of a workflow. */
 export function isInternalRecord({ name }: WorkflowKey): boolean {
@@ -31,5 +32,11 @@ export function queryNameOf(workflow: string): string {
 
 /** Schedules come first, because they create the others. */
 export function recordNamesOf(workflow: string): readonly string[] {
-  return [...controllerNamesOf(workflow), TRIGGER_RECORD_PREFIX + workflow, workflow, queryNameOf(workflow)];
+  return [
+    ...controllerNamesOf(workflow),
+    TRIGGER_RECORD_PREFIX + workflow,
+    HOLDS_RECORD_PREFIX + workflow,
+    workflow,
+    queryNameOf(workflow),
+  ];
 }

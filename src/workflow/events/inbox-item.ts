@@ -26,7 +26,7 @@ export type InboxItem =
   | UpdateRequest
   | ({ readonly kind: 'answers' } & CarriedUpdateAnswers)
   | ({ readonly kind: 'permit' } & PermitGrant)
-  | { readonly kind: 'marker'; readonly sentMs: number }
+  | { readonly kind: 'marker'; readonly sentMs: number; readonly deadlinesMs?: number }
   | { readonly kind: 'child-ended'; readonly eventId: string; readonly end: ChildResult }
   | { readonly kind: 'step-done'; readonly reply: StepDonePayload }
   | StartItem
@@ -57,7 +57,9 @@ export function decodeEvent(event: WorkflowEvent): InboxItem {
     }
     case 'child-ended': {
       const sentMs = barrierMarkerSentMs(event);
-      return sentMs === undefined ? { kind, eventId, end: payload as ChildResult } : { kind: 'marker', sentMs };
+      return sentMs === undefined
+        ? { kind, eventId, end: payload as ChildResult }
+        : { ...(payload as { readonly deadlinesMs?: number }), kind: 'marker', sentMs };
     }
     case 'step-done':
       return { kind, reply: payload as StepDonePayload };

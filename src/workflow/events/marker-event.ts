@@ -7,13 +7,27 @@ import { MARKER_EVENT_ID_PREFIX } from '../../ports/workflow-state.js';
 /** The time of a marker that only wakes the workflow on the worker that receives it. It is not stored. */
 export const WAKE_ONLY_MARKER_TIME = -1;
 
-export function createBarrierMarkerEvent(id: string, sentMs: number, unique: string): EventMessage {
+/** One time for each class of timer, because a trigger that is behind may hold them for different lengths of time. */
+export interface TimerTimes {
+  /** Sleeps, and the timeouts of signal waits and conditions. */
+  readonly waitsMs: number;
+  /** The deadlines of scopes, and the timeouts of remote steps. */
+  readonly deadlinesMs: number;
+}
+
+/** @param deadlinesMs replaces `sentMs` for deadlines */
+export function createBarrierMarkerEvent(
+  id: string,
+  sentMs: number,
+  unique: string,
+  deadlinesMs?: number,
+): EventMessage {
   return {
     v: 1,
     id,
     kind: 'child-ended',
     eventId: MARKER_EVENT_ID_PREFIX + unique,
-    payload: { run: 0, at: 0, sentMs },
+    payload: { run: 0, at: 0, sentMs, deadlinesMs },
   };
 }
 

@@ -36,6 +36,7 @@ export function createTriggerHandlers(
     const readPlan = shareReads(() => planForwarding(name, shared, deps()));
     const { topic, subscription = eventTopicName(name), initialPosition } = shared.first;
     const signalLag = group.some(({ kind }) => kind === 'signal') ? lag : undefined;
+    signalLag?.handlers.add(shared.name);
     return defineHandler({
       name: shared.name,
       source: topic,
@@ -45,8 +46,9 @@ export function createTriggerHandlers(
       ordering: 'key',
       redact,
       async handle(message) {
-        const outcome = await handle(name, shared, readPlan, message, deps());
-        signalLag?.onMessageHandled(message, outcome);
+        const ids: string[] = [];
+        const outcome = await handle(name, shared, readPlan, message, deps(), ids);
+        signalLag?.onMessageHandled(message, outcome, ids);
         return outcome;
       },
     });
@@ -68,12 +70,14 @@ function shareReads<T>(read: () => Promise<T>): () => Promise<T> {
   };
 }
 
+/** @param ids receives the ids of the workflows that the message addresses */
 async function handle(
   name: string,
   subscription: TriggerSubscription,
   readPlan: () => Promise<ForwardingPlan>,
   message: Delivery,
   deps: IntakeDependencies,
+  ids: string[],
 ): Promise<Outcome> {
   const encoded = (): EncodedPayload => HandlerDelivery.recordAndRunOf(message).record.message;
   let versions: readonly VersionEvents[];
@@ -83,6 +87,7 @@ async function handle(
     // The functions depend only on the message, so a retry would fail again.
     return poison(toError(error));
   }
+  ids.push(...versions.flatMap(({ events }) => events.map(({ id }) => id)));
   versions = versions.map((each) => ({ ...each, events: applyCreationHooks(name, each.events, message, deps) }));
   try {
     const { targets, waitingKeys } = await readPlan();

@@ -1,82 +1,123 @@
-// Delays signal timeouts while this worker catches up on the topics of a workflow's triggers. No marker can be published
-// to those topics, so their progress is estimated from the publish times of the messages that arrive.
+// Tracks why this worker is behind on the topics that signal a workflow type, and tells the other workers. No marker
+// can be published to those topics, so their progress is estimated from the publish times of the messages that arrive.
 import { minutes, seconds } from '../../core/base/options.js';
+import { Alarm } from '../../core/base/timers.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.js';
-import type { Clock, Timer } from '../../ports/clock.js';
+import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { withoutCodec } from '../events/stored-records.js';
+import { readOthersHolds, writeHolds, type HoldOwner, type TimeoutHold } from './shared-holds.js';
 
 /** A backlog counts as read once no late message has arrived for this long. */
 const QUIET_TIME_UNTIL_CAUGHT_UP_MS = seconds(2);
 const LATE_MESSAGE_THRESHOLD_MS = seconds(1);
 /** Longer than the pause of a subscription between two probes of a store that is down. */
 const RETRYING_MESSAGE_TTL_MS = minutes(2);
+const SHARE_INTERVAL_MS = seconds(1);
+const SHARE_RETRY_MS = 250;
+const SHARED_HOLD_TTL_MS = seconds(10);
+const MAX_HOLDS = 1_000;
 
-/** Holds back the timeouts after `publishedMs`. It expires, because the messages may move to another worker. */
-interface LaggingMessage {
-  readonly publishedMs: number;
-  readonly expiresAtMs: number;
-}
+export type TriggerLagDependencies = Pick<ActivationDependencies, 'clock' | 'logger' | 'owner' | 'storeOnce'>;
 
 export class TriggerLagTracker {
-  readonly #clock: Clock;
-  /** The latest late message of each partition. */
-  readonly #lateMessageByPartition: Map<string, LaggingMessage> = new Map();
-  /** The messages that wait for a retry. */
-  readonly #retryingMessages: Map<string, LaggingMessage> = new Map();
-  readonly #timers: Set<Timer> = new Set();
-  #startupGraceUntilMs = Infinity;
+  /** The handlers of the topics that send signals. */
+  readonly handlers: Set<string> = new Set();
+  readonly #workflow: string;
+  readonly #deps: TriggerLagDependencies;
+  /** By paused handler, by partition with late messages, and by message that waits for a retry. */
+  readonly #holds: Map<string, TimeoutHold> = new Map();
+  readonly #nextShare: Alarm;
+  #isSharing = false;
+  #startedMs = Infinity;
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
+  constructor(workflow: string, deps: TriggerLagDependencies) {
+    this.#workflow = workflow;
+    this.#deps = deps;
+    this.#nextShare = new Alarm(deps.clock, () => void this.#share());
   }
 
   /** Call once the subscriptions are open. */
   start(): void {
-    this.#startupGraceUntilMs = this.#clock.now() + QUIET_TIME_UNTIL_CAUGHT_UP_MS;
+    this.#startedMs = this.#deps.clock.now();
   }
 
-  onMessageHandled(
-    { id, originId, publishTimeMs: publishedMs, attempt, maxDeliveries }: Delivery,
-    { kind }: Outcome,
-  ): void {
-    const nowMs = this.#clock.now();
+  /** The other workers need a moment to write their holds. A call that keeps failing must not cause a constant hold. */
+  onStoreRecovered(): void {
+    if (this.#deps.clock.now() - this.#startedMs > 2 * QUIET_TIME_UNTIL_CAUGHT_UP_MS) this.start();
+  }
+
+  onPauseChanged(handler: string, isPaused: boolean): void {
+    if (!this.handlers.has(handler)) return;
+    const behindMs = this.#ownHolds().flatMap(({ ids, publishedMs }) => (ids === undefined ? publishedMs : []));
+    const publishedMs = Math.min(this.#deps.clock.now(), ...behindMs);
+    this.#hold(handler, { reason: 'paused', publishedMs }, isPaused ? Infinity : QUIET_TIME_UNTIL_CAUGHT_UP_MS);
+  }
+
+  /** @param ids the workflows that the message addresses */
+  onMessageHandled(message: Delivery, { kind }: Outcome, ids: readonly string[]): void {
+    const { id, originId, publishTimeMs, attempt, maxDeliveries } = message;
+    const publishedMs = Math.max(
+      publishTimeMs,
+      HandlerDelivery.recordAndRunOf(message).record.message.deliverAtMs ?? 0,
+    );
     const key = `${id.topic} ${originId}`;
-    const wasRetrying = this.#retryingMessages.delete(key);
     // The default policy is the upper bound, so that one bad message cannot delay timeouts forever.
     const { maxDeliveries: limit, backoff } = DEFAULT_REDELIVERY_POLICY;
-    if (kind === 'dependency-down' || (kind === 'retry' && attempt < Math.min(limit, maxDeliveries))) {
-      this.#retryingMessages.set(key, {
-        publishedMs,
-        expiresAtMs: nowMs + backoff(attempt - 1, () => 1) + RETRYING_MESSAGE_TTL_MS,
-      });
-    } else if (wasRetrying || nowMs - publishedMs >= LATE_MESSAGE_THRESHOLD_MS)
-      this.#lateMessageByPartition.set(id.topic, { publishedMs, expiresAtMs: nowMs + QUIET_TIME_UNTIL_CAUGHT_UP_MS });
+    const retrying = { reason: 'retrying a message', publishedMs, ids } as const;
+    if (kind === 'dependency-down') this.#hold(key, { reason: 'store outage', publishedMs }, RETRYING_MESSAGE_TTL_MS);
+    else if (kind === 'retry' && attempt < Math.min(limit, maxDeliveries))
+      this.#hold(key, retrying, backoff(attempt - 1, () => 1) + RETRYING_MESSAGE_TTL_MS);
+    // The messages that waited behind this one follow now.
+    else if (attempt > 1) this.#hold(key, retrying, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
+    else if (this.#holds.delete(key) || this.#deps.clock.now() - publishedMs >= LATE_MESSAGE_THRESHOLD_MS)
+      this.#hold(id.topic, { reason: 'catching up', publishedMs }, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
   }
 
-  /** Calls `send` with the time up to which the topics are read. If that is before `wantedMs`, it waits a little first. */
-  reportWatermark(wantedMs: number, send: (readUpToMs: number) => void): void {
-    if (this.#computeWatermarkMs() >= wantedMs) return send(wantedMs);
-    const timer = this.#clock.setTimer(QUIET_TIME_UNTIL_CAUGHT_UP_MS, () => {
-      this.#timers.delete(timer);
-      send(Math.min(wantedMs, this.#computeWatermarkMs()));
-    });
-    this.#timers.add(timer);
+  /** Returns the holds of all workers. @throws store errors */
+  async readHolds(): Promise<readonly TimeoutHold[]> {
+    const [sinceMs, expiresAtMs] = [this.#startedMs, this.#startedMs + QUIET_TIME_UNTIL_CAUGHT_UP_MS];
+    if (this.#deps.clock.now() < expiresAtMs) return [{ reason: 'starting', publishedMs: 0, sinceMs, expiresAtMs }];
+    const others = await this.#deps.storeOnce('reading timeout holds', (store) =>
+      readOthersHolds(withoutCodec(store), this.#owner),
+    );
+    return [...others, ...this.#ownHolds()];
   }
 
   close(): void {
-    for (const timer of this.#timers) timer.cancel();
+    this.#nextShare.close();
   }
 
-  #computeWatermarkMs(): number {
-    const nowMs = this.#clock.now();
-    if (nowMs < this.#startupGraceUntilMs) return 0;
-    let oldestMs = Infinity;
-    for (const holds of [this.#lateMessageByPartition, this.#retryingMessages])
-      for (const [key, { publishedMs, expiresAtMs }] of holds) {
-        if (expiresAtMs > nowMs) oldestMs = Math.min(oldestMs, publishedMs);
-        else holds.delete(key);
-      }
-    return oldestMs;
+  get #owner(): HoldOwner {
+    return { workflow: this.#workflow, owner: this.#deps.owner, nowMs: this.#deps.clock.now() };
+  }
+
+  #hold(key: string, hold: Omit<TimeoutHold, 'sinceMs' | 'expiresAtMs'>, forMs: number): void {
+    const nowMs = this.#deps.clock.now();
+    const earlier = this.#holds.get(key);
+    if (earlier === undefined && hold.ids !== undefined && this.#holds.size >= MAX_HOLDS) return;
+    this.#holds.set(key, { ...hold, sinceMs: earlier?.sinceMs ?? nowMs, expiresAtMs: nowMs + forMs });
+    if (!this.#isSharing) this.#nextShare.set(0);
+    this.#isSharing = true;
+  }
+
+  #ownHolds(): readonly TimeoutHold[] {
+    const nowMs = this.#deps.clock.now();
+    for (const [key, { expiresAtMs }] of this.#holds) if (expiresAtMs <= nowMs) this.#holds.delete(key);
+    return [...this.#holds.values()];
+  }
+
+  /** Repeats until the store says that this worker has no holds. */
+  async #share(): Promise<void> {
+    const owner = this.#owner;
+    const holds = this.#ownHolds().map((hold) => ({ ...hold, expiresAtMs: owner.nowMs + SHARED_HOLD_TTL_MS }));
+    // The scan reports an outage of the store.
+    const isWritten = await this.#deps
+      .storeOnce('sharing timeout holds', (store) => writeHolds(withoutCodec(store), owner, holds))
+      .catch(() => undefined);
+    this.#isSharing = holds.length + this.#holds.size > 0;
+    if (this.#isSharing) this.#nextShare.set(isWritten === false ? SHARE_RETRY_MS : SHARE_INTERVAL_MS);
   }
 }

@@ -110,7 +110,7 @@ export class Activation {
     this.#deps = deps;
     this.#lease = new Lease(key, deps, () => this.wake());
     this.#inboxReadTracker = new InboxReadTracker(deps.clock);
-    this.#timeoutBarrier = new TimeoutBarrier((nowMs) => deps.sendMarker(key, nowMs));
+    this.#timeoutBarrier = new TimeoutBarrier((due) => deps.requestMarker(key, due));
     const attributes = (): Readonly<Record<string, string>> =>
       (this.#execution as Execution | undefined)?.attributes.current ?? this.#lease.record.attributes;
     this.#reporter = new ActivationReporter(deps, attributes);
@@ -449,12 +449,10 @@ export class Activation {
     const execution = this.#execution;
     const { handlers } = execution.signalHandlers;
     const finished = handlersFinishedEntry(execution, environment.nowMs);
-    if (
-      finished === undefined &&
-      this.#timeoutBarrier.shouldDelayExpiredTimer(execution.runnable, handlers.size > 0, environment.nowMs)
-    )
-      return undefined;
-    const due = finished ?? expiredWaitEntry(execution, environment);
+    const expired = finished
+      ? undefined
+      : this.#timeoutBarrier.nextExpired(execution.runnable, handlers.size > 0, environment.nowMs);
+    const due = finished ?? (expired && expiredWaitEntry(expired, environment, this.#deps));
     if (due === undefined) return undefined;
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
     const receivable = [...awaited].filter((name) => execution.signalWait(name) !== undefined);
@@ -496,9 +494,11 @@ export class Activation {
     if (applied.lateStep !== undefined) this.#log.logLateReply(applied.lateStep);
     if (applied.resultProblem !== undefined) this.#log.logChildResultUnparsed(applied.resultProblem);
     if (isKeptForNextRun !== true) this.#writer.pending.consumedInboxSeqs.push(seq);
-    if (item.kind === 'marker') this.#timeoutBarrier.onBarrierMarkerReceived(item.sentMs);
+    if (item.kind === 'marker') this.#timeoutBarrier.onBarrierMarkerReceived(item.sentMs, item.deadlinesMs);
     if (item.kind === 'misaddressed') this.#log.logMisaddressedEvent(item.eventId);
     if (item.kind === 'signal' && dropReason !== undefined) this.#log.logSignalDropped(item, dropReason);
+    if (applied.expiredStep?.step.remote !== undefined)
+      await this.#sendRemoteStep(applied.expiredStep, applied.expiredStep.step.remote);
     for (const child of commandsToResend) await this.#startChild(child);
     if (entry !== undefined) await this.#recordEntry(entry);
   }

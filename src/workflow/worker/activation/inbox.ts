@@ -15,7 +15,7 @@ import { messageIdPrefix } from '../../events/workflow-ids.js';
 import { orAccepted } from '../../replay/accepted-values.js';
 import type { Command } from '../../replay/command.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
-import { isStep } from '../../replay/commands/step.js';
+import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
 import { RejectedUpdates } from './rejected-updates.js';
@@ -41,6 +41,8 @@ interface InboxEffect {
   readonly commandsToResend?: readonly ChildCommand[] | undefined;
   /** The remote step that succeeded too late to be compensated. */
   readonly lateStep?: Command | undefined;
+  /** The remote step whose handler took its request for expired, although the step still waits. */
+  readonly expiredStep?: StepCommand | undefined;
   /** The item stays in the inbox for the next run. */
   readonly isKeptForNextRun?: boolean | undefined;
 }

@@ -3,6 +3,7 @@
 import { minutes, seconds } from '../../../core/base/options.js';
 import type { Command } from '../../replay/command.js';
 import { isStep } from '../../replay/commands/step.js';
+import type { TimerTimes } from '../../events/marker-event.js';
 
 /** A marker may be lost, so it is repeated. The interval grows with the delay of the timer. */
 const MIN_BARRIER_RESEND_DELAY_MS = seconds(5);
@@ -12,13 +13,28 @@ function awaitsSignalOrReply(command: Command): boolean {
   return command.kind === 'signal' || (isStep(command) && command.isSent);
 }
 
+function timerClassOf(command: Command): keyof TimerTimes {
+  return command.isDeadline || isStep(command) ? 'deadlinesMs' : 'waitsMs';
+}
+
+function dueMsOf(command: Command | undefined): number {
+  return command?.dueMs ?? Infinity;
+}
+
+function earliestOf(commands: readonly Command[]): Command | undefined {
+  return commands.reduce<Command | undefined>(
+    (first, each) => (dueMsOf(each) < dueMsOf(first) ? each : first),
+    undefined,
+  );
+}
+
 export class TimeoutBarrier {
-  readonly #publishBarrierMarker: (nowMs: number) => void;
-  #eventsReadUpToMs = -Infinity;
+  readonly #requestMarker: (due: TimerTimes) => void;
+  #readUpTo: TimerTimes = { waitsMs: -Infinity, deadlinesMs: -Infinity };
   #nextBarrierResendAtMs = -Infinity;
 
-  constructor(publishBarrierMarker: (nowMs: number) => void) {
-    this.#publishBarrierMarker = publishBarrierMarker;
+  constructor(requestMarker: (due: TimerTimes) => void) {
+    this.#requestMarker = requestMarker;
   }
 
   /** Timers need no attention before this time, unless an event arrives. */
@@ -26,23 +42,31 @@ export class TimeoutBarrier {
     return this.#nextBarrierResendAtMs;
   }
 
-  onBarrierMarkerReceived(sentMs: number): void {
-    this.#eventsReadUpToMs = Math.max(this.#eventsReadUpToMs, sentMs);
+  onBarrierMarkerReceived(sentMs: number, deadlinesMs: number = sentMs): void {
+    this.#readUpTo = {
+      waitsMs: Math.max(this.#readUpTo.waitsMs, sentMs),
+      deadlinesMs: Math.max(this.#readUpTo.deadlinesMs, deadlinesMs),
+    };
     this.#nextBarrierResendAtMs = -Infinity;
   }
 
-  /** Whether the earliest expired timer has to wait. Sends a marker if one is needed. */
-  shouldDelayExpiredTimer(open: readonly Command[], hasSignalHandlers: boolean, nowMs: number): boolean {
-    const dueMs = open.reduce((earliest, command) => Math.min(earliest, command.dueMs ?? Infinity), Infinity);
-    if (dueMs > nowMs || dueMs <= this.#eventsReadUpToMs || !(hasSignalHandlers || open.some(awaitsSignalOrReply))) {
-      this.#nextBarrierResendAtMs = -Infinity;
-      return false;
+  /** Returns the earliest expired timer that need not wait. Requests a marker if one is needed. */
+  nextExpired(open: readonly Command[], hasSignalHandlers: boolean, nowMs: number): Command | undefined {
+    const expired = open.filter((each) => dueMsOf(each) <= nowMs);
+    const competes = hasSignalHandlers || open.some(awaitsSignalOrReply);
+    const first = earliestOf(
+      expired.filter((each) => !competes || dueMsOf(each) <= this.#readUpTo[timerClassOf(each)]),
+    );
+    if (first !== undefined || expired.length === 0) this.#nextBarrierResendAtMs = -Infinity;
+    else if (nowMs >= this.#nextBarrierResendAtMs) {
+      const lateMs = nowMs - dueMsOf(earliestOf(expired));
+      const delayMs = Math.min(MAX_BARRIER_RESEND_DELAY_MS, Math.max(MIN_BARRIER_RESEND_DELAY_MS, lateMs));
+      const nextDueMs = dueMsOf(earliestOf(open.filter((each) => dueMsOf(each) > nowMs)));
+      const firstDueMs = (kind: keyof TimerTimes): number =>
+        dueMsOf(earliestOf(expired.filter((each) => timerClassOf(each) === kind)));
+      this.#nextBarrierResendAtMs = Math.min(nowMs + delayMs, nextDueMs);
+      this.#requestMarker({ waitsMs: firstDueMs('waitsMs'), deadlinesMs: firstDueMs('deadlinesMs') });
     }
-    if (nowMs >= this.#nextBarrierResendAtMs) {
-      this.#nextBarrierResendAtMs =
-        nowMs + Math.min(MAX_BARRIER_RESEND_DELAY_MS, Math.max(MIN_BARRIER_RESEND_DELAY_MS, nowMs - dueMs));
-      this.#publishBarrierMarker(nowMs);
-    }
-    return true;
+    return first;
   }
 }

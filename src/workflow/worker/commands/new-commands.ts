@@ -20,7 +20,7 @@ import { SignalCommand, SleepCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
 import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import type { ParentCommand } from '../../intake/parent-replies.js';
-import { nextAttemptAtMs, replyTimeoutEntry } from './remote-steps.js';
+import { extendedTimeoutEntry, nextAttemptAtMs, replyTimeoutEntry } from './remote-steps.js';
 import { permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
 import { nextDeadlineMs } from './workflow-timeout.js';
 import { messageIdOf } from '../../events/workflow-ids.js';
@@ -279,18 +279,15 @@ function parentReference({ record: { name, id, run }, idSeed }: Execution, at: n
   return { parent: { name, id, run, at }, parentSeed: idSeed };
 }
 
-/** Returns the entry for the earliest expired wait. */
-export function expiredWaitEntry(execution: Execution, environment: TimeAndRandom): JournalEntry | undefined {
+export function expiredWaitEntry(
+  expired: Command,
+  environment: TimeAndRandom,
+  deps: Pick<ActivationDependencies, 'lastPublishOutage'>,
+): JournalEntry {
   const { nowMs } = environment;
-  let first: Command | undefined;
-  for (const command of execution.runnable) {
-    const { dueMs = Infinity } = command;
-    if (dueMs <= nowMs && dueMs < (first?.dueMs ?? Infinity)) first = command;
-  }
-  if (first === undefined) return undefined;
-  if (isStep(first)) return replyTimeoutEntry(first, environment);
-  if (first instanceof SleepCommand) return first.firedEntry(nowMs);
-  return { kind: 'completed', at: first.at, atMs: nowMs, timedOut: true };
+  if (isStep(expired)) return extendedTimeoutEntry(expired, nowMs, deps) ?? replyTimeoutEntry(expired, environment);
+  if (expired instanceof SleepCommand) return expired.firedEntry(nowMs);
+  return { kind: 'completed', at: expired.at, atMs: nowMs, timedOut: true };
 }
 
 /**

@@ -1,8 +1,13 @@
 // Requests and replies of remote steps. The request is stored in the same write as its attempt, so neither exists
 // without the other. A workflow that waits for a reply needs only its stored row.
 import { formatDuration } from '../../../core/base/format-duration.js';
-import { hours } from '../../../core/base/options.js';
-import { createNoteEntry, type JournalEntry, type ParsedValue } from '../../../core/records/workflow-journal.js';
+import { hours, minutes, seconds } from '../../../core/base/options.js';
+import {
+  createFormatVersionEntry,
+  createNoteEntry,
+  type JournalEntry,
+  type ParsedValue,
+} from '../../../core/records/workflow-journal.js';
 import type { OutgoingRow } from '../../../ports/workflow-store.js';
 import { describeCommand } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
@@ -15,9 +20,17 @@ import { STEP_ADDRESS_PROPERTY, type StepAddress, type StepDonePayload } from '.
 import { attemptFailedEntry, permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
 import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
 import { fromJournalError } from '../../define/recorded-error.js';
+import { redeliveryDelayMs } from '../../../core/outcome/redelivery-policy.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 
 /** The broker may drop a request or its reply. Without a timeout, the request is repeated after this time, doubling. */
 const INITIAL_REQUEST_RESEND_DELAY_MS = hours(1);
+/** A timeout that fires later than this was held up by an outage, which may have held up the handler too. */
+const OUTAGE_THRESHOLD_MS = seconds(15);
+/** How long a handler has to reply after an outage whose beginning is unknown. */
+const MAX_RECOVERY_MS = minutes(5);
+/** The requests of a step with more attempts left do not expire. */
+const MAX_ATTEMPTS_WITH_EXPIRY = 100;
 
 /** Returns when a step starts its next attempt or repeats an unanswered request. */
 export function nextAttemptAtMs({ attempt, nextMs, startedMs = 0, context }: StepCommand): number {
@@ -43,7 +56,12 @@ export async function buildRemoteStepAttempt(
   const about = { name, id, run, at, step, attempt, idempotencyKey: idempotencyKeyOf(execution, at) };
   try {
     const payload = input();
-    const address: StepAddress = { v: 1, replyTo: rows.replyTopicOf(name), ...about };
+    const address: StepAddress = {
+      v: 1,
+      replyTo: rows.replyTopicOf(name),
+      ...about,
+      expiresAfterMs: remainingLifetimeMs(command),
+    };
     const properties = { ...message?.properties, [STEP_ADDRESS_PROPERTY]: JSON.stringify(address) };
     const options = { key: id, ...message, properties };
     const row = await rows.buildMessageRow({ topic, payload, options }, messageIdOf(execution, `${at}/${attempt}`));
@@ -53,14 +71,43 @@ export async function buildRemoteStepAttempt(
   }
 }
 
+/** Returns how long the step goes on if no attempt is answered, or undefined if its next request must never expire. */
+function remainingLifetimeMs({
+  kind,
+  step,
+  failures,
+  isSent,
+  isCleanup,
+  compensatesLateReply,
+}: StepCommand): number | undefined {
+  const { policy, timeoutMs } = step;
+  const attempts = Math.max(1, policy.maxDeliveries - failures);
+  // A request that is sent again has expired once, perhaps only by the handler's clock.
+  if (kind === 'compensate' || isCleanup || isSent || timeoutMs === undefined || attempts > MAX_ATTEMPTS_WITH_EXPIRY)
+    return undefined;
+  let lifetimeMs = timeoutMs * (attempts + Number(compensatesLateReply));
+  try {
+    for (let next = 1; next < attempts; next++) lifetimeMs += redeliveryDelayMs(policy, failures + next, () => 0);
+  } catch {
+    // The step fails when it reaches this backoff.
+  }
+  return lifetimeMs;
+}
+
 /** Returns the entry for a reply, or the step whose success came too late, or nothing. */
 export async function effectOfReply(
   done: StepDonePayload,
   execution: Execution,
   environment: TimeAndRandom,
-): Promise<{ readonly entry?: JournalEntry | undefined; readonly lateStep?: StepCommand }> {
+): Promise<{
+  readonly entry?: JournalEntry | undefined;
+  readonly lateStep?: StepCommand;
+  readonly expiredStep?: StepCommand;
+}> {
   const command = execution.commands[done.at];
-  if (!isStep(command) || command.step.remote === undefined || !acceptsReply(done, execution)) return {};
+  if (!isStep(command) || command.step.remote === undefined) return {};
+  if (done.isExpired === true) return awaitsRequest(done, command, execution) ? { expiredStep: command } : {};
+  if (!acceptsReply(done, execution)) return {};
   if (command.state === 'open') return { entry: await replyEntry(done, command, execution, environment) };
   return done.error === undefined && !command.hasResult ? { lateStep: command } : {};
 }
@@ -95,6 +142,12 @@ function lateResultOf(
   return { late: value === undefined ? {} : { value } };
 }
 
+/** An outage can make a step last longer than its request said. */
+function awaitsRequest(done: StepDonePayload, command: StepCommand, execution: Execution): boolean {
+  const isWaiting = command.state === 'open' && command.attempt.kind === 'sent' && !command.isCancelled;
+  return isWaiting && done.attempt === command.attempts && isAnswerFor(execution.record, done);
+}
+
 function acceptsReply({ run, at, onlyFor }: StepDonePayload, execution: Execution): boolean {
   if (!isAnswerFor(execution.record, { run })) return false;
   if (onlyFor === undefined) return true;
@@ -114,6 +167,24 @@ function failureEntry(
 function invalidResultEntry(command: StepCommand, problem: string, environment: TimeAndRandom): JournalEntry {
   const rule = `the result of ${describeCommand(command)} does not match its schema: ${problem}`;
   return attemptFailedEntry(command, new WorkflowError('WORKFLOW_VALUE_INVALID', rule), environment, undefined);
+}
+
+/** Gives an expired attempt the time that an outage has taken from it, once. */
+export function extendedTimeoutEntry(
+  command: StepCommand,
+  nowMs: number,
+  deps: Pick<ActivationDependencies, 'lastPublishOutage'>,
+): JournalEntry | undefined {
+  const { at, step, startedMs = 0, dueMs = nowMs } = command;
+  const { remote, timeoutMs = 0 } = step;
+  if (command.isTimeoutExtended || remote === undefined || !command.context.has('stopsRemoteSteps')) return undefined;
+  const outage = deps.lastPublishOutage(remote.topic.name);
+  const afterOutageMs = outage === undefined ? 0 : dueMs + outage.untilMs - Math.max(outage.fromMs, startedMs);
+  const afterRecoveryMs = nowMs - dueMs > OUTAGE_THRESHOLD_MS ? nowMs + Math.min(timeoutMs, MAX_RECOVERY_MS) : 0;
+  const extendedMs = Math.max(afterOutageMs, afterRecoveryMs);
+  return extendedMs > nowMs
+    ? { ...createFormatVersionEntry(4, nowMs), extendedStep: at, dueMs: extendedMs }
+    : undefined;
 }
 
 /** Builds the entry for an attempt that timed out. */

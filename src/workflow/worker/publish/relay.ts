@@ -11,7 +11,7 @@ import type { PendingPublish } from '../../../runtime/state/pending-settlement.j
 import { stallOfTopic, isOutage, type PublishFailure } from '../../../runtime/base/publish-failure.js';
 import type { BrokerProbe } from '../../../runtime/publish/broker-probe.js';
 import { RelaySends, type SendOnce } from './relay-sends.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import type { ActivationDependencies, PublishOutage } from '../../base/activation-dependencies.js';
 import { workflowKeyString } from '../../events/workflow-ids.js';
 
 /** Rows claimed per round. */
@@ -20,6 +20,9 @@ const MAX_ROWS_PER_CLAIM = 100;
 const MAX_BLOCKED_WORKFLOWS_OR_ROWS = 1_000;
 /** Delay before retrying failed messages. */
 const PUBLISH_RETRY_DELAY_MS = seconds(5);
+/** Failures that are less far apart belong to one outage. */
+const OUTAGE_GAP_MS = seconds(60);
+const MAX_REMEMBERED_OUTAGES = 1_000;
 
 export interface RelayOptions {
   readonly deps: Pick<ActivationDependencies, 'store' | 'clock' | 'logger' | 'owner' | 'leaseMs'>;
@@ -38,6 +41,7 @@ interface PublishResult {
 }
 
 export class WorkflowOutboxRelay {
+  readonly lastOutageByTopic: Map<string, PublishOutage> = new Map();
   readonly #options: RelayOptions;
   readonly #sends: RelaySends;
   /** Ids of messages that are published but still in the store. */
@@ -199,10 +203,19 @@ export class WorkflowOutboxRelay {
       if (result === undefined) this.#publishedUndeletedIds.add(row.messageId);
       return result;
     });
+    if (failure?.kind === 'transient') this.#noteOutage(row.message.topic);
     if (failure !== undefined) this.#reportFailure(row, failure);
     if (failure !== undefined && isOutage(failure)) this.#stalls.addWaiter(workflow, stallOfTopic(failure));
     else this.#stalls.removeWaiter(workflow);
     return failure?.kind;
+  }
+
+  #noteOutage(topic: string): void {
+    const nowMs = this.#options.deps.clock.now();
+    const last = this.lastOutageByTopic.get(topic);
+    if (last === undefined && this.lastOutageByTopic.size >= MAX_REMEMBERED_OUTAGES) this.lastOutageByTopic.clear();
+    const fromMs = last !== undefined && nowMs - last.untilMs < OUTAGE_GAP_MS ? last.fromMs : nowMs;
+    this.lastOutageByTopic.set(topic, { fromMs, untilMs: nowMs + PUBLISH_RETRY_DELAY_MS });
   }
 
   #reportFailure({ key, messageId, message }: TakenOutgoing, failure: PublishFailure): void {

@@ -1,0 +1,81 @@
+// Delays the marker that lets a timeout fire, for as long as any worker may still have its signal on a trigger's topic.
+import { hours, minutes, seconds } from '../../core/base/options.js';
+import { Alarm } from '../../core/base/timers.js';
+import type { TimerTimes } from '../events/marker-event.js';
+import type { TimeoutHold } from './shared-holds.js';
+import { TriggerLagTracker, type TriggerLagDependencies } from './trigger-lag-tracker.js';
+
+const MAX_HOLD_MS: TimerTimes = { waitsMs: hours(24), deadlinesMs: minutes(1) };
+const CHECK_INTERVAL_MS = seconds(1);
+const REPORT_AFTER_MS = seconds(10);
+const REPORT_INTERVAL_MS = minutes(1);
+/** A workflow beyond this limit asks again within a minute. */
+const MAX_WAITING_WORKFLOWS = 10_000;
+
+type SendMarker = (id: string, readUpTo: TimerTimes) => void;
+
+export class HeldTimeouts {
+  readonly lag: TriggerLagTracker;
+  readonly #workflow: string;
+  readonly #deps: TriggerLagDependencies;
+  readonly #send: SendMarker;
+  readonly #dueById: Map<string, TimerTimes> = new Map();
+  readonly #nextCheck: Alarm;
+  #nextReportMs = -Infinity;
+
+  constructor(workflow: string, deps: TriggerLagDependencies, send: SendMarker) {
+    this.lag = new TriggerLagTracker(workflow, deps);
+    this.#workflow = workflow;
+    this.#deps = deps;
+    this.#send = send;
+    this.#nextCheck = new Alarm(deps.clock, () => void this.#check());
+  }
+
+  /** Sends a marker once one of the workflow's expired timers may fire. */
+  request(id: string, due: TimerTimes): void {
+    const [oldest = id] = this.#dueById.keys();
+    if (this.#dueById.size >= MAX_WAITING_WORKFLOWS) this.#dueById.delete(oldest);
+    if (!this.#dueById.has(id)) this.#nextCheck.set(0);
+    this.#dueById.set(id, due);
+  }
+
+  close(): void {
+    this.lag.close();
+    this.#nextCheck.close();
+  }
+
+  async #check(): Promise<void> {
+    const nowMs = this.#deps.clock.now();
+    // The scan reports an outage of the store.
+    const holds = await this.lag.readHolds().catch(() => undefined);
+    if (holds !== undefined) this.#release(holds, nowMs);
+    if (this.#dueById.size > 0) this.#nextCheck.ensureSet(CHECK_INTERVAL_MS);
+  }
+
+  #release(holds: readonly TimeoutHold[], nowMs: number): void {
+    for (const [id, due] of this.#dueById) {
+      const own = holds.filter(({ ids }) => ids?.includes(id) ?? true);
+      const readUpToMs = (maxHoldMs: number): number =>
+        own.reduce(
+          (ms, { sinceMs, publishedMs }) => (nowMs - sinceMs < maxHoldMs ? Math.min(ms, publishedMs) : ms),
+          nowMs,
+        );
+      const readUpTo = { waitsMs: readUpToMs(MAX_HOLD_MS.waitsMs), deadlinesMs: readUpToMs(MAX_HOLD_MS.deadlinesMs) };
+      if (readUpTo.waitsMs < due.waitsMs && readUpTo.deadlinesMs < due.deadlinesMs) this.#report(id, own, nowMs);
+      else if (this.#dueById.delete(id)) this.#send(id, readUpTo);
+    }
+  }
+
+  #report(id: string, holds: readonly TimeoutHold[], nowMs: number): void {
+    const hold = holds.find(({ sinceMs }) => nowMs - sinceMs >= REPORT_AFTER_MS);
+    if (hold === undefined || nowMs < this.#nextReportMs) return;
+    this.#nextReportMs = nowMs + REPORT_INTERVAL_MS;
+    this.#deps.logger.warn('workflow timeouts are held, because a trigger may still have their signals', {
+      workflow: this.#workflow,
+      id,
+      count: this.#dueById.size,
+      reason: hold.reason,
+      untilMs: hold.sinceMs + MAX_HOLD_MS.waitsMs,
+    });
+  }
+}

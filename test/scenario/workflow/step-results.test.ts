@@ -1,0 +1,44 @@
+// A step's result is complete, or the worker says that it is not.
+import { hours } from 'pulsework';
+import { testWorkflow } from 'pulsework/testing';
+import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { problemLog } from '../../support/problem-log.js';
+
+const define = (run: (flow: Flow) => Promise<unknown>) =>
+  defineWorkflow({ name: 'job', version: 1, input: z.null(), run });
+
+class Answer {
+  parts = ['hello'];
+  get text() {
+    return this.parts.join('');
+  }
+}
+
+it.each(['text', 'parts'] as const)('warns of reading "%s" after a replay only if it is a getter', async (field) => {
+  const job = define(async (flow) => {
+    const [answer] = await flow.step('ask', () => [new Answer()] as const);
+    await flow.sleep('nap', hours(1));
+    return [answer[field], 'text' in answer];
+  });
+  const { logger, problems } = problemLog();
+  await using test = await testWorkflow(job, { logger });
+  await test.start(job, { id: 'a', input: null });
+
+  expect(await test.result(job, 'a')).toEqual([field === 'text' ? undefined : ['hello'], false]);
+  expect(/read a getter.*step "ask".*field: 'text'/s.test(problems())).toBe(field === 'text');
+});
+
+it('records no result for a step that caught the error of a nested step, and runs it again once it is corrected', async () => {
+  const job = define((flow) =>
+    flow.step('agent', () => flow.step('refund', () => 'refunded').catch(() => 'the tool failed')),
+  );
+  await using test = await testWorkflow(job, { logger: problemLog().logger });
+  await test.start(job, { id: 'a', input: null });
+  await test.advanceBy(hours(1));
+  expect([(await test.describe(job, 'a'))?.status, test.steps]).toEqual(['blocked', ['agent']]);
+  await test.restart([define((flow) => flow.step('agent', () => 'refunded'))]);
+
+  expect(await test.result(job, 'a')).toBe('refunded');
+});
