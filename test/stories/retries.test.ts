@@ -54,23 +54,26 @@ it.each(HANDLER_EVENTS)('an outage rule dead-letters only the declined card thro
   expect(fleet.deadLetters(orders).map(({ payload }) => payload)).toEqual(['stolen']);
 });
 
-it('a deferred order has all its attempts after a restart', async () => {
-  const bank = { isClosed: true, charged: [] as string[], failed: new Set<string>() };
-  const fleet = await startFleet(
-    billing((delivery) => {
-      if (bank.isClosed) return defer(minutes(1));
-      if (bank.failed.has(delivery.payload)) return collectInto(bank.charged)(delivery);
-      bank.failed.add(delivery.payload);
-      throw new Error('the bank timed out');
-    }),
-  );
-  await placeOrders(fleet);
-  await fleet.advanceBy(minutes(30));
-  await fleet.restart();
-  bank.isClosed = false;
-  await fleet.advanceBy(minutes(30));
-  expect(bank.charged.toSorted()).toEqual(ORDERS);
-});
+it.each([1, 60])(
+  'an order that was deferred by %i minutes many times has all its attempts after a restart',
+  async (delay) => {
+    const bank = { isClosed: true, charged: [] as string[], failed: new Set<string>() };
+    const fleet = await startFleet(
+      billing((delivery) => {
+        if (bank.isClosed) return defer(minutes(delay));
+        if (bank.failed.has(delivery.payload)) return collectInto(bank.charged)(delivery);
+        bank.failed.add(delivery.payload);
+        throw new Error('the bank timed out');
+      }),
+    );
+    await placeOrders(fleet);
+    await fleet.advanceBy(minutes(30 * delay));
+    await fleet.restart();
+    bank.isClosed = false;
+    await fleet.advanceBy(minutes(30 + delay));
+    expect(bank.charged.toSorted()).toEqual(ORDERS);
+  },
+);
 
 it('a timeout passes the orders of a hanging canary to the other workers', async () => {
   const charged: string[] = [];

@@ -1,5 +1,5 @@
 // The recipes of docs/guides/workflow-encryption.md on three workers.
-import { aesGcmCodec, minutes, seconds } from 'pulsework';
+import { aesGcmCodec, days, minutes, seconds } from 'pulsework';
 import { defineWorkflow, signalOn } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
@@ -52,4 +52,19 @@ it.each([
   await fleet.advanceBy(minutes(20));
   await fleet.deploy(withKeys({ k1, k2 }, 'k2'));
   expect(await results(fleet, 'order')).toEqual(ORDERS);
+});
+
+it('a monthly schedule still ticks after the three steps of a key rotation', async () => {
+  const release = (keys: Record<string, string | undefined>, encryptWith: string) => ({
+    ...withKeys(keys, encryptWith),
+    workflows: { ...plain.workflows, retentionMs: days(1) },
+  });
+  const fleet = await startFleet(release({ k1 }, 'k1'));
+  await fleet.workflows.schedules.set(order, 'monthly', { cron: '0 0 3 * *', input: 'rent' });
+  await fleet.deploy(release({ k1, k2 }, 'k1'));
+  await fleet.deploy(release({ k1, k2 }, 'k2'));
+  await fleet.advanceBy(days(1));
+  await fleet.deploy(release({ k2 }, 'k2'));
+  await fleet.advanceBy(days(1));
+  expect(await fleet.workflows.list({ name: 'order' })).toMatchObject([{ input: 'rent', waits: [{ name: 'paid' }] }]);
 });

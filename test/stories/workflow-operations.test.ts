@@ -1,10 +1,10 @@
 // The recipes of docs/guides/workflow-operations.md on three workers.
 import { hours, minutes, seconds } from 'pulsework';
-import { defineWorkflow } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { crashAll } from './events.js';
-import { ORDERS, results, startOrders } from './shop.js';
+import { ORDERS, orders, placeOrders, receipts, results, startOrders, withLetters } from './shop.js';
 import { ids, outage, running, startFleet } from './story.js';
 
 const order = defineWorkflow({ name: 'order', version: 1, input: z.string(), run: (flow) => flow.signal('paid') });
@@ -39,4 +39,46 @@ it('a burst of slow workflows leaves room for another type after a crash', async
   await fleet.advanceBy(minutes(1));
   const handle = await fleet.workflows.signalWithStart(order, { id: 'a', input: 'a', signal: 'paid', payload: 'card' });
   expect(await handle.result({ timeoutMs: seconds(10) })).toBe('card');
+});
+
+describe('repair a trigger', () => {
+  function checkout() {
+    const shipped: string[] = [];
+    const release = (idOf: (payload: string) => string) =>
+      running(
+        defineWorkflow({
+          name: 'checkout',
+          version: 1,
+          input: z.string(),
+          triggers: [
+            startOn(orders, { id: ({ payload }) => idOf(payload) }),
+            signalOn(receipts, { signal: 'paid', id: ({ payload }) => payload }),
+          ],
+          run: (flow) => flow.signal('paid').then(() => flow.step('ship', () => shipped.push(flow.id))),
+        }),
+      );
+    return { shipped, release };
+  }
+
+  it('orders that are redriven after the fix find the payments that came first', async () => {
+    const { shipped, release } = checkout();
+    const fleet = await startFleet(release((payload) => JSON.parse(payload) as string));
+    await placeOrders(fleet);
+    for (const id of ORDERS) await fleet.publish(receipts, id);
+    await fleet.advanceBy(hours(3));
+    await fleet.deploy(release(String));
+    await withLetters(fleet, (letters) => letters.redrive());
+    await fleet.advanceBy(minutes(1));
+    expect(shipped.toSorted()).toEqual(ORDERS);
+  });
+
+  it('messages that the broker repeats after the workflows have ended ship and dead-letter nothing', async () => {
+    const { shipped, release } = checkout();
+    const fleet = await startFleet(release(String));
+    fleet.broker.inject({ duplicate: { afterMs: minutes(5) } });
+    await placeOrders(fleet);
+    for (const id of ORDERS) await fleet.publish(receipts, id);
+    await fleet.advanceBy(minutes(6));
+    expect([shipped.toSorted(), fleet.deadLetters(orders), fleet.deadLetters(receipts)]).toEqual([ORDERS, [], []]);
+  });
 });

@@ -1,4 +1,7 @@
+import { Container } from 'inversify';
 import { RuntimeRef, days, defineHandler, minutes, poison, seconds, success, topic } from 'pulsework';
+import { Handler, Subscribe } from 'pulsework/decorators';
+import { inversifyResolver } from 'pulsework/inversify';
 import { DeadLetters } from 'pulsework/operations';
 import { memoryOutbox, testFleet, testRuntime, type FleetProcess } from 'pulsework/testing';
 import { defineWorkflow } from 'pulsework/workflow';
@@ -114,6 +117,22 @@ describe('testFleet', () => {
     const fleet = await startFleet({ handlers: [], references: [reference] });
     fleet.worker(3).crash();
     expect(await reference.get()).toBe(fleet.worker(2).runtime);
+  });
+
+  it('keeps a shared Inversify resolver working after one of its workers has stopped', async () => {
+    @Handler({ subscription: 'billing' })
+    class Billing {
+      @Subscribe(orders)
+      charge() {
+        return success();
+      }
+    }
+    const fleet = await startFleet({ handlers: [Billing], resolve: inversifyResolver(new Container()) });
+    await fleet.restart();
+    await fleet.scale(2);
+    for (const id of ['a', 'b']) await fleet.publish(orders, id);
+    await fleet.settled();
+    expect(fleet.outcomes().map(({ outcome }) => outcome)).toEqual(['success', 'success']);
   });
 
   it('fails a call that never ends, and rejects invalid arguments', async () => {
