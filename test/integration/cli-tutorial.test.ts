@@ -59,7 +59,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }), TIMEOUT_MS);
 
 test('the tutorial project compiles and passes its test', LONG, async () => {
   expect(await run(project, 'npm', 'run', '--silent', 'check')).toBe('');
-  expect(await run(project, 'npm', 'test')).toContain('pass 1');
+  expect(await run(project, 'npm', 'test')).toContain('pass 2');
 });
 
 test('the minimal project compiles and passes its test', LONG, async () => {

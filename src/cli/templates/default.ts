@@ -117,9 +117,10 @@ export async function scrapeMetrics(): Promise<string> {
   'src/billing.test.ts': `import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { minutes } from 'pulsework';
-import { testRuntime } from 'pulsework/testing';
+import { testFleet, testRuntime } from 'pulsework/testing';
 import config from '../pulsework.config.js';
 import { orders, receipts } from './billing.js';
+import { workflowStore } from './database.js';
 import { Shipping } from './shipping.js';
 
 test('a paid order is shipped, and an unknown currency is dead-lettered', async (t) => {
@@ -133,6 +134,19 @@ test('a paid order is shipped, and an unknown currency is dead-lettered', async 
   assert.deepEqual(kit.published(receipts)[0]?.payload, { orderId: 'A-1' });
   assert.equal((await kit.workflows.describe(Shipping, 'A-1'))?.status, 'completed');
   assert.equal(kit.deadLetters(orders)[0]?.reason, 'unsupported currency XXX');
+});
+
+test('an order in flight is shipped through a rolling deploy', async (t) => {
+  // When you change a workflow, keep a copy of its deployed class and list that copy here.
+  const deployed = { ...config, workflows: { store: workflowStore, definitions: [Shipping] } };
+  const fleet = await testFleet(deployed);
+  t.after(() => fleet.close());
+
+  await fleet.publish(orders, { id: 'A-1', cents: 4200, currency: 'USD' });
+  await fleet.deploy(config, { pauseMs: 500 });
+
+  assert.equal(await fleet.workflows.handle(Shipping, 'A-1').result(), 'parcel-A-1');
+  assert.equal(fleet.published(receipts).length, 1);
 });
 `,
   'orders.ndjson': SAMPLE_ORDERS,
