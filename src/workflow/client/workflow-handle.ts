@@ -163,9 +163,12 @@ export async function awaitWorkflowResult(
   );
 }
 
-/** Waiting does not help if this process cannot decode the workflow, or if the run was replaced. */
+/** Waiting does not help if this process cannot decode or hold the workflow, or if the run was replaced. */
 export function rethrowIfPermanent(error: unknown): unknown {
-  if (error instanceof PulseworkError && ['STORE_FORMAT_UNKNOWN', 'WORKFLOW_NOT_FOUND'].includes(error.code))
+  if (
+    error instanceof PulseworkError &&
+    ['STORE_FORMAT_UNKNOWN', 'WORKFLOW_NOT_FOUND', 'WORKFLOW_VALUE_INVALID'].includes(error.code)
+  )
     throw error;
   return error;
 }
