@@ -143,17 +143,16 @@ test('a worker does not recreate the partitions of a deleted topic, and resumes 
   await vi.waitFor(() => expect(runs).toHaveLength(4), PATIENCE);
 });
 
-test('a worker without retryTopic logs a warning when messages are still waiting on its old retry topic', async ({
-  pulsar,
-}) => {
+test('a worker without retryTopic finishes the messages that wait on its old retry topic', async ({ pulsar }) => {
   const name = pulsar.newTopic();
   let failures = 0;
-  const old = await startWorker(pulsar, name, () => (failures++, retryAfter(600_000)), { retryTopic: true });
+  const old = await startWorker(pulsar, name, () => (failures++, retryAfter(5_000)), { retryTopic: true });
   await publish(pulsar, name, 'job', 1);
   await vi.waitFor(() => expect(failures).toBe(1), PATIENCE);
   await old.runtime.drain();
-  const { warnings } = await startWorker(pulsar, name, () => success());
-  await vi.waitFor(() => expect(warnings.join()).toContain('retry topic that no handler reads'), PATIENCE);
+  const { runs, handle } = recorder();
+  await startWorker(pulsar, name, handle);
+  await vi.waitFor(() => expect(runs).toHaveLength(1), PATIENCE);
 });
 
 test('deadLetterPolicy dead-letters a message once redeliver() calls exceed maxRedeliverCount', async ({ pulsar }) => {

@@ -1,0 +1,162 @@
+// Under NestJS, handlers run between the hooks of all other modules, and publishing works in all of those hooks.
+import 'reflect-metadata';
+import { Inject, Module, type ModuleMetadata } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { CqrsModule, EventBus, EventsHandler } from '@nestjs/cqrs';
+import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
+import { beforeEach, expect, it } from 'vitest';
+import { z } from 'zod';
+import { Handler, Subscribe } from '../../../decorators/index.js';
+import { PulseworkModule, type PulseworkModuleOptions } from '../../../decorators/nestjs.js';
+import { deferred, sleep } from '../../../src/core/base/waits.js';
+import { embedded } from '../../../src/embedded.js';
+import { RuntimeRef, defineHandler, seconds, success, topic } from '../../../src/index.js';
+import { WorkflowsRef, defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
+import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+
+let world: World;
+beforeEach(() => void (world = new World()));
+
+const warnings = () => world.log.filter(({ level }) => level === 'warn').map(({ message }) => message);
+const hooks = (useFactory: (runtime: RuntimeRef, workflows: WorkflowsRef) => object) => ({
+  provide: 'hooks',
+  inject: [RuntimeRef, WorkflowsRef],
+  useFactory,
+});
+const onOrder = (work: () => unknown) =>
+  defineHandler({ name: 'h', source: 'orders', subscription: 's', handle: async () => (await work(), success()) });
+
+async function whileTimePasses<T>(work: Promise<T>) {
+  const state = { hasEnded: false };
+  void Promise.allSettled([work]).then(() => (state.hasEnded = true));
+  while (!state.hasEnded) await world.clock.advanceBy(100);
+  return work;
+}
+
+function startApp({ imports = [], providers = [] }: ModuleMetadata, options: Partial<PulseworkModuleOptions> = {}) {
+  const transport = embedded({ broker: world.broker });
+  @Module({
+    imports: [PulseworkModule.forRoot({ transport, logger: world.logger, ...options }), ...imports],
+    providers,
+  })
+  class App {}
+  return whileTimePasses(NestFactory.createApplicationContext(App, { logger: false, abortOnError: false }));
+}
+
+it('events that handlers emit for a backlog reach their @OnEvent and @EventsHandler listeners', async () => {
+  const heard = { emitter: 0, bus: 0 };
+  class Charged {}
+  @EventsHandler(Charged)
+  class Listeners {
+    handle() {
+      heard.bus++;
+    }
+
+    @OnEvent('charged')
+    onCharged() {
+      heard.emitter++;
+    }
+  }
+  @Handler({ subscription: 's' })
+  class Billing {
+    constructor(
+      @Inject(EventEmitter2) readonly emitter: EventEmitter2,
+      @Inject(EventBus) readonly bus: EventBus,
+    ) {}
+
+    @Subscribe('orders')
+    charge() {
+      this.emitter.emit('charged');
+      this.bus.publish(new Charged());
+      return success();
+    }
+  }
+  class Cache {}
+  const warmUp = hooks(() => ({ onApplicationBootstrap: () => sleep(world.clock, seconds(3)) }));
+  for (let n = 0; n < 200; n++) await world.publish('orders', n);
+  const app = await startApp({
+    imports: [{ module: Cache, global: true, providers: [warmUp] }, EventEmitterModule.forRoot(), CqrsModule.forRoot()],
+    providers: [Billing, Listeners],
+  });
+  await world.clock.advanceBy(seconds(20));
+  await whileTimePasses(app.close());
+
+  expect([heard, warnings()]).toEqual([{ emitter: 200, bus: 200 }, []]);
+});
+
+it('a bootstrap hook that waits for a handler finishes after a warning', async () => {
+  const handled = deferred();
+  await world.publish('orders', 1);
+  const app = await startApp(
+    { providers: [hooks(() => ({ onApplicationBootstrap: () => handled.promise }))] },
+    { handlers: [onOrder(handled.resolve)] },
+  );
+  await whileTimePasses(app.close());
+
+  expect(warnings()).toEqual([expect.stringContaining('onApplicationBootstrap hook is still running')]);
+});
+
+it('a bootstrap hook can wait for a workflow without a warning', async () => {
+  const seed = defineWorkflow({
+    name: 'seed',
+    version: 1,
+    input: z.undefined(),
+    run: (flow) => flow.step('insert', () => 'seeded'),
+  });
+  let result: unknown;
+  const seeder = hooks((_, workflows) => ({
+    async onApplicationBootstrap() {
+      const handle = await (await workflows.get()).start(seed, { id: 'seed', input: undefined });
+      result = await handle.result();
+    },
+  }));
+  const app = await startApp(
+    { providers: [seeder] },
+    { workflows: { store: memoryWorkflowStore(), definitions: [seed] } },
+  );
+  await whileTimePasses(app.close());
+
+  expect([result, warnings()]).toEqual(['seeded', []]);
+});
+
+it('repeated bootstrap hooks start one runtime', async () => {
+  const app = await startApp({}, { handlers: [onOrder(() => undefined)] });
+  await (app as unknown as { callBootstrapHook(): Promise<void> }).callBootstrapHook();
+
+  expect(world.broker.stats('orders').subscriptions.get('s')?.consumers).toHaveLength(1);
+  await whileTimePasses(app.close());
+});
+
+it('handlers finish before the shutdown hooks, which can publish even after the drain deadline', async () => {
+  const names = ['onModuleDestroy', 'beforeApplicationShutdown', 'onApplicationShutdown'];
+  const backlogs: number[] = [];
+  const server = hooks((runtime) => {
+    const publish = (name: string) => async () => {
+      backlogs.push(world.backlog('orders', 's'));
+      await sleep(world.clock, seconds(4));
+      await runtime.publisher(topic('audit')).publish(name);
+    };
+    return Object.fromEntries(names.map((name) => [name, publish(name)]));
+  });
+  const app = await startApp(
+    { providers: [server] },
+    { handlers: [onOrder(() => sleep(world.clock, seconds(2)))], drainDeadlineMs: seconds(3) },
+  );
+  const runtime = await app.get(RuntimeRef).get();
+  await world.publish('orders', 1);
+  await world.clock.advanceBy(100);
+  await whileTimePasses(app.close());
+
+  expect([backlogs, runtime.state, warnings(), world.clock.pendingTimers]).toEqual([[0, 0, 0], 'closed', [], []]);
+  expect((await world.read('audit')).map(payloadOf)).toEqual(names);
+});
+
+it('a shutdown hook that waits for the runtime to close does not hang', async () => {
+  const app = await startApp({
+    providers: [hooks((ref) => ({ onModuleDestroy: async () => (await ref.get()).closed }))],
+  });
+  const runtime = await app.get(RuntimeRef).get();
+  await whileTimePasses(app.close());
+
+  expect(runtime.state).toBe('closed');
+});
