@@ -98,7 +98,7 @@ function isBoundExplicitly(token: ResolvableClass, container: Container, child: 
 
 /** Inversify 7 and 8 keep the option private, and child containers do not inherit it. */
 async function defaultScopeOf(container: Container): Promise<string | undefined> {
-  if (isInversifyV6Container(container as object)) return undefined;
+  if (isInversifyV6Container(container)) return undefined;
   // oxlint-disable-next-line typescript/no-extraneous-class -- only its binding matters
   class Probe {}
   container.bind(Probe).toSelf();

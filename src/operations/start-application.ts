@@ -29,7 +29,6 @@ export interface RunningApplication {
  */
 export function startApplication(config: PulseworkConfig, transport: Transport): Promise<RunningApplication>;
 /** For the NestJS module. @internal */
-// oxlint-disable-next-line typescript/unified-signatures -- the public declarations omit this overload
 export function startApplication(
   config: PulseworkConfig,
   transport: Transport,

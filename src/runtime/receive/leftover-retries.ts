@@ -30,11 +30,15 @@ export function watchLeftoverRetries(
     const fields = { handler: plan.name, topic, backlog };
     if (join === undefined) {
       unread.delete(topic);
-      return logger.warn(UNREAD_RETRIES_WARNING, fields);
+      logger.warn(UNREAD_RETRIES_WARNING, fields);
+      return;
     }
     try {
       const retries = await subscribeForHandler(transport, plan, retrySubscriptionSpec(plan.spec, [topic]));
-      if (!unread.delete(topic)) return await retries.close();
+      if (!unread.delete(topic)) {
+        await retries.close();
+        return;
+      }
       join(retries, topic);
       logger.info('finishing the retries that another release left in its retry topic', fields);
     } catch (error) {

@@ -14,7 +14,7 @@ function billing(...decorators: ParameterDecorator[]) {
   const calls: Billing[] = [];
   @Handler({ subscription: 'billing' })
   class Billing {
-    constructor(readonly service: unknown = undefined) {}
+    constructor(readonly service: unknown = null) {}
 
     @Subscribe(orders)
     charge() {
