@@ -54,7 +54,7 @@ it('the format reference lists exactly the properties of retry messages and dead
   const rest = { publishTimeMs: 0, redeliveryCount: 0, connection: 1 };
   const message = { id, payload: null, properties: {}, ...rest };
   const error = new Error('declined', { cause: new Error('no answer') });
-  const times = { firstFailureMs: 0, lastFailureMs: 0 };
+  const times = { publishTimeMs: 0, firstFailureMs: 0, lastFailureMs: 0 };
   const where = { originTopic: id.topic, originId: '1:2:-1', handler: 'h', subscription: 's', host: 'x', processId: 1 };
   const why = { cause: 'poison', failure: { reason: 'declined', error }, attempt: 1, redact: undefined } as const;
   // A message with an earlier origin gets the most properties.
