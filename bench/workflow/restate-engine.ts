@@ -54,7 +54,8 @@ export async function startRestateClient(): Promise<Engine> {
   for (const child of [server, service]) child.on('exit', () => process.exit(1));
   const [port] = (await once(service, 'message')) as [number];
   const engine: Engine = ({ steps }) => post(ingress, `/chain/${randomUUID()}/run`, steps);
-  for (const endMs = performance.now() + START_TIMEOUT_MS; performance.now() < endMs; await sleep(500)) {
+  for (const endMs = performance.now() + START_TIMEOUT_MS; performance.now() < endMs;) {
+    await sleep(500);
     const result = await post(admin, '/deployments', { uri: `http://${HOST}:${port}` })
       .then(() => engine({ steps: 1, stepMs: 0 }))
       .catch(() => undefined);

@@ -112,3 +112,23 @@ it('purging an export frees its slot and its key', async () => {
 
   expect(active).toContain('job-002');
 });
+
+it('after the rollback of a patch, an export that took the patch gives up its slot', async () => {
+  const { active, exporter } = exportService();
+  const limits = { concurrency: 1 };
+  const patched = defineWorkflow({
+    name: 'export',
+    version: 1,
+    input: z.string(),
+    limits,
+    patches: { current: ['delay'] },
+    run: async (flow) => flow.patched('delay') && flow.sleep('delay', minutes(5)),
+  });
+  const fleet = await startFleet(running(patched));
+  await start(fleet, 'new', 1);
+  await fleet.deploy(running(exporter(1, limits)));
+  await start(fleet, 'old', 1);
+  await fleet.advanceBy(minutes(8));
+
+  expect([...active]).toEqual(['old-001']);
+});

@@ -101,7 +101,10 @@ export class WorkflowNotifications implements ChangeChannel {
   async #listen(): Promise<void> {
     if (await this.#database.isBehindSessionSharingPooler()) return;
     const connection = await this.#database.connections.connectEvenIfPoolFull();
-    if (!this.#upkeep.isRunning || this.isListening) return connection.close();
+    if (!this.#upkeep.isRunning || this.isListening) {
+      connection.close();
+      return;
+    }
     this.#connection = connection;
     connection.client.on('notification', (message?: { readonly payload?: string }) => this.#receive(message?.payload));
     await connection.query(`LISTEN ${this.#channel};

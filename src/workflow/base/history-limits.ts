@@ -26,9 +26,15 @@ export function historyLimitsFor(heapLimitBytes: number): HistoryLimits {
   };
 }
 
+const TOO_LARGE = 'is too large for the memory of this process';
+
 export function historyTooLargeError(bytes: number): WorkflowError {
   return new WorkflowError(
     'WORKFLOW_VALUE_INVALID',
-    `the workflow's history of ${Math.ceil(bytes / MIB)} MiB is too large for the memory of this process; raise --max-old-space-size, or terminate the workflow`,
+    `the workflow's history of ${Math.ceil(bytes / MIB)} MiB ${TOO_LARGE}; raise --max-old-space-size, or terminate the workflow`,
   );
+}
+
+export function isHistoryTooLarge({ message }: Error): boolean {
+  return message.includes(TOO_LARGE);
 }

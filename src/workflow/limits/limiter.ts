@@ -185,13 +185,11 @@ class LimiterTurn {
   }
 
   async #deliverPermit(permit: Permit): Promise<void> {
-    const key = { name: this.#runs.name, id: permit.id };
-    const { rate } = this.#limit;
     permit.status = 'held';
-    if (rate === undefined) permit.begunMs ??= this.#nowMs;
+    if (this.#limit.rate === undefined) permit.begunMs ??= this.#nowMs;
     const [record, events] = await Promise.all([
-      this.#runs.findUnfinished(key.id),
-      this.#runs.readPermitEvents(key.id),
+      this.#runs.findUnfinished(permit.id),
+      this.#runs.readPermitEvents(permit.id),
     ]);
     const earlier = this.#heldPermitIn(events);
     const isSameRun = record !== undefined && permitRunIdOf(record) === permit.ticket;
@@ -199,23 +197,29 @@ class LimiterTurn {
       permit.status = 'returned';
     } else if (!isSameRun || (earlier !== undefined && hasBegun(record))) {
       // The grant is a repeat, and a running workflow does not report its beginning again.
-      const isOld = (earlier?.atMs ?? Infinity) + (rate?.perMs ?? 0) + STRANDED_AFTER_MS < this.#nowMs;
-      permit.begunMs ??= isOld ? BEGUN_LONG_AGO_MS : this.#nowMs;
-    } else if (this.#mustAskAgain(record, events) && (await this.#runs.revokeTypePermit(record))) {
+      permit.begunMs ??= this.#assumedBeginningMs(earlier);
+    } else await this.#sendPermit(permit, record, events);
+  }
+
+  #assumedBeginningMs(event: PermitEvent | undefined): number {
+    const countsUntilMs = (event?.atMs ?? Infinity) + (this.#limit.rate?.perMs ?? 0) + STRANDED_AFTER_MS;
+    return countsUntilMs < this.#nowMs ? BEGUN_LONG_AGO_MS : this.#nowMs;
+  }
+
+  async #sendPermit(permit: Permit, record: WorkflowRecord, events: readonly PermitEvent[] | undefined): Promise<void> {
+    const key = { name: record.name, id: record.id };
+    if (this.#mustAskAgain(record, events) && (await this.#runs.revokeTypePermit(record))) {
       permit.status = 'returned';
       this.#deps.dispatch(key, false);
-    } else {
-      const event = createPermitGrantEvent(
-        { limiter: this.#key.id, isTimed: rate !== undefined },
-        permit.ticket,
-        roundOf(events ?? []),
-      );
-      const times = { nowMs: this.#deps.clock.now(), keepMs: 0 };
-      const answer = await this.#deps.store('granting a workflow permit', (store) => store.append(key, event, times));
-      if (hasBegun(record)) permit.begunMs ??= this.#nowMs;
-      if (answer === 'ended') permit.status = 'returned';
-      else this.#deps.dispatch(key, false);
+      return;
     }
+    const grant = { limiter: this.#key.id, isTimed: this.#limit.rate !== undefined };
+    const event = createPermitGrantEvent(grant, permit.ticket, roundOf(events ?? []));
+    const times = { nowMs: this.#deps.clock.now(), keepMs: 0 };
+    const answer = await this.#deps.store('granting a workflow permit', (store) => store.append(key, event, times));
+    if (hasBegun(record)) permit.begunMs ??= this.#nowMs;
+    if (answer === 'ended') permit.status = 'returned';
+    else this.#deps.dispatch(key, false);
   }
 
   /** No worker has the waiter's version, or the waiter was queued before a deploy added `perKey`. */

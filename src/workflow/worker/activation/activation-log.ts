@@ -3,6 +3,7 @@ import { MISTAKE_WARNINGS } from '../../../core/handler/mistake-warnings.js';
 import { noteOf, type JournalEntry, type KeptTurn, type UnreadSignal } from '../../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../../ports/logger.js';
 import type { WorkflowKey } from '../../../ports/workflow-store.js';
+import { isHistoryTooLarge } from '../../base/history-limits.js';
 import { isOperationFailure } from '../../define/workflow-errors.js';
 import { describeCommand, type Command } from '../../replay/command.js';
 import type { StepCommand } from '../../replay/commands/step.js';
@@ -139,7 +140,9 @@ export class ActivationLog {
   logBlocked(problem: Error): void {
     this.#write(
       'error',
-      'workflow is blocked: its code is invalid or does not match its history; deploy corrected code',
+      isHistoryTooLarge(problem)
+        ? 'workflow is blocked: its history is too large for this worker'
+        : 'workflow is blocked: its code is invalid or does not match its history; deploy corrected code',
       { error: problem },
     );
   }

@@ -378,7 +378,7 @@ export class Activation {
       await this.#applyEntry(this.#recordFinishedAttempt());
       return RUNNING_PHASE;
     }
-    if (execution.hasLargeHistory && !execution.isOver) this.#checkHistorySize();
+    this.#checkHistorySize();
     const { problem, ending } = execution;
     if (problem !== undefined && this.#steps.isEmpty) return this.#blockWorkflow(problem);
     if (ending !== undefined) return this.#endRunWithOutcome(ending);
@@ -399,7 +399,8 @@ export class Activation {
   }
 
   #checkHistorySize(): void {
-    const { bytes } = this.#execution;
+    const { bytes, hasLargeHistory, isOver } = this.#execution;
+    if (!hasLargeHistory || isOver) return;
     if (bytes > this.#deps.historyLimits.maxRunningBytes) this.#execution.problem = historyTooLargeError(bytes);
     else this.#log.warnOfLargeHistory(this.#execution);
   }
