@@ -26,7 +26,7 @@ export function checkMapArguments(...[name, items, run, options = {}]: MapArgume
   check.nonEmptyString('name', name);
   check.function('run', run);
   if (!Array.isArray(items)) check.problem(`"items" must be an array, got ${describeValue(items)}`);
-  if (check.object('options', options, '{ concurrency }')) check.positiveInteger('concurrency', options.concurrency);
+  if (check.object('options', options, '{ concurrency }')) check.positiveInteger('concurrency', options['concurrency']);
   check.throwIfAny();
   const { concurrency: _concurrency, ...stepOptions } = options;
   createStepSpec(name, () => undefined, stepOptions);
