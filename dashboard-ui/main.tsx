@@ -7,6 +7,7 @@ import { App } from './frame/app.js';
 import { watchToken } from './frame/token.js';
 import { pages as overview } from './overview/pages.js';
 import { pages as workflows } from './workflows/pages.js';
+import { pages as messages } from './messages/pages.js';
 
 watchToken();
-render(<App pages={[...overview, ...deadLetters, ...workflows]} />, document.body);
+render(<App pages={[...overview, ...messages, ...deadLetters, ...workflows]} />, document.body);

@@ -30,3 +30,16 @@ export { startApplication } from './operations/start-application.js';
 export type { RunningApplication } from './operations/start-application.js';
 export { tailTopic } from './operations/tail-topic.js';
 export type { TailOptions, TailedMessage } from './operations/tail-topic.js';
+export { Messages } from './operations/messages/messages.js';
+export type {
+  FindOptions,
+  FindResult,
+  HandlerFate,
+  MessageStory,
+  ReplayOptions,
+  ReplayProgress,
+  ReplayResult,
+  RetriesOptions,
+  RetriesResult,
+  WaitingMessage,
+} from './operations/messages/types.js';

@@ -23,6 +23,7 @@ const SECTIONS = [
   ['/dead-letters', 'Dead letters'],
   ['/workflows', 'Workflows'],
   ['/schedules', 'Schedules'],
+  ['/messages', 'Messages'],
 ] as const;
 
 const CONNECTION_BADGES = {

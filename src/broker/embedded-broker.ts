@@ -384,6 +384,12 @@ export class EmbeddedBroker {
     );
   }
 
+  /** Whether the message's whole entry is acknowledged. Undefined if the subscription does not exist. @internal */
+  isAcknowledged(subscription: string, { topic, ledgerId, entryId }: MessageId): boolean | undefined {
+    const [stored] = this.#registryOrThrowIfNotOpen.requireTopicOrPartitions(topic);
+    return stored?.subscriptions.get(subscription)?.cursor.isAcked(stored.log.lastPositionUpTo(ledgerId, entryId));
+  }
+
   /** Generates a producer name that is unique on this broker. */
   newProducerName(): string {
     this.#lastProducerId += 1;

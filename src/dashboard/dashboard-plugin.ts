@@ -14,6 +14,7 @@ import { deadLetterRoutes } from './routes/dead-letters.js';
 import { overviewRoutes } from './routes/overview.js';
 import { sessionRoutes } from './routes/session.js';
 import { workflowRoutes } from './routes/workflows.js';
+import { messageRoutes } from './routes/messages.js';
 
 export interface Dashboard extends Plugin {
   /** The listening address, such as `http://127.0.0.1:8090/`. Undefined before start and after shutdown. */
@@ -85,7 +86,9 @@ export class DashboardPlugin implements Dashboard {
     const { context, close } = openDashboardContext(internals, this.options, this.#settings.config);
     this.#closeContext = close;
     try {
-      const routes = [sessionRoutes, overviewRoutes, deadLetterRoutes, workflowRoutes].flatMap((of) => of(context));
+      const routes = [sessionRoutes, overviewRoutes, messageRoutes, deadLetterRoutes, workflowRoutes].flatMap((of) =>
+        of(context),
+      );
       this.#server = new DashboardServer(
         new Api(routes, context),
         new AccessControl(this.#token, this.options),

@@ -7,6 +7,7 @@ import { LetterBrowser } from '../operations/dead-letters/browsing/letter-browse
 import { RedriveOrPurgeJobs } from '../operations/dead-letters/browsing/redrive-or-purge-jobs.js';
 import { DeadLetters } from '../operations/dead-letters/dead-letters.js';
 import type { DashboardContext } from './context.js';
+import type { DeadLettersOptions } from '../operations/dead-letters/types.js';
 
 export interface DeadLetterService {
   readonly browser: LetterBrowser;
@@ -18,15 +19,18 @@ export function deadLetterServiceOf(context: DashboardContext): DeadLetterServic
   return 'listTopics' in context.transport ? context.getOrCreateService(createService) : undefined;
 }
 
+/** The application, for operations that run its handlers beside the dashboard. */
+export function applicationOptionsOf(context: DashboardContext): DeadLettersOptions {
+  const { config, transport, logger } = context;
+  return config === undefined
+    ? optionsFromRunningWorker(context.startPlan())
+    : keepWorkflowStoreOpen({ ...config, transport, logger });
+}
+
 function createService(context: DashboardContext): DeadLetterService {
-  const { config, transport, clock, logger } = context;
+  const { config, clock, logger } = context;
   const browser = new LetterBrowser(() => ({ ...context.startPlan(), plans: context.getHandlerPlans() }));
-  const letters = (): DeadLetters =>
-    new DeadLetters(
-      config === undefined
-        ? optionsFromRunningWorker(context.startPlan())
-        : keepWorkflowStoreOpen({ ...config, transport, logger }),
-    );
+  const letters = (): DeadLetters => new DeadLetters(applicationOptionsOf(context));
   const changes = new RedriveOrPurgeJobs({
     browser,
     getDeadLetters: letters,

@@ -65,7 +65,7 @@ export async function* tailTopic(options: TailOptions): AsyncGenerator<TailedMes
       const message = await (follow ? reader.read(signal) : readUntilEndOfTopic(reader, signal));
       if (message === undefined || isPastEnd?.(message.id) === true) return;
       const { id, key, properties } = message;
-      const content = await decode(message, codec, schemas);
+      const content = await decodeForDisplay(message, codec, schemas);
       yield {
         id: formatMessageId(id),
         topic: id.topic,
@@ -90,7 +90,7 @@ async function readUntilEndOfTopic(reader: WireReader, signal: AbortSignal): Pro
   return undefined;
 }
 
-async function decode(
+export async function decodeForDisplay(
   message: ReceivedMessage,
   codec: Codec,
   schemas: WriterSchemas,

@@ -74,6 +74,12 @@ export class SubscriptionRunner {
     return this.#pipeline.loop.skipBlockedMessage(key);
   }
 
+  /** Ends the delay of waiting retries. @returns their number */
+  retryNow(isSelected: (id: WaitingRetry['id']) => boolean): number {
+    const { scheduler, registry, clock } = this.#pipeline;
+    return scheduler.retryNow(isSelected) + registry.makeNacksDue(isSelected, clock.now());
+  }
+
   waitingRetries(): Iterable<WaitingRetry> {
     return this.#pipeline.registry.waitingRetries();
   }

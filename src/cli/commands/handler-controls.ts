@@ -9,6 +9,8 @@ import type { Cli, CommandSpec } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { findPlan, reportMissingConsumerCheck, watchWorkers, type WorkerWatch } from '../worker-watch.js';
 
+type ControlAction = Exclude<CommandAction, { action: 'retry-now' }>;
+
 interface ControlFlags {
   readonly subscription?: string;
   readonly timeout?: number;
@@ -79,7 +81,7 @@ async function runControlCommand(
   cli: Cli,
   name: string,
   flags: ControlFlags,
-  actionFor: (row: HandlerRow) => CommandAction | Promise<CommandAction>,
+  actionFor: (row: HandlerRow) => ControlAction | Promise<ControlAction>,
 ): Promise<void> {
   const known = await watchWorkers(cli);
   const row = findHandler(known, name, flags.subscription);

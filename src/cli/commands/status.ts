@@ -22,8 +22,11 @@ import type { Cli } from '../cli.js';
 import { EXIT } from '../exit-codes.js';
 import type { Output } from '../output.js';
 import { findPlan, reportMissingConsumerCheck, watchWorkers, type WorkerWatch } from '../worker-watch.js';
+import { retryTopicName } from '../../core/message/topic-name.js';
 
 interface CheckedHandler extends HandlerRow {
+  /** The entries on the handler's retry topics. Undefined if the broker did not say. */
+  readonly retryBacklog: number | undefined;
   /** Set for a paused handler. */
   readonly consumerCheck: ConsumerCheck | undefined;
 }
@@ -41,7 +44,7 @@ export function addStatusCommand(program: Command, cli: Cli): void {
     .action(async ({ strict = false }: { readonly strict?: boolean }) => {
       const known = await watchWorkers(cli);
       const { workers } = known.summary;
-      const [handlers, outbox] = await Promise.all([checkPausedHandlers(known), checkOutbox(cli, known)]);
+      const [handlers, outbox] = await Promise.all([checkHandlers(known), checkOutbox(cli, known)]);
       cli.printResult({ workers, handlers, outbox }, () => {
         printWorkers(cli.out, workers);
         printHandlers(cli.out, handlers);
@@ -61,10 +64,22 @@ export function addStatusCommand(program: Command, cli: Cli): void {
     });
 }
 
-function checkPausedHandlers({ watch, summary, plans }: WorkerWatch): Promise<CheckedHandler[]> {
+/** Without a config, only retry topics with the default name are found. */
+async function countRetryLetters(row: HandlerRow, { watch, plans }: Omit<WorkerWatch, 'summary'>): Promise<number> {
+  const { sources = [], subscription } = row;
+  const plan = findPlan(plans, row);
+  const topics =
+    plan === undefined ? sources.map((source) => retryTopicName(source, subscription)) : plan.retry?.spec.topics;
+  let count = 0;
+  for (const topic of topics ?? []) count += (await watch.channel.transport.backlogOf?.(topic, subscription)) ?? 0;
+  return count;
+}
+
+function checkHandlers({ watch, summary, plans }: WorkerWatch): Promise<CheckedHandler[]> {
   return Promise.all(
     summary.handlers.map(async (row) => ({
       ...row,
+      retryBacklog: await countRetryLetters(row, { watch, plans }).catch(() => undefined),
       consumerCheck: row.pause && (await checkConsumers(watch, row, findPlan(plans, row)?.spec)),
     })),
   );
@@ -125,13 +140,17 @@ function printHandlers(out: Output, handlers: readonly CheckedHandler[]): void {
   out.printLine();
   out.printTable(
     ['HANDLER', 'STATUS', 'WORKERS', 'RUNS/S', 'FAILURES/S', 'P99 MS', 'WAITING RETRIES', 'BLOCKED KEYS'],
-    rows.map(({ handler, status, figures }) => [
+    rows.map(({ handler, status, figures, retryBacklog }) => [
       ...[handler, status.label.toLowerCase(), figures?.workers ?? 0],
       ...[
         figures && sumOutcomeCounts(figures.perSecond),
         figures && figures.perSecond.retried + figures.perSecond.failed,
       ]
-        .concat(figures?.latency?.p99Ms, figures?.waitingRetries, figures?.blockedKeys)
+        .concat(
+          figures?.latency?.p99Ms,
+          figures && retryBacklog !== undefined ? figures.waitingRetries + retryBacklog : retryBacklog || undefined,
+          figures?.blockedKeys,
+        )
         .map((value) => (value === undefined ? undefined : NUMBER_FORMAT.format(value))),
     ]),
   );

@@ -2,7 +2,7 @@
 // this process.
 import type { WorkerReportCollector } from '../../operations/monitor/worker-snapshots.js';
 import { sendCommand, type CommandResult } from '../../operations/workers/worker-commands.js';
-import { unblockKeys } from '../../runtime/status/handler-controls.js';
+import { unblock } from '../../runtime/status/handler-controls.js';
 import { handlerIdentityOf } from '../../runtime/status/handler-identity.js';
 import type { CommandAction } from '../../runtime/status/report-types.js';
 import type { DashboardContext } from '../context.js';
@@ -55,7 +55,7 @@ function controlLocalHandler(context: DashboardContext, name: string, command: C
   const runner = context.runners().find(({ plan }) => plan.name === name);
   if (runner === undefined)
     throw new HttpError(404, `No handler "${name}" runs in this process. Set "status" to control all workers.`);
-  if ('keys' in command) return { unblocked: unblockKeys(runner, command.action, command.keys) };
+  if (command.action !== 'pause' && command.action !== 'resume') return { unblocked: unblock(runner, command) };
   runner[command.action]();
   return {};
 }

@@ -13,7 +13,10 @@ export const REDRIVE_ROUTES: readonly RedriveRoute[] = ['handler', 'retry-topic'
 const EXACT_MATCH_FILTER_NAMES = ['handler', 'cause', 'key'] as const;
 const FILTER_NAMES = [...EXACT_MATCH_FILTER_NAMES, 'fingerprint', 'search', 'ids', 'since', 'until'] as const;
 
-const dateOption = option.satisfying('a valid Date', (time) => time instanceof Date && time.getTime() >= 0);
+export const dateOption: OptionTable<DeadLetterQuery>['since'] = option.satisfying(
+  'a valid Date',
+  (time) => time instanceof Date && time.getTime() >= 0,
+);
 
 const READ_OPTIONS = {
   handler: option.custom((check, name, value) => check.nonEmptyString(name, value ?? undefined)),

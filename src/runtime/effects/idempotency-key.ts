@@ -2,6 +2,7 @@
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { RoundedKeyError, roundedIntegersByDelivery, keyUsesRoundedInteger } from '../base/rounded-integers.js';
+import { replaySuffix } from '../base/replay-marks.js';
 
 /** Fits a database key column. */
 const MAX_KEY_LENGTH = 1_024;
@@ -26,7 +27,7 @@ export function buildIdempotencyKey<P>(maker: string, options: KeyOptions<P>, de
   const rounded = roundedIntegersByDelivery.get(delivery);
   if (rounded !== undefined && keyUsesRoundedInteger(delivery, rounded, options.key))
     throw new RoundedKeyError(maker, rounded);
-  return `${scope}\t${key}`;
+  return `${scope}\t${key}${replaySuffix(delivery)}`;
 }
 
 function invalidKeyError(maker: string, rule: string, cause?: unknown): PulseworkError {

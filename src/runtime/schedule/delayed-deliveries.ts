@@ -93,6 +93,19 @@ export class DelayedDeliveries {
     this.add(record);
   }
 
+  /** Leaves blocked messages and those that wait for their delivery time. @returns the number of retries */
+  makeRetriesDue(isSelected: (id: MessageId) => boolean): number {
+    const retries = [...this.#timerByRecord.keys()].filter(
+      (record) =>
+        record.state === 'delayed' &&
+        record.dueMs < Infinity &&
+        !this.#recordsAwaitingDeliverAt.has(record) &&
+        isSelected(record.message.id),
+    );
+    for (const record of retries) this.makeDueNow(record);
+    return retries.length;
+  }
+
   takeMatching(matches: (record: DeliveryRecord) => boolean): DeliveryRecord[] {
     const taken = [...this.#timerByRecord.keys()].filter(matches);
     for (const record of taken) this.remove(record);

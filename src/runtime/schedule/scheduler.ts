@@ -129,6 +129,10 @@ export class Scheduler {
     return Math.max(0, this.concurrencyLimit - this.#options.slots.occupiedCount);
   }
 
+  retryNow(isSelected: (id: DeliveryRecord['message']['id']) => boolean): number {
+    return this.#delayedDeliveries.makeRetriesDue(isSelected);
+  }
+
   health(): SchedulerHealth {
     const { slots, plan } = this.#options;
     const running = Math.min(slots.occupiedCount, plan.maxInFlight);

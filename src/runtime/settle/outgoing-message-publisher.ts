@@ -18,6 +18,7 @@ import { type PublishFailure, isOutage } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
 import { handlersThatRepliedToSteps, rememberRejectedReply } from './step-failure-reply.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
+import { replaySuffix } from '../base/replay-marks.js';
 
 export class OutgoingMessagePublisher {
   readonly #plan: HandlerPlan;
@@ -135,7 +136,7 @@ export class OutgoingMessagePublisher {
 
   #buildProvenance({ originId, message: { properties } }: DeliveryRecord, index: number): MessageCorrelationIds {
     return {
-      messageId: `${originId}/${this.#plan.name}/${index}`,
+      messageId: `${originId}/${this.#plan.name}/${index}${replaySuffix({ handler: this.#plan.name, properties })}`,
       correlationId: properties['pulsework-correlation-id'] ?? originId,
       causationId: properties['pulsework-message-id'] ?? originId,
       parentProperties: properties,

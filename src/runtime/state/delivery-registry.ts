@@ -166,6 +166,17 @@ export class DeliveryRegistry {
       yield { id, dueMs, failureCount: this.failureHistories.get(id).failures };
   }
 
+  /** @returns the number of delayed nacks that were brought forward */
+  makeNacksDue(isSelected: (id: MessageId) => boolean, nowMs: number): number {
+    const nacks = [...this.#delayedNacks()].filter(({ id }) => isSelected(id));
+    for (const { id } of nacks) {
+      const known = this.#unsettledEntries.get(id);
+      if (known instanceof BatchEntry) known.nackDueMsByBatchIndex.set(id.batchIndex, nowMs);
+      this.#nackTracker.add(id, nowMs);
+    }
+    return nacks.length;
+  }
+
   /** The producer batches that are not known to be fully acknowledged. */
   unsettledBatches(): readonly BatchEntry[] {
     return this.#unsettledEntries.values().filter((known) => known instanceof BatchEntry);

@@ -8,7 +8,7 @@ import type { Timer } from '../../ports/clock.js';
 import { LimitedLogger } from '../../reporting/limited-logger.js';
 import { STALL_GRACE_MS } from '../../reporting/stall-registry.js';
 import type { StartPlan } from '../plan/start-checks.js';
-import { unblockKeys } from './handler-controls.js';
+import { unblock } from './handler-controls.js';
 import { handlerIdentityOf, isSameHandler, isSameSubscription } from './handler-identity.js';
 import type { ObservedRunner } from './observed-runner.js';
 import { PauseState } from './pause-state.js';
@@ -128,7 +128,8 @@ export class CommandListener {
       this.#runners().find(({ plan }) => isSameHandler(handlerIdentityOf(plan), command)) ??
       this.#runners().find(({ plan }) => isSameSubscription(handlerIdentityOf(plan), command));
     if (runner === undefined) return;
-    if ('keys' in command && clock.now() - atMs > UNBLOCK_COMMAND_MAX_AGE_MS) {
+    const isUnblock = action !== 'pause' && action !== 'resume';
+    if (isUnblock && clock.now() - atMs > UNBLOCK_COMMAND_MAX_AGE_MS) {
       this.#limitedLogger.warn('ignored an expired operator command; check the clocks if it is new', {
         action,
         handler,
@@ -137,8 +138,7 @@ export class CommandListener {
       return;
     }
     this.applyPauses();
-    const isUnblock = command.action === 'release' || command.action === 'skip';
-    const unblocked = isUnblock ? unblockKeys(runner, command.action, command.keys) : 0;
+    const unblocked = unblock(runner, command);
     const detail = command.action === 'pause' ? { reason: command.reason } : isUnblock && { unblocked };
     logger.info('operator command applied', { action, handler, commandId, ...detail });
     this.#confirmationByCommandId.set(commandId, { commandId, unblocked });

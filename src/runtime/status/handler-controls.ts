@@ -3,7 +3,13 @@ import { formatMessageId } from '../../core/message/message-id.js';
 import type { BlockedKey } from '../../ports/runtime-view.js';
 import type { WaitingRetry } from '../state/delivery-registry.js';
 import type { ObservedRunner } from './observed-runner.js';
-import type { BlockedKeyRow, TruncatedList, BlockedKeySelection, WaitingRetryRow } from './report-types.js';
+import type {
+  BlockedKeyRow,
+  CommandAction,
+  TruncatedList,
+  BlockedKeySelection,
+  WaitingRetryRow,
+} from './report-types.js';
 import { formatKeyForDisplay, keyMatchesText, redactAndTruncate } from './display-text.js';
 
 export function listWaitingRetries(
@@ -40,6 +46,14 @@ export function listBlockedKeys(runner: ObservedRunner, limit: number): Truncate
     stillRunning,
   }));
   return { total: all.length, rows };
+}
+
+/** @returns the number of blocked keys or waiting retries that the command has released. */
+export function unblock(runner: ObservedRunner, command: CommandAction): number {
+  if (command.action === 'release' || command.action === 'skip')
+    return unblockKeys(runner, command.action, command.keys);
+  if (command.action !== 'retry-now') return 0;
+  return runner.retryNow((id) => command.messageId === undefined || command.messageId === formatMessageId(id));
 }
 
 /**

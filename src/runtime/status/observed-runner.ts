@@ -10,6 +10,7 @@ export interface ObservedRunner {
   readonly outcomeCounter: OutcomeCounter;
   health(): SubscriptionHealth;
   waitingRetries(): Iterable<WaitingRetry>;
+  retryNow(isSelected: (id: WaitingRetry['id']) => boolean): number;
   blockedKeys(): readonly BlockedKey[];
   release(key: MessageKey): boolean;
   skip(key: MessageKey): boolean;

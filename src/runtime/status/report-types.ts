@@ -85,7 +85,7 @@ export interface HandlerReport extends HandlerIdentity {
 /** Confirms that a worker has carried out a command. */
 export interface CommandConfirmation {
   readonly commandId: string;
-  /** The number of keys that a `release` or `skip` unblocked. */
+  /** The number of keys that a `release` or `skip` unblocked, or of retries that are now due. */
   readonly unblocked: number;
 }
 
@@ -121,6 +121,8 @@ export type BlockedKeySelection =
 export type CommandAction =
   | { readonly action: 'pause'; readonly reason: string | undefined }
   | { readonly action: 'resume' }
+  /** Without `messageId`, applies to every retry that waits in a worker. */
+  | { readonly action: 'retry-now'; readonly messageId: string | undefined }
   | { readonly action: 'release' | 'skip'; readonly keys: BlockedKeySelection };
 
 export type OperatorCommand = HandlerIdentity & CommandAction & { readonly id: string; readonly atMs: number };

@@ -126,6 +126,7 @@ const isAllKeysSelection = objectGuard({ message: oneOf(undefined), key: oneOf(u
 const isCommand = anyOf(
   objectGuard({ ...COMMAND_FIELDS, action: oneOf('pause'), reason: optional(isString) }),
   objectGuard({ ...COMMAND_FIELDS, action: oneOf('resume') }),
+  objectGuard({ ...COMMAND_FIELDS, action: oneOf('retry-now'), messageId: optional(isString) }),
   objectGuard({ ...COMMAND_FIELDS, action: oneOf('release'), keys: anyOf(isSingleKeySelection, isAllKeysSelection) }),
   objectGuard({ ...COMMAND_FIELDS, action: oneOf('skip'), keys: isSingleKeySelection }),
 );

@@ -73,6 +73,7 @@ export async function storeStart(
   context: MessageProperties | undefined,
   deps: StartDependencies,
 ): Promise<IntakeResult> {
+  if (event.pulseworkReplay === true) return createOrJoin({ key, event, context, mayReuseId: true }, deps);
   const versions = deps.versions(key.name);
   const mayReuseId = versions.length === 0 ? permitsIdReuse(event.idReuse) : anyVersionPermitsIdReuse(versions);
   const result = await createOrJoin({ key, event, context, mayReuseId }, deps);
@@ -188,6 +189,16 @@ async function startWithoutIdReuse(start: Start, deps: StartDependencies): Promi
   return (await createWorkflow(start, deps)) ? STORED_RESULT : handleExistingWorkflow(start, deps);
 }
 
+/** A replay replaces every ended run except the one that it has started itself. */
+function reusePolicyFor(
+  { event, workflow }: Start,
+  previous: WorkflowSnapshot,
+  versions: ReturnType<StartDependencies['versions']>,
+): ReturnType<typeof idReuseOf> {
+  if (event.pulseworkReplay === true) return previous.record.startId === workflow.startId ? 'never' : 'after-end';
+  return idReuseOf(previous, versions) ?? (versions.length === 0 ? event.idReuse : undefined);
+}
+
 async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: StartDependencies): Promise<IntakeResult> {
   const { key, event, workflow } = start;
   const versions = deps.versions(key.name);
@@ -199,7 +210,7 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Star
     (answer = await deps.store('storing a workflow event', (store) => store.append(key, request, times))) === 'ended'
   ) {
     if (previous !== undefined && hasEnded(previous.record.status)) {
-      const policy = idReuseOf(previous, versions) ?? (versions.length === 0 ? event.idReuse : undefined);
+      const policy = reusePolicyFor(start, previous, versions);
       if (event.hasHandle === true && event.signal === undefined && !allowsReuse(policy, previous.record.status))
         return { kind: 'stored', ignoreReason: 'exists', startId: startIdOf(previous.record) };
       if (isChildBeforeRetry(previous.record, event) || !allowsReuse(policy, previous.record.status))

@@ -7,6 +7,7 @@ import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, type WorkflowTrigger } from '../define/
 import { isStringMap, type EventMessage } from '../events/event-message.js';
 import { storeEvent, deadLetterReason, type IntakeDependencies } from './event-intake.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
+import { replaySuffix, suppressedDeliveryIds } from '../../runtime/base/replay-marks.js';
 
 /** Stores the events of one message. @returns why one of them was rejected. @throws store errors */
 export async function storeTriggerEvents(
@@ -17,6 +18,7 @@ export async function storeTriggerEvents(
 ): Promise<Error | undefined> {
   const events = anyVersionPermitsIdReuse(deps.versions(name)) ? mergeIntoSignalWithStart(given) : given;
   const stored = new Set<string>();
+  let ignoredCount = 0;
   try {
     for (const event of events) {
       const result = await storeEvent(name, event, deps.telemetry.contextOf(message.properties), deps);
@@ -30,6 +32,8 @@ export async function storeTriggerEvents(
           topic: message.topic,
         });
       stored.add(event.id);
+      if (result.kind === 'stored' && result.ignoreReason !== undefined && ++ignoredCount === events.length)
+        suppressedDeliveryIds.add(message.id);
     }
     return undefined;
   } finally {
@@ -73,7 +77,7 @@ export function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessa
     const eventId = (trigger.eventId ?? messageIdentityOf)(message);
     requireString('eventId', eventId);
     const payload = toStoredValue((trigger.payload ?? payloadOf)(message), `signal ${JSON.stringify(trigger.signal)}`);
-    return { v: 1, id, kind: 'signal', name: trigger.signal, eventId, payload };
+    return { v: 1, id, kind: 'signal', name: trigger.signal, eventId: eventId + replaySuffix(message), payload };
   }
   const attributes = trigger.attributes?.(message) ?? {};
   if (!isStringMap(attributes))
@@ -83,7 +87,8 @@ export function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessa
     v: 1,
     id,
     kind: 'start',
-    eventId: messageIdentityOf(message),
+    eventId: messageIdentityOf(message) + replaySuffix(message),
+    ...(replaySuffix(message) !== '' && { pulseworkReplay: true }),
     pulseworkCause: causeOf(message),
     input,
     attributes: { ...attributes, [TRIGGER_TOPIC_SEARCH_ATTRIBUTE]: message.topic },
@@ -103,7 +108,7 @@ export function messageIdentityOf({ topic, properties, originId, publishTimeMs }
 /** An operator who sends a message again asks for new work, which needs new idempotency keys. */
 function causeOf(message: Delivery): string | undefined {
   const { properties, publishTimeMs } = message;
-  if (properties['pulsework-redrives'] !== undefined) return undefined;
+  if (properties['pulsework-redrives'] !== undefined || replaySuffix(message) !== '') return undefined;
   return `${messageIdentityOf(message)}/${properties[FIRST_PUBLISH_TIME_PROPERTY] ?? publishTimeMs}`;
 }
 

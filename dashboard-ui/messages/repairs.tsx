@@ -1,0 +1,114 @@
+// Replays, and the retries that wait for a handler.
+import type { VNode } from 'preact';
+import type { ReplayJob } from '../../src/dashboard/routes/messages.js';
+import type { RetriesResult } from '../../src/operations/messages/types.js';
+import { Action, toast } from '../frame/actions.js';
+import { post } from '../frame/api.js';
+import { formatTime, plural } from '../frame/format.js';
+import { Card, Field, Loaded, Notice, PageHeader } from '../frame/layout.js';
+import { href, type PageProps } from '../frame/router.js';
+import { Table } from '../frame/table.js';
+import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
+import { usePoll } from '../frame/use-poll.js';
+
+/** Each refresh reads topics again. */
+export const SCAN_INTERVAL_MS = 600_000;
+
+export function Notes({ notes }: { readonly notes: readonly string[] }): VNode | null {
+  return notes.length === 0 ? null : (
+    <Notice tone="warn">
+      {notes.map((note) => (
+        <div key={note}>{note}</div>
+      ))}
+    </Notice>
+  );
+}
+
+export function ReplayAction({ handlers }: { readonly handlers: readonly string[] }): VNode {
+  const start = (form: FormData): unknown =>
+    post('replay', { ...readFormWithRange(form), again: form.has('again'), dryRun: form.has('dryRun') });
+  return (
+    <Action label="Replay" confirm={{ title: 'Replay messages to one handler', label: 'Start' }} run={start}>
+      <Field label="Handler">
+        <select name="handler">
+          {handlers.map((name) => (
+            <option key={name}>{name}</option>
+          ))}
+        </select>
+      </Field>
+      <TimeRangeFields isRequired />
+      <Field label="Key" hint="Optional.">
+        <input name="key" autocomplete="off" />
+      </Field>
+      <Field label="Replay id" hint="Only to continue a replay that was stopped.">
+        <input name="replayId" autocomplete="off" />
+      </Field>
+      <label>
+        <input type="checkbox" name="again" /> Repeat work that is already recorded
+      </label>
+      <label>
+        <input type="checkbox" name="dryRun" defaultChecked /> Only count the messages
+      </label>
+    </Action>
+  );
+}
+
+export function ReplayProgress(): VNode | null {
+  const job = usePoll<ReplayJob>('replay', undefined, ({ isRunning }) => (isRunning ? 500 : 5_000)).data;
+  if (job?.handler === undefined) return null;
+  const { completed = 0, selected = 0, suppressed = 0, failed = 0, skipped = 0, notes = [] } = job;
+  const ending = job.isComplete ? 'finished' : 'incomplete';
+  return (
+    <Card
+      title={`Replay to ${job.handler}: ${job.isRunning ? 'running' : ending}`}
+      note={`Replay id ${job.replayId}`}
+      actions={job.isRunning && <Action label="Stop" run={() => post('replay/cancel')} />}
+    >
+      <p>
+        {job.dryRun
+          ? `Would replay ${plural(selected, 'message')}.`
+          : `Replayed ${completed} of ${selected}: ${suppressed} suppressed, ${failed} failed, ${skipped} skipped.`}
+      </p>
+      <Notes notes={notes} />
+    </Card>
+  );
+}
+
+export function RetriesPage({ params: { handler = '' } }: PageProps): VNode {
+  const poll = usePoll<RetriesResult>('retries', { handler }, SCAN_INTERVAL_MS);
+  const run = async (id?: string): Promise<void> => {
+    const { total, notes, isComplete } = await post<RetriesResult>('retries/run', { handler, id });
+    toast([`${plural(total, 'retry is', 'retries are')} due now.`, ...notes].join(' '), isComplete ? 'good' : 'bad');
+  };
+  return (
+    <>
+      <PageHeader title={`Waiting retries of ${handler}`} back={{ href: href(['messages']), label: 'Messages' }}>
+        <Action label="Run all now" confirm={{ title: 'Run all waiting retries now?' }} run={() => run()}>
+          <p>Each failure counts as an attempt.</p>
+        </Action>
+      </PageHeader>
+      <Loaded poll={poll}>
+        {({ total, retries, notes }) => (
+          <>
+            <Card flush note={`${plural(total, 'retry is', 'retries are')} waiting`}>
+              <Table
+                label="Waiting retries"
+                rows={retries}
+                rowKey={({ id }) => id}
+                empty=""
+                columns={[
+                  { header: 'Message', cell: ({ id }) => <a href={href(['messages', id])}>{id}</a> },
+                  { header: 'Waits in', cell: ({ waitsIn }) => waitsIn },
+                  { header: 'Failures', cell: ({ failures }) => failures, numeric: true },
+                  { header: 'Due', cell: ({ dueMs }) => (dueMs === 0 ? 'now' : formatTime(dueMs)) },
+                  { header: '', cell: ({ id }) => <Action label="Run now" run={() => run(id)} /> },
+                ]}
+              />
+            </Card>
+            <Notes notes={notes} />
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}

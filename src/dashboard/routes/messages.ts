@@ -1,0 +1,162 @@
+// The routes of the Messages view: find, publish, replay and waiting retries.
+import { randomUUID } from 'node:crypto';
+import { toError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import { findDeclaredTopic, planApplication } from '../../operations/application-plan.js';
+import { Messages } from '../../operations/messages/messages.js';
+import type { WorkflowLookup } from '../../operations/messages/related-workflows.js';
+import type { FindResult, ReplayOptions, ReplayResult } from '../../operations/messages/types.js';
+import { publishJson } from '../../operations/publish-json.js';
+import { redactAndTruncate } from '../../runtime/status/display-text.js';
+import { registeredClientsOf } from '../../workflow/client/workflow-client.js';
+import type { DashboardContext } from '../context.js';
+import { applicationOptionsOf } from '../dead-letter-service.js';
+import { HttpError, getRoute, postRoute, type Route, type RouteRequest } from '../route.js';
+import { workflowOperations } from './workflows.js';
+
+/** The browser gives up on a read after 45 s. */
+const SCAN_TIMEOUT_MS = seconds(30);
+
+export interface MessageChoices {
+  readonly topics: readonly string[];
+  readonly handlers: readonly string[];
+  readonly traceUrl: string | undefined;
+}
+
+/** The latest replay of this dashboard. Empty if there was none. */
+export interface ReplayJob extends Partial<ReplayResult>, Partial<Pick<ReplayOptions, 'handler' | 'dryRun'>> {
+  readonly isRunning?: boolean;
+}
+
+export function messageRoutes(context: DashboardContext): Route[] {
+  return [
+    getRoute('messages/choices', (): MessageChoices => ({
+      topics: sourceTopicsOf(context),
+      handlers: context.getHandlerPlans().map(({ name }) => name),
+      traceUrl: context.traceUrl,
+    })),
+    getRoute('messages', (request) => find(context, request)),
+    postRoute('messages/publish', 'publish a message', (request) => publish(context, request)),
+    getRoute('retries', (request) =>
+      withScanTimeout(context, request, (signal) =>
+        messagesOf(context).retries({ handler: request.text('handler'), signal }),
+      ),
+    ),
+    postRoute('retries/run', 'run waiting retries', (request) => {
+      const selection = { handler: request.text('handler'), id: request.optionalText('id') };
+      request.addLogFields(selection);
+      return withScanTimeout(context, request, (signal) => messagesOf(context).retryNow({ ...selection, signal }));
+    }),
+    ...replayRoutes(context),
+  ];
+}
+
+function messagesOf(context: DashboardContext): Messages {
+  return new Messages(applicationOptionsOf(context));
+}
+
+function sourceTopicsOf(context: DashboardContext): string[] {
+  return [...new Set(context.getHandlerPlans().flatMap(({ spec }) => spec.topics))];
+}
+
+async function withScanTimeout<T>(
+  context: DashboardContext,
+  request: RouteRequest,
+  scan: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const timeout = new AbortController();
+  const timer = context.clock.setTimer(SCAN_TIMEOUT_MS, () => timeout.abort());
+  try {
+    return await scan(AbortSignal.any([timeout.signal, request.signal, context.signal]));
+  } finally {
+    timer.cancel();
+  }
+}
+
+function dateOf(request: RouteRequest, name: string): Date | undefined {
+  const epochMs = request.optionalNumber(name);
+  return epochMs === undefined ? undefined : new Date(epochMs);
+}
+
+/** The dashboard's token gives no access to the other topics that the worker's role can reach. */
+function requireSourceTopic(context: DashboardContext, topic: string): string {
+  if (sourceTopicsOf(context).includes(topic)) return topic;
+  throw new HttpError(400, 'no handler of this application reads that topic');
+}
+
+function find(context: DashboardContext, request: RouteRequest): Promise<FindResult> {
+  const operations = context.getOrCreateService(workflowOperations);
+  const lookup: WorkflowLookup = {
+    definitions: registeredClientsOf(context.runtime).flatMap(({ host }) =>
+      host.names.flatMap((name) => host.versions(name)),
+    ),
+    get: ({ name, id }) => operations.clientFor(name).describeOrOutline(name, id),
+  };
+  const topic = request.optionalText('topic') || undefined;
+  const options = {
+    topic: topic && requireSourceTopic(context, topic),
+    since: dateOf(request, 'sinceMs'),
+    until: dateOf(request, 'untilMs'),
+  };
+  return withScanTimeout(context, request, (signal) =>
+    messagesOf(context).findWith(lookup, request.optionalText('term') || undefined, { ...options, signal }),
+  );
+}
+
+async function publish(context: DashboardContext, request: RouteRequest): Promise<{ readonly count: number }> {
+  const topic = requireSourceTopic(context, request.text('topic'));
+  request.addLogFields({ topic });
+  const { transport, ...config } = applicationOptionsOf(context);
+  const { count, failure, unconfirmed } = await publishJson({
+    transport,
+    topic,
+    declaration: findDeclaredTopic(planApplication(config), topic),
+    input: [Buffer.from(request.text('payload'))],
+    key: request.optionalText('key') || undefined,
+    split: false,
+  });
+  if (failure === undefined && count > 0) return { count };
+  const reason = redactAndTruncate(failure?.error.message ?? 'the payload is empty', context.getHandlerPlans());
+  throw new HttpError(
+    unconfirmed.length > 0 ? 504 : 400,
+    `${reason} (${count} published, ${unconfirmed.length > 0 ? 'some' : 'none'} unconfirmed)`,
+  );
+}
+
+/** One replay runs at a time, and outlives the request that starts it. */
+function replayRoutes(context: DashboardContext): Route[] {
+  let job: ReplayJob = {};
+  let cancellation = new AbortController();
+  let running: Promise<void> | undefined;
+  const update = (change: ReplayJob): void => void (job = { ...job, ...change });
+  context.onClose(() => running);
+  return [
+    getRoute('replay', () => job),
+    postRoute('replay/cancel', 'cancel a replay', () => cancellation.abort()),
+    postRoute('replay', 'replay messages', (request) => {
+      if (job.isRunning === true) throw new HttpError(409, 'another replay is running');
+      const [handler, since, until] = [request.text('handler'), dateOf(request, 'sinceMs'), dateOf(request, 'untilMs')];
+      if (since === undefined) throw new HttpError(400, '"sinceMs" is required');
+      const [again, dryRun] = [request.params['again'] === true, request.params['dryRun'] === true];
+      const options = {
+        handler,
+        since,
+        until,
+        again,
+        dryRun,
+        replayId: request.optionalText('replayId') || randomUUID(),
+      };
+      request.addLogFields(options);
+      cancellation = new AbortController();
+      const signal = AbortSignal.any([cancellation.signal, context.signal]);
+      running = messagesOf(context)
+        .replay({ ...options, key: request.optionalText('key') || undefined, signal, onProgress: update })
+        .catch((error: unknown) => ({
+          isComplete: false,
+          notes: [redactAndTruncate(toError(error).message, context.getHandlerPlans())],
+        }))
+        .then((result) => update({ ...result, isRunning: false }));
+      return (job = { handler, dryRun, replayId: options.replayId, isRunning: true });
+    }),
+  ];
+}

@@ -1,0 +1,122 @@
+// One operation's view of the broker and the workers. It notes whatever it cannot find out.
+import { ConfigurationError, toError } from '../../core/base/errors.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { isNonPersistentTopic } from '../../core/message/topic-name.js';
+import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
+import type { Clock } from '../../ports/clock.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { StartPlan } from '../../runtime/plan/start-checks.js';
+import { redactAndTruncate } from '../../runtime/status/display-text.js';
+import { handlerIdentityOf, isSameHandler } from '../../runtime/status/handler-identity.js';
+import type { HandlerReport } from '../../runtime/status/report-types.js';
+import { TopicDirectory } from '../dead-letters/queues.js';
+import { listSubscribedTopics } from '../monitor/broker-stats-poll.js';
+import { waitUntilCaughtUp } from '../workers/worker-commands.js';
+import { WorkerStatusWatcher } from '../workers/worker-status-watcher.js';
+import { readPartitionState, type PartitionState } from './partition-state.js';
+import { ALL_TIME, readRange } from './topic-range.js';
+import type { Findings } from './types.js';
+
+const MAX_NOTES = 50;
+
+export class Inspection {
+  readonly start: StartPlan;
+  readonly transport: BrowsingTransport;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  readonly directory: TopicDirectory;
+  readonly #notes: Set<string> = new Set();
+  readonly #stateByPartition: Map<string, PartitionState | undefined> = new Map();
+  #watch: WorkerStatusWatcher | undefined;
+  #isComplete = true;
+
+  constructor(start: StartPlan, signal: AbortSignal = new AbortController().signal) {
+    this.start = start;
+    this.transport = start.options.transport as BrowsingTransport;
+    this.clock = start.options.clock;
+    this.signal = signal;
+    this.directory = new TopicDirectory(this.transport);
+  }
+
+  get findings(): Findings {
+    if (this.signal.aborted) this.noteShortfall('The operation was stopped before its end.');
+    return { notes: [...this.#notes], isComplete: this.#isComplete };
+  }
+
+  note(text: string): void {
+    if (this.#notes.size < MAX_NOTES) this.#notes.add(text);
+  }
+
+  /** Like `note`, and marks the result as incomplete. */
+  noteShortfall(text: string, cause?: unknown): undefined {
+    this.#isComplete = false;
+    this.note(cause === undefined ? text : `${text}: ${redactAndTruncate(toError(cause).message, this.start.plans)}`);
+  }
+
+  /** @throws ConfigurationError */
+  planOf(handler: string): HandlerPlan {
+    const { plans } = this.start;
+    const plan = plans.find(({ name }) => name === handler);
+    if (plan !== undefined) return plan;
+    const known = plans.map(({ name }) => name).join(', ') || 'none';
+    throw new ConfigurationError([`there is no handler "${handler}"; the handlers are: ${known}`]);
+  }
+
+  /** Leaves out missing topics, which a reader would create. */
+  async partitionsOf(source: SubscriptionSpec | string): Promise<string[]> {
+    const partitions: string[] = [];
+    for (const topic of typeof source === 'string' ? [source] : await listSubscribedTopics(source, this.directory))
+      if (isNonPersistentTopic(topic)) this.note(`${topic} retains no messages.`);
+      else if (await this.directory.has(topic)) partitions.push(...(await this.directory.partitionsOf(topic)));
+    return partitions;
+  }
+
+  /** Undefined if that is not known. */
+  async isAcknowledged(subscription: string, id: MessageId): Promise<boolean | undefined> {
+    return (await this.#stateOf(id.topic))?.isAcknowledged(subscription, id);
+  }
+
+  /** Notes a partition that does not reach back to `sinceMs`. @returns whether the broker is known to have deleted messages of it */
+  async checkRetention(partition: string, sinceMs: number): Promise<boolean> {
+    const reading = readRange(partition, ALL_TIME, this);
+    const oldestMs = (await reading.next()).value?.publishTimeMs;
+    await reading.return(undefined);
+    if ((oldestMs ?? Infinity) <= sinceMs || this.signal.aborted) return false;
+    const hasDeleted = (await this.#stateOf(partition))?.hasDeletedEntries === true;
+    const extent = oldestMs === undefined ? 'has no messages' : `begins at ${new Date(oldestMs).toISOString()}`;
+    this.note(`${partition} ${extent}. Retention ${hasDeleted ? 'has' : 'may have'} removed earlier messages.`);
+    return hasDeleted;
+  }
+
+  /** Undefined unless the workers report their status. */
+  async watchWorkers(): Promise<WorkerStatusWatcher | undefined> {
+    const { transport, clock, start } = this;
+    if (!start.options.status)
+      return void this.note('Retries that wait in a worker are not known, because "status" is off.');
+    this.#watch ??= new WorkerStatusWatcher({ transport, clock, fullName: start.fullName });
+    await waitUntilCaughtUp(this.#watch);
+    return this.#watch;
+  }
+
+  async reportsOf(plan: HandlerPlan): Promise<HandlerReport[]> {
+    return ((await this.watchWorkers())?.workers() ?? [])
+      .flatMap(({ isMissing, report }) => (isMissing ? [] : report.handlers))
+      .filter((report) => isSameHandler(report, handlerIdentityOf(plan)));
+  }
+
+  async close(): Promise<void> {
+    await this.#watch?.close();
+  }
+
+  async #stateOf(partition: string): Promise<PartitionState | undefined> {
+    if (!this.#stateByPartition.has(partition)) {
+      const state = await readPartitionState(this.transport, partition).catch((error: unknown) =>
+        this.noteShortfall(`Could not read the acknowledgements of ${partition}`, error),
+      );
+      if (typeof state === 'string') this.note(`Acknowledgements are not known, because ${state}.`);
+      this.#stateByPartition.set(partition, typeof state === 'string' ? undefined : state);
+    }
+    return this.#stateByPartition.get(partition);
+  }
+}

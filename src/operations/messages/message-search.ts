@@ -1,0 +1,140 @@
+// Collects the messages that match a key or an id, with their copies on retry and dead letter topics.
+import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
+import { keyAsString } from '../../core/message/message-key.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import { originOf, readSourceRedrive, type MessageOrigin } from '../../core/message/origin.js';
+import { fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
+import { readRetryLetter } from '../../core/outcome/retry-letter.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { findQueues, type DeadLetterQueue } from '../dead-letters/queues.js';
+import { StoredLetter } from '../dead-letters/stored-letter.js';
+import { loggedIdsOf } from '../trace-id.js';
+import type { Inspection } from './inspection.js';
+import { readRange, type TimeRange } from './topic-range.js';
+import type { FindOptions, HandlerFate } from './types.js';
+
+const MESSAGES_PER_PROGRESS_REPORT = 1_000;
+
+export interface FoundCopy {
+  readonly id: MessageId;
+  readonly subscription: string;
+  /** Applies until the copy is acknowledged. */
+  readonly fate: HandlerFate;
+}
+
+export interface FoundMessage extends MessageOrigin {
+  readonly originTopic: string;
+  /** The original, or else its first copy. */
+  readonly message: ReceivedMessage;
+  /** The latest position on the source topic, if the scan found one. */
+  sourceId: MessageId | undefined;
+  /** The latest retry letter and dead letter of each handler. */
+  readonly copies: Map<string, FoundCopy>;
+}
+
+export class MessageSearch {
+  /** Newest first. */
+  readonly found: FoundMessage[] = [];
+  scanned = 0;
+  /** Set if the term is the id of a copy. */
+  originIdOfTerm: string | undefined;
+  readonly #inspection: Inspection;
+  readonly #term: string | undefined;
+  readonly #options: FindOptions;
+  readonly #topic: string | undefined;
+
+  constructor(inspection: Inspection, term: string | undefined, options: FindOptions) {
+    this.#inspection = inspection;
+    this.#term = term;
+    this.#options = options;
+    this.#topic = options.topic && fullTopicName(options.topic, inspection.start.options.namespace);
+  }
+
+  async run(range: TimeRange): Promise<this> {
+    const inspection = this.#inspection;
+    const { start, directory } = inspection;
+    const sources = this.#topic === undefined ? start.plans.map(({ spec }) => spec) : [this.#topic];
+    const partitions = new Set((await Promise.all(sources.map((source) => inspection.partitionsOf(source)))).flat());
+    if (partitions.size === 0) inspection.noteShortfall('Found no topic to read. Check its name and the namespace.');
+    await this.#scan(partitions, range, (message) => {
+      const found = this.#match(message, originOf(readSourceRedrive(message)), true);
+      if (found !== undefined) found.sourceId = message.id;
+    });
+    if (this.found.length === 0)
+      for (const partition of partitions) await inspection.checkRetention(partition, range.sinceMs);
+    const later = { ...range, untilMs: Infinity };
+    for (const plan of start.plans)
+      if (plan.retry !== undefined)
+        await this.#scan(await inspection.partitionsOf(plan.retry.spec), later, (copy) => this.#addRetry(copy, plan));
+    for (const queue of start.plans.length === 0 ? [] : await findQueues(start, {}, directory))
+      await this.#scan(await inspection.partitionsOf(queue.topic), later, (copy) => this.#addDeadLetter(copy, queue));
+    return this;
+  }
+
+  async #scan(
+    partitions: Iterable<string>,
+    range: TimeRange,
+    visit: (message: ReceivedMessage) => void,
+  ): Promise<void> {
+    for (const partition of partitions)
+      for await (const message of readRange(partition, range, this.#inspection)) {
+        visit(message);
+        if (++this.scanned % MESSAGES_PER_PROGRESS_REPORT === 0) this.#options.onProgress?.(this.scanned);
+      }
+  }
+
+  #addRetry(message: ReceivedMessage, { name: handler, spec: { subscription } }: HandlerPlan): void {
+    const { letter } = readRetryLetter(message);
+    if ((letter.subscription ?? subscription) !== subscription) return;
+    const detail = `attempt ${letter.attempts + 1} is due at ${new Date(letter.dueMs || message.publishTimeMs).toISOString()}`;
+    const fate = { handler, state: 'retrying', detail } as const;
+    this.#match(message, letter, false)?.copies.set(`retry ${handler}`, { id: message.id, subscription, fate });
+  }
+
+  #addDeadLetter(message: ReceivedMessage, queue: DeadLetterQueue): void {
+    const letter = new StoredLetter(message, queue);
+    const handler = letter.ownerPlan?.name;
+    if (!letter.belongsToQueue || handler === undefined) return;
+    this.#match(message, letter.origin, false)?.copies.set(`dead ${handler}`, {
+      id: message.id,
+      subscription: queue.subscription,
+      fate: {
+        handler,
+        state: 'dead-lettered',
+        detail: letter.redactAndTruncate(letter.reason ?? letter.cause),
+        deadLetterId: letter.id,
+      },
+    });
+  }
+
+  #match(message: ReceivedMessage, origin: MessageOrigin, isOriginal: boolean): FoundMessage | undefined {
+    const { originId, originTopic = message.id.topic } = origin;
+    const known = this.found.find((each) => each.originId === originId && each.originTopic === originTopic);
+    if (known !== undefined) return known;
+    if (!isOriginal && withoutPartition(this.#topic ?? originTopic) !== originTopic) return undefined;
+    if (this.#term === undefined ? !isOriginal : !this.#hasTerm(message, originId, this.#term)) return undefined;
+    const publishTimeMs = isOriginal ? message.publishTimeMs : undefined;
+    return this.#keepIfRecent({
+      originId,
+      originTopic,
+      publishTimeMs,
+      message,
+      sourceId: undefined,
+      copies: new Map(),
+    });
+  }
+
+  #hasTerm({ id, key, properties }: ReceivedMessage, originId: string, term: string): boolean {
+    if (term === originId || term === keyAsString(key) || loggedIdsOf(properties).includes(term)) return true;
+    if (term === formatMessageId(id)) this.originIdOfTerm = originId;
+    return false;
+  }
+
+  #keepIfRecent(added: FoundMessage): FoundMessage {
+    const { limit = 20 } = this.#options;
+    const at = this.found.findIndex(({ publishTimeMs = 0 }) => publishTimeMs <= (added.publishTimeMs ?? -1));
+    this.found.splice(at < 0 ? this.found.length : at, 0, added);
+    if (this.found.splice(limit).length > 0) this.#inspection.note(`Only the newest ${limit} matches are shown.`);
+    return added;
+  }
+}

@@ -1,0 +1,113 @@
+// Works out what became of a message that a search has found.
+import { WriterSchemas } from '../../core/client/writer-schemas.js';
+import { jsonCodec } from '../../core/message/codec.js';
+import { keyAsString } from '../../core/message/message-key.js';
+import { findByOrigin } from '../../core/message/origin.js';
+import { redactText } from '../../core/outcome/redaction.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { redactAndTruncate } from '../../runtime/status/display-text.js';
+import { consumesTopic } from '../dead-letters/stored-letter.js';
+import { loadAutoCodec } from '../installed-codec.js';
+import { renderValueNonBlocking } from '../render-value.js';
+import { decodeForDisplay } from '../tail-topic.js';
+import { traceIdOf } from '../trace-id.js';
+import type { Inspection } from './inspection.js';
+import type { FoundMessage } from './message-search.js';
+import { findRelatedWorkflows, type WorkflowLookup } from './related-workflows.js';
+import type { HandlerFate, MessageStory } from './types.js';
+
+const MAX_PAYLOAD_LENGTH = 16_384;
+
+export async function buildStory(
+  found: FoundMessage,
+  inspection: Inspection,
+  lookup: WorkflowLookup | undefined,
+): Promise<MessageStory> {
+  const { originId: id, originTopic: topic, publishTimeMs, message } = found;
+  const { plans } = inspection.start;
+  const consumers = plans.filter((plan) => consumesTopic(plan, topic));
+  const shown = (text: string): string => redactAndTruncate(text, plans);
+  const key = keyAsString(message.key);
+  const handlers: HandlerFate[] = [];
+  for (const plan of consumers) handlers.push(await fateOf(found, plan, inspection));
+  const workflows =
+    lookup &&
+    (await findRelatedWorkflows(found, lookup, inspection).catch((error: unknown) =>
+      inspection.noteShortfall('Could not read the workflow store', error),
+    ));
+  return {
+    id,
+    topic,
+    publishTimeMs,
+    handlers,
+    key: key && shown(key),
+    traceId: traceIdOf(message.properties),
+    properties: Object.fromEntries(
+      Object.entries(message.properties).map(([name, value]) => [shown(name), shown(value)]),
+    ),
+    payload: await renderPayload(found, consumers[0], inspection),
+    workflows: workflows ?? [],
+  };
+}
+
+/** The message may have passed through any handler, so the rules of all of them apply. */
+async function renderPayload(
+  found: FoundMessage,
+  plan: HandlerPlan | undefined,
+  { start, transport }: Inspection,
+): Promise<string> {
+  const declared = (plan && findByOrigin(plan.readers, found))?.codec ?? jsonCodec;
+  const codec = declared === jsonCodec ? await loadAutoCodec() : declared;
+  const { payload } = await decodeForDisplay(found.message, codec, new WriterSchemas(transport));
+  const rules = [...new Set(start.plans.map(({ redact }) => redact))];
+  const rendered = await renderValueNonBlocking(payload, (text) => rules.reduce(redactText, text));
+  return rendered.text.slice(0, MAX_PAYLOAD_LENGTH);
+}
+
+async function fateOf(found: FoundMessage, plan: HandlerPlan, inspection: Inspection): Promise<HandlerFate> {
+  const { name: handler, spec } = plan;
+  const copies = [...found.copies.values()].filter(({ fate }) => fate.handler === handler);
+  for (const { subscription, id, fate } of copies.toReversed()) {
+    const isAcknowledged = await inspection.isAcknowledged(subscription, id);
+    if (isAcknowledged !== true)
+      return isAcknowledged === false ? fate : { ...fate, detail: `last known: ${fate.detail}` };
+  }
+  const { sourceId } = found;
+  const isAcknowledged =
+    sourceId === undefined
+      ? copies.length > 0 || undefined
+      : await inspection.isAcknowledged(spec.subscription, sourceId);
+  if (isAcknowledged === true) {
+    const wasDead = copies.some(({ fate }) => fate.state === 'dead-lettered');
+    return { handler, state: 'acknowledged', detail: wasDead ? 'its dead letter was redriven or purged' : undefined };
+  }
+  const reported = await fateInWorker(found, plan, inspection);
+  if (reported !== undefined || isAcknowledged === undefined) return reported ?? { handler, state: 'unknown' };
+  return {
+    handler,
+    state: 'waiting',
+    detail: found.message.id.batchSize > 1 ? 'or another message of its producer batch is' : undefined,
+  };
+}
+
+async function fateInWorker(
+  { originId }: FoundMessage,
+  plan: HandlerPlan,
+  inspection: Inspection,
+): Promise<HandlerFate | undefined> {
+  const { name: handler } = plan;
+  for (const { blockedKeys, waitingRetries } of await inspection.reportsOf(plan)) {
+    const blocked = blockedKeys.rows.find(({ messageId }) => messageId === originId);
+    if (blocked !== undefined) return { handler, state: 'waiting', detail: `it blocks its key: ${blocked.reason}` };
+    const retry = waitingRetries.rows.find(({ messageId }) => messageId === originId);
+    if (retry !== undefined)
+      return {
+        handler,
+        state: 'retrying',
+        detail: `attempt ${retry.failures + 1} is due in ${Math.ceil(retry.dueInMs / 1_000)} s`,
+      };
+    if (waitingRetries.total > waitingRetries.rows.length)
+      inspection.note(`The workers list only the first retries of ${handler}, so a waiting message may be retrying.`);
+  }
+  return undefined;
+}

@@ -1,0 +1,151 @@
+// The API for finding and replaying retained messages, and for waiting retries.
+import { ConfigurationError } from '../../core/base/errors.js';
+import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
+import { hours } from '../../core/base/options.js';
+import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
+import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
+import { dateOption } from '../dead-letters/query.js';
+import type { DeadLettersOptions } from '../dead-letters/types.js';
+import { WorkflowHandlers } from '../workflow-handlers.js';
+import { Inspection } from './inspection.js';
+import { MessageSearch } from './message-search.js';
+import { buildStory } from './message-story.js';
+import type { WorkflowLookup } from './related-workflows.js';
+import { Replay } from './replay.js';
+import type { TimeRange } from './topic-range.js';
+import type {
+  FindOptions,
+  FindResult,
+  MessageRange,
+  MessageStory,
+  ReplayOptions,
+  ReplayResult,
+  RetriesOptions,
+  RetriesResult,
+} from './types.js';
+import { listRetries, runRetries } from './waiting-retries.js';
+
+const COMMON_OPTIONS = { signal: option.checkedSeparately(), onProgress: option.function() };
+const RANGE_OPTIONS = { ...COMMON_OPTIONS, since: dateOption, until: dateOption };
+const FIND_OPTIONS = {
+  ...RANGE_OPTIONS,
+  topic: option.nonEmptyString(),
+  limit: option.positiveInteger(),
+} satisfies OptionTable<FindOptions>;
+const RETRIES_OPTIONS = {
+  ...COMMON_OPTIONS,
+  handler: option.nonEmptyString(),
+  id: option.nonEmptyString(),
+  limit: option.positiveInteger(),
+} satisfies OptionTable<RetriesOptions>;
+const REPLAY_OPTIONS = {
+  ...RANGE_OPTIONS,
+  since: { ...dateOption, required: 'a Date' },
+  handler: option.nonEmptyString({ required: 'the name of a handler' }),
+  key: option.nonEmptyString(),
+  again: option.boolean(),
+  replayId: option.nonEmptyString(),
+  dryRun: option.boolean(),
+} satisfies OptionTable<ReplayOptions>;
+
+/**
+ * The retained messages of an application. Each call streams them in bounded memory.
+ * @example
+ * const { messages } = await new Messages({ transport, handlers: [chargeOrder] }).find('order-7');
+ */
+export class Messages {
+  readonly #config: PulseworkConfig;
+  readonly #start: StartPlan;
+  readonly #workflows: WorkflowHandlers;
+
+  /** Does not connect or start anything. @throws ConfigurationError */
+  constructor({ transport, ...config }: DeadLettersOptions) {
+    const application = runtimeOptionsOf(config, transport);
+    this.#config = config;
+    this.#workflows = new WorkflowHandlers(config.workflows, config.workflowCodec);
+    this.#start = planStart({ ...application, handlers: [...application.handlers, ...this.#workflows.allHandlers] });
+    if (!('listTopics' in transport))
+      throw new ConfigurationError([
+        `the ${transport.name} transport cannot browse messages; use wire() from pulsework/wire`,
+      ]);
+  }
+
+  /**
+   * Says what each handler has done with the matching messages.
+   * @param term a key, message id, correlation id or trace id. Undefined matches every message.
+   */
+  async find(term: string | undefined, options: FindOptions = {}): Promise<FindResult> {
+    const { store, declaredWorkflows: definitions } = this.#workflows;
+    let opening: Promise<void> | undefined;
+    const lookup: WorkflowLookup | undefined = store && {
+      definitions,
+      get: (key) => (opening ??= store.open()).then(() => store.get(key)),
+    };
+    try {
+      return await this.findWith(lookup, term, options);
+    } finally {
+      await opening?.then(
+        () => store?.close(),
+        () => undefined,
+      );
+    }
+  }
+
+  /** Like `find`, for a process whose workflow stores are already open. @internal */
+  async findWith(
+    lookup: WorkflowLookup | undefined,
+    term: string | undefined,
+    options: FindOptions,
+  ): Promise<FindResult> {
+    assertValidOptions('find', FIND_OPTIONS, options);
+    const range = this.#rangeOf(options);
+    return this.#inspect(options, async (inspection) => {
+      let search = await new MessageSearch(inspection, term, options).run(range);
+      if (search.originIdOfTerm !== undefined)
+        search = await new MessageSearch(inspection, search.originIdOfTerm, options).run(range);
+      const messages: MessageStory[] = [];
+      // An interrupted search may have missed a dead letter, so an acknowledgement would mislead.
+      for (const found of search.found)
+        messages.push(
+          await buildStory(
+            inspection.signal.aborted ? { ...found, sourceId: undefined, copies: new Map() } : found,
+            inspection,
+            lookup,
+          ),
+        );
+      return { messages, scanned: search.scanned, ...range, ...inspection.findings };
+    });
+  }
+
+  /** Runs a handler in this process on retained messages. No subscription receives them again. */
+  async replay(options: ReplayOptions): Promise<ReplayResult> {
+    assertValidOptions('replay', REPLAY_OPTIONS, options);
+    return this.#inspect(options, (inspection) =>
+      new Replay(inspection, this.#config, options).run(this.#rangeOf(options)),
+    );
+  }
+
+  /** Counts and lists the messages that wait for a retry. */
+  async retries(options: RetriesOptions = {}): Promise<RetriesResult> {
+    assertValidOptions('retries', RETRIES_OPTIONS, options);
+    return this.#inspect(options, (inspection) => listRetries(inspection, options));
+  }
+
+  /** Ends the delay of waiting retries. They keep their attempt counts. */
+  async retryNow(options: RetriesOptions = {}): Promise<Omit<RetriesResult, 'retries'>> {
+    assertValidOptions('retryNow', RETRIES_OPTIONS, options);
+    return this.#inspect(options, (inspection) => runRetries(inspection, options));
+  }
+
+  async #inspect<T>({ signal }: MessageRange, work: (inspection: Inspection) => Promise<T>): Promise<T> {
+    const inspection = new Inspection(this.#start, signal);
+    return work(inspection).finally(() => inspection.close());
+  }
+
+  #rangeOf({ since, until }: MessageRange): TimeRange {
+    const untilMs = until?.getTime() ?? this.#start.options.clock.now() + 1;
+    const sinceMs = since?.getTime() ?? untilMs - hours(24);
+    if (sinceMs >= untilMs) throw new ConfigurationError(['"since" must be before "until", and in the past']);
+    return { sinceMs, untilMs };
+  }
+}

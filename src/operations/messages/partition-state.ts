@@ -1,0 +1,60 @@
+// Reads the cursors of a partition from Pulsar's admin API or the embedded broker, without subscribing.
+import { comparePositions } from '../../core/client/entry-order.js';
+import { parseMessageId, type MessageId } from '../../core/message/message-id.js';
+import type { Transport } from '../../ports/transport.js';
+import { toTopicUrlPath } from '../../transports/wire/network/broker-http.js';
+import type { WireTransport } from '../../transports/wire/wire-transport.js';
+
+export interface PartitionState {
+  /** Pulsar forgets earlier deletions when it loads the topic again. */
+  readonly hasDeletedEntries: boolean;
+  /** Whether the whole entry is acknowledged. Undefined if the subscription does not exist. */
+  isAcknowledged(subscription: string, id: MessageId): boolean | undefined;
+}
+
+/** A subset of `EmbeddedBroker`, which operations must not load. */
+interface LocalBroker extends Pick<PartitionState, 'isAcknowledged'> {
+  stats(topic: string): { readonly messagesIn: number; readonly entries: number };
+}
+
+interface CursorStats {
+  readonly markDeletePosition: string;
+  /** Such as `[(3:1..3:4],(3:6..3:9]]`. */
+  readonly individuallyDeletedMessages: string;
+}
+
+interface InternalStats {
+  readonly entriesAddedCounter: number;
+  readonly numberOfEntries: number;
+  readonly cursors: Readonly<Record<string, CursorStats>>;
+}
+
+/** @returns the state, or the reason why the broker cannot be asked. */
+export async function readPartitionState(transport: Transport, partition: string): Promise<PartitionState | string> {
+  const { broker, client } = transport as Partial<WireTransport & { broker: LocalBroker }>;
+  if (broker !== undefined) {
+    const { messagesIn, entries } = broker.stats(partition);
+    return { hasDeletedEntries: messagesIn > entries, isAcknowledged: (name, id) => broker.isAcknowledged(name, id) };
+  }
+  if (client?.inspector.adminUrl === undefined) return 'PULSAR_ADMIN_URL ("adminUrl") is not set';
+  if (!partition.startsWith('persistent://')) return 'the topic is scalable';
+  const stats = (await client.inspector.adminRequest(`${toTopicUrlPath(partition)}/internalStats`)) as InternalStats;
+  const cursors = new Map(
+    Object.entries(stats.cursors).map(([name, cursor]) => [
+      decodeURIComponent(name.replaceAll('+', ' ')),
+      parseCursor(cursor),
+    ]),
+  );
+  return {
+    hasDeletedEntries: stats.entriesAddedCounter > stats.numberOfEntries,
+    isAcknowledged: (name, id) => cursors.get(name)?.(id),
+  };
+}
+
+/** The bounds alternate between the end of an acknowledged range and the end of a gap. */
+function parseCursor({ markDeletePosition, individuallyDeletedMessages }: CursorStats): (id: MessageId) => boolean {
+  const bounds = [markDeletePosition, ...(individuallyDeletedMessages.match(/-?\d+:-?\d+/g) ?? [])].map((position) =>
+    parseMessageId(`${position}:-1`),
+  );
+  return (id) => bounds.findIndex((bound) => comparePositions(id, bound) <= 0) % 2 === 0;
+}

@@ -1,0 +1,135 @@
+// Delivers retained messages again to one handler, which runs in this process as it does in a redrive.
+import { randomUUID } from 'node:crypto';
+import { ConfigurationError } from '../../core/base/errors.js';
+import { WriterSchemas } from '../../core/client/writer-schemas.js';
+import { keyAsString } from '../../core/message/message-key.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import { originOf, readSourceRedrive } from '../../core/message/origin.js';
+import type { Clock } from '../../ports/clock.js';
+import { replayProperties, suppressedDeliveryIds } from '../../runtime/base/replay-marks.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { PulseworkConfig } from '../config.js';
+import type { HandlerOperation } from '../dead-letters/handler-operation.js';
+import { LocalHandlers } from '../dead-letters/local-handlers.js';
+import type { Inspection } from './inspection.js';
+import { readRange, type TimeRange } from './topic-range.js';
+import type { ReplayOptions, ReplayProgress, ReplayResult } from './types.js';
+
+const MAX_PENDING_MESSAGES = 500;
+const MAX_PENDING_BYTES = 16 * 1024 * 1024;
+
+export class Replay implements HandlerOperation {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  readonly activePlans: readonly [HandlerPlan];
+  readonly #inspection: Inspection;
+  readonly #options: ReplayOptions;
+  readonly #replayId: string;
+  readonly #handlers: LocalHandlers;
+  readonly #schemas: WriterSchemas;
+  readonly #failure: AbortController = new AbortController();
+  readonly #counts: Record<keyof ReplayProgress, number> = {
+    scanned: 0,
+    selected: 0,
+    completed: 0,
+    suppressed: 0,
+    failed: 0,
+    skipped: 0,
+  };
+  #pendingCount = 0;
+  #pendingBytes = 0;
+  #onSettled: (() => void) | undefined;
+
+  constructor(inspection: Inspection, config: PulseworkConfig, options: ReplayOptions) {
+    this.clock = inspection.clock;
+    this.signal = AbortSignal.any([inspection.signal, this.#failure.signal]);
+    this.activePlans = [inspection.planOf(options.handler)];
+    this.#inspection = inspection;
+    this.#options = options;
+    this.#replayId = options.replayId ?? randomUUID();
+    this.#handlers = new LocalHandlers(config, inspection.transport, this, undefined);
+    this.#schemas = new WriterSchemas(inspection.transport);
+  }
+
+  fail(error: unknown): void {
+    this.#failure.abort(error);
+  }
+
+  async run(range: TimeRange): Promise<ReplayResult> {
+    const inspection = this.#inspection;
+    const [plan] = this.activePlans;
+    if (this.#handlers.reasonCannotRun(plan) !== undefined)
+      throw new ConfigurationError(['the workflow store is in the memory of a worker, so a replay cannot reach it']);
+    if (plan.ordering !== 'none' || ['exclusive', 'failover'].includes(plan.spec.type))
+      inspection.note(
+        `${plan.name} is ordered, and a replay runs old messages after newer ones. Pause the handler first, and replay up to the present.`,
+      );
+    const partitions = await inspection.partitionsOf(plan.spec);
+    if (partitions.length === 0) inspection.noteShortfall(`${plan.name} has no topic with retained messages.`);
+    for (const partition of partitions)
+      await this.#replayPartition(partition, range).catch((error: unknown) => this.fail(error));
+    while (this.#pendingCount > 0) await this.#nextSettlement();
+    await this.#handlers.stop();
+    this.#failure.signal.throwIfAborted();
+    const { failed, suppressed } = this.#counts;
+    if (failed > 0) inspection.noteShortfall(`${failed} failed, and are now dead letters.`);
+    if (suppressed > 0 && this.#options.again !== true)
+      inspection.noteShortfall(
+        `${suppressed} did not run, because their work is already recorded. Use "again" (--again) to repeat it.`,
+      );
+    return { ...this.#counts, ...inspection.findings, replayId: this.#replayId };
+  }
+
+  async #replayPartition(partition: string, range: TimeRange): Promise<void> {
+    const inspection = this.#inspection;
+    const { key, onProgress } = this.#options;
+    const { clock, signal } = this;
+    if (await inspection.checkRetention(partition, range.sinceMs))
+      inspection.noteShortfall('Part of the range is no longer retained.');
+    for await (const message of readRange(partition, range, { transport: inspection.transport, clock, signal })) {
+      this.#counts.scanned += 1;
+      if (key === undefined || key === keyAsString(message.key)) await this.#select(readSourceRedrive(message));
+      onProgress?.({ ...this.#counts });
+      while (this.#pendingCount >= MAX_PENDING_MESSAGES || this.#pendingBytes >= MAX_PENDING_BYTES)
+        await this.#nextSettlement();
+    }
+  }
+
+  async #select(message: ReceivedMessage): Promise<void> {
+    const [plan] = this.activePlans;
+    const schema = await this.#schemas.schemaOfMessage(message);
+    if (message.unreadable !== undefined || schema === 'deleted') return this.#skip('cannot be read');
+    const isAcknowledged = await this.#inspection.isAcknowledged(plan.spec.subscription, message.id);
+    if (isAcknowledged === false || (message.deliverAtMs ?? 0) > this.clock.now())
+      return this.#skip('the workers have yet to handle');
+    this.#counts.selected += 1;
+    if (this.#options.dryRun !== true) await this.#deliver({ ...message, schema });
+  }
+
+  #skip(reason: string): void {
+    this.#counts.skipped += 1;
+    this.#inspection.noteShortfall(`Skipped messages that ${reason}.`);
+  }
+
+  async #deliver(message: ReceivedMessage): Promise<void> {
+    const [plan] = this.activePlans;
+    const feed = await this.#handlers.waitForIdleSubscription(plan);
+    const marks = this.#options.again === true && replayProperties(plan.name, this.#replayId);
+    const bytes = message.payload?.length ?? 0;
+    this.#pendingCount += 1;
+    this.#pendingBytes += bytes;
+    void feed
+      .deliverToHandler({ ...message, properties: { ...message.properties, ...marks } }, originOf(message))
+      .then((outcome) => {
+        const isSuppressed = outcome === 'completed' && suppressedDeliveryIds.has(message.id);
+        if (outcome !== 'unprocessed') this.#counts[isSuppressed ? 'suppressed' : outcome] += 1;
+        this.#pendingCount -= 1;
+        this.#pendingBytes -= bytes;
+        this.#onSettled?.();
+      });
+  }
+
+  #nextSettlement(): Promise<void> {
+    return new Promise((resolve) => (this.#onSettled = resolve));
+  }
+}

@@ -1,0 +1,114 @@
+// The options and results of the operations on retained messages. All texts in the results are redacted.
+
+export interface MessageRange {
+  /** The earliest publish time, inclusive. @default 24 hours before `until` */
+  readonly since?: Date | undefined;
+  /** The latest publish time, exclusive. @default the start of the call */
+  readonly until?: Date | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface FindOptions extends MessageRange {
+  /** A topic, as named on the broker. @default the sources of all handlers */
+  readonly topic?: string | undefined;
+  /** How many of the newest matches to return. @default 20 */
+  readonly limit?: number | undefined;
+  /** Called after every 1,000 messages. */
+  readonly onProgress?: ((scanned: number) => void) | undefined;
+}
+
+export interface HandlerFate {
+  readonly handler: string;
+  /** `waiting` includes a handler that is running. */
+  readonly state: 'waiting' | 'retrying' | 'dead-lettered' | 'acknowledged' | 'unknown';
+  readonly detail?: string | undefined;
+  readonly deadLetterId?: string | undefined;
+}
+
+export interface MessageStory {
+  /** The original id. */
+  readonly id: string;
+  readonly topic: string;
+  readonly key: string | undefined;
+  /** Undefined if only a retry or dead letter of the message was found. */
+  readonly publishTimeMs: number | undefined;
+  readonly traceId: string | undefined;
+  readonly properties: Readonly<Record<string, string>>;
+  /** The first 16,384 characters of the decoded payload. */
+  readonly payload: string;
+  readonly handlers: readonly HandlerFate[];
+  /** The workflows that published the message, that its triggers address, or whose id is its key. */
+  readonly workflows: readonly { readonly name: string; readonly id: string; readonly status: string }[];
+}
+
+/** Says how far a result can be trusted. */
+export interface Findings {
+  /** The facts that the operation could not establish, and its warnings. */
+  readonly notes: readonly string[];
+  /** False if the operation was interrupted, a check failed, or less was done than was asked. */
+  readonly isComplete: boolean;
+}
+
+export interface FindResult extends Findings {
+  /** Newest first. */
+  readonly messages: readonly MessageStory[];
+  readonly scanned: number;
+  readonly sinceMs: number;
+  readonly untilMs: number;
+}
+
+export interface ReplayOptions extends MessageRange {
+  readonly handler: string;
+  readonly since: Date;
+  /** A binary key is written in base64. */
+  readonly key?: string | undefined;
+  /** Runs `idempotent` and `effects` once more, gives outputs new ids and lets triggers start new runs. @default false */
+  readonly again?: boolean | undefined;
+  /** Pass the id of an interrupted replay with `again`, so that its finished work is suppressed. @default a new id */
+  readonly replayId?: string | undefined;
+  /** Counts the messages without running the handler. @default false */
+  readonly dryRun?: boolean | undefined;
+  /** Called after each message. */
+  readonly onProgress?: ((progress: ReplayProgress) => void) | undefined;
+}
+
+export interface ReplayProgress {
+  readonly scanned: number;
+  readonly selected: number;
+  readonly completed: number;
+  /** Messages whose work was already recorded, so that it did not run. */
+  readonly suppressed: number;
+  /** Messages that the replay dead-lettered. */
+  readonly failed: number;
+  /** Matching messages that are unreadable, or that the workers have not acknowledged yet. */
+  readonly skipped: number;
+}
+
+export interface ReplayResult extends ReplayProgress, Findings {
+  readonly replayId: string;
+}
+
+export interface RetriesOptions {
+  /** @default all handlers */
+  readonly handler?: string | undefined;
+  /** The original id of one message. @default all messages */
+  readonly id?: string | undefined;
+  /** How many retries to list. All are counted, and all are run. @default 50 */
+  readonly limit?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+  readonly onProgress?: ((count: number) => void) | undefined;
+}
+
+export interface WaitingMessage {
+  readonly handler: string;
+  readonly id: string;
+  readonly waitsIn: 'worker' | 'retry-topic';
+  readonly failures: number;
+  /** Epoch milliseconds. */
+  readonly dueMs: number;
+}
+
+export interface RetriesResult extends Findings {
+  readonly total: number;
+  readonly retries: readonly WaitingMessage[];
+}

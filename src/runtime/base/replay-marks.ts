@@ -1,0 +1,20 @@
+// Connects an operator's replay with the features that suppress a message that they have seen before.
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { MessageId } from '../../core/message/message-id.js';
+import type { MessageProperties } from '../../core/message/properties.js';
+
+/** Names the handler too, so that forwarded properties affect no other handler. A dead letter keeps it. */
+const REPLAY_PROPERTY = 'pulsework-replay';
+
+/** The deliveries that succeeded without doing their work, because it was already recorded. */
+export const suppressedDeliveryIds: WeakSet<MessageId> = new WeakSet();
+
+export function replayProperties(handler: string, replayId: string): MessageProperties {
+  return { [REPLAY_PROPERTY]: `${handler}/${replayId}` };
+}
+
+/** Distinguishes the keys and ids of a replay with `again`. Empty for any other delivery. */
+export function replaySuffix({ handler, properties }: Pick<Delivery, 'handler' | 'properties'>): string {
+  const mark = properties[REPLAY_PROPERTY];
+  return mark?.startsWith(`${handler}/`) === true ? `/replay${mark.slice(handler.length)}` : '';
+}
