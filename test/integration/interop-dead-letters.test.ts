@@ -60,6 +60,7 @@ const WHY = {
 const SHAPES: Readonly<Record<string, RegExp>> = {
   'pulsework-fingerprint': /^Burnt at \S/,
   'pulsework-first-failure-time': /^\d{4}-\d\d-\d\dT[\d:.]+Z$/,
+  'pulsework-first-publish-time': /^\d{13}$/,
   'pulsework-host': /./,
   'pulsework-last-failure-time': /^\d{4}-\d\d-\d\dT[\d:.]+Z$/,
   'pulsework-process-id': /^\d+$/,

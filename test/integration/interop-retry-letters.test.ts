@@ -72,6 +72,7 @@ test('Java reads the retry count, delay and origin of a Pulsework retry message'
       ORIGIN_MESSAGE_ID: sent?.id,
       'pulsework-attempt': String(index + 1),
       'pulsework-republished': String(index + 1),
+      'pulsework-publish-time': expect.stringMatching(/^\d{13}$/),
       'pulsework-not-before': expect.stringMatching(/^\d+$/),
       'pulsework-first-failure-time': expect.stringMatching(/^\d{4}-\d\d-\d\dT/),
     });
