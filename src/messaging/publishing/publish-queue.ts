@@ -1,14 +1,18 @@
 // Admits a publisher's messages in call order, within limits on their count and bytes. A message that waits for room
 // is under the same timeout as the admitted ones, and fails with them.
 import { Fifo } from '../../core/base/fifo.js';
+import { Alarm } from '../../core/base/timers.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { Clock } from '../../ports/clock.js';
 import { afterMicrotasks } from '../../system/after-microtasks.js';
 import { SendTimeout } from './send-timeout.js';
 
+/** Room that takes longer to become free probably belongs to a stalled topic, so holding others back would not help. */
+const MAX_RESERVATION_MS = 2_000;
+
 interface WaitingQueue {
-  /** Whether the queue's own limit on the message count allows another message. */
-  readonly hasFreeSlot: boolean;
+  /** Whether later queues must leave the free room to this queue's next message. */
+  readonly reservesRoom: boolean;
   admitWaiting(): void;
 }
 
@@ -29,10 +33,10 @@ export class PublishByteBudget {
     return this.used === 0 || this.used + bytes <= this.max;
   }
 
-  /** Room goes to the queue that has waited longest. Otherwise small messages could starve a large one. */
+  /** Whether no earlier queue has reserved the room. Without reservations, small messages could starve a large one. */
   isTurnOf(queue: WaitingQueue): boolean {
     if (this.waiting.size === 0) return true;
-    for (const first of this.waiting) if (first.hasFreeSlot) return first === queue;
+    for (const first of this.waiting) if (first === queue || first.reservesRoom) return first === queue;
     return true;
   }
 
@@ -73,6 +77,9 @@ export class PublishQueue<Message extends { readonly bytes: number }> {
   readonly #budget: PublishByteBudget;
   readonly #waiting = new Fifo<WaitingPublish<Message>>();
   readonly #sendTimeout: SendTimeout;
+  readonly #reservation: Alarm;
+  /** A message reserves room only once. */
+  #lastReservedFor: WaitingPublish<Message> | undefined;
   #admittedCount = 0;
 
   constructor(deps: PublishQueueDependencies<Message>) {
@@ -82,10 +89,11 @@ export class PublishQueue<Message extends { readonly bytes: number }> {
     const oldestPublishedAtMs = (): number | undefined =>
       this.#admittedCount > 0 ? undefined : this.#waiting.peek()?.publishedAtMs;
     this.#sendTimeout = new SendTimeout(deps.clock, deps.sendTimeoutMs, oldestPublishedAtMs, deps.onSendTimeout);
+    this.#reservation = new Alarm(deps.clock, () => this.#budget.release(0));
   }
 
-  get hasFreeSlot(): boolean {
-    return this.#admittedCount < this.#deps.maxMessages;
+  get reservesRoom(): boolean {
+    return this.#reservation.isSet;
   }
 
   /** Sends the message as soon as there is room and all earlier messages have been sent. */
@@ -96,7 +104,7 @@ export class PublishQueue<Message extends { readonly bytes: number }> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ message: copy, publishedAtMs, resolve, reject });
       this.#budget.waiting.add(this);
-      this.#sendTimeout.ensureTimer();
+      this.#keepWaiting();
     });
   }
 
@@ -125,17 +133,28 @@ export class PublishQueue<Message extends { readonly bytes: number }> {
     for (let next = this.#waiting.peek(); next !== undefined; next = this.#waiting.peek()) {
       if (!this.#hasRoomFor(next.message)) break;
       this.#waiting.shift();
+      this.#reservation.cancel();
       next.resolve(this.#admit(next.message));
     }
     if (this.#waiting.size === 0) return this.#stopWaiting();
-    this.#sendTimeout.ensureTimer();
+    this.#keepWaiting();
     if (this.#waiting.size === waitingCount) return;
     // The other queues go first next time, or a busy one would take all the room.
     this.#budget.waiting.delete(this);
     this.#budget.waiting.add(this);
   }
 
+  #keepWaiting(): void {
+    this.#sendTimeout.ensureTimer();
+    // A queue with unconfirmed messages is not starving, and its topic may be stalled.
+    if (this.#admittedCount > 0 || this.#lastReservedFor === this.#waiting.peek()) return;
+    this.#lastReservedFor = this.#waiting.peek();
+    this.#reservation.set(MAX_RESERVATION_MS);
+  }
+
   #stopWaiting(): void {
+    this.#reservation.cancel();
+    this.#lastReservedFor = undefined;
     // The next queue may have waited only for its turn.
     if (this.#budget.waiting.delete(this)) this.#budget.release(0);
     this.#sendTimeout.stop();
@@ -148,6 +167,8 @@ export class PublishQueue<Message extends { readonly bytes: number }> {
   }
 
   #hasRoomFor({ bytes }: Message): boolean {
-    return this.hasFreeSlot && this.#budget.hasRoomFor(bytes) && this.#budget.isTurnOf(this);
+    return (
+      this.#admittedCount < this.#deps.maxMessages && this.#budget.hasRoomFor(bytes) && this.#budget.isTurnOf(this)
+    );
   }
 }

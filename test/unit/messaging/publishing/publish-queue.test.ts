@@ -11,11 +11,16 @@ interface Message {
 
 const NO_RECEIPT = new Promise<MessageId>(() => undefined);
 
-function createQueue(maxMessages: number, budget: PublishByteBudget, onSend?: (message: Message) => void) {
+function createQueue(
+  maxMessages: number,
+  budget: PublishByteBudget,
+  onSend?: (message: Message) => void,
+  sendTimeoutMs = 1_000,
+) {
   const clock = new FakeClock();
   const admitted: number[] = [];
   const queue: PublishQueue<Message> = new PublishQueue<Message>({
-    ...{ maxMessages, budget, clock, sendTimeoutMs: 1_000 },
+    ...{ maxMessages, budget, clock, sendTimeoutMs },
     send: (message) => {
       admitted.push(message.id);
       onSend?.(message);
@@ -143,4 +148,32 @@ it('a queue at its own message limit does not hold back another queue', () => {
   void other.queue.publish({ id: 3, bytes: 1 });
 
   expect(other.admitted).toEqual([3]);
+});
+
+it('a stalled queue does not hold back the messages of another queue that fit', () => {
+  const budget = new PublishByteBudget(100);
+  const [stalled, other] = [createQueue(10, budget), createQueue(10, budget)];
+  for (const id of [1, 2, 3]) void stalled.queue.publish({ id, bytes: 40 });
+
+  void other.queue.publish({ id: 4, bytes: 5 });
+
+  expect(other.admitted).toEqual([4]);
+});
+
+it('a large message that waits for a stalled queue holds back other queues for two seconds at most', async () => {
+  const budget = new PublishByteBudget(100);
+  const [stalled, other] = [createQueue(10, budget), createQueue(10, budget)];
+  const large = createQueue(10, budget, undefined, 30_000);
+  void stalled.queue.publish({ id: 1, bytes: 10 });
+  void large.queue.publish({ id: 2, bytes: 95 });
+  void other.queue.publish({ id: 3, bytes: 1 });
+
+  await large.clock.advanceBy(2_000);
+  void other.queue.publish({ id: 4, bytes: 1 });
+  expect(other.admitted).toEqual([3, 4]);
+
+  stalled.queue.release(1, 10);
+  await large.clock.advanceBy(0);
+  expect(large.admitted).toEqual([2]);
+  expect(large.clock.pendingTimers).toEqual([]);
 });
