@@ -63,6 +63,7 @@ export class EntrySender {
       }
       this.#write(connection, entry);
     }
+    this.#deps.sizePolicy.recordAllSent();
   }
 
   #write(connection: Connection, entry: PendingEntry): void {
@@ -78,7 +79,7 @@ export class EntrySender {
   #mayOvertakeSentEntry({ transaction }: PendingEntry): boolean {
     const { entries, isSegment, sizePolicy } = this.#deps;
     const last = entries.lastSent();
-    if (last?.split !== undefined && sizePolicy.mayRejectBatch(last)) return true;
+    if (last !== undefined && sizePolicy.needsReceiptFirst(last)) return true;
     return last?.transaction !== undefined && (isSegment || transaction === undefined);
   }
 
