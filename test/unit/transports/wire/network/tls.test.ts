@@ -1,10 +1,17 @@
 // TLS against a scripted server: whose certificates are accepted, on both sides, and what is said of those that are not.
 import { once } from 'node:events';
-import { createServer } from 'node:https';
+import { createServer, globalAgent } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { afterAll, afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { socketError } from '../../../../../src/transports/wire/network/connect-errors.js';
-import { WireClient, tlsAuthentication, type TlsOptions, type WireOptions } from '../../../../../src/wire.js';
+import {
+  WireClient,
+  oauth2Authentication,
+  tlsAuthentication,
+  type TlsOptions,
+  type WireOptions,
+} from '../../../../../src/wire.js';
 import { TestAuthority, type IdentityOptions } from '../../../../support/fixtures/test-certificates.js';
 import { WireServer, type ServerIdentity } from '../../../../support/fakes/wire-server.js';
 
@@ -247,4 +254,37 @@ it('without TLS options, an https:// adminUrl is verified despite NODE_TLS_REJEC
   open.push({ close: async () => void admin.close() }, server, client);
 
   await expect(client.inspector.adminRequest('clusters')).rejects.toThrow('certificate');
+});
+
+it.each(['1', '0'])('an OAuth2 issuer is verified with NODE_TLS_REJECT_UNAUTHORIZED=%s', async (setting) => {
+  vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', setting);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const issuer = createServer(stranger.issue(), (_, response) => response.end('{}')).listen(0, '127.0.0.1');
+  await once(issuer, 'listening');
+  open.push({ close: async () => void issuer.close() });
+  const issuerUrl = `https://127.0.0.1:${(issuer.address() as AddressInfo).port}`;
+
+  const token = oauth2Authentication({ issuerUrl, clientId: 'shop', clientSecret: 'secret' }).data();
+
+  await expect(token).rejects.toThrow('certificate');
+});
+
+it('a trusted OAuth2 issuer grants a token with NODE_TLS_REJECT_UNAUTHORIZED=0', async () => {
+  vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', '0');
+  globalAgent.options.ca = stranger.ca;
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    delete globalAgent.options.ca;
+  });
+  const issuer = createServer(stranger.issue(), (request, response) => {
+    const endpoint = `https://${request.headers.host}/token`;
+    void text(request).then((form) => response.end(JSON.stringify({ token_endpoint: endpoint, access_token: form })));
+  }).listen(0, '127.0.0.1');
+  await once(issuer, 'listening');
+  open.push({ close: async () => void issuer.close() });
+  const issuerUrl = `https://127.0.0.1:${(issuer.address() as AddressInfo).port}`;
+
+  const token = oauth2Authentication({ issuerUrl, clientId: 'shop', clientSecret: 'secret' }).data();
+
+  await expect(token).resolves.toBe('grant_type=client_credentials&client_id=shop&client_secret=secret');
 });
