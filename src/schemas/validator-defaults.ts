@@ -53,6 +53,22 @@ export function createZodDefaultInput(schema: ZodSchema): unknown {
   return undefined;
 }
 
+/** Like `createInput`, but falls back to null if the transform in `pipe` treats null like a missing value. */
+export function createPipedDefaultInput(pipe: ZodSchema, createInput: () => unknown): unknown {
+  const input = createInput();
+  if (input !== undefined) return input;
+  try {
+    const missing = pipe['~standard'].validate(undefined);
+    catchIfPromise(missing);
+    return !isPromise(missing) && missing.issues === undefined && givesResult(pipe, null, missing.value)
+      ? null
+      : undefined;
+  } catch {
+    // The transform does not expect null.
+    return undefined;
+  }
+}
+
 function givesResult(schema: ZodSchema, input: unknown, wanted: unknown): boolean {
   const result = schema['~standard'].validate(input);
   catchIfPromise(result);

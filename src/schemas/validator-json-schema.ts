@@ -1,6 +1,6 @@
 // Asks a validator for the JSON Schema of its input, and adds what JSON Schema cannot express.
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
-import { createZodDefaultInput, type ZodSchema } from './validator-defaults.js';
+import { createPipedDefaultInput, createZodDefaultInput, type ZodSchema } from './validator-defaults.js';
 
 export interface JsonSchemaNode {
   readonly $ref?: string;
@@ -51,6 +51,9 @@ function zodOptions(defaults: DefaultFactory[]): Record<string, unknown> {
       if (def.type === 'catch') jsonSchema.isCaught = true;
       if (def.type === 'default' || def.type === 'prefault')
         jsonSchema.defaultIndex = defaults.push(() => createZodDefaultInput(zodSchema)) - 1;
+      const createInput = defaults[jsonSchema.defaultIndex ?? jsonSchema.anyOf?.[0]?.defaultIndex ?? -1];
+      if (def.type === 'pipe' && createInput !== undefined)
+        jsonSchema.defaultIndex = defaults.push(() => createPipedDefaultInput(zodSchema, createInput)) - 1;
     },
   };
 }

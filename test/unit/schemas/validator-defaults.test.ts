@@ -72,6 +72,22 @@ describe.each([
         .nullish(),
     ],
     ['a literal', z.literal('v1').default('v1').nullable().nullable()],
+    [
+      'a transform that turns it into null',
+      z
+        .email()
+        .default('')
+        .nullable()
+        .transform((email) => (email === '' ? null : email)),
+    ],
+    [
+      'a transform that restores it',
+      z
+        .number()
+        .nullable()
+        .default(Infinity)
+        .transform((limit) => limit ?? Infinity),
+    ],
     ['a codec', z.stringbool().nullable().default(true)],
     [
       'a transform with prefault',
