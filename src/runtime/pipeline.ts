@@ -379,6 +379,8 @@ function createSettler(state: PipelineSharedState, context: RunnerContext, { lim
       new TransactionalSettlement({
         plan,
         transactional: plan.transactional,
+        connections: state.connections,
+        hasCumulativeAcks: transport.capabilities.has('cumulative-ack'),
         logger,
         runner: new TransactionRunner(transport, calls),
         subscription,

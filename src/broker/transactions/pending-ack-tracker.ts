@@ -3,8 +3,8 @@
 import { AckSet } from '../../core/client/ack-set.js';
 import type { Cursor } from '../log/cursor.js';
 import type { EntryId, MessagePosition } from '../log/entry.js';
-import * as errors from './pending-ack-errors.js';
 import { PendingAckPositions, type EntryOrBatchSubset } from '../dispatch/pending-ack-positions.js';
+import * as errors from './pending-ack-errors.js';
 
 /** The subscription and topic state that conflict checks need. */
 export interface SubscriptionCursorView {
@@ -203,15 +203,12 @@ export class PendingAckTracker {
     return indexes.length === 0 ? undefined : { position: part.position, indexes };
   }
 
+  /** As in Pulsar, a pending cumulative ack withholds nothing (T-15). */
   #hasAnyAck(position: number): boolean {
-    const upTo = this.#cumulativeAck?.pendingPosition;
-    if (upTo !== undefined && position <= upTo.position) return true;
     return this.#pendingPositions.size > 0 && this.#pendingPositions.pendingAcksAt(position) !== undefined;
   }
 
   #isPendingAt(position: number, batchIndex: number): boolean {
-    const upTo = this.#cumulativeAck?.pendingPosition;
-    if (upTo !== undefined && !isAfter({ position, batchIndex }, upTo)) return true;
     const pending = this.#pendingPositions.pendingAcksAt(position);
     return pending === 'whole' || pending?.has(batchIndex) === true;
   }

@@ -29,6 +29,7 @@ import { withProducerBatching } from './group-batching.js';
 import { TransactionBatcher, type TransactionGroupMember } from './transaction-batcher.js';
 import type { Logger } from '../../ports/logger.js';
 import { PrefixAcknowledger } from './prefix-acknowledger.js';
+import type { TopicConnections } from '../state/topic-connections.js';
 
 /** The result of one try. `call` names the call that failed. */
 export type TransactionResult =
@@ -65,6 +66,9 @@ export interface TransactionalSettlementOptions {
   readonly subscription: Subscription;
   readonly registry: Pick<DeliveryRegistry, 'requestRedelivery' | 'wasJustAcknowledged'>;
   readonly logger: Logger;
+  readonly connections: TopicConnections;
+  /** Whether the transport can acknowledge cumulatively. */
+  readonly hasCumulativeAcks: boolean;
   readonly orderedNegativeAcks: Pick<OrderedNegativeAcks, 'acknowledging'> | undefined;
   readonly outgoingPublisher: Pick<OutgoingMessagePublisher, 'publishIn'>;
   readonly calls: TimedCalls;
@@ -104,8 +108,8 @@ export class TransactionalSettlement {
   constructor(options: TransactionalSettlementOptions) {
     this.#options = options;
     this.#isScalable = options.plan.spec.topics.some(isScalableTopic);
-    const keepsPartitionOrder = options.plan.ordering === 'partition' && !this.#isScalable;
-    this.#prefixes = keepsPartitionOrder ? new PrefixAcknowledger(options.subscription, options.registry) : undefined;
+    const keepsPartitionOrder = options.plan.ordering === 'partition' && !this.#isScalable && options.hasCumulativeAcks;
+    this.#prefixes = keepsPartitionOrder ? new PrefixAcknowledger(options) : undefined;
     this.#groups =
       options.transactional.group && options.plan.batch === undefined
         ? new TransactionBatcher<TransactionMember>(options.plan.concurrency, (first, take) =>

@@ -36,3 +36,7 @@ it.each([0, 25, 50, 75])(
     for (let seed = first; seed < first + 25; seed++) expect(await checkFeatureScenario(seed)).toEqual([]);
   },
 );
+
+it.each([2_966, 4_258])('partition order survives a crash just before a commit (seed %i)', async (seed) => {
+  expect(await checkFeatureScenario(seed)).toEqual([]);
+});

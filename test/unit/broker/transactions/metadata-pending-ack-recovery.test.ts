@@ -16,7 +16,8 @@ describe("recovery of a subscription's pending transactional acks", () => {
     await before.acks.close();
 
     const after = await world.restarted(before);
-    expect(withheld(after)).toEqual([0, 1]);
+    expect(withheld(after)).toEqual([1]);
+    await expect(after.acks.acknowledgeUpTo(B, places(0))).rejects.toMatchObject({ code: 'TRANSACTION_CONFLICT' });
     expect([0, 1, 2].filter((index) => after.acks.unackedOf(2)?.has(index))).toEqual([1, 2]);
     await expect(after.acks.acknowledge(B, places(1))).rejects.toMatchObject({ code: 'TRANSACTION_CONFLICT' });
     await world.end(A, 'COMMITTED');

@@ -210,11 +210,11 @@ describe('a message with a pending transactional ack', () => {
     expect(acks.unackedOf(4)).toBeUndefined();
   });
 
-  it('is also withheld when a cumulative ack covers it (T-15)', async () => {
+  it('is not withheld when only a cumulative ack covers it (T-15)', async () => {
     const world = loggedWorld({ batches: { 3: 3 } });
     await world.acks.acknowledgeUpTo(A, places('3/1'));
-    expect(withheld(world)).toEqual([0, 1, 2]);
-    expect([0, 1, 2].filter((index) => world.acks.unackedOf(3)?.has(index))).toEqual([2]);
+    expect(withheld(world)).toEqual([]);
+    expect(world.acks.unackedOf(3)).toBeUndefined();
   });
 
   it('stops counting as unacknowledged for its consumer before the commit (T-19)', async () => {

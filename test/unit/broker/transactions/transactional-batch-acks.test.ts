@@ -113,7 +113,7 @@ describe.each(SINGLE_TYPES)('with transactional batch index acks on the subscrip
     expect(client.take()).toBe('');
   });
 
-  it('redeliverAll skips the indexes of a pending cumulative ack, and an abort redelivers them (T-17)', async () => {
+  it('redeliverAll includes the indexes of a pending cumulative ack, and an abort redelivers nothing (T-17)', async () => {
     const { broker, end } = await worldWith();
     const client = await connect(broker);
     await broker.batch('a', 'b', 'c');
@@ -121,8 +121,8 @@ describe.each(SINGLE_TYPES)('with transactional batch index acks on the subscrip
     client.take();
     client.handle.redeliverAll();
     await settlePromises();
-    expect(client.take()).toBe('c');
-    await end(A, 'ABORTED');
     expect(client.take()).toBe('a b c');
+    await end(A, 'ABORTED');
+    expect(client.take()).toBe('');
   });
 });
