@@ -72,7 +72,10 @@ export class BatchCaller {
       }
     } catch (error) {
       const { kind } = invoker.outcomeRules.fromError(error);
-      if (callers.length > 1 && !UNSPLITTABLE_OUTCOMES.includes(kind)) return repeatOrReject(callers, error, call);
+      if (callers.length > 1 && !UNSPLITTABLE_OUTCOMES.includes(kind)) {
+        repeatOrReject(callers, error, call);
+        return;
+      }
       if (kind.startsWith('retry')) call.loneFailure = toError(error);
       for (const { reject } of callers) reject(error);
     }

@@ -10,10 +10,11 @@ import type { TransactionalSettlement } from '../settle/transactional-settlement
 import type { Disposition } from '../state/disposition.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import { type BatchMember, type BatchServices, hasLostConnection } from './batch-member.js';
+import type { SentAcknowledgement } from '../settle/sent-acknowledgement.js';
 
 /** See `BatchSettlement`. */
 interface MemberExits {
-  finish(member: BatchMember, settling: Disposition | Promise<Disposition>): void;
+  finish(member: BatchMember, settling: Disposition | SentAcknowledgement | Promise<Disposition>): void;
   postpone(member: BatchMember): void;
   repeatInHalves(members: readonly BatchMember[]): void;
 }
@@ -84,16 +85,16 @@ export class BatchSender {
 
   async #tryToStore(): Promise<FailedCall | undefined> {
     const { settler } = this.#services;
-    const encodings = this.#outputs.map(async ({ record, pendingSettlement }) =>
-      settler.encodeOutput(record, pendingSettlement),
-    );
-    const earlyFailure = worstFailure(await Promise.all(encodings));
+    const encodings = this.#outputs
+      .map(({ record, pendingSettlement }) => settler.encodeOutput(record, pendingSettlement))
+      .filter((encoding) => encoding !== undefined);
+    const earlyFailure = worstFailure(await Promise.all(encodings.map(async (encoding) => encoding)));
     if (earlyFailure !== undefined) return this.#onPublishFailed(earlyFailure);
     if (settler.transactions !== undefined) return this.#commit(settler.transactions);
     const failure = await this.#publishInWindow();
     if (failure !== undefined) return this.#onPublishFailed(failure);
     for (const { member, record, pendingSettlement } of this.#take())
-      this.#exits.finish(member, settler.acknowledge(record, pendingSettlement));
+      this.#exits.finish(member, settler.startAcknowledgement(record, pendingSettlement));
     return undefined;
   }
 
@@ -123,6 +124,11 @@ export class BatchSender {
     transaction: Transaction | undefined,
   ): Promise<PublishFailure | undefined> {
     const { plan, outgoingPublisher } = this.#services;
+    const isUnordered = plan.concurrency > 1 && outputs.every(({ member }) => member.queue === undefined);
+    if (isUnordered && transaction === undefined)
+      return worstFailure(
+        await Promise.all(outputs.map(({ pendingSettlement }) => outgoingPublisher.publish(pendingSettlement))),
+      );
     const byQueue = new Map<string | number, PendingSettlement[]>();
     for (const { member, pendingSettlement } of outputs) {
       const queue = plan.concurrency === 1 ? '' : (member.queue ?? member.index);

@@ -80,8 +80,10 @@ export class Batch {
       if (!this.#mayRun(member)) return;
       if (attemptRecorder !== undefined) member.attempt ??= await attemptRecorder.begin(record);
       const postponement = member.attempt?.postponement;
-      if (postponement === POSTPONED_DISPOSITION) return;
-      if (postponement !== undefined) return this.#leave(member, postponement);
+      if (postponement !== undefined) {
+        if (postponement !== POSTPONED_DISPOSITION) this.#leave(member, postponement);
+        return;
+      }
       const { listener } = outcomeCounter;
       const startedMs = listener?.onRunStarted() ?? 0;
       const invoked =

@@ -103,7 +103,7 @@ export class Settler {
       const pending = this.prepare(record, result);
       const isPlainSuccess = result.kind === 'success' && result.messages.length === 0;
       if (!isPlainSuccess) return this.#performSettlement(record, pending);
-      return this.#leaveForReplay(record, pending) ?? this.#sendAcknowledgement(record, pending);
+      return this.startAcknowledgement(record, pending);
     }
     const { telemetry, reporter } = this.#options;
     telemetry.dropped(record.observer);
@@ -253,7 +253,7 @@ export class Settler {
     switch (settlement.kind) {
       case 'acknowledge':
         if (settlement.messages.length > 0) return this.#publishOutgoingAndAck(record, pending, settlement.messages);
-        return this.acknowledge(record, pending);
+        return this.#acknowledge(record, pending);
       case 'dead-letter':
         return this.#deadLetter(record, pending, settlement);
       case 'redeliver':
@@ -293,7 +293,7 @@ export class Settler {
       slots?.onPublishFinished(messages.length, bytes, failure === undefined);
     }
     if (failure !== undefined) return this.onPublishFailed(record, pending, failure);
-    const sent = this.#leaveForReplay(record, pending) ?? this.#sendAcknowledgement(record, pending);
+    const sent = this.startAcknowledgement(record, pending);
     return sent instanceof SentAcknowledgement ? this.onAckReceipt(sent, await sent.receipt) : sent;
   }
 
@@ -337,8 +337,12 @@ export class Settler {
     return publishing.finally(() => slots.onDeadOrRetryLetterFinished(payloadBytes));
   }
 
-  async acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
-    const sent = this.#leaveForReplay(record, pending) ?? this.#sendAcknowledgement(record, pending);
+  startAcknowledgement(record: DeliveryRecord, pending: PendingSettlement): Disposition | SentAcknowledgement {
+    return this.#leaveForReplay(record, pending) ?? this.#sendAcknowledgement(record, pending);
+  }
+
+  async #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
+    const sent = this.startAcknowledgement(record, pending);
     return sent instanceof SentAcknowledgement ? this.onAckReceipt(sent, await sent.receipt) : sent;
   }
 
@@ -417,7 +421,7 @@ export class Settler {
     settlement: DeadLetterSettlement | PermanentFailure,
   ): Promise<Disposition> {
     const failure = await this.#options.deadLetters.publishWorkflowStepFailure(record, settlement, pending);
-    if (failure === undefined) return this.acknowledge(record, pending);
+    if (failure === undefined) return this.#acknowledge(record, pending);
     return this.#retrySettlement(record, pending, 'publishing the failure of a remote step', failure);
   }
 
@@ -447,7 +451,7 @@ export class Settler {
     );
     if (failure === undefined) {
       const attempts = settlement.spendsAttempt ? record.attempt : record.attempt - 1;
-      const disposition = await this.acknowledge(record, pending);
+      const disposition = await this.#acknowledge(record, pending);
       return disposition.kind === 'settled' ? { kind: 'republished', attempts } : disposition;
     }
     if (failure.kind === 'transient')

@@ -157,12 +157,14 @@ export class TransactionalSettlement {
       for (const { pendingSettlement: pending } of members)
         pending.publishes = pending.publishes?.map(withProducerBatching);
     const transaction = await this.#begin(members);
-    if (isError(transaction))
-      return resolveAllMembers(members, {
+    if (isError(transaction)) {
+      resolveAllMembers(members, {
         kind: 'retrying-settlement',
         call: TRANSACTION_CALL_DESCRIPTIONS.begin,
         error: transaction,
       });
+      return;
+    }
     const failure = await publish(transaction);
     if (failure === undefined) return this.#acknowledgeThenCommitOrAbort(transaction, members);
     await this.#abortBeforeAnyAck(transaction, members);

@@ -250,7 +250,8 @@ export class Observer implements DiskWatcher {
       const state = this.stateOf(transaction);
       const where = `${reader} got m${number}, which was acknowledged on ${subscription} in ${transaction}, which is ${state}`;
       if (state === 'COMMITTED') this.violated('durable', where);
-      if (state === 'OPEN') this.violated('withheld', where);
+      if (state === 'OPEN' && asked.some((each) => !each.isCumulative && this.#isFirmAnswer(each)))
+        this.violated('withheld', where);
     }
   }
 

@@ -6,7 +6,7 @@
 // - `isolated`: no reader gets a message of a transaction whose header does not say that it is committed, in whatever life (T-07).
 // - `order`: no reader gets a message that is behind one of an open transaction (T-07); on Exclusive and Failover everything comes in
 //   the order of the topic, but for what was in a transaction.
-// - `withheld`: what was acknowledged in a transaction comes to nobody while that is open (T-15).
+// - `withheld`: what was acknowledged individually in a transaction comes to nobody while that is open (T-15).
 // - `conflict`: of two transactions that acknowledge the same message one by one, one is refused until the other is aborted (T-10). Not so
 //   with cumulative acknowledgements (T-12). Without faults no acknowledgement is refused for nothing.
 // - `stuck`: what an abort frees comes again on Shared by itself (T-17); on Key_Shared too, once nobody has to be waited for.

@@ -187,7 +187,7 @@ export class Worker {
         aroundHandler: (_, next) =>
           this.#delay('beforeNext')
             .then(next)
-            .finally(() => this.#delay('afterNext')),
+            .then((outcome) => this.#delay('afterNext').then(() => outcome)),
       }),
     };
   }

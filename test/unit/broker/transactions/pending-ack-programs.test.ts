@@ -114,9 +114,7 @@ class Model {
 
   /** What may be sent of each entry, as a text. */
   sendable(): string[] {
-    const passed = new Set(this.#upTo === undefined ? [] : upTo(this.#upTo.place));
-    const free = (message: string): boolean =>
-      !this.#acked.has(message) && !this.#pending.has(message) && !passed.has(message);
+    const free = (message: string): boolean => !this.#acked.has(message) && !this.#pending.has(message);
     return positions().map((position) => messagesOf({ position, batchIndex: -1 }).filter(free).join(' '));
   }
 

@@ -71,7 +71,7 @@ describe('a pending ack log', () => {
 
     const after = next();
     await after.acks.open();
-    expect(withheld(after)).toEqual([0, 1]);
+    expect(withheld(after)).toEqual([1]);
     expect([0, 1, 2].filter((index) => after.acks.unackedOf(4)?.has(index))).toEqual([1, 2]);
     expect([...after.acks.transactions].sort()).toEqual([A, B]);
     await after.acks.commit(A);

@@ -298,7 +298,7 @@ describe('a message waiting to be passed to a batch handler', () => {
 
   it('is not passed to the batch handler if a plugin ends its attempt before the call', async () => {
     const aroundHandler: Plugin['aroundHandler'] = ({ key }, next) =>
-      key === 'a' ? Promise.race([next(), skip('cached')]) : bench.wait(5).then(next);
+      key === 'a' ? Promise.race([next(), Promise.resolve(skip('cached'))]) : bench.wait(5).then(next);
     const bench: Bench = await new Bench().start({ maxWaitMs: 100 }, { plugins: [{ name: 'cache', aroundHandler }] });
     void bench.joinAll('a b');
     await bench.clock.advanceBy(200);
