@@ -2,7 +2,7 @@
 // with the first transaction.
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { TransactionId } from '../../core/message/transaction-id.js';
+import { type TransactionId, transactionKey } from '../../core/message/transaction-id.js';
 import type { StoredTopic } from '../../ports/broker-store.js';
 import type { Clock } from '../../ports/clock.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
@@ -23,6 +23,7 @@ import { settleAllOrThrow } from './transaction-ending.js';
 import { wrapTransientStoreError } from './transaction-errors.js';
 import { TxnMetadataStore } from './txn-metadata-store.js';
 import { parseSegmentKey, parseSubscriptionKey } from './txn-paths.js';
+import { evictOldest } from '../../core/base/bounded.js';
 
 export interface BrokerTransactionOptions extends CoordinatorOptions {
   /** Stores all transaction state. The broker opens and closes this store. */
@@ -56,6 +57,8 @@ const METADATA_STORE_METHOD_NAMES = [
   'close',
 ] as const;
 
+const MAX_RECENT_COMMIT_REQUESTS = 1_000;
+
 export class BrokerTransactions {
   readonly pendingAcks: PendingAckStoreProvider;
   readonly buffers: TransactionBuffers;
@@ -69,6 +72,7 @@ export class BrokerTransactions {
   readonly #onError: (error: unknown) => void;
   /** The topics and subscriptions that have records from an earlier broker, by `keyOf`. */
   readonly #preRestartRecordOwners = new Map<string, RecordOwner>();
+  readonly #recentCommitRequests = new Set<string>();
   #opening: Promise<void> | undefined;
 
   /**
@@ -138,6 +142,8 @@ export class BrokerTransactions {
   /** @throws TransportError from the coordinator, or any error from the store. */
   async end(id: TransactionId, action: TransactionAction): Promise<void> {
     await this.open().catch(rethrowAsStoreError);
+    if (action === 'commit')
+      evictOldest(this.#recentCommitRequests.add(transactionKey(id)), MAX_RECENT_COMMIT_REQUESTS);
     await this.#coordinator.end(id, action);
   }
 
@@ -193,6 +199,7 @@ export class BrokerTransactions {
   /** Avoids opening a store for subscriptions that never took part in a transaction. */
   #createLazyProvider(provider: PendingAckStoreProvider): PendingAckStoreProvider {
     return {
+      isCommitRequested: (transaction) => this.#recentCommitRequests.has(transaction),
       mayHaveRecords: (owner) => this.#hasPreRestartRecords(owner),
       open: async (owner) => {
         await this.open();

@@ -61,6 +61,8 @@ export interface PendingAckSubscriptionId {
 }
 
 export interface PendingAckStoreProvider {
+  /** Whether the transaction may be committed, although the subscription has not been notified yet. */
+  isCommitRequested?(transaction: string): boolean;
   /**
    * Whether records may already exist for the subscription. If not, its store is opened only on the first transactional
    * acknowledgement. @default true

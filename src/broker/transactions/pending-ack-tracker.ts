@@ -35,11 +35,13 @@ export interface TransactionPendingAcks {
 
 export class PendingAckTracker {
   readonly #cursorView: SubscriptionCursorView;
+  readonly #isCommitRequested: (transaction: string) => boolean;
   readonly #pendingPositions = new PendingAckPositions();
   readonly #reservedPositions = new PendingAckPositions();
   #cumulativeAck: CumulativeAck | undefined;
 
-  constructor(cursorView: SubscriptionCursorView) {
+  constructor(cursorView: SubscriptionCursorView, isCommitRequested: (transaction: string) => boolean) {
+    this.#isCommitRequested = isCommitRequested;
     this.#cursorView = cursorView;
   }
 
@@ -203,12 +205,20 @@ export class PendingAckTracker {
     return indexes.length === 0 ? undefined : { position: part.position, indexes };
   }
 
-  /** As in Pulsar, a pending cumulative ack withholds nothing (T-15). */
+  /** As in Pulsar, a cumulative ack withholds nothing while it is open (T-15). Its commit is applied asynchronously. */
+  get #withheldUpTo(): MessagePosition | undefined {
+    const ack = this.#cumulativeAck;
+    return ack !== undefined && this.#isCommitRequested(ack.transaction) ? ack.pendingPosition : undefined;
+  }
+
   #hasAnyAck(position: number): boolean {
+    if (position <= (this.#withheldUpTo?.position ?? -Infinity)) return true;
     return this.#pendingPositions.size > 0 && this.#pendingPositions.pendingAcksAt(position) !== undefined;
   }
 
   #isPendingAt(position: number, batchIndex: number): boolean {
+    const upTo = this.#withheldUpTo;
+    if (upTo !== undefined && !isAfter({ position, batchIndex }, upTo)) return true;
     const pending = this.#pendingPositions.pendingAcksAt(position);
     return pending === 'whole' || pending?.has(batchIndex) === true;
   }

@@ -83,7 +83,11 @@ export class PendingAcksLifecycle {
       await before;
       return this.#provider.open(owner);
     };
-    const acks = new PendingAcks(this.#subscription, { open }, this.#clock);
+    const acks = new PendingAcks(
+      this.#subscription,
+      { open, isCommitRequested: (transaction) => this.#provider.isCommitRequested?.(transaction) === true },
+      this.#clock,
+    );
     void acks.open().then(
       () => this.#hooks.onAcksRecovered(),
       () => {

@@ -12,13 +12,13 @@ import {
   fromAckedEntry,
   cumulativeAckPositionOf,
 } from './acked-entries.js';
-import * as errors from './pending-ack-errors.js';
 import { PendingAckStoreOpener, type PendingAcksState } from './pending-ack-store-opener.js';
 import type { PendingAckStore, PendingAckStoreProvider, PendingAckReplayTarget } from './pending-ack-store.js';
 import type { EntryOrBatchSubset } from '../dispatch/pending-ack-positions.js';
 import { PendingAckTracker, type SubscriptionCursorView, type TransactionPendingAcks } from './pending-ack-tracker.js';
 import { hasTransactionEndedCode } from './transaction-errors.js';
 import { TransactionSequencer } from './transaction-sequencer.js';
+import * as errors from './pending-ack-errors.js';
 
 /** Operations on the subscription. They are called synchronously and must not throw. */
 export interface PendingAckSubscription extends SubscriptionCursorView {
@@ -71,7 +71,10 @@ export class PendingAcks {
   constructor(subscription: PendingAckSubscription, provider: PendingAckStoreProvider, clock: Clock) {
     this.#subscription = subscription;
     this.#clock = clock;
-    this.#ackTracker = new PendingAckTracker(subscription);
+    this.#ackTracker = new PendingAckTracker(
+      subscription,
+      (transaction) => provider.isCommitRequested?.(transaction) === true,
+    );
     this.#storeOpener = new PendingAckStoreOpener({
       open: () => provider.open({ topic: subscription.topic, subscription: subscription.subscription }),
       replay: (store) => store.replay(this.#createReplayTarget()),

@@ -119,6 +119,7 @@ function pendingAcksOf(
   const own = (): PendingAckStoreProvider => transactions().pendingAcks;
   return {
     mayHaveRecords: (owner) => own().mayHaveRecords?.(owner) !== false,
+    isCommitRequested: (transaction) => own().isCommitRequested?.(transaction) === true,
     onSubscriptionDeleted: (owner, removed) => own().onSubscriptionDeleted?.(owner, removed),
     open: async (owner) => {
       await transactions().open();

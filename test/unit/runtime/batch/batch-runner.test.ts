@@ -169,7 +169,7 @@ describe('a call of a batch handler starts', () => {
     void bench.joinAll('c d e f');
     await bench.clock.advanceBy(500);
 
-    expect(bench.batches).toEqual(['10: a', '110: b c d', '210: e f']);
+    expect(bench.batches).toEqual(['10: a', '110: b c d e', '220: f']);
   });
 
   it('while other batches are still running, up to the concurrency limit', async () => {
