@@ -4,6 +4,7 @@ import type { FleetProcess, TestFleet } from 'pulsework/testing';
 import { defineWorkflow, stepResult, workflowEvents, type FullFlow, type WorkflowOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
+import { performAction } from '../../src/operations/workflows/actions.js';
 import { running, startFleet } from './story.js';
 
 type Options = Pick<WorkflowOptions, 'timeoutMs' | 'graceMs' | 'idReuse' | 'limits'>;
@@ -168,9 +169,13 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
 
 describe('clean up after a cancellation', () => {
   it('names an ordinary step that the cancellation rejects', async () => {
-    const fleet = await startJob((flow, process) =>
-      flow.step('render', () => process.sleep(seconds(10))).finally(() => flow.step('delete server', () => undefined)),
-    );
+    const fleet = await startJob(async (flow, process) => {
+      try {
+        await flow.step('render', () => process.sleep(seconds(10)));
+      } finally {
+        await flow.step('delete server', () => undefined);
+      }
+    });
     await fleet.workflows.cancel('job', 'a');
     await fleet.advanceBy(minutes(1));
 
@@ -221,10 +226,7 @@ describe('clean up after a cancellation', () => {
     await fleet.workflows.start('job', { id: 'a', input: null });
     await fleet.advanceBy(minutes(1));
 
-    expect([(await stateOf(fleet))?.status, (await fleet.published(topic('shipments'))).length]).toEqual([
-      'cancelled',
-      1,
-    ]);
+    expect([(await stateOf(fleet))?.status, fleet.published(topic('shipments')).length]).toEqual(['cancelled', 1]);
   });
 });
 
@@ -272,6 +274,8 @@ describe('end a blocked workflow', () => {
     await fleet.deploy(order([], { step: 'renamed' }));
     await fleet.advanceBy(minutes(70));
     expect(logged(fleet, 'cannot be cancelled')).not.toEqual([]);
+    const cancelling = performAction(fleet.worker(1).workflows, { name: 'job', id: 'a' }, { kind: 'cancel' });
+    await expect(fleet.run(cancelling)).rejects.toThrow('takes effect only when you deploy corrected code');
     await fleet.workflows.terminate('job', 'a');
     await fleet.advanceBy(minutes(1));
 
@@ -282,11 +286,14 @@ describe('end a blocked workflow', () => {
 
 describe('stop a run and start again', () => {
   const sync = define(
-    (flow, revision) =>
-      flow
-        .sleep('work', hours(1))
-        .then(() => revision)
-        .finally(() => flow.sleep('clean up', seconds(5))),
+    async (flow, revision) => {
+      try {
+        await flow.sleep('work', hours(1));
+        return revision;
+      } finally {
+        await flow.sleep('clean up', seconds(5));
+      }
+    },
     { idReuse: 'after-end' },
   );
 

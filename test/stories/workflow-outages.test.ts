@@ -64,7 +64,7 @@ describe('an order that waits for a payment from a trigger', () => {
       await fleet.publish(payments, 'other', { deliverAfterMs: seconds(second) });
     triggerOf(fleet).pause();
     await fleet.advanceBy(seconds(5));
-    await fleet.worker(2).crash();
+    fleet.worker(2).crash();
     await fleet.advanceBy(minutes(5));
 
     expect(await outcomesOf(fleet)).toEqual(ORDERS.map(() => 'unpaid'));

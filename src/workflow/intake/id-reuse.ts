@@ -77,6 +77,11 @@ export async function startNextRun(
   request: WorkflowEvent | undefined,
   deps: IdReuseDependencies,
 ): Promise<boolean> {
+  // A start that waited for this end was confirmed before `request`.
+  if (request !== undefined && startsAfterStop(previous, policy).length > 0) {
+    await restartIfSignalsUnread(previous, policy, undefined, deps);
+    return false;
+  }
   const { name, id, run, seed, startEventId } = previous.record;
   const nowMs = deps.clock.now();
   const numbers = { run: run + 1, runOffset: run, createdMs: nowMs, runStartedMs: nowMs };
@@ -127,7 +132,7 @@ export function requestsForNextRun(
 }
 
 /** A start that was confirmed after a cancellation or termination acts as if the run had ended at once. */
-export function startsAfterStop(
+function startsAfterStop(
   previous: WorkflowSnapshot,
   policy: IdReusePolicy | undefined,
 ): readonly (StartRequest & StartItem)[] {

@@ -25,14 +25,7 @@ import { messageIdOf, derivedSeed } from '../events/workflow-ids.js';
 import { buildRetriedWorkflow } from '../replay/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { EARLY_EVENT_RETENTION_MS, appendEvent, chooseStoredId, type AppendDependencies } from './append-event.js';
-import {
-  allowsReuse,
-  startNextRun,
-  startsAfterStop,
-  restartIfSignalsUnread,
-  anyVersionPermitsIdReuse,
-  idReuseOf,
-} from './id-reuse.js';
+import { allowsReuse, startNextRun, anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
 import {
   isChildBeforeRetry,
@@ -215,9 +208,7 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Star
         return { kind: 'stored', ignoreReason: 'exists', startId: startIdOf(previous.record) };
       if (isChildBeforeRetry(previous.record, event) || !allowsReuse(policy, previous.record.status))
         return startWithoutIdReuse(start, deps);
-      // A start that waited for this end was confirmed first, so this one joins its run.
-      if (startsAfterStop(previous, policy).length > 0) await restartIfSignalsUnread(previous, policy, undefined, deps);
-      else if (await startNextRun(previous, policy, workflow, request, deps)) return STORED_RESULT;
+      if (await startNextRun(previous, policy, workflow, request, deps)) return STORED_RESULT;
     }
     previous = await deps.store('reading a workflow', (store) => store.read(key));
   }

@@ -47,7 +47,7 @@ export function createTriggerHandlers(
       redact,
       async handle(message) {
         const ids: string[] = [];
-        const outcome = await handle(name, shared, readPlan, message, deps(), ids);
+        const outcome = await handle(name, shared, readPlan, { message, ids }, deps());
         signalLag?.onMessageHandled(message, outcome, ids);
         return outcome;
       },
@@ -70,14 +70,13 @@ function shareReads<T>(read: () => Promise<T>): () => Promise<T> {
   };
 }
 
-/** @param ids receives the ids of the workflows that the message addresses */
+/** `ids` receives the ids of the workflows that the message addresses */
 async function handle(
   name: string,
   subscription: TriggerSubscription,
   readPlan: () => Promise<ForwardingPlan>,
-  message: Delivery,
+  { message, ids }: { readonly message: Delivery; readonly ids: string[] },
   deps: IntakeDependencies,
-  ids: string[],
 ): Promise<Outcome> {
   const encoded = (): EncodedPayload => HandlerDelivery.recordAndRunOf(message).record.message;
   let versions: readonly VersionEvents[];

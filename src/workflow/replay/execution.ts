@@ -362,8 +362,9 @@ export class Execution {
 
   /** Adds what a replay or retry must know about a result. Call it before recording the entry. */
   annotate(entry: JournalEntry): JournalEntry {
-    if (entry.kind === 'cancelled' && this.has('recordsDecisions')) return { ...entry, isRepeatable: true };
-    if ((entry.kind !== 'completed' && entry.kind !== 'failed') || !this.has('recordsDecisions')) return entry;
+    if (!this.has('recordsDecisions')) return entry;
+    if (entry.kind === 'cancelled') return { ...entry, isRepeatable: true };
+    if (entry.kind !== 'completed' && entry.kind !== 'failed') return entry;
     const command = this.commands[entry.at];
     if (entry.kind === 'failed' && isForeignCancellation(command, entry)) return { ...entry, isForeign: true };
     const isTimer = command?.kind === 'sleep' || (entry.kind === 'completed' && entry.timedOut === true);

@@ -16,12 +16,11 @@ import type {
   WorkflowRecord,
   WorkflowStore,
 } from '../../../ports/workflow-store.js';
-import type { WorkflowState } from '../../../ports/workflow-state.js';
+import { MARKER_EVENT_ID_PREFIX, type WorkflowState } from '../../../ports/workflow-state.js';
 import { createStatementCache } from '../database/prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from '../database/sqlite-driver.js';
 import { ignoreErrors } from '../database/sqlite-errors.js';
 import { searchWorkflowPage, type SearchPage } from './workflow-search.js';
-import { MARKER_EVENT_ID_PREFIX } from '../../../ports/workflow-state.js';
 
 export interface WorkflowRow {
   readonly number: number;

@@ -374,7 +374,7 @@ export class Activation {
     const execution = this.#execution;
     if (this.#steps.hasFinishedAttempt) {
       // The result must not start work that a confirmed cancellation has ruled out.
-      if (this.#hasPendingCancellation && (await this.#applyNextInput())) return RUNNING_PHASE;
+      if (this.#hasPendingCancellation && (await this.#applyNextInput('any'))) return RUNNING_PHASE;
       await this.#applyEntry(this.#recordFinishedAttempt());
       return RUNNING_PHASE;
     }
@@ -433,7 +433,7 @@ export class Activation {
   /** Records a ready result, consumes an event, starts a child or fires a timer. @returns false if none is possible */
   async #tryProcessReadyWork(): Promise<boolean> {
     const execution = this.#execution;
-    if (await this.#applyNextInput()) return true;
+    if (await this.#applyNextInput('any')) return true;
     for (const signal of this.#inbox.newlyBufferedSignals(execution)) this.#log.logSignalBuffered(signal);
     const environment = this.#timeAndRandom;
     const child = execution.runnable
@@ -464,7 +464,7 @@ export class Activation {
   }
 
   /** @returns false if the code has nothing to receive */
-  async #applyNextInput(wanted: 'any' | 'stop' = 'any'): Promise<boolean> {
+  async #applyNextInput(wanted: 'any' | 'stop'): Promise<boolean> {
     // A loop over a condition that is always met never waits, so this is its only chance to meet a cancellation.
     const neverWaits = wanted === 'any' && this.#resultsWithoutWait >= MAX_RESULTS_WITHOUT_WAIT;
     if (neverWaits && (await this.#applyNextInput('stop'))) return true;
