@@ -5,6 +5,7 @@ import { internalsOf } from '../runtime/runtime.js';
 import { openStore } from './base/open-store.js';
 import { runQueryOnWorker } from './client/remote-query.js';
 import { WorkflowClient } from './client/workflow-client.js';
+import { hasTriggerRecord, registerTriggers } from './intake/trigger-forwarding.js';
 import { runQuery, MissingReleaseError } from './worker/query.js';
 import type { ProgressEvent, ProgressOptions } from './base/progress-feed.js';
 import { WorkflowEngine } from './workflow-engine.js';
@@ -51,6 +52,8 @@ export class Workflows extends WorkflowClient {
         opened = [];
         return machine;
       });
+      // Older workers must know the triggers before the caller starts a run. Upkeep reports and repeats a failure.
+      await Promise.allSettled(bound.workflows.filter(hasTriggerRecord).map((each) => registerTriggers(each, machine)));
       return new Workflows(resolved, machine);
     } catch (error) {
       await Promise.allSettled(opened.map(async (part) => part.close()));

@@ -1,7 +1,14 @@
 // docs/guides/workflow-versioning.md: each kind of change is rolled out, stopped halfway and rolled back.
 import { hours, minutes, seconds, topic } from 'pulsework';
 import type { FleetRelease, TestFleet } from 'pulsework/testing';
-import { defineWorkflow, signalOn, startOn, type FlowOf, type WorkflowOptions } from 'pulsework/workflow';
+import {
+  defineWorkflow,
+  memoryWorkflowStore,
+  signalOn,
+  startOn,
+  type FlowOf,
+  type WorkflowOptions,
+} from 'pulsework/workflow';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { ids, running, startFleet } from './story.js';
@@ -254,4 +261,21 @@ test('adding a forgotten patch finishes the runs of both releases without repeat
   await fleet.advanceBy(hours(1));
   expect(await results(fleet)).toEqual(['right', 'right']);
   expect(steps).toEqual(['pack earlier', 'check later', 'pack later']);
+});
+
+test('old workers forward the messages of a new trigger even if the first scan of the new worker is slow', async () => {
+  const { before, after } = CHANGES['an added trigger']!;
+  const workflowStore = memoryWorkflowStore();
+  const fleet = await startFleet(before, { workflowStore });
+  const due = workflowStore.due.bind(workflowStore);
+  workflowStore.due = async (question) => {
+    if (question.versions?.some(({ name, version }) => name === 'order' && version === 2) === true)
+      await new Promise<void>((resolve) => fleet.clock.setTimer(seconds(5), resolve));
+    return due(question);
+  };
+  await fleet.deploy(after, { workers: 1, pauseMs: 0 });
+  const orders = ids('order', 12);
+  for (const type of ['placed', 'paid']) for (const id of orders) await publish(type)(fleet, id);
+  await fleet.advanceBy(seconds(30));
+  expect(await results(fleet)).toEqual(orders.map(() => 'right'));
 });

@@ -103,7 +103,11 @@ export async function planForwarding(
   const versions = deps.versions(name);
   const targets: number[] = [];
   const waitingKeys = new Set<string | undefined>();
-  for (const { version, input, wakeMs } of await deps.store('reading triggers', (store) => store.list(filter))) {
+  const records = await deps.store('reading triggers', (store) => store.list(filter));
+  // Older workers must know a version's triggers before this worker starts a run with it.
+  for (const workflow of versions.filter(isRunnable).filter(hasTriggerRecord))
+    if (!records.some(({ version }) => version === workflow.options.version)) await registerTriggers(workflow, deps);
+  for (const { version, input, wakeMs } of records) {
     // A record that this process cannot decode has neither field.
     const { fingerprints, idleUntilMs } = input as Partial<TriggerState>;
     const fingerprint = fingerprints?.[subscription.name];
@@ -180,7 +184,8 @@ async function applyCopy(workflow: DeclaredWorkflow, copy: MessageCopy, deps: In
     );
     events = applyCreationHooks(name, own?.events ?? [], message, deps);
   } catch (error) {
-    return reject(toError(error));
+    reject(toError(error));
+    return;
   }
   const selected: EventMessage[] = [];
   for (const event of events) {
