@@ -7,7 +7,7 @@ import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 import { Execution, type ExecutionDependencies } from '../replay/execution.js';
 import { unlistedPatches } from '../replay/patches.js';
-import { PatchPresence } from './patch-presence.js';
+import type { PatchPresence } from './patch-presence.js';
 
 /** Long enough for every other worker to have its try. */
 const MIN_SKIP_MS = seconds(30);
@@ -25,6 +25,7 @@ export async function findMissingRelease(
   { record, journal }: Pick<WorkflowSnapshot, 'record' | 'journal'>,
   deps: HandoverDependencies,
 ): Promise<string | undefined> {
+  if (journal.length === 0) return undefined;
   const format = journal.reduce((newest, entry) => Math.max(newest, readFormatVersion(entry) ?? 1), 1);
   if (format > JOURNAL_FORMAT_VERSION) return `journal format ${format}`;
   const { patchPresence } = deps;

@@ -5,7 +5,7 @@ import { PollingLoop } from '../../core/base/timers.js';
 import type { Clock } from '../../ports/clock.js';
 import type { WorkflowVersion } from '../../ports/workflow-store.js';
 import type { CallStore } from '../events/stored-records.js';
-import { Execution } from '../replay/execution.js';
+import type { Execution } from '../replay/execution.js';
 
 const MIN_PERIOD_MS = seconds(20);
 /** Workers that scan less often cannot pass a run on in a useful time. */

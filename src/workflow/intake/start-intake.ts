@@ -101,9 +101,21 @@ function seedFromCause(
   return cause === undefined ? undefined : derivedSeed(outgoing.fullName(eventTopicName(name)), id, cause);
 }
 
+function startFactsOf(
+  { event, mayReuseId }: Omit<Start, 'workflow'>,
+  seed: string,
+): Pick<NewWorkflow, 'startEventId' | 'acceptedInput' | 'scheduledMs'> {
+  const { eventId, acceptedInput, pulseworkTickMs } = event;
+  return {
+    ...(!mayReuseId && eventId !== undefined && { startEventId: eventId }),
+    ...(acceptedInput && { acceptedInput: { ...acceptedInput, seed } }),
+    ...(typeof pulseworkTickMs === 'number' && { scheduledMs: pulseworkTickMs }),
+  };
+}
+
 async function createOrJoin(given: Omit<Start, 'workflow'>, deps: StartDependencies): Promise<IntakeResult> {
   const { key, event, context, mayReuseId } = given;
-  const { version = 0, eventId, input, attributes = {}, parent, parentSeed, acceptedInput, pulseworkTickMs } = event;
+  const { version = 0, input, attributes = {}, parent, parentSeed } = event;
   const request = mayReuseId ? await toStartRequest(key, event, version, deps) : undefined;
   const unique = deps.newSeed();
   const seed = seedFromCause(key, event, deps) ?? unique;
@@ -112,9 +124,7 @@ async function createOrJoin(given: Omit<Start, 'workflow'>, deps: StartDependenc
     input,
     seed,
     startId: request?.eventId ?? unique,
-    ...(!mayReuseId && eventId !== undefined && { startEventId: eventId }),
-    ...(acceptedInput && { acceptedInput: { ...acceptedInput, seed } }),
-    ...(typeof pulseworkTickMs === 'number' && { scheduledMs: pulseworkTickMs }),
+    ...startFactsOf(given, seed),
     attributes,
     parent,
     ...(context !== undefined && { context }),
@@ -189,7 +199,7 @@ function reusePolicyFor(
   versions: ReturnType<StartDependencies['versions']>,
 ): ReturnType<typeof idReuseOf> {
   if (event.pulseworkReplay === true) return previous.record.startId === workflow.startId ? 'never' : 'after-end';
-  return idReuseOf(previous, versions) ?? (versions.length === 0 ? event.idReuse : undefined);
+  return idReuseOf(previous, versions) ?? event.idReuse;
 }
 
 async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: StartDependencies): Promise<IntakeResult> {

@@ -92,7 +92,8 @@ async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<Replaye
     return replayed;
   const current = await parseOnce(workflow.options.input, record.input);
   if ('problem' in current) return replayed;
-  const added = findAddedFields(recorded.value, current.parsed === undefined ? record.input : current.parsed.value);
+  const output = current.parsed ?? { value: record.input };
+  const added = findAddedFields(recorded.value, output.value);
   if (added.length === 0) return replayed;
 
   const unnoticed = await findUnnoticedFields(run, replayed, added);
@@ -102,7 +103,7 @@ async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<Replaye
     (filled, field) => withValueAt(filled, field.path, field.value),
     recorded.value,
   );
-  const parsed = { ...recorded, value, ...(current.parsed?.hasInstances && { hasInstances: true as const }) };
+  const parsed = { ...recorded, value, ...(output.hasInstances && { hasInstances: true as const }) };
   const filled = await replayWith(run, [...replayed.amendments, createInputEntry(parsed, run.nowMs)]);
   return filled.execution.problem === undefined ? filled : replayed;
 }

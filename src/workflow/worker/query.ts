@@ -2,13 +2,14 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { findMissingRelease, type HandoverDependencies } from '../base/handover.js';
 import { adaptToChangedCode } from '../replay/changed-code.js';
 import { Execution } from '../replay/execution.js';
 import { parseQueryResult, queryError, type QueryCall } from '../client/query-call.js';
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';
-import { validateStoredValue, type DeclaredWorkflow } from '../define/runnable-workflow.js';
+import { validateStoredValue, type DeclaredWorkflow, type RunnableWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, workflowNotFoundError } from '../define/workflow-errors.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { Inbox } from './activation/inbox.js';
@@ -42,13 +43,7 @@ export async function computeStoredQueryAnswer(
     const message = `no definition of workflow ${JSON.stringify(key.name)} version ${snapshot.record.version} is registered on this worker`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
-  const missing = await findMissingRelease(workflow, snapshot, machine);
-  if (missing !== undefined)
-    throw new MissingReleaseError(
-      'WORKFLOW_DIVERGED',
-      `only a worker that knows ${missing} can query workflow ${describeKey(key)}`,
-      about,
-    );
+  await requireRelease(workflow, snapshot, machine);
   const input = await validateStoredValue(normalizeQuerySchemas(workflow.options.queries?.[name]).input, call.input);
   if ('problem' in input) throw queryError(call, `was rejected: ${input.problem}`);
   const replayed = new Execution(workflow, snapshot.record, machine);
@@ -75,6 +70,18 @@ export async function computeStoredQueryAnswer(
   } catch (error) {
     throw queryError(call, `cannot be answered: ${toError(error).message}`, { cause: error });
   }
+}
+
+async function requireRelease(
+  workflow: RunnableWorkflow,
+  snapshot: WorkflowSnapshot,
+  deps: HandoverDependencies,
+): Promise<void> {
+  const missing = await findMissingRelease(workflow, snapshot, deps);
+  if (missing === undefined) return;
+  const { name, id } = snapshot.record;
+  const message = `only a worker that knows ${missing} can query workflow ${describeKey({ name, id })}`;
+  throw new MissingReleaseError('WORKFLOW_DIVERGED', message, { workflow: { name, id } });
 }
 
 /** Makes a signal visible to its sender before a worker has recorded it. */

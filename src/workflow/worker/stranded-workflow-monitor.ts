@@ -99,7 +99,10 @@ export class StrandedWorkflowMonitor {
     const wait = record?.waits.find(({ handover }) => handover !== undefined);
     if (record === undefined || (wait === undefined && deps.workflowFor(record) !== undefined)) return undefined;
     const inbox = await deps.storeOnce('reading workflow events', (store) => withoutCodec(store).inbox(key, 0));
-    if (inbox.some(({ kind }) => kind === 'terminate')) return void deps.wake(key, true);
+    if (inbox.some(({ kind }) => kind === 'terminate')) {
+      deps.wake(key, true);
+      return undefined;
+    }
     if (wait !== undefined) return wait.name;
     deps.logger.warn(
       'workflow is overdue and its version is not registered on this worker; deploy that version or terminate the workflow',

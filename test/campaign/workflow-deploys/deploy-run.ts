@@ -1,7 +1,7 @@
 // Takes three worker processes through ten deploys with orders in flight, and checks the table of their effects.
 import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
-import { Runtime, systemClock } from '../../../src/index.js';
+import { Runtime, consoleLogger, systemClock } from '../../../src/index.js';
 import { wire } from '../../../src/wire.js';
 import { scattered } from '../../support/seeded.js';
 import { ServiceProcess } from '../kill/service-process.js';
@@ -33,7 +33,11 @@ function planDeploys(seed: number): { changes: readonly Change[]; workers: numbe
 
 export async function runDeploys(seed: number, place: Omit<WorkerSettings, 'changes'>) {
   const pool = new pg.Pool({ connectionString: place.postgresUrl });
-  const runtime = await Runtime.start({ transport: wire({ serviceUrl: place.pulsarUrl }), handlers: [] });
+  const runtime = await Runtime.start({
+    transport: wire({ serviceUrl: place.pulsarUrl }),
+    handlers: [],
+    logger: consoleLogger({ level: 'error' }),
+  });
   const publish = (type: string, ids: readonly string[]) =>
     Promise.all(ids.map((id) => runtime.publisher(eventsOf(place.name)).publish({ type, id }, { key: type + id })));
   const readEffects = async () => (await pool.query<Effect>(`SELECT * FROM ${place.name}_effects`)).rows;

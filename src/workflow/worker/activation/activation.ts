@@ -143,7 +143,7 @@ export class Activation {
       const isCurrent = isCacheCurrent(cached?.known, { ...record, writeVersion });
       // A run that begins again after a restore or deletion can have the same seed.
       const isSameRun = cached?.execution.record.runStartedMs === record.runStartedMs;
-      let phase = this.#initialPhase(acquired, isCurrent && isSameRun ? cached?.execution : undefined);
+      let phase = this.#initialPhase(acquired, isCurrent && isSameRun ? cached.execution : undefined);
       while (phase.kind !== 'released')
         phase = await (this.#inbox.has('terminate') ? this.#terminate() : this.#runPhase(phase));
       return phase.wakeMs;
@@ -270,11 +270,10 @@ export class Activation {
         wakeMs: this.#nowMs + UNKNOWN_VERSION_RETRY_MS,
       };
     }
-    const missing =
-      journal.length > 0 ? await findMissingRelease(workflow, { record, journal }, this.#deps) : undefined;
+    const missing = await findMissingRelease(workflow, { record, journal }, this.#deps);
     if (missing !== undefined) return this.#leaveToOtherWorkers(missing, phase);
     // A cancelled workflow needs no permit to compensate.
-    const needsPermits = this.#limiterClient !== undefined && !journal.some(({ kind }) => kind === 'cancelled');
+    const needsPermits = !journal.some(({ kind }) => kind === 'cancelled');
     const wait = needsPermits ? await this.#limiterClient?.requestPermit(workflow, this.#inbox.items) : undefined;
     const timeout = timeoutEntry({ workflow, record }, this.#nowMs);
     if (wait !== undefined && !this.#inbox.has('cancel') && timeout === undefined) {
