@@ -21,6 +21,12 @@ const TEXTS = {
       'Failed and compensated steps run again, with new idempotency keys. Stuck workflows resume their compensations.',
     done: 'Retry requested for',
   },
+  'retry-now': {
+    verb: 'Run the waiting steps of',
+    none: 'No step waits for its next attempt.',
+    effect: 'Each failure counts as an attempt.',
+    done: 'Ended the backoff of',
+  },
   cancel: {
     verb: 'Cancel',
     none: 'Only unfinished workflows can be cancelled.',
@@ -55,6 +61,7 @@ export function BulkActions({ selected, filters, onDone }: Props): VNode {
         </button>
       )}
       <Action label={`Retry ${noun}`} disabled={isOutOfView} run={() => select('retry')} />
+      <Action label="Run waiting steps" disabled={isOutOfView} run={() => select('retry-now')} />
       <Action label={`Cancel ${noun}`} kind="danger" disabled={isOutOfView} run={() => select('cancel')} />
       {pending && <Confirmation pending={pending} onDone={onDone} onClose={() => setPending(undefined)} />}
     </>
@@ -119,6 +126,7 @@ function Confirmation({
 function AffectedWorkflows({ workflows }: Pick<WorkflowSelection, 'workflows'>): VNode {
   return (
     <div class="workflow-selection">
+      {workflows.map(({ id, repeats }) => repeats && <Notice tone="warn">{`${id}: ${repeats}`}</Notice>)}
       <Table
         label="Affected workflows"
         rows={workflows}

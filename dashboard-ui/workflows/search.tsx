@@ -13,6 +13,8 @@ import { BulkActions } from './bulk-actions.js';
 import { ATTRIBUTE, STATUS_TONES, StateBadge, WorkflowLink } from './labels.js';
 import { StartAction } from './start-action.js';
 import { StatusCounts } from './status-counts.js';
+import { TypePauseAction } from './repair-controls.js';
+import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
 
 type Filters = Readonly<Record<string, string | undefined>>;
 
@@ -52,6 +54,7 @@ export function SearchPage({ query }: PageProps): VNode {
     <>
       <PageHeader title="Workflows" subtitle="From the workflow store, across all workers">
         {names !== undefined && names.length > 0 && <StartAction names={names} />}
+        {filters['name'] && <TypePauseAction name={filters['name']} />}
       </PageHeader>
       <SearchForm filters={filters} names={names ?? []} />
       <StatusCounts name={filters['name']} />
@@ -97,7 +100,14 @@ function SearchForm({ filters, names }: { readonly filters: Filters; readonly na
     event.preventDefault();
     const [key, value] = attribute.split(/=(.*)/);
     setAttribute('');
-    show({ ...filters, id: id.trim() || undefined, ...(key && { [ATTRIBUTE + key.trim()]: value?.trim() }) });
+    const { sinceMs, untilMs } = readFormWithRange(new FormData(event.target as HTMLFormElement));
+    show({
+      ...filters,
+      sinceMs: sinceMs?.toString(),
+      untilMs: untilMs?.toString(),
+      id: id.trim() || undefined,
+      ...(key && { [ATTRIBUTE + key.trim()]: value?.trim() }),
+    });
   };
   const choice = (key: string, options: readonly string[]): VNode => (
     <select
@@ -127,6 +137,7 @@ function SearchForm({ filters, names }: { readonly filters: Filters; readonly na
           onInput={(event) => setAttribute(event.currentTarget.value)}
         />
       </Field>
+      <TimeRangeFields />
       <button type="submit" class="primary">
         Search
       </button>

@@ -10,6 +10,7 @@ import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { ATTRIBUTE, ParentWarning, StateBadge, TONES, WorkflowLink } from './labels.js';
 import { Timeline } from './timeline.js';
+import { PauseActions, RepeatWarning } from './repair-controls.js';
 
 interface Props {
   readonly workflow: WorkflowView;
@@ -17,7 +18,7 @@ interface Props {
 
 const HEADLINES: Partial<Record<WorkflowView['status'], string>> = {
   failed: 'The workflow failed',
-  stuck: 'A compensation failed. Fix the cause, then resume the workflow.',
+  stuck: 'A step or compensation failed. Fix the cause, then resume the workflow.',
   blocked: 'The workflow is blocked until you deploy a fix',
 };
 
@@ -59,6 +60,9 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
 
 function Details({ workflow }: Props): VNode {
   const { status, detail, version, run, retries, parent, attributes, createdMs, endedMs } = workflow;
+  const { traceId, url } =
+    usePoll<{ traceId?: string; url?: string }>('workflows/trace', { name: workflow.name, id: workflow.id }, 60_000)
+      .data ?? {};
   const links = attributes.map(({ name, value, isSearchable }) => (
     <div class="mono">
       {isSearchable ? (
@@ -78,6 +82,16 @@ function Details({ workflow }: Props): VNode {
           ['Started', formatTime(createdMs)],
           ['Ended', endedMs && formatTime(endedMs)],
           ['Duration', endedMs && formatDuration(endedMs - createdMs)],
+          [
+            'Trace',
+            url ? (
+              <a href={url} rel="noreferrer">
+                {traceId}
+              </a>
+            ) : (
+              traceId
+            ),
+          ],
           ['Run', run],
           ['Retries', retries],
           ['Parent', parent && <WorkflowLink name={parent.name} id={parent.id} />],
@@ -112,10 +126,11 @@ function RetryAction({ workflow: { name, id, status, createdMs, parent } }: Prop
     >
       <p>
         {status === 'stuck'
-          ? 'The failed compensation runs again, followed by the remaining ones.'
-          : 'Failed and compensated steps run again, with new idempotency keys. All other results are kept. The new run replaces this timeline.'}
+          ? 'The failed step or compensation runs again, and the workflow continues.'
+          : 'Failed and compensated steps run again, with new idempotency keys. The new run replaces this timeline.'}
       </p>
       {status !== 'stuck' && <ParentWarning parent={parent} />}
+      {status !== 'stuck' && <RepeatWarning name={name} id={id} />}
     </Action>
   );
 }
@@ -138,6 +153,7 @@ function RecordActions({ workflow: { name, id, status, createdMs, endedMs } }: P
     <>
       <Action label="Fork" confirm={{ title: `Fork ${id}` }} run={fork} done="Fork started">
         <p>A copy starts with the results that this workflow has recorded. This workflow does not change.</p>
+        <RepeatWarning name={name} id={id} />
         <Field label="New id">
           <input name="forkId" required autocomplete="off" />
         </Field>
@@ -186,6 +202,7 @@ function RunningActions({ workflow: { name, id, createdMs, signals } }: Props): 
           <textarea name="payload" rows={5} spellcheck={false} />
         </Field>
       </Action>
+      <PauseActions name={name} id={id} createdMs={createdMs} />
       <Action
         label="Cancel"
         kind="danger"

@@ -1,4 +1,4 @@
-// `pulsework workflows retry-all | cancel-all`.
+// `pulsework workflows retry-all | cancel-all | run-retries`.
 import { Option, type Command } from 'commander';
 import { WORKFLOW_STATUSES, type WorkflowStatus } from '../core/records/workflow-journal.js';
 import {
@@ -8,7 +8,7 @@ import {
   selectWorkflows,
   type BulkAction,
 } from '../operations/workflows/bulk-actions.js';
-import { nameValueCollector, rejectRepeatedFilters } from './arguments.js';
+import { nameValueCollector, parsePointInTime, rejectRepeatedFilters } from './arguments.js';
 import type { Cli } from './cli.js';
 import { EXIT } from './exit-codes.js';
 import { openWorkflowOperations } from './workflow-client.js';
@@ -16,6 +16,9 @@ import { openWorkflowOperations } from './workflow-client.js';
 interface BulkFlags {
   readonly status?: WorkflowStatus;
   readonly attribute?: Readonly<Record<string, string>>;
+  readonly since?: Date;
+  readonly until?: Date;
+  readonly id?: string;
   readonly dryRun?: boolean;
 }
 
@@ -24,6 +27,11 @@ const WORDING_BY_BULK_ACTION = {
     description: 'retry the failed workflows of a type, and resume the stuck ones',
     verb: 'Retry',
     past: 'Retried',
+  },
+  'retry-now': {
+    description: 'run the steps that wait for their next attempt now',
+    verb: 'Run the waiting steps of',
+    past: 'Ended the backoff of',
   },
   cancel: {
     description: 'cancel the unfinished workflows of a type',
@@ -34,15 +42,19 @@ const WORDING_BY_BULK_ACTION = {
 
 export function addBulkCommands(group: Command, cli: Cli): void {
   for (const action of BULK_ACTIONS) {
-    const examples = [`pulsework workflows ${action}-all checkout --attribute region=eu --dry-run`];
+    const commandName = action === 'retry-now' ? 'run-retries' : `${action}-all`;
+    const examples = [`pulsework workflows ${commandName} checkout --attribute region=eu --dry-run`];
     const command = cli
-      .addCommand(group, `${action}-all <name>`, {
+      .addCommand(group, `${commandName} <name>`, {
         description: WORDING_BY_BULK_ACTION[action].description,
         examples,
         destructive: true,
       })
       .addOption(new Option('--status <status>', 'only this status').choices(WORKFLOW_STATUSES));
-    rejectRepeatedFilters(command, ['status'])
+    rejectRepeatedFilters(command, ['status', 'since', 'until', 'id'])
+      .option('--since <time>', 'only started since this time or age', parsePointInTime)
+      .option('--until <time>', 'only started before this time or age', parsePointInTime)
+      .option('--id <id>', 'only this workflow')
       .option('--attribute <name=value>', 'only with this search attribute (repeatable)', nameValueCollector(cli.out))
       .option('--dry-run', 'list the workflows and change nothing')
       .action((name: string, flags: BulkFlags) => runBulkAction(cli, action, name, flags));
@@ -53,7 +65,14 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
   const { out } = cli;
   const { verb, past } = WORDING_BY_BULK_ACTION[action];
   const operations = await openWorkflowOperations(cli);
-  const filter = { name, status: flags.status, attributes: flags.attribute };
+  const filter = {
+    name,
+    status: flags.status,
+    attributes: flags.attribute,
+    id: flags.id,
+    createdFromMs: flags.since?.getTime(),
+    createdBeforeMs: flags.until?.getTime(),
+  };
   const { workflows, hasMore } = await selectWorkflows(operations, action, filter);
   if (workflows.length === 0) out.printToStderr(`No workflows to ${action}.`);
   else if (!cli.isJsonOutput)
@@ -61,10 +80,12 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
       ['ID', 'STATUS', 'DETAIL'],
       workflows.map(({ id, status, detail }) => [id, status, detail]),
     );
+  for (const { id, repeats } of workflows) if (repeats !== undefined) out.printToStderr(`${id}: ${repeats}`);
   if (hasMore)
     out.printToStderr(`More than ${MAX_SELECTED_WORKFLOWS} workflows match. Run the command again for the others.`);
   if (flags.dryRun === true) {
     if (cli.isJsonOutput) out.printJson({ workflows, hasMore });
+    else out.printToStderr(`Selected ${formatWorkflowCount(workflows.length)}.`);
     return;
   }
   if (workflows.length > 0) await cli.confirm(`${verb} ${formatWorkflowCount(workflows.length)}?`);
@@ -77,7 +98,7 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
     if (workflows.length > 0) out.printLine(`${past} ${formatWorkflowCount(result.completed)}.`);
   });
   for (const { reason } of result.skipped) out.printToStderr(`Skipped: ${reason}`);
-  if (result.skipped.length > 0) cli.exitCode = EXIT.failed;
+  if (result.skipped.length > 0 || hasMore) cli.exitCode = EXIT.failed;
 }
 
 function formatWorkflowCount(count: number): string {

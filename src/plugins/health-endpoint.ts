@@ -199,7 +199,8 @@ class HttpHealthEndpoint implements HealthEndpoint {
 
   #readinessReply(): Reply {
     const subscriptions = this.#runtime?.health() ?? [];
-    const stalls = this.#runtime?.stalls?.() ?? [];
+    // The trouble of single workflows must not take a worker out of service.
+    const stalls = (this.#runtime?.stalls?.() ?? []).filter(({ kind }) => kind !== 'workflow');
     const otherCauses = new Set(stalls.map(({ reason }) => reason));
     for (const { state, reason = '' } of subscriptions) if (state === 'degraded') otherCauses.delete(reason);
     const phase = this.#phase();

@@ -114,8 +114,9 @@ export interface StallHealth extends Omit<Stall, 'kind' | 'error'> {
    * - `paused`: a subscription is paused for any reason except `operator`.
    * - `slow-call`: a call to the transport or a store has not returned for 8 seconds.
    * - `missing-release`: a workflow has waited a minute for a worker with its version, patch or journal format.
+   * - `workflow`: a step hangs or keeps failing, a schedule has missed ticks, or the queue of a limit is long.
    */
-  readonly kind: Stall['kind'] | 'paused' | 'slow-call' | 'missing-release';
+  readonly kind: Stall['kind'] | 'paused' | 'slow-call' | 'missing-release' | 'workflow';
   /** Name of the affected handler, if known. */
   readonly handler?: string | undefined;
   /** The most recent cause. */

@@ -140,7 +140,7 @@ export class SubscriptionStalls {
 
   #isAffectedBy({ kind, handler, subscription, topic }: StallHealth, stalls: readonly StallHealth[]): boolean {
     const { name, spec, retry } = this.#plan;
-    if (kind === 'missing-release') return false;
+    if (kind === 'missing-release' || kind === 'workflow') return false;
     if (handler !== undefined) return handler === name;
     if (subscription === undefined)
       return topic === undefined || (kind !== 'publish' && kind !== 'slow-call') || this.#mayNeedOutput(topic, stalls);

@@ -33,6 +33,7 @@ const ZERO_STALL_COUNTS: Readonly<Record<StallHealth['kind'], number>> = {
   paused: 0,
   'slow-call': 0,
   'missing-release': 0,
+  workflow: 0,
 };
 
 type ObserveGauge = (gauge: GaugeName, value: number, more?: Attributes) => void;

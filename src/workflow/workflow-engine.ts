@@ -43,6 +43,8 @@ import { WorkflowCountPoller } from './worker/workflow-count-poller.js';
 import { WorkflowTelemetry } from './base/workflow-telemetry.js';
 import { isQueryNotification, queryRecordVersionOf, queryRecordKeyOf } from './client/remote-query.js';
 import type { ResolvedWorkflowsOptions } from './base/workflows-options.js';
+import { PausedTypes } from './base/pauses.js';
+import { TroubleMonitor } from './base/trouble-monitor.js';
 
 /** Lets a lease survive two failed renewals. */
 const RENEWALS_PER_LEASE = 3;
@@ -68,6 +70,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly skippedRecords: SkippedRecords = new SkippedRecords();
   readonly historyLimits: HistoryLimits;
   readonly stepSlots: StepSlots;
+  readonly pausedTypes: PausedTypes = new PausedTypes((what, call) => this.storeOnce(what, call));
+  readonly trouble: TroubleMonitor;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutboxRowBuilderOptions;
@@ -112,6 +116,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.clock = clock;
     this.logger = logger;
     this.leaseMs = leaseMs;
+    this.trouble = new TroubleMonitor(clock, context.stalls);
     this.historyLimits = historyLimitsFor(environment.heapLimitBytes());
     this.stepSlots = new StepSlots(options.stepConcurrency, clock);
     this.executions = new ExecutionCache(options.minJournalEntriesToCache, this.historyLimits.cacheBytes);
@@ -192,6 +197,11 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       void this.#upkeep.runIfDue();
       this.#outboxRelay.wake();
       this.#countPoller.refreshIfDue();
+      this.pausedTypes.expire(this.#activationScheduler.isBusy);
+      this.trouble.check();
+      const limited = this.names.filter((name) => this.newest(name)?.options.limits !== undefined);
+      // The scan reports an outage of the store.
+      this.trouble.checkQueues(limited, (what, call) => this.storeOnce(what, call)).catch(() => undefined);
     };
     return new ActivationScheduler({
       deps: this,
@@ -283,6 +293,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.#outboxRelay.close();
     this.feed.close();
     this.#countPoller.close();
+    this.trouble.close();
     this.patchPresence.close();
     this.#strandedMonitor.close();
     this.#uninstallDeterminismGuard?.();

@@ -3,6 +3,9 @@ import { Option, type Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { WORKFLOW_STATUSES, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import {
+  canRetry,
+  describeRepeats,
+  requireWorkflowRecord,
   parseWorkflowValue,
   performAction,
   type ActionResult,
@@ -22,6 +25,8 @@ import { toJson } from '../../operations/json-text.js';
 import { addBulkCommands } from '../workflow-bulk-commands.js';
 import { addPurgeCommand } from '../workflow-purge-command.js';
 import { openWorkflowClient, openStoreOnlyWorkflowClient } from '../workflow-client.js';
+import { addPauseCommands } from '../workflow-pause-commands.js';
+import { redactText } from '../../core/outcome/redaction.js';
 
 interface Flags {
   readonly status?: WorkflowStatus;
@@ -36,6 +41,7 @@ interface Flags {
   readonly terminate?: boolean;
   readonly from?: string;
   readonly fork?: string;
+  readonly dryRun?: boolean;
 }
 
 const DEFAULT_LIST_LIMIT = 50;
@@ -46,6 +52,7 @@ export function addWorkflowsCommand(program: Command, cli: Cli): void {
   addSendCommands(group, cli);
   addRepairCommands(group, cli);
   addBulkCommands(group, cli);
+  addPauseCommands(group, cli);
   addPurgeCommand(group, cli);
 }
 
@@ -131,6 +138,7 @@ function addRepairCommands(group: Command, cli: Cli): void {
       ],
     })
     .option('--from <step>', 'the name or number of the first step to run again')
+    .option('--dry-run', 'name the finished work that would run again, and change nothing')
     .option('--fork <id>', 'start a copy with this id and leave the original unchanged');
   addWaitOptions(retryCommand).action((name: string, id: string, flags: Flags) => retry(cli, name, id, flags));
   cli
@@ -195,11 +203,23 @@ async function show(cli: Cli, name: string, id: string): Promise<void> {
   });
 }
 
-function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<void> {
+async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<void> {
   const from = /^\d+$/.test(flags.from ?? '') ? Number(flags.from) : flags.from;
   const action: WorkflowAction =
     flags.fork === undefined ? { kind: 'retry', from } : { kind: 'fork', id: flags.fork, from };
-  return performAndReportAction(cli, { name, id }, action, flags);
+  const client = await openWorkflowClient(cli);
+  const record = await requireWorkflowRecord(client.handle(name, id));
+  const warning = await describeRepeats(client, record, action);
+  const repeats = warning && redactText(warning, (await cli.loadWorkflowsConfig()).redact);
+  if (flags.dryRun === true) {
+    if (action.kind === 'retry' && !canRetry(record.status))
+      throw new CliError(`a ${record.status} workflow cannot be retried`);
+    return cli.printResult({ name, id, repeats }, () =>
+      cli.out.printLine(repeats ?? 'Only failed and undone work would run again.'),
+    );
+  }
+  if (repeats !== undefined) cli.out.printToStderr(repeats);
+  return reportAction(cli, await performAction(client, { name, id }, action), flags);
 }
 
 async function performAndReportAction(

@@ -57,4 +57,7 @@ groups:
         expr: max by (${SERVICE}, pulsework_workflow_name) (pulsework_workflows_open{pulsework_workflow_status!="running"}) > 0
         for: 5m
         annotations: { summary: A workflow is stuck or blocked }
+      - alert: PulseworkWorkflowFailed
+        expr: increase(pulsework_workflows_ended_total{pulsework_workflow_status="failed"}[10m]) > 0 or pulsework_workflows_ended_total{pulsework_workflow_status="failed"} unless pulsework_workflows_ended_total offset 10m
+        annotations: { summary: A workflow failed }
 `;

@@ -5,7 +5,7 @@ import { isError } from '../base/errors.js';
 
 /**
  * Only `retry` reopens an ended workflow. `blocked` means that the code does not match the journal; deploy a fix to continue. `stuck`
- * means that a compensation failed permanently; call `resume` to continue.
+ * means that a compensation failed permanently, or that a step holds the run; call `resume` to continue.
  */
 export type WorkflowStatus = 'running' | 'blocked' | 'stuck' | WorkflowEndStatus;
 export type WorkflowEndStatus = 'completed' | 'failed' | 'cancelled' | 'terminated';
@@ -138,6 +138,8 @@ export type JournalEntry =
       readonly late?: { readonly value?: unknown } | undefined;
       readonly keptMs?: number | undefined;
       readonly isStopped?: true | undefined;
+      /** The step's last heartbeat value, for a retry of the workflow. */
+      readonly progress?: unknown;
       /** The error is the cancellation of another workflow. */
       readonly isForeign?: true | undefined;
     }
@@ -273,6 +275,8 @@ export interface UpdateAnswer {
 export interface EarlierCommand extends PreviousRunCommand, Pick<CommandEntry, 'awaits' | 'child' | 'inputHash'> {
   /** The step or child was running when the earlier run failed. */
   readonly wasRunning?: true | undefined;
+  /** The last heartbeat value of the failed step. */
+  readonly progress?: unknown;
 }
 
 /** An event that the code of an earlier run received, and what the code did then. */

@@ -34,6 +34,9 @@ const ACTION_PARSER_BY_KIND: Readonly<Record<WorkflowAction['kind'], (request: R
     return { kind: 'fork', id, from: parseResumePoint(request) };
   },
   cancel: () => ({ kind: 'cancel' }),
+  pause: () => ({ kind: 'pause' }),
+  resume: () => ({ kind: 'resume' }),
+  'retry-now': () => ({ kind: 'retry-now' }),
   terminate: () => ({ kind: 'terminate' }),
   delete: () => ({ kind: 'delete' }),
 };
@@ -56,7 +59,12 @@ export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
       return result;
     }),
   );
-  return [...single, ...bulk];
+  const types = (['pause', 'resume'] as const).map((verb) =>
+    postRoute(`workflows/${verb}-type`, `${verb} workflow type`, ({ text }) =>
+      operations.clientFor(text('name'))[`${verb}Type`](text('name')),
+    ),
+  );
+  return [...single, ...bulk, ...types];
 }
 
 function parseTarget({

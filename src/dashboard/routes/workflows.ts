@@ -2,6 +2,7 @@
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import {
+  describeRepeats,
   requireRecordOrOutline,
   requireWorkflowRecord,
   type UntypedWorkflowHandle,
@@ -26,6 +27,7 @@ import {
   type TimelineView,
   type WorkflowList,
 } from './workflow-views.js';
+import { traceIdOf } from '../../operations/trace-id.js';
 
 const PAGE_SIZE = 50;
 const ATTRIBUTE_PREFIX = 'attribute.';
@@ -62,6 +64,7 @@ export function workflowRoutes(context: DashboardContext): Route[] {
   };
   return [
     ...readRoutes(operations, reads, context),
+    ...repairRoutes(operations, context),
     ...workflowChangeRoutes(operations),
     ...scheduleRoutes(operations, reads),
   ].map((route) => ({ ...route, handle: (request) => serve(route, request) }));
@@ -102,7 +105,8 @@ function readRoutes(operations: WorkflowOperations, reads: ReadCache, { clock }:
     }),
     getRoute('workflows/selection', (request) => {
       const action = request.text('action');
-      if (action !== 'retry' && action !== 'cancel') throw new HttpError(400, '"action" must be "retry" or "cancel"');
+      if (action !== 'retry' && action !== 'cancel' && action !== 'retry-now')
+        throw new HttpError(400, '"action" must be "retry", "cancel" or "retry-now"');
       return selectWorkflows(operations, action, parseWorkflowSearch(request));
     }),
     getRoute('workflows/export', async (request) => {
@@ -124,6 +128,25 @@ function readRoutes(operations: WorkflowOperations, reads: ReadCache, { clock }:
       const span = run === request.optionalNumber('run') ? spans[Number(request.text('index'))] : undefined;
       if (span === undefined) throw new HttpError(404, 'this step is not part of the current run');
       return spanView(span, request, operations.redactRuleFor(name));
+    }),
+  ];
+}
+
+function repairRoutes(operations: WorkflowOperations, { traceUrl }: DashboardContext): Route[] {
+  return [
+    getRoute('workflows/type', async ({ text }) => ({ isPaused: await operations.isTypePaused(text('name')) })),
+    getRoute('workflows/trace', async ({ text }) => {
+      const { context } = await requireRecordOrOutline(operations.clientFor(text('name')), {
+        name: text('name'),
+        id: text('id'),
+      });
+      const traceId = traceIdOf(context);
+      return { traceId, url: traceId && traceUrl?.replaceAll('{traceId}', traceId) };
+    }),
+    getRoute('workflows/repeats', async (request) => {
+      const record = await requireWorkflowRecord(workflowHandleOf(operations, request));
+      const warning = await describeRepeats(operations.clientFor(record.name), record, { kind: 'fork' });
+      return { warning: warning && previewText(warning, operations.redactRuleFor(record.name)) };
     }),
   ];
 }
@@ -171,6 +194,8 @@ function parseWorkflowSearch({ params, text, optionalText, optionalNumber }: Rou
     name: optionalText('name'),
     status: optionalText('status') as WorkflowStatus | undefined,
     attributes: Object.fromEntries(attributes),
+    createdFromMs: optionalNumber('sinceMs'),
+    createdBeforeMs: optionalNumber('untilMs'),
     after: createdMs === undefined ? undefined : { createdMs, name: text('afterName'), id: text('afterId') },
     limit: PAGE_SIZE,
   };

@@ -41,6 +41,7 @@ const STALL_TITLES: Readonly<Record<StallHealth['kind'], string>> = {
   storage: 'A store is failing',
   paused: 'A subscription is paused',
   'slow-call': 'A call is not returning',
+  workflow: 'Workflows are not making progress',
   'missing-release': 'Workflows wait for another release',
 };
 

@@ -24,7 +24,7 @@ export type WorkflowAction =
   /** Resumes a stuck workflow, unless `from` is set. */
   | { readonly kind: 'retry'; readonly from?: string | number | undefined }
   | { readonly kind: 'fork'; readonly id: string; readonly from?: string | number | undefined }
-  | { readonly kind: 'cancel' | 'terminate' | 'delete' };
+  | { readonly kind: 'cancel' | 'terminate' | 'delete' | 'pause' | 'resume' | 'retry-now' };
 
 /** A workflow as the operator saw it. The action is rejected if one of the optional fields has changed since. */
 export interface WorkflowTarget extends WorkflowKey {
@@ -73,6 +73,12 @@ export async function performAction(
         { name: record.name, id: record.id },
         'is blocked, so its cancellation takes effect only when you deploy corrected code; terminate it to end it now, without compensations',
       );
+    case 'pause':
+      return client.pause(target.name, target.id).then(done('pause requested'));
+    case 'resume':
+      return handle.resume().then(done('resumed'));
+    case 'retry-now':
+      return client.retryNow(target.name, target.id).then(done('waiting steps are due now'));
     case 'terminate':
       return handle.terminate().then(done('termination requested'));
     case 'delete':
@@ -105,7 +111,7 @@ export function checkActionApplies(
 ): void {
   const key = { name, id };
   // The client buffers or ignores an event for an ended workflow.
-  if (hasEnded(status) && ['signal', 'cancel', 'terminate'].includes(kind))
+  if (hasEnded(status) && ['signal', 'cancel', 'terminate', 'pause', 'resume', 'retry-now'].includes(kind))
     throw wrongStateError(key, `has already ended (${status})`);
   // If two operators resume a workflow, the second one must not retry it because it has ended since.
   if (status !== (target.status ?? status)) throw wrongStateError(key, `is now ${status}; review it and try again`);
@@ -128,6 +134,21 @@ export async function requireRecordOrOutline(
   const record = await client.describeOrOutline(name, id);
   if (record === undefined) throw workflowNotFoundError({ name, id });
   return record;
+}
+
+/** Warns of the work that a retry or fork would do twice. */
+export async function describeRepeats(
+  client: WorkflowClient,
+  { name, id, status }: Pick<WorkflowRecord, 'name' | 'id' | 'status'>,
+  action: Pick<Extract<WorkflowAction, { kind: 'retry' | 'fork' }>, 'kind' | 'from'>,
+): Promise<string | undefined> {
+  if (action.kind === 'retry' && !hasEnded(status)) return undefined;
+  const repeats = await client.previewRetry(name, id, { from: action.from });
+  const warnings = [
+    repeats.length > 0 && `Finished work that may run again (${repeats.length}): ${[...new Set(repeats)].join(', ')}.`,
+    !hasEnded(status) && 'The original has not ended, so both workflows will run the remaining steps.',
+  ];
+  return warnings.filter(Boolean).join(' ') || undefined;
 }
 
 /** Whether the `retry` action accepts the status. */

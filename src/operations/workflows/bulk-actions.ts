@@ -9,12 +9,20 @@ import {
   type WorkflowStatus,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { describeKey } from '../../workflow/define/workflow-errors.js';
+import { describeKey, wrongStateError } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
-import { canRetry, checkActionApplies, performAction, requireWorkflowRecord, type WorkflowTarget } from './actions.js';
+import {
+  canRetry,
+  describeRepeats,
+  checkActionApplies,
+  performAction,
+  requireWorkflowRecord,
+  type WorkflowTarget,
+} from './actions.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
+import { describeWaitingRetry, isHandledByParent } from './bulk-eligibility.js';
 
-export const BULK_ACTIONS = ['retry', 'cancel'] as const;
+export const BULK_ACTIONS = ['retry', 'cancel', 'retry-now'] as const;
 export type BulkAction = (typeof BULK_ACTIONS)[number];
 
 export const MAX_SELECTED_WORKFLOWS = 1_000;
@@ -25,6 +33,8 @@ const MAX_ERROR_DETAIL_LENGTH = 200;
 export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs'> {
   /** The redacted start of its error. */
   readonly detail: string | undefined;
+  /** The finished work that a retry may do again. */
+  readonly repeats?: string | undefined;
 }
 
 type Candidate = SelectedWorkflow & Pick<WorkflowRecord, 'parent'>;
@@ -58,10 +68,9 @@ export async function selectWorkflows(
   for (const status of eligibleStatusesFor(action, filter.status))
     for (let after: WorkflowRecord | undefined, hasMore = true; hasMore && found.size <= MAX_SELECTED_WORKFLOWS;) {
       const page = await operations.search({ ...filter, status, after, limit: PAGE_SIZE });
-      for (const { name, id, createdMs, error, parent } of page.records) {
-        const detail =
-          error && redactText(error.message, operations.redactRuleFor(name)).slice(0, MAX_ERROR_DETAIL_LENGTH);
-        found.set(workflowKeyString({ name, id }), { name, id, status, createdMs, detail, parent });
+      for (const record of page.records) {
+        const candidate = await toCandidate(operations, action, record);
+        if (candidate !== undefined) found.set(workflowKeyString(record), candidate);
       }
       [after, hasMore] = [page.records.at(-1), page.hasMore];
     }
@@ -69,6 +78,33 @@ export async function selectWorkflows(
   return {
     workflows: await withoutRetriedChildren(operations, selected),
     hasMore: found.size > MAX_SELECTED_WORKFLOWS,
+  };
+}
+
+/** Leaves out a workflow that already has the request, so that a repeated action reaches the others. */
+async function toCandidate(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  record: WorkflowRecord,
+): Promise<Candidate | undefined> {
+  const { name, id, status, createdMs, error, parent } = record;
+  const shown = (text: string | undefined): string | undefined =>
+    text && redactText(text, operations.redactRuleFor(name)).slice(0, MAX_ERROR_DETAIL_LENGTH);
+  const unlessUnreadable = (cause: unknown): undefined => void skipReasonOf(record, cause);
+  const candidate = { name, id, status, createdMs, parent, detail: shown(error?.message) };
+  if (action === 'retry-now') {
+    const detail = shown(await describeWaitingRetry(operations, record).catch(unlessUnreadable));
+    return detail === undefined ? undefined : { ...candidate, detail };
+  }
+  if (!hasEnded(status))
+    return (await operations.hasPendingEvent(record, action === 'cancel' ? 'cancel' : 'resume'))
+      ? undefined
+      : candidate;
+  return {
+    ...candidate,
+    repeats: shown(
+      await describeRepeats(operations.clientFor(name), record, { kind: 'retry' }).catch(unlessUnreadable),
+    ),
   };
 }
 
@@ -107,7 +143,11 @@ async function withoutRetriedChildren(
     if (link !== undefined && parent !== undefined && hasEnded(parent.status) && hasEnded(workflow.status)) {
       const independent = independentByParent.get(parent) ?? (await independentChildrenOf(operations, parent));
       independentByParent.set(parent, independent);
-      if (link.run >= independent.beforeRun && !independent.detachedKeys.includes(key)) continue;
+      // A handled child stays in the selection, so that the action reports it.
+      const isHandled = await isHandledByParent(operations, { ...workflow, parent: link }).catch(
+        (error: unknown) => void skipReasonOf(link, error),
+      );
+      if (link.run >= independent.beforeRun && !independent.detachedKeys.includes(key) && !isHandled) continue;
     }
     workflows.push(workflow);
   }
@@ -158,7 +198,10 @@ export async function performBulkAction(
     // A cancellation applies whether the workflow is running, blocked or stuck by now.
     const target = { name, id, createdMs, status: action === 'retry' ? status : undefined };
     try {
-      await performAction(operations.clientFor(name), target, { kind: action });
+      await performAction(operations.clientFor(name), target, { kind: action }, async (record) => {
+        if (await isHandledByParent(operations, record))
+          throw wrongStateError({ name, id }, 'is not retried, because its parent has handled the failure');
+      });
     } catch (error) {
       skipped.push({ name, id, reason: skipReasonOf({ name, id }, error) });
     }

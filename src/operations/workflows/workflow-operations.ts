@@ -12,8 +12,13 @@ import {
   type RuntimeClientRegistration,
   type WorkflowClient,
 } from '../../workflow/client/workflow-client.js';
+import { TYPE_PAUSE_RECORD_NAME } from '../../workflow/base/pauses.js';
+import { withoutCodec } from '../../workflow/events/stored-records.js';
 
-export interface WorkflowSearch extends Pick<WorkflowFilter, 'name' | 'status' | 'attributes' | 'after' | 'limit'> {
+export interface WorkflowSearch extends Pick<
+  WorkflowFilter,
+  'name' | 'status' | 'attributes' | 'createdFromMs' | 'createdBeforeMs' | 'after' | 'limit'
+> {
   /** A whole id. */
   readonly id?: string | undefined;
 }
@@ -98,6 +103,22 @@ export class WorkflowOperations {
     return { records: found.slice(0, limit), hasMore: found.length > limit, order };
   }
 
+  async isTypePaused(name: string): Promise<boolean> {
+    const key = { name: TYPE_PAUSE_RECORD_NAME, id: name };
+    return (
+      (await this.#registrationOf(name).host.storeOnce('reading a pause', (store) => withoutCodec(store).get(key))) !==
+      undefined
+    );
+  }
+
+  /** Whether a workflow has a request that no worker has read yet. */
+  async hasPendingEvent({ name, id }: WorkflowRecord, kind: 'cancel' | 'resume'): Promise<boolean> {
+    const inbox = await this.#registrationOf(name).host.storeOnce('reading workflow events', (store) =>
+      withoutCodec(store).inbox({ name, id }, 0),
+    );
+    return inbox.some((event) => event.kind === kind);
+  }
+
   async listProblemGroups(): Promise<readonly ProblemWorkflowGroup[]> {
     const groups: ProblemWorkflowGroup[] = [];
     for (const status of ['stuck', 'blocked', 'failed'] as const) {
@@ -168,7 +189,10 @@ export class WorkflowOperations {
     // The sort is stable, so equal times stay in the store's order: by name, then by id.
     for (const name of order === 'newest' ? names.toReversed() : names) {
       const edgeMs = found[limit - 1]?.createdMs;
-      const range = order === 'newest' ? { createdFromMs: edgeMs } : { createdBeforeMs: edgeMs };
+      const range =
+        order === 'newest'
+          ? { createdFromMs: edgeMs ?? filter.createdFromMs }
+          : { createdBeforeMs: edgeMs ?? filter.createdBeforeMs };
       const records = await this.clientFor(name).list({ ...filter, ...range, name });
       found = sortByCreationTime([...found, ...records], order).slice(0, limit);
     }

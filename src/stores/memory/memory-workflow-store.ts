@@ -270,6 +270,10 @@ class MemoryWorkflowStore implements WorkflowStore {
     for (const id of forgetsEventIds) stored.seenEventIds.delete(id);
     for (const event of inbox)
       this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq, atMs: record.runStartedMs });
+    for (const { event, untilMs } of this.#bufferedSignals.get(workflowKeyToString(record))?.events ?? [])
+      if (untilMs > record.runStartedMs && !stored.seenEventIds.has(event.eventId))
+        this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq });
+    this.#bufferedSignals.delete(workflowKeyToString(record));
     stored.writeVersion += 1;
     stored.lastWrite = undefined;
     this.#workflows.set(workflowKeyToString(record), stored);

@@ -36,7 +36,7 @@ import { readServerTimeMs } from './database-inspection.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import { BEGIN_SHORT_TRANSACTION_SQL } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
-import { deleteStatement, restoreStatement } from './workflow-admin-statements.js';
+import { deleteStatement, restoreStatement, takeEarlySignalsStatement } from './workflow-admin-statements.js';
 import {
   buildAcquireLeaseCall,
   buildAppendEventCall,
@@ -292,7 +292,14 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async restore(workflow: RestoredWorkflow): Promise<boolean> {
-    return (await this.#query('restoring a workflow', restoreStatement(this.#schema, workflow))).length > 0;
+    const { record, replacesSeed } = workflow;
+    const statement = restoreStatement(this.#schema, workflow);
+    if (replacesSeed !== undefined) return (await this.#query('restoring a workflow', statement)).length > 0;
+    return this.#withAdvisoryLock('forking a workflow', toWorkflowIndexKey(record), async (client) => {
+      if ((await queryRows(client, statement)).length === 0) return false;
+      await queryRows(client, takeEarlySignalsStatement(this.#schema, record, record.runStartedMs));
+      return true;
+    });
   }
 
   async delete(key: WorkflowKey): Promise<boolean> {

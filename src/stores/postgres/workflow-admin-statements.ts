@@ -62,6 +62,17 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow): St
   return { text, values };
 }
 
+/** Moves the signals that were buffered for a new fork to the end of its inbox. Requires the lock of the key. */
+export function takeEarlySignalsStatement(schema: string, key: WorkflowKey, nowMs: number): Statement {
+  const table = `${quoteIdentifier(schema)}.workflow`;
+  const text = `WITH early AS (DELETE FROM ${table}_signal WHERE key = $1 RETURNING *),
+    added AS (INSERT INTO ${table}_event (workflow, seq, event_id, event)
+      SELECT w.number, w.last_event + row_number() OVER (ORDER BY early.seq), early.event_id, early.event
+      FROM early JOIN ${table} w USING (key) WHERE early.until_ms > $2::double precision ON CONFLICT DO NOTHING RETURNING seq)
+    UPDATE ${table} SET last_event = coalesce((SELECT max(seq) FROM added), last_event) WHERE key = $1`;
+  return { text, values: [toWorkflowIndexKey(key), nowMs] };
+}
+
 export function deleteStatement(schema: string, key: WorkflowKey): Statement {
   const table = `${quoteIdentifier(schema)}.workflow`;
   const text = `WITH target AS (DELETE FROM ${table} WHERE key = $1 AND ended_ms IS NOT NULL RETURNING number),

@@ -23,6 +23,8 @@ import type { ProgressFeed } from './progress-feed.js';
 import type { AroundStep } from './step-plugins.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
 import type { TimerTimes } from '../events/marker-event.js';
+import type { PausedTypes } from './pauses.js';
+import type { TroubleMonitor } from './trouble-monitor.js';
 
 export interface PublishOutage {
   readonly fromMs: number;
@@ -50,6 +52,8 @@ export interface ActivationDependencies extends ExecutionDependencies {
   readonly skippedRecords: SkippedRecords;
   readonly historyLimits: HistoryLimits;
   readonly stepSlots: StepSlots;
+  readonly pausedTypes: PausedTypes;
+  readonly trouble: TroubleMonitor;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutboxRowBuilderOptions;

@@ -17,6 +17,7 @@ import { withEventIdsOf } from '../events/event-ids.js';
 import { permitsIdReuse } from '../events/start-requests.js';
 import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../replay/run-origin.js';
 import { awaitChildren } from './unfinished-children.js';
+import { findRepeatedWork } from '../replay/repeated-work.js';
 
 export interface RetryWorkflowOptions {
   /**
@@ -34,6 +35,15 @@ export interface ForkOptions extends RetryWorkflowOptions {
   readonly id: string;
 }
 
+/** A fork of an unfinished workflow would run its remaining steps twice. */
+const ALTERNATIVE_TO_RETRY = {
+  completed: 'fork it instead',
+  stuck: 'resume it instead',
+  blocked: 'deploy corrected code, or terminate it first',
+  running: 'use retryNow() or "pulsework workflows run-retries" for a step that waits for its next attempt',
+} as const;
+const MAX_LOGGED_REPEATS = 20;
+
 const RETRY_OPTIONS = {
   from: option.satisfying('the name or number of a step', (from) => typeof from === 'string' || Number.isInteger(from)),
   version: option.positiveInteger(),
@@ -49,10 +59,9 @@ export async function retryWorkflow(host: ClientHost, key: WorkflowKey, options:
   const source = await readWorkflow(host, key);
   const { status } = source.record;
   if (!hasEnded(status) || status === 'completed') {
-    const remedy = status === 'stuck' ? 'resume' : 'fork';
     throw wrongStateError(
       key,
-      `is ${status}; only a failed, cancelled or terminated workflow can be retried, so ${remedy} it instead`,
+      `is ${status}; only a failed, cancelled or terminated workflow can be retried, so ${ALTERNATIVE_TO_RETRY[status]}`,
     );
   }
   await awaitChildren(host, source);
@@ -124,6 +133,14 @@ async function storeRerunWorkflow(
   if (isStored === undefined) throw unsupportedByStoreError(host.storeName, 'retry and fork', 'restore');
   if (!isStored) return false;
   const { name, id, run, version, runStartedMs } = workflow.record;
+  const repeats = findRepeatedWork(source, from);
+  if (repeats.length > 0)
+    host.logger[from === undefined ? 'warn' : 'info']('workflow may repeat finished work, with new idempotency keys', {
+      workflow: name,
+      id,
+      repeats: repeats.slice(0, MAX_LOGGED_REPEATS),
+      count: repeats.length,
+    });
   host.feed.emit({ workflow: name, id, run, atMs: runStartedMs, kind: 'started', version });
   host.dispatch({ name, id }, false);
   return true;

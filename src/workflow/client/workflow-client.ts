@@ -76,6 +76,8 @@ import {
   unsupportedByStoreError,
   wrongStateError,
 } from '../define/workflow-errors.js';
+import { pauseType, resumeType, sendOperatorSignal } from './operator-controls.js';
+import { findRepeatedWork } from '../replay/repeated-work.js';
 
 export interface StartOptions<In = unknown> {
   /** A business id, such as an order id. Only one workflow can exist for each name and id. */
@@ -372,7 +374,7 @@ export class WorkflowClient {
 
   /**
    * Runs a failed, cancelled or terminated workflow again under its id. Failed and compensated steps run again, with
-   * new idempotency keys. All other results are kept.
+   * new idempotency keys. So does the work that followed from the failure; see `previewRetry`.
    * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE for any other status
    */
   async retry(workflow: WorkflowReference, id: string, options: RetryWorkflowOptions = {}): Promise<void> {
@@ -479,7 +481,38 @@ export class WorkflowClient {
     return this.#sendControlEvent(this.#sender, validateWorkflowKey(this.#host, workflow, id), 'terminate');
   }
 
-  /** Resumes a `stuck` workflow after you fix the cause. Resets the failed compensation's retry limit. */
+  /** Holds a workflow until `resume`. Running steps finish, and events are kept. @throws WorkflowError if it is missing or has ended */
+  async pause(workflow: WorkflowReference, id: string): Promise<void> {
+    const key = validateWorkflowKey(this.#host, workflow, id);
+    await this.#catchUpWithEarlierCalls(key);
+    return sendOperatorSignal(this.#host, key, 'pause');
+  }
+
+  /** Pauses all workflows of a type, including later ones. Workers obey within one scan interval. */
+  async pauseType(workflow: WorkflowReference): Promise<void> {
+    return pauseType(this.#host, validateWorkflowKey(this.#host, workflow, 'all').name);
+  }
+
+  /** Ends `pauseType`. A workflow that was paused on its own stays paused. */
+  async resumeType(workflow: WorkflowReference): Promise<void> {
+    return resumeType(this.#host, validateWorkflowKey(this.#host, workflow, 'all').name);
+  }
+
+  /** Runs the steps that wait for their next attempt now. @throws WorkflowError if the workflow is missing or has ended */
+  async retryNow(workflow: WorkflowReference, id: string): Promise<void> {
+    return sendOperatorSignal(this.#host, validateWorkflowKey(this.#host, workflow, id), 'retry-now');
+  }
+
+  /** Names the finished work that `retry` or `fork` may do again, although it was not undone. */
+  async previewRetry(
+    workflow: WorkflowReference,
+    id: string,
+    { from }: RetryWorkflowOptions = {},
+  ): Promise<readonly string[]> {
+    return findRepeatedWork(await this.history(workflow, id), from);
+  }
+
+  /** Continues a paused or `stuck` workflow. Resets the attempts of the step or compensation that holds it. */
   async resume(workflow: WorkflowReference, id: string): Promise<void> {
     return this.#sendControlEvent(this.#sender, validateWorkflowKey(this.#host, workflow, id), 'resume');
   }

@@ -69,6 +69,8 @@ export interface WorkflowOptions<
    * @default 'never'
    */
   readonly idReuse?: IdReusePolicy | undefined;
+  /** With `hold`, a step that has used up its attempts makes the workflow `stuck` until `resume`. @default 'fail' */
+  readonly onStepExhausted?: 'fail' | 'hold' | undefined;
   /** Schema for the method's return value. @default unchecked */
   readonly result?: R | undefined;
   /** Payload schemas by signal name. Other signals are rejected. @default any name, unchecked */

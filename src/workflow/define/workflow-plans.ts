@@ -51,6 +51,7 @@ const WORKFLOW_OPTION_RULES = {
   limits: option.custom((check, _, value) => checkLimits(value, check)),
   timeoutMs: option.custom((check, name, value) => check.durationMs(name, value, { minMs: 1 })),
   graceMs: option.checkedSeparately(),
+  onStepExhausted: option.oneOf(['fail', 'hold']),
   idReuse: option.oneOf(['never', 'after-failure', 'after-end']),
   result: option.satisfying(STANDARD_SCHEMA_DESCRIPTION, isSchema),
   signals: option.custom((check, name, value) => checkSchemas(name, value, check)),

@@ -13,6 +13,9 @@ export const LIMITER_PERMIT_SIGNAL_NAME = 'pulsework/permit';
 /** A store buffers only signals for a workflow that has not started. */
 export const EARLY_CANCEL_SIGNAL_NAME = 'pulsework/cancel';
 
+/** The commands of an operator. Older workers leave them unread. */
+export const OPERATOR_SIGNAL_NAMES = { pause: 'pulsework/pause', 'retry-now': 'pulsework/retry-now' } as const;
+
 export interface PermitGrant {
   readonly limiter: string;
   /** The limiter has a rate, and needs a `begun` command. */
@@ -32,7 +35,7 @@ export type InboxItem =
   | StartItem
   /** The event was meant for a run that was replaced just before it was stored. */
   | { readonly kind: 'misaddressed'; readonly eventId: string }
-  | { readonly kind: 'cancel' | 'terminate' | 'resume' };
+  | { readonly kind: 'cancel' | 'terminate' | 'resume' | keyof typeof OPERATOR_SIGNAL_NAMES };
 
 export function decodeEvent(event: WorkflowEvent): InboxItem {
   const { kind, eventId, name = '', payload } = event;
@@ -41,6 +44,8 @@ export function decodeEvent(event: WorkflowEvent): InboxItem {
       const update = updateNameOf(event);
       if (update !== undefined) return { kind: 'update', id: eventId, name: update, value: payload };
       if (name === EARLY_CANCEL_SIGNAL_NAME) return { kind: 'cancel' };
+      if (name === OPERATOR_SIGNAL_NAMES.pause) return { kind: 'pause' };
+      if (name === OPERATOR_SIGNAL_NAMES['retry-now']) return { kind: 'retry-now' };
       if (name === LIMITER_PERMIT_SIGNAL_NAME) return { ...(payload as PermitGrant), kind: 'permit' };
       // The ids of callers' signals contain a slash, so a caller cannot send answers.
       if (name === CARRIED_ANSWERS_SIGNAL_NAME && !eventId.includes('/'))

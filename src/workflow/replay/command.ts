@@ -10,6 +10,9 @@ import type { JournalFormat } from './journal-format.js';
 /** What the commands of one run share. */
 export interface CommandContext extends Pick<JournalFormat, 'has'> {
   readonly record: { readonly seed: string };
+  readonly workflow: { readonly options: { readonly onStepExhausted?: 'fail' | 'hold' | undefined } };
+  /** False once the run is ending. */
+  readonly acceptsUpdates: boolean;
   /** Applied to errors before they are recorded. */
   readonly redact: Redact | undefined;
 }

@@ -49,7 +49,12 @@ function pointOfError({ record, journal }: Run): FailurePoint {
     .filter((entry) => commands[entry.at]?.command !== 'compensate' && !wasCancelledByScope(entry));
   const causes = journal.find((entry) => entry.kind === 'ended')?.causes ?? findQuotedFailures(record.error, journal);
   const last = results.findLast(({ at }) => causes.includes(at)) ?? results.at(-1);
-  if (record.status !== 'failed' || last === undefined) return { index: Infinity, startIndex: Infinity, causes: [] };
+  // A run that was stuck in its compensations had already failed.
+  const wasCompensating =
+    !journal.some(({ kind }) => kind === 'cancelled') &&
+    commands.some(({ command, isScoped }) => command === 'compensate' && isScoped !== true);
+  if ((record.status !== 'failed' && !wasCompensating) || last === undefined)
+    return { index: Infinity, startIndex: Infinity, causes: [] };
   const startIndex = journal.findIndex((entry) => entry === commands[last.at]);
   return { index: journal.indexOf(last), startIndex, causes: [...causes, last.at] };
 }

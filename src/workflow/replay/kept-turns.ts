@@ -186,6 +186,7 @@ export class KeptTurns implements EarlierRun {
     const doubt = index < 0 ? this.#doubtAbout(earlier, others) : undefined;
     if (doubt !== undefined) return this.#blockOnDoubt(doubt, command);
     command.place = earlier.place;
+    if (command instanceof StepCommand && index >= 0) command.keptProgress = earlier.progress;
     this.#commandByPlace.set(earlier.place, command);
     if (index >= 0) this.#expected.splice(index, 1);
     else this.#rejoinAt(earlier.place);

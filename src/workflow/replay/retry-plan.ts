@@ -52,13 +52,51 @@ export function planRetry(run: Run, from: string | number | undefined): RetryPla
   const turns = withoutCompensatedResults([...kept.values()], journal, placeOf);
   const firstRerun = turns.findIndex(isRerun);
   const running = new Set(commandsRunningAt(journal, point.index).map(placeOf));
+  const keepsProgress =
+    from === undefined && firstRerun < 0 && !commands.some(({ command }) => command === 'compensate');
   return {
-    turns: markTurns(turns, { retried, rerunByFrom, running }),
+    turns: markTurns(keepsProgress ? withStepProgress(turns, journal, placeOf) : turns, {
+      retried,
+      rerunByFrom,
+      running,
+    }),
     certain: firstRerun < 0 ? certain : Math.min(certain, firstRerun),
     answers: [...answers.values()]
       .filter(({ answer }) => keepsAnswer(answer, received, kept, from))
       .map(({ answer }) => answer),
   };
+}
+
+function withStepProgress(
+  turns: readonly KeptTurn[],
+  journal: Run['journal'],
+  placeOf: (command: CommandEntry) => number,
+): readonly KeptTurn[] {
+  const progressByAt = new Map(
+    journal.flatMap((entry) => (entry.kind === 'failed' ? [[entry.at, entry.progress] as const] : [])),
+  );
+  const progressByPlace = new Map(
+    journal.filter(isCommandEntry).map((command) => [placeOf(command), progressByAt.get(command.at)]),
+  );
+  const withProgress = (command: EarlierCommand): EarlierCommand => {
+    const progress = progressByPlace.get(command.place);
+    return progress === undefined ? command : { ...command, progress };
+  };
+  return turns.map((turn) => ({ ...turn, commands: turn.commands.map(withProgress) }));
+}
+
+/**
+ * The names that a turn's branch requests for the second time. Such a loop may take its items from a queue that it shares
+ * with other branches. Without this turn, their later requests of that name would be for other items.
+ */
+function loopedNames(turn: KeptTurn, issuerByPlace: ReadonlyMap<number | undefined, KeptTurn>): readonly string[] {
+  return turn.commands
+    .map(({ name }) => name)
+    .filter((name) => {
+      let earlier: KeptTurn | undefined = turn;
+      while (earlier !== undefined && earlier.name !== name) earlier = issuerByPlace.get(earlier.place);
+      return earlier !== undefined;
+    });
 }
 
 /** A result can be kept only if a kept turn has issued its command. */
@@ -97,11 +135,17 @@ function selectReceived(
 ): number {
   let failureIndex = point.index;
   let certain = Infinity;
+  const issuerByPlace = new Map(
+    received.flatMap(({ turn }) => turn.commands.map(({ place }) => [place, turn] as const)),
+  );
+  const doubtfulNames = new Set<string>();
   for (const each of received) {
-    const { turn, index } = each;
+    const { index } = each;
+    const turn = { ...each.turn, commands: each.turn.commands.filter(({ name }) => !doubtfulNames.has(name)) };
     const isIssued = selection.isReachable(turn);
     const isKept =
       turn.message === undefined ? isIssued && keepsResult(each, point) : keepsMessage(each, isIssued, point, answers);
+    for (const name of isKept ? [] : loopedNames(turn, issuerByPlace)) doubtfulNames.add(name);
     if (!isKept || index > failureIndex) certain = Math.min(certain, selection.kept.size);
     if (isKept) selection.keep(index > failureIndex ? { ...turn, isAfterFailure: true } : turn);
     else if (turn.place !== undefined && isIssued) {

@@ -70,7 +70,10 @@ export function unreadSignals({ journal, inbox }: SourceRun): readonly UnreadSig
 export function buildForkedWorkflow(source: SourceRun, next: NextRunOptions): RestoredWorkflow {
   const plan = planRetry(source, next.from);
   const journal = buildFirstEntries(source, { ...plan, turns: toTurnsOfFork(plan.turns, source.record) }, next);
-  return { record: { ...buildNextRunRecord(source, next), ...next.recordOverrides }, journal };
+  const inbox = (next.from === undefined ? unreadSignals(source) : []).map(
+    ({ start: _start, seq: _seq, ...signal }) => signal,
+  );
+  return { record: { ...buildNextRunRecord(source, next), ...next.recordOverrides }, journal, inbox };
 }
 
 /** A fork starts its own children, and draws its own random values wherever no kept work has used them. */

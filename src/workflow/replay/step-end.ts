@@ -116,7 +116,7 @@ export function attemptFailedEntry(
 ): JournalEntry {
   const failures = command.failures + 1;
   const { policy } = command.step;
-  if (failures >= policy.maxDeliveries) return permanentFailureEntry(command, error, nowMs);
+  if (failures >= policy.maxDeliveries) return exhaustedStepEntry(command, error, nowMs);
   let waitMs = delayMs;
   try {
     waitMs ??= redeliveryDelayMs({ ...policy, backoff }, failures, random);
@@ -126,6 +126,16 @@ export function attemptFailedEntry(
   const { at, attempts: attempt } = command;
   const next = { nextMs: nowMs + waitMs, error: toJournalError(toError(error), command.context.redact) };
   return { kind: 'attempt-failed', at, attempt, atMs: nowMs, spent: true, ...next };
+}
+
+/** A step holds the run only while the code still waits for its result. */
+function exhaustedStepEntry(command: StepCommand, error: unknown, atMs: number): JournalEntry {
+  const { context, isCancelled, stopReason } = command;
+  const entry = permanentFailureEntry(command, error, atMs);
+  const isAwaited = context.acceptsUpdates && !isCancelled && stopReason === undefined;
+  return entry.kind === 'failed' && isAwaited && context.workflow.options.onStepExhausted === 'hold'
+    ? { ...entry, kind: 'stuck' }
+    : entry;
 }
 
 /** Schedules a retry that does not count as an attempt, because the step was not at fault. */

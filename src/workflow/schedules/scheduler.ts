@@ -22,13 +22,14 @@ import {
   type ScheduleCommand,
   type ScheduleState,
 } from './schedule-state.js';
+import type { TroubleMonitor } from '../base/trouble-monitor.js';
 
 /** `running` is listed twice, so that a workflow that is resumed between two queries is not missed. */
 const UNFINISHED_STATUSES_TO_LIST = ['running', 'blocked', 'stuck', 'running'] as const;
 /** Further workflows are found once these have ended. */
 const MAX_LISTED_WORKFLOWS = 100;
 
-type Dependencies = IntakeDependencies & { readonly leaseMs: number };
+type Dependencies = IntakeDependencies & { readonly leaseMs: number; readonly trouble: TroubleMonitor };
 
 export function createScheduleController(
   key: WorkflowKey,
@@ -113,12 +114,13 @@ class Scheduler {
   #applyCatchUpPolicy(state: ScheduleState, nowMs: number): ScheduleState {
     // A takeover after a crash delays ticks by a lease, which must not count as missing them.
     const nextMs = firstTickAfterCatchUp(state, nowMs - Math.max(minutes(1), 2 * this.#deps.leaseMs), nowMs);
-    if (nextMs !== state.nextMs)
-      this.#deps.logger.warn('schedule skipped missed ticks; set catchUp to "all" to run them', {
-        ...this.#logFields,
-        fromMs: state.nextMs,
-        beforeMs: nextMs,
-      });
+    if (nextMs === state.nextMs) return state;
+    this.#deps.trouble.onTicksMissed(this.#workflowName, this.#scheduleId);
+    this.#deps.logger.warn('schedule skipped missed ticks; set catchUp to "all" to run them', {
+      ...this.#logFields,
+      fromMs: state.nextMs,
+      beforeMs: nextMs,
+    });
     return { ...state, nextMs };
   }
 

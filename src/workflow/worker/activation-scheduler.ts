@@ -66,6 +66,10 @@ export class ActivationScheduler {
     void this.#runDispatchLoop();
   }
 
+  get isBusy(): boolean {
+    return this.#activeTasks.size > 0;
+  }
+
   start(): void {
     void this.#scanForDueWorkflows();
   }

@@ -8,13 +8,14 @@ import { SCHEDULE_RECORD_PREFIX, isScheduleDeleted } from '../schedules/schedule
 import { createScheduleController } from '../schedules/scheduler.js';
 import type { IntakeDependencies } from '../intake/event-intake.js';
 import { ControllerActivation, type ControllerDependencies } from './controller-activation.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
 type AnyControllerActivation = Pick<ControllerActivation<never, never>, keyof ControllerActivation<never, never>>;
 
 /** Returns undefined if the key belongs to a workflow. */
 export function createControllerActivation(
   key: WorkflowKey,
-  deps: ControllerDependencies & IntakeDependencies,
+  deps: ControllerDependencies & IntakeDependencies & Pick<ActivationDependencies, 'trouble'>,
 ): AnyControllerActivation | undefined {
   if (key.name.startsWith(TRIGGER_RECORD_PREFIX))
     return new ControllerActivation(key, deps, createTriggerController(key, deps), () => false);

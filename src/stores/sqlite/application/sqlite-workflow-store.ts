@@ -240,6 +240,8 @@ export class SqliteWorkflowStore implements WorkflowStore {
       const number = row?.number ?? statements.insert(record, wakeMs);
       statements.addJournalEntries(number, journal);
       for (const event of inbox) statements.addEvent(number, { ...event, atMs: wakeMs });
+      for (const event of statements.takeBufferedSignals(record, wakeMs))
+        if (!statements.hasEvent(number, event.eventId)) statements.addEvent(number, event);
       return true;
     });
   }

@@ -49,6 +49,8 @@ export class StepCommand extends Command {
   late: { readonly value?: unknown } | undefined;
   /** An outage has moved the timeout of the current attempt, which happens only once. */
   isTimeoutExtended = false;
+  /** In a retry, the progress that the step had made when it failed. */
+  keptProgress: unknown;
   readonly #work: StepWork;
   #attempts = 0;
   #lastFailureMs = 0;
@@ -206,6 +208,11 @@ export class StepCommand extends Command {
 
   onStuck(error: JournalError): void {
     this.attempt = { kind: 'stuck', error };
+  }
+
+  /** Needs no journal entry, because a replay does not check when an attempt started. */
+  endBackoff(nowMs: number): void {
+    if (this.attempt.kind === 'backing-off') this.attempt = { ...this.attempt, nextMs: nowMs };
   }
 
   onResumed(): void {

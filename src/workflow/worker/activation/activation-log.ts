@@ -13,6 +13,7 @@ import { IGNORED_PATCH_WARNING } from '../../replay/patches.js';
 import type { RunEnding } from '../../replay/run-state.js';
 import { LATE_REPLY_WARNING } from '../../intake/append-event.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
+import { toError } from '../../../core/base/errors.js';
 
 const MAX_LOGGED_SIGNALS = 20;
 /** Per definition. */
@@ -39,7 +40,7 @@ export class ActivationLog {
     const level = entry.kind === 'attempt-failed' ? 'warn' : 'error';
     const what =
       entry.kind === 'stuck'
-        ? 'workflow is stuck: a compensation failed permanently; fix the cause, then call resume()'
+        ? `workflow is stuck: ${command.kind === 'step' ? 'a step has used up its attempts' : 'a compensation failed permanently'}; fix the cause, then call resume()`
         : 'workflow step failed';
     const { at, attempts: attempt } = command;
     this.#write(level, what, { step: describeCommand(command), at, attempt, reason: entry.error.message });
@@ -73,6 +74,11 @@ export class ActivationLog {
       reportedPatchesByWorkflow.set(workflow, reported.add(patch));
       this.#write('warn', IGNORED_PATCH_WARNING, { patch });
     }
+  }
+
+  /** The failure of a step or a child has an error line of its own. */
+  logFailedRun(error: unknown): void {
+    this.#write(isOperationFailure(error) ? 'info' : 'error', 'workflow failed', { error: toError(error) });
   }
 
   logRejectedStep(name: string): void {

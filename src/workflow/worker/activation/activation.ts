@@ -55,6 +55,7 @@ import {
 } from '../commands/workflow-timeout.js';
 import { planEndOfBlockedRun } from './blocked-run.js';
 import { inputBeforeStart, takeNextInput } from './next-input.js';
+import { isParkedByPause, pausedStatus } from '../../base/pauses.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const UNKNOWN_VERSION_RETRY_MS = minutes(1);
@@ -74,6 +75,8 @@ type ActivationPhase =
   /** Restarts the steps that the previous activation left in doubt. */
   | { readonly kind: 'recovering' }
   | { readonly kind: 'running' }
+  /** Records the results of running steps without advancing the code, and then releases the workflow. */
+  | { readonly kind: 'pausing' }
   /** Releases a workflow that cannot run on this worker for now. */
   | { readonly kind: 'parking'; readonly change: WorkflowChange; readonly wakeMs: number }
   | { readonly kind: 'ending'; readonly end: WorkflowEndWrite; readonly rejectedWriteCount: number }
@@ -133,6 +136,8 @@ export class Activation {
    * @throws store errors, including WORKFLOW_LEASE_LOST; a later activation resumes the work
    */
   async run(terminates: boolean): Promise<number | undefined> {
+    const pauses = terminates ? undefined : this.#deps.pausedTypes.refresh(this.key.name);
+    if (pauses !== undefined) await pauses;
     const cached = this.#deps.executions.take(this.key);
     const acquired = await this.#lease.acquire(cached?.known, terminates);
     if (acquired === undefined) return undefined;
@@ -243,12 +248,16 @@ export class Activation {
   }
 
   #runPhase(phase: Exclude<ActivationPhase, { kind: 'released' }>): Promise<ActivationPhase> {
+    const isPaused = this.#inbox.isPaused || this.#deps.pausedTypes.has(this.key.name);
     switch (phase.kind) {
+      case 'pausing':
+        return this.#pause();
       case 'admitting':
-        return this.#awaitPermits(phase);
+        return isPaused ? this.#pause() : this.#awaitPermits(phase);
       case 'recovering':
       case 'running':
         this.#lease.assertHeld();
+        if (isPaused) return this.#pause();
         if (this.#writer.pending.entries.length >= MAX_ENTRIES_PER_WRITE) return this.#flush().then(() => phase);
         if (this.#unappliedEntries.length > 0) return this.#applyNextResult().then(() => phase);
         return phase.kind === 'running' ? this.#processOrWaitForWork() : this.#recoverInterruptedSteps();
@@ -257,6 +266,27 @@ export class Activation {
       case 'ending':
         return this.#writeRunEnd(phase.end, phase.rejectedWriteCount);
     }
+  }
+
+  async #pause(): Promise<ActivationPhase> {
+    this.#lease.assertHeld();
+    while (this.#steps.hasFinishedAttempt) this.#recordFinishedAttempt();
+    const { record } = this.#lease;
+    const open = (this.#execution as Execution | undefined)?.open;
+    const waits = open === undefined ? record.waits : this.#steps.describeWaits(open);
+    const change = pausedStatus({ ...record, waits }, this.#inbox.isPaused ? 'workflow' : 'type');
+    if (this.#steps.isEmpty) return this.#releaseLease(change, this.#wakeMsAfterPause, { kind: 'pausing' });
+    await this.#writer.write(change);
+    await this.#nextWakeUp();
+    await this.#fetchInbox();
+    return { kind: 'pausing' };
+  }
+
+  /** The resume of a type wakes its workflows, but may miss one that is being parked. */
+  get #wakeMsAfterPause(): number | undefined {
+    if (this.#inbox.isPaused) return undefined;
+    if (!this.#deps.pausedTypes.has(this.key.name)) return this.#nowMs;
+    return this.#nowMs + (isParkedByPause(this.#lease.record) ? BLOCKED_RETRY_MS : this.#deps.leaseMs);
   }
 
   async #awaitPermits(phase: Extract<ActivationPhase, { kind: 'admitting' }>): Promise<ActivationPhase> {
@@ -495,6 +525,7 @@ export class Activation {
     if (applied.resultProblem !== undefined) this.#log.logChildResultUnparsed(applied.resultProblem);
     if (isKeptForNextRun !== true) this.#writer.pending.consumedInboxSeqs.push(seq);
     if (item.kind === 'marker') this.#timeoutBarrier.onBarrierMarkerReceived(item.sentMs, item.deadlinesMs);
+    if (item.kind === 'retry-now') for (const step of this.#execution.open.filter(isStep)) step.endBackoff(this.#nowMs);
     if (item.kind === 'misaddressed') this.#log.logMisaddressedEvent(item.eventId);
     if (item.kind === 'signal' && dropReason !== undefined) this.#log.logSignalDropped(item, dropReason);
     if (applied.expiredStep?.step.remote !== undefined)
@@ -578,6 +609,8 @@ export class Activation {
     else if (isStep(command)) this.#log.logStepFailure(command, entry);
     else if (entry.kind === 'command' && entry.rejectedStep !== undefined)
       this.#log.logRejectedStep(entry.rejectedStep);
+    if (entry.kind === 'attempt-failed' && entry.isDeferred !== true && isStep(command))
+      this.#deps.trouble.onAttemptFailed(this.key, command, entry.error.message);
     this.#reporter.traceJournalEntry(entry, command);
     this.#writer.pending.entries.push(...this.#formatVersionEntriesToWriteBefore(entry));
     this.#writer.pending.add(entry, this.#reporter.progressFor(entry, command));
@@ -644,11 +677,15 @@ export class Activation {
       : nextWakeMs(this.#execution, this.#timeoutBarrier.timersDelayedUntilMs, mayStart);
     const delayMs = (wakeMs ?? Infinity) - this.#nowMs;
     const timer = delayMs === Infinity ? undefined : this.#deps.clock.setTimer(Math.max(0, delayMs), () => this.wake());
+    await this.#nextWakeUp();
+    timer?.cancel();
+    this.#lease.assertHeld();
+  }
+
+  async #nextWakeUp(): Promise<void> {
     if (!this.#wasWoken) await new Promise<void>((resolve) => (this.#resolveWaitForWork = resolve));
     this.#wasWoken = false;
     this.#resolveWaitForWork = undefined;
-    timer?.cancel();
-    this.#lease.assertHeld();
   }
 
   /** Releases a workflow that can only wait. */
@@ -715,6 +752,7 @@ export class Activation {
     const end = await buildRunEnd(this.#execution, ending, this.#outboxRowBuilder, this.#deps);
     if ('problem' in end) return this.#blockWorkflow(end.problem);
     this.#log.warnOfIgnoredPatches(this.#execution);
+    if (ending.kind === 'failed') this.#log.logFailedRun(ending.error);
     this.#log.warnOfUnusedTurns(this.#execution.unusedTurns, ending);
     this.#log.warnOfUnawaitedFailures(this.#execution, ending);
     this.#log.logUnfinishedHandlers(this.#execution.signalHandlers.unfinished);

@@ -81,6 +81,13 @@ export class Inbox {
     return [...this.#seqByItem].flatMap(([item, seq]) => (outlivesRun(item) ? [] : seq));
   }
 
+  /** A pause is consumed only together with the resume that ends it. */
+  get isPaused(): boolean {
+    return (
+      this.has('pause') && this.items.findLast(({ kind }) => kind === 'pause' || kind === 'resume')?.kind === 'pause'
+    );
+  }
+
   get isEmpty(): boolean {
     return this.#seqByItem.size === 0;
   }
@@ -176,6 +183,8 @@ function effectOf(
     case 'start':
       return effectOfStarts(item.startIds, execution, atMs);
     case 'marker':
+    case 'pause':
+    case 'retry-now':
     case 'misaddressed':
       return {};
     case 'permit':

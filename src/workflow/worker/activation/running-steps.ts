@@ -14,7 +14,10 @@ import { withPlugins } from '../../base/step-plugins.js';
 import { StepRun } from '../commands/step-run.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
 
-type Dependencies = Pick<ActivationDependencies, 'clock' | 'random' | 'stubFor' | 'aroundStep' | 'stepSlots'>;
+type Dependencies = Pick<
+  ActivationDependencies,
+  'clock' | 'random' | 'stubFor' | 'aroundStep' | 'stepSlots' | 'trouble'
+>;
 
 interface StepListener {
   /** Also called if another workflow's attempt frees a slot. */
@@ -77,12 +80,14 @@ export class RunningSteps {
       command,
       this.#deps.clock,
       (end) => {
+        this.#deps.trouble.onStepEnded(command);
         this.#finished.push({ command, end: execution.hasMisusedFlow ? { kind: 'misused-flow' } : end });
         this.#listener.onAttemptEnd();
       },
       (reason) => this.#listener.onStopIgnored(command, reason),
     );
     this.#runs.set(command, run);
+    this.#deps.trouble.onStepAlive(execution.record, command);
     const work = this.#deps.stubFor(execution.record, command) ?? command.step.run ?? (() => undefined);
     run.start(
       this.#reporter.wrapWithObserver(command, withPlugins(this.#deps.aroundStep, execution, command, work)),
@@ -90,6 +95,7 @@ export class RunningSteps {
       this.heartbeats,
       () => {
         this.#reporter.onStepHeartbeat(command);
+        this.#deps.trouble.onStepAlive(execution.record, command);
         this.#listener.onHeartbeat();
       },
     );
@@ -103,7 +109,8 @@ export class RunningSteps {
     const ended = execution.attemptEntry(finished.command, finished.end, { nowMs: clock.now(), random });
     const entry = ended && execution.annotate(ended);
     this.#reporter.onStepEnded(finished.command, entry);
-    return entry;
+    const progress = this.heartbeats.get(finished.command)?.progress ?? finished.command.keptProgress;
+    return entry?.kind === 'failed' && progress !== undefined ? { ...entry, progress } : entry;
   }
 
   /** The workflow was cancelled or has timed out. Compensations keep running. */
@@ -119,7 +126,10 @@ export class RunningSteps {
   }
 
   stopAll(reason: StopReason, error: Error): void {
-    for (const run of this.#runs.values()) run.stop(reason, error);
+    for (const [command, run] of this.#runs) {
+      this.#deps.trouble.onStepEnded(command);
+      run.stop(reason, error);
+    }
   }
 
   /** @param starting steps that start as soon as these waits are stored */

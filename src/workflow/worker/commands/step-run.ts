@@ -71,7 +71,7 @@ export class StepRun {
       get signal() {
         return readSignal();
       },
-      progress: fromStoredValue(heartbeats.get(this.command)?.progress),
+      progress: fromStoredValue(heartbeats.get(this.command)?.progress ?? this.command.keptProgress),
       heartbeat: (progress) => this.#recordHeartbeat(progress, heartbeats, onHeartbeat),
     };
     this.#resetHeartbeatTimeout();

@@ -1,0 +1,91 @@
+// Reports hanging steps, failing steps, missed ticks and long limit queues as stalls of the kind `workflow`.
+import { minutes } from '../../core/base/options.js';
+import type { Clock } from '../../ports/clock.js';
+import { OperationStalls, type OperationStallsOptions } from '../../ports/operation-stalls.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { describeKey } from '../define/workflow-errors.js';
+import { withoutCodec, type CallStore } from '../events/stored-records.js';
+import { describeCommand } from '../replay/command.js';
+import type { StepCommand } from '../replay/commands/step.js';
+
+const HANGING_AFTER_MINUTES = 10;
+const QUEUED_FOR_MINUTES = 15;
+const FAILURES_TO_REPORT = 5;
+/** Another worker may see the recovery, so a report expires. It outlasts the delay of the alert. */
+const REPORT_LIFETIME_MS = minutes(10);
+const QUEUE_CHECK_INTERVAL_MS = minutes(5);
+const QUEUE_SAMPLE_SIZE = 100;
+
+export class TroubleMonitor {
+  readonly #clock: Clock;
+  readonly #stalls: OperationStalls<string>;
+  readonly #expiryMsByReport: Map<string, number> = new Map();
+  readonly #runningSteps: Map<StepCommand, { readonly key: WorkflowKey; readonly aliveMs: number }> = new Map();
+  #nextQueueCheckMs: number;
+
+  constructor(clock: Clock, stalls: OperationStallsOptions['stalls']) {
+    this.#clock = clock;
+    this.#stalls = new OperationStalls({ clock, stalls, scope: { kind: 'workflow' } });
+    this.#nextQueueCheckMs = clock.elapsedMs() + QUEUE_CHECK_INTERVAL_MS;
+  }
+
+  /** Call when an attempt starts, and with its heartbeats. A step with a timeout needs no watching. */
+  onStepAlive(key: WorkflowKey, command: StepCommand): void {
+    if (command.step.timeoutMs === undefined)
+      this.#runningSteps.set(command, { key, aliveMs: this.#clock.elapsedMs() });
+  }
+
+  onStepEnded(command: StepCommand): void {
+    this.#runningSteps.delete(command);
+  }
+
+  onAttemptFailed(key: WorkflowKey, command: StepCommand, reason: string): void {
+    if (command.failures + command.uncountedFailures + 1 >= FAILURES_TO_REPORT)
+      this.#report(
+        `failing ${key.name}`,
+        `${describeCommand(command)} of workflow ${describeKey(key)} keeps failing: ${reason}`,
+      );
+  }
+
+  onTicksMissed(workflow: string, schedule: string): void {
+    this.#report(`ticks ${workflow}`, `schedule "${schedule}" of workflow "${workflow}" has missed ticks`);
+  }
+
+  /** Call with each scan. */
+  check(): void {
+    const nowMs = this.#clock.elapsedMs();
+    for (const [command, { key, aliveMs }] of this.#runningSteps) {
+      if (nowMs - aliveMs < minutes(HANGING_AFTER_MINUTES)) continue;
+      const problem = `${describeCommand(command)} of workflow ${describeKey(key)} has run for over ${HANGING_AFTER_MINUTES} minutes without a heartbeat; set its "timeoutMs"`;
+      this.#report(`hanging ${key.name}`, problem, 0);
+    }
+    this.#stalls.keepWaitersWhere((name) => (this.#expiryMsByReport.get(name) ?? 0) >= nowMs);
+  }
+
+  /** Call with each scan. @param names the types that have limits. @throws store errors */
+  async checkQueues(names: readonly string[], callStore: CallStore): Promise<void> {
+    if (this.#clock.elapsedMs() < this.#nextQueueCheckMs) return;
+    this.#nextQueueCheckMs = this.#clock.elapsedMs() + QUEUE_CHECK_INTERVAL_MS;
+    const createdBeforeMs = this.#clock.now() - minutes(QUEUED_FOR_MINUTES);
+    for (const name of names) {
+      const records = await callStore('listing queued workflows', (store) => {
+        const order = store.capabilities?.listsNewestFirst === true ? 'newest' : 'oldest';
+        return withoutCodec(store).list({ name, status: 'running', createdBeforeMs, order, limit: QUEUE_SAMPLE_SIZE });
+      });
+      if (records.some(({ waits, runStartedMs }) => waits[0]?.limiter !== undefined && runStartedMs < createdBeforeMs))
+        this.#report(
+          `queue ${name}`,
+          `"${name}" workflows have waited for their limit for over ${QUEUED_FOR_MINUTES} minutes`,
+        );
+    }
+  }
+
+  close(): void {
+    this.#stalls.close();
+  }
+
+  #report(name: string, problem: string, lifetimeMs: number = REPORT_LIFETIME_MS): void {
+    this.#expiryMsByReport.set(name, this.#clock.elapsedMs() + lifetimeMs);
+    this.#stalls.addWaiter(name, { name, error: new Error(problem) });
+  }
+}

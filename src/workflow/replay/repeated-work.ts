@@ -1,0 +1,32 @@
+// Tells an operator what a retry or fork would do with the work of a run.
+import { isCommandEntry } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { describeTurn, hasEffect } from './kept-turns.js';
+import { planRetry } from './retry-plan.js';
+import { readRunTurns } from './run-turns.js';
+
+type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
+
+/** The finished steps, children and publishes whose results are dropped, although no compensation has undone them. */
+export function findRepeatedWork(run: Run, from: string | number | undefined): readonly string[] {
+  const kept = new Set(planRetry(run, from).turns.flatMap(({ key, result }) => (result === undefined ? [] : key)));
+  const commands = run.journal.filter(isCommandEntry);
+  const undone = new Set(
+    run.journal.flatMap((entry) => (entry.kind === 'completed' ? (commands[entry.at]?.undoes ?? []) : [])),
+  );
+  return readRunTurns(run)
+    .received.filter(({ turn, command }) => hasEffect(turn) && !kept.has(turn.key) && !undone.has(command?.at ?? -1))
+    .map(({ turn }) => describeTurn(turn));
+}
+
+/** Whether the parent went on after the child's failure, so that its own retry would keep that failure. */
+export function hasHandledFailureOf(parent: Run, { name, id }: WorkflowKey): boolean {
+  const { turns } = planRetry(parent, undefined);
+  const start = turns.flatMap(({ commands }) => commands).findLast((each) => each.name === name && each.child === id);
+  return (
+    start !== undefined &&
+    turns.some(
+      ({ place, result, isTentative }) => place === start.place && result?.kind === 'failed' && isTentative !== true,
+    )
+  );
+}
