@@ -72,12 +72,15 @@ export class SimulatedDatabase {
         return Promise.resolve();
       if (LOCAL_METHODS.has(method)) return call();
       if (isLost) return Promise.reject(new PulseworkError('STORE_FAILED', 'simulated database outage'));
-      if (method === 'due') for (const name of (args[0] as DueQuestion).names) this.#scannedNames.add(name);
-      return Promise.resolve(call()).then((result) => {
-        if (showsActivity(method, result)) this.polls.keepPolling();
-        return this.#guardLock(method, result, process);
-      });
+      return this.#observe(method, call, args).then((result) => this.#guardLock(method, result, process));
     });
+  }
+
+  async #observe(method: string, call: () => unknown, args: readonly unknown[]): Promise<unknown> {
+    if (method === 'due') for (const name of (args[0] as DueQuestion).names) this.#scannedNames.add(name);
+    const result = await call();
+    if (showsActivity(method, result)) this.polls.keepPolling();
+    return result;
   }
 
   #guardLock(method: string, result: unknown, process: CrashableClock): unknown {

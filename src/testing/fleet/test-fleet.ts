@@ -133,7 +133,8 @@ export class TestFleet extends TestKit implements AsyncDisposable {
   /** Adds workers, or stops and removes the last ones together. @param release defaults to that of the latest deploy. */
   async scale(workers: number, release: FleetRelease = this.#release): Promise<void> {
     const check = new OptionChecker('scale');
-    if (workers !== 0) check.positiveInteger('workers', (workers as number | undefined) ?? null);
+    check.required({ workers }, { workers: 'the number of workers' });
+    if (workers !== 0) check.positiveInteger('workers', workers);
     check.throwIfAny();
     await stopAll(this.#workers.splice(workers));
     while (this.#workers.length < workers) await this.#start(this.#workers, 'worker', release);

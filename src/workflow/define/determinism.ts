@@ -49,7 +49,9 @@ export function guardConstruction<T>(
   for (let type: unknown = workflowClass; typeof type === 'function'; type = Object.getPrototypeOf(type))
     ownClasses.add(type.name);
   const runWithDetection: NondeterminismDetector['runWithDetection'] = (report, run) =>
-    guard.runWithDetection((use) => void (ownClasses.has(use.constructedClass) && report(use)), run);
+    guard.runWithDetection((use) => {
+      if (ownClasses.has(use.constructedClass)) report(use);
+    }, run);
   const watch = createDeterminismGuardFactory(kind, { ...guard, runWithDetection }, logger)?.(name);
   if (watch === undefined || workflowClass === undefined) return instantiate;
   return () =>
