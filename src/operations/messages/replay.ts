@@ -6,7 +6,7 @@ import { keyAsString } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { originOf, readSourceRedrive } from '../../core/message/origin.js';
 import type { Clock } from '../../ports/clock.js';
-import { replayProperties, suppressedDeliveryIds } from '../../runtime/base/replay-marks.js';
+import { replayProperties, suppressionListeners } from '../../runtime/base/replay-marks.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { PulseworkConfig } from '../config.js';
 import type { HandlerOperation } from '../dead-letters/handler-operation.js';
@@ -14,6 +14,8 @@ import { LocalHandlers } from '../dead-letters/local-handlers.js';
 import type { Inspection } from './inspection.js';
 import { readRange, type TimeRange } from './topic-range.js';
 import type { ReplayOptions, ReplayProgress, ReplayResult } from './types.js';
+import type { Delivery } from '../../core/handler/delivery.js';
+import { formatMessageId } from '../../core/message/message-id.js';
 
 const MAX_PENDING_MESSAGES = 500;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
@@ -36,7 +38,8 @@ export class Replay implements HandlerOperation {
     failed: 0,
     skipped: 0,
   };
-  #pendingCount = 0;
+  /** How each pending message counts if it succeeds, by id. */
+  readonly #pending: Map<string, 'completed' | 'suppressed'> = new Map();
   #pendingBytes = 0;
   #onSettled: (() => void) | undefined;
 
@@ -55,6 +58,11 @@ export class Replay implements HandlerOperation {
     this.#failure.abort(error);
   }
 
+  readonly #onSuppressed = ({ handler, id }: Delivery): void => {
+    const key = formatMessageId(id);
+    if (handler === this.#options.handler && this.#pending.has(key)) this.#pending.set(key, 'suppressed');
+  };
+
   async run(range: TimeRange): Promise<ReplayResult> {
     const inspection = this.#inspection;
     const [plan] = this.activePlans;
@@ -66,9 +74,11 @@ export class Replay implements HandlerOperation {
       );
     const partitions = await inspection.partitionsOf(plan.spec);
     if (partitions.length === 0) inspection.noteShortfall(`${plan.name} has no topic with retained messages.`);
+    suppressionListeners.add(this.#onSuppressed);
     for (const partition of partitions)
       await this.#replayPartition(partition, range).catch((error: unknown) => this.fail(error));
-    while (this.#pendingCount > 0) await this.#nextSettlement();
+    while (this.#pending.size > 0) await this.#nextSettlement();
+    suppressionListeners.delete(this.#onSuppressed);
     await this.#handlers.stop();
     this.#failure.signal.throwIfAborted();
     const { failed, suppressed } = this.#counts;
@@ -90,7 +100,7 @@ export class Replay implements HandlerOperation {
       this.#counts.scanned += 1;
       if (key === undefined || key === keyAsString(message.key)) await this.#select(readSourceRedrive(message));
       onProgress?.({ ...this.#counts });
-      while (this.#pendingCount >= MAX_PENDING_MESSAGES || this.#pendingBytes >= MAX_PENDING_BYTES)
+      while (this.#pending.size >= MAX_PENDING_MESSAGES || this.#pendingBytes >= MAX_PENDING_BYTES)
         await this.#nextSettlement();
     }
   }
@@ -116,14 +126,15 @@ export class Replay implements HandlerOperation {
     const feed = await this.#handlers.waitForIdleSubscription(plan);
     const marks = this.#options.again === true && replayProperties(plan.name, this.#replayId);
     const bytes = message.payload?.length ?? 0;
-    this.#pendingCount += 1;
+    const key = formatMessageId(message.id);
+    this.#pending.set(key, 'completed');
     this.#pendingBytes += bytes;
     void feed
       .deliverToHandler({ ...message, properties: { ...message.properties, ...marks } }, originOf(message))
       .then((outcome) => {
-        const isSuppressed = outcome === 'completed' && suppressedDeliveryIds.has(message.id);
+        const isSuppressed = outcome === 'completed' && this.#pending.get(key) === 'suppressed';
         if (outcome !== 'unprocessed') this.#counts[isSuppressed ? 'suppressed' : outcome] += 1;
-        this.#pendingCount -= 1;
+        this.#pending.delete(key);
         this.#pendingBytes -= bytes;
         this.#onSettled?.();
       });

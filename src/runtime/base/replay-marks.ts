@@ -1,13 +1,17 @@
 // Connects an operator's replay with the features that suppress a message that they have seen before.
 import type { Delivery } from '../../core/handler/delivery.js';
-import type { MessageId } from '../../core/message/message-id.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 
 /** Names the handler too, so that forwarded properties affect no other handler. A dead letter keeps it. */
 const REPLAY_PROPERTY = 'pulsework-replay';
 
-/** The deliveries that succeeded without doing their work, because it was already recorded. */
-export const suppressedDeliveryIds: WeakSet<MessageId> = new WeakSet();
+/** One for each replay that runs in this process. */
+export const suppressionListeners: Set<(delivery: Delivery) => void> = new Set();
+
+/** Call when a delivery does not do its work, because that is already recorded. */
+export function reportSuppressed(delivery: Delivery): void {
+  for (const listener of suppressionListeners) listener(delivery);
+}
 
 export function replayProperties(handler: string, replayId: string): MessageProperties {
   return { [REPLAY_PROPERTY]: `${handler}/${replayId}` };

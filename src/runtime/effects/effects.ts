@@ -21,7 +21,7 @@ import { buildIdempotencyKey } from './idempotency-key.js';
 import { outcomeForStoreFailure, type IdempotentRunContext } from './idempotent.js';
 import { setTransactionContext, clearTransactionContext } from './transaction-context.js';
 import { rescopeEffectStore } from './stable-scope.js';
-import { suppressedDeliveryIds } from '../base/replay-marks.js';
+import { reportSuppressed } from '../base/replay-marks.js';
 
 export interface EffectsOptions<Tx extends object, P = unknown> {
   /** The handler's database: `postgresEffects({ pool })` or `sqliteEffects({ database })`. */
@@ -154,7 +154,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     if (isError(answer)) return outcomeForStoreFailure(this.#options.store, answer, context);
     this.#updateKeyLockStall(key, answer.kind === 'busy' && answer.remainingMs > 0, context);
     if (answer.kind === 'recorded') {
-      suppressedDeliveryIds.add(delivery.id);
+      reportSuppressed(delivery);
       return this.#replayOutcome(answer.outcome, context);
     }
     if (answer.kind === 'busy')

@@ -35,7 +35,7 @@ import type { TimedCalls } from '../base/timed-calls.js';
 import { buildIdempotencyKey } from './idempotency-key.js';
 import { rescopeIdempotencyStore } from './stable-scope.js';
 import type { EncodedMessage } from '../../core/message/message.js';
-import { suppressedDeliveryIds } from '../base/replay-marks.js';
+import { reportSuppressed } from '../base/replay-marks.js';
 
 export interface IdempotentOptions<P = unknown> {
   /**
@@ -237,7 +237,7 @@ export class Idempotency<P = unknown> {
     // An unreadable record concerns only its own key.
     if (answer instanceof PulseworkError && answer.code === 'STORE_FORMAT_UNKNOWN') throw answer;
     if (isError(answer)) return outcomeForStoreFailure(this.#options.store, answer, context);
-    if (answer.kind === 'recorded') suppressedDeliveryIds.add(delivery.id);
+    if (answer.kind === 'recorded') reportSuppressed(delivery);
     if (answer.kind !== 'claimed') return outcomeForDuplicate(answer);
     context.run.limit(true);
     try {

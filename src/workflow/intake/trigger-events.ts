@@ -7,7 +7,7 @@ import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, type WorkflowTrigger } from '../define/
 import { isStringMap, type EventMessage } from '../events/event-message.js';
 import { storeEvent, deadLetterReason, type IntakeDependencies } from './event-intake.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
-import { replaySuffix, suppressedDeliveryIds } from '../../runtime/base/replay-marks.js';
+import { replaySuffix, reportSuppressed } from '../../runtime/base/replay-marks.js';
 
 /** Stores the events of one message. @returns why one of them was rejected. @throws store errors */
 export async function storeTriggerEvents(
@@ -33,7 +33,7 @@ export async function storeTriggerEvents(
         });
       stored.add(event.id);
       if (result.kind === 'stored' && result.ignoreReason !== undefined && ++ignoredCount === events.length)
-        suppressedDeliveryIds.add(message.id);
+        reportSuppressed(message);
     }
     return undefined;
   } finally {
