@@ -329,7 +329,10 @@ export class WorkflowTest implements AsyncDisposable {
     definitions: DefinitionOrClass | readonly DefinitionOrClass[] = this.#definitions,
     options: TestWorkflowOptions = this.#options,
   ): Promise<void> {
+    // The store is closed if the test has drained the runtime itself.
+    await this.#store.open();
     const blocked = await this.#store.list({ status: 'blocked', limit: 1 });
+    await this.#store.close();
     const hasHandedOver = (await this.#shutDownWorker())?.complete === true;
     const list = Array.isArray(definitions)
       ? (definitions as readonly DefinitionOrClass[])
