@@ -198,7 +198,6 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       this.#outboxRelay.wake();
       this.#countPoller.refreshIfDue();
       this.pausedTypes.expire(this.#activationScheduler.isBusy);
-      this.trouble.check();
       const limited = this.names.filter((name) => this.newest(name)?.options.limits !== undefined);
       // The scan reports an outage of the store.
       this.trouble.checkQueues(limited, (what, call) => this.storeOnce(what, call)).catch(() => undefined);

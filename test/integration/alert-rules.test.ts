@@ -28,6 +28,11 @@ const OUTAGES: readonly (readonly [outage: string, alert: string, series: Series
   ['no worker relays the outbox', 'OutboxWithoutRelay', ['pulsework_outbox_leading', '0x60']],
   ['an outbox message is rejected', 'OutboxRejected', ['pulsework_outbox_refused', '1x60']],
   ['a workflow is stuck', 'WorkflowStuck', ['pulsework_workflows_open', '1x60', 'pulsework_workflow_status="stuck"']],
+  [
+    'workflows fail',
+    'WorkflowFailed',
+    ['pulsework_workflows_ended_total', '0+1x60', 'pulsework_workflow_status="failed"'],
+  ],
   ...DURATION_ALERTS.flatMap(([alert, metric, values]) =>
     [metric, `${metric}_seconds`].map((name) => [`${name} is high`, alert, [name, values]] as const),
   ),

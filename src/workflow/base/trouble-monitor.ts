@@ -7,6 +7,7 @@ import { describeKey } from '../define/workflow-errors.js';
 import { withoutCodec, type CallStore } from '../events/stored-records.js';
 import { describeCommand } from '../replay/command.js';
 import type { StepCommand } from '../replay/commands/step.js';
+import { Alarm } from '../../core/base/timers.js';
 
 const HANGING_AFTER_MINUTES = 10;
 const QUEUED_FOR_MINUTES = 15;
@@ -14,6 +15,7 @@ const FAILURES_TO_REPORT = 5;
 /** Another worker may see the recovery, so a report expires. It outlasts the delay of the alert. */
 const REPORT_LIFETIME_MS = minutes(10);
 const QUEUE_CHECK_INTERVAL_MS = minutes(5);
+const CHECK_INTERVAL_MS = minutes(1);
 const QUEUE_SAMPLE_SIZE = 100;
 
 export class TroubleMonitor {
@@ -21,18 +23,21 @@ export class TroubleMonitor {
   readonly #stalls: OperationStalls<string>;
   readonly #expiryMsByReport: Map<string, number> = new Map();
   readonly #runningSteps: Map<StepCommand, { readonly key: WorkflowKey; readonly aliveMs: number }> = new Map();
+  readonly #nextCheck: Alarm;
   #nextQueueCheckMs: number;
 
   constructor(clock: Clock, stalls: OperationStallsOptions['stalls']) {
     this.#clock = clock;
+    this.#nextCheck = new Alarm(clock, () => this.#check());
     this.#stalls = new OperationStalls({ clock, stalls, scope: { kind: 'workflow' } });
     this.#nextQueueCheckMs = clock.elapsedMs() + QUEUE_CHECK_INTERVAL_MS;
   }
 
   /** Call when an attempt starts, and with its heartbeats. A step with a timeout needs no watching. */
   onStepAlive(key: WorkflowKey, command: StepCommand): void {
-    if (command.step.timeoutMs === undefined)
-      this.#runningSteps.set(command, { key, aliveMs: this.#clock.elapsedMs() });
+    if (command.step.timeoutMs !== undefined) return;
+    this.#nextCheck.ensureSet(CHECK_INTERVAL_MS);
+    this.#runningSteps.set(command, { key, aliveMs: this.#clock.elapsedMs() });
   }
 
   onStepEnded(command: StepCommand): void {
@@ -51,8 +56,7 @@ export class TroubleMonitor {
     this.#report(`ticks ${workflow}`, `schedule "${schedule}" of workflow "${workflow}" has missed ticks`);
   }
 
-  /** Call with each scan. */
-  check(): void {
+  #check(): void {
     const nowMs = this.#clock.elapsedMs();
     for (const [command, { key, aliveMs }] of this.#runningSteps) {
       if (nowMs - aliveMs < minutes(HANGING_AFTER_MINUTES)) continue;
@@ -60,6 +64,7 @@ export class TroubleMonitor {
       this.#report(`hanging ${key.name}`, problem, 0);
     }
     this.#stalls.keepWaitersWhere((name) => (this.#expiryMsByReport.get(name) ?? 0) >= nowMs);
+    if (this.#runningSteps.size > 0 || this.#stalls.hasWaiters) this.#nextCheck.ensureSet(CHECK_INTERVAL_MS);
   }
 
   /** Call with each scan. @param names the types that have limits. @throws store errors */
@@ -81,11 +86,13 @@ export class TroubleMonitor {
   }
 
   close(): void {
+    this.#nextCheck.close();
     this.#stalls.close();
   }
 
   #report(name: string, problem: string, lifetimeMs: number = REPORT_LIFETIME_MS): void {
     this.#expiryMsByReport.set(name, this.#clock.elapsedMs() + lifetimeMs);
+    this.#nextCheck.ensureSet(CHECK_INTERVAL_MS);
     this.#stalls.addWaiter(name, { name, error: new Error(problem) });
   }
 }
