@@ -53,25 +53,53 @@ it("health reports degraded after a minute if a key's queue is full behind a han
   expect(runtime.health()[0]).toMatchObject({ state: 'degraded', pausedBy: ['lane-full'] });
 });
 
-it('a worker warns about messages left in a retry topic after retryTopic is turned off, and a handler on that topic runs them', async () => {
+/** Leaves two retries in the retry topic, and returns a handler function that records their runs. */
+async function leaveRetries() {
   const old = await world.start({ handlers: [handlerOf(() => retryAfter(seconds(200)), { retryTopic: true })] });
   for (const job of [1, 2]) await world.publish('jobs', job);
   await world.clock.advanceBy(100);
   await world.drain(old);
   const done: unknown[] = [];
   const handle: HandlerFunction<unknown> = ({ payload }) => (done.push(payload), success());
+  return { done, handle };
+}
 
-  await world.drain(await world.start({ handlers: [handlerOf(handle)] }));
-  const fields = { handler: 'jobs', topic: 'persistent://public/default/jobs-s-RETRY', backlog: 2 };
-  expect(warnings('retry topic')).toMatchObject([{ fields }]);
+const LEFTOVER_RETRIES = { handler: 'jobs', topic: 'persistent://public/default/jobs-s-RETRY', backlog: 2 };
 
-  await world.start({ handlers: [handlerOf(handle), handlerOf(handle, {}, 'jobs-s-RETRY')] });
-  await world.clock.advanceBy(seconds(100));
-  expect(done).toEqual([]);
-  await world.clock.advanceBy(seconds(30));
-  expect(done).toEqual([1, 2]);
-  expect(warnings('retry topic')).toHaveLength(1);
-});
+it.each([[['jobs']], [['jobs', 'jobs-s-RETRY']]])(
+  'a Shared worker finishes the messages left in a retry topic after retryTopic is turned off (handlers on %j)',
+  async (sources) => {
+    const { done, handle } = await leaveRetries();
+
+    await world.drain(await world.start({ handlers: [handlerOf(handle)] }));
+    await world.start({ handlers: sources.map((source) => handlerOf(handle, {}, source)) });
+    await world.clock.advanceBy(seconds(100));
+    expect(done).toEqual([]);
+    await world.clock.advanceBy(seconds(30));
+    expect(done).toEqual([1, 2]);
+    expect(world.log.find(({ message }) => message.startsWith('finishing the retries'))).toMatchObject({
+      fields: LEFTOVER_RETRIES,
+    });
+    expect(warnings('retry topic')).toEqual([]);
+  },
+);
+
+it.each(['exclusive', 'failover'] as const)(
+  'a worker of type %s warns about messages left in a retry topic, and a handler on that topic runs them',
+  async (type) => {
+    const { done, handle } = await leaveRetries();
+
+    await world.drain(await world.start({ handlers: [handlerOf(handle, { type })] }));
+    expect(warnings('retry topic')).toMatchObject([{ fields: LEFTOVER_RETRIES }]);
+
+    await world.start({ handlers: [handlerOf(handle, { type }), handlerOf(handle, {}, 'jobs-s-RETRY')] });
+    await world.clock.advanceBy(seconds(100));
+    expect(done).toEqual([]);
+    await world.clock.advanceBy(seconds(30));
+    expect(done).toEqual([1, 2]);
+    expect(warnings('retry topic')).toHaveLength(1);
+  },
+);
 
 it('the check for leftover retries does not create the retry topic', async () => {
   await world.start({ handlers: [handlerOf(() => success())] });
