@@ -35,7 +35,7 @@ function planOf(filter: Partial<WorkflowFilter>): string {
       return connection.prepare(sql).all(...values);
     },
   });
-  searchWorkflowPage(explained, { ...filter, limit: 51 });
+  searchWorkflowPage(explained, { ...filter, limit: 51 }, 1);
   return plan;
 }
 
