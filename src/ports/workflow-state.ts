@@ -4,6 +4,7 @@ import type {
   KnownWorkflow,
   NewWorkflow,
   WorkflowChange,
+  WorkflowEvent,
   WorkflowKey,
   WorkflowRecord,
   WorkflowVersion,
@@ -18,6 +19,14 @@ export const MAX_CONSUMED_EVENT_IDS = 1_000;
 
 /** A worker may send such an event for each timer, and a repeat is harmless. These ids are forgotten first. */
 export const MARKER_EVENT_ID_PREFIX = '/marker/';
+
+/** A store buffers only signals for a workflow that has not started. */
+export const EARLY_CANCEL_SIGNAL_NAME = 'pulsework/cancel';
+
+/** A fork receives the signals that were buffered for its id, but a buffered cancellation applies only to a start. */
+export function appliesToFork(buffered: WorkflowEvent): boolean {
+  return buffered.name !== EARLY_CANCEL_SIGNAL_NAME;
+}
 
 export function createInitialState({ name, id }: WorkflowKey, workflow: NewWorkflow, nowMs: number): WorkflowState {
   return { name, id, ...workflow, status: 'running', run: 1, createdMs: nowMs, runStartedMs: nowMs, waits: [] };

@@ -154,6 +154,18 @@ inVirtualTime('a fork remembers the signals that it copies, and no others', asyn
   expect(await deposit('bob', 1, 10, 0)).toBe(11);
 });
 
+inVirtualTime('a fork receives the early signals for its id, but not an early cancellation', async (fleet) => {
+  const pair = define('pair', async (flow) => [await flow.signal('item'), await flow.signal('item')]);
+  const workflows = await fleet.worker([pair]);
+  const original = await settled(fleet, workflows.start(pair, { id: 'a', input: null }));
+  const items = ['\0 \ud800 \\u', { name: 'pulsework/cancel' }];
+  await settled(fleet, workflows.cancel(pair, 'b'));
+  for (const item of items) await settled(fleet, workflows.signal(pair, 'b', 'item', item));
+  const fork = await settled(fleet, original.fork({ id: 'b' }));
+
+  expect(await fork.describe()).toMatchObject({ status: 'completed', result: items });
+});
+
 inVirtualTime('an update that a run did not answer can be repeated after its retry', async (fleet) => {
   const { handle, deposit } = await startAccount(fleet);
   const fee = () => handle.update('fee', 1, { updateId: 'fee' }).catch(codeOf);

@@ -30,6 +30,7 @@ import {
   matchesVersionFilter,
   isRejectedByNewEvent,
   isCacheCurrent,
+  appliesToFork,
   mayRestore,
 } from '../../ports/workflow-state.js';
 import {
@@ -271,7 +272,7 @@ class MemoryWorkflowStore implements WorkflowStore {
     for (const event of inbox)
       this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq, atMs: record.runStartedMs });
     for (const { event, untilMs } of this.#bufferedSignals.get(workflowKeyToString(record))?.events ?? [])
-      if (untilMs > record.runStartedMs && !stored.seenEventIds.has(event.eventId))
+      if (untilMs > record.runStartedMs && appliesToFork(event) && !stored.seenEventIds.has(event.eventId))
         this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq });
     this.#bufferedSignals.delete(workflowKeyToString(record));
     stored.writeVersion += 1;

@@ -1,5 +1,5 @@
 // SQL that retries, forks or deletes one workflow. Each statement returns a row if it took effect.
-import { MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
+import { EARLY_CANCEL_SIGNAL_NAME, MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
 import type { RestoredWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
 import { toIndexableKey } from './indexable-key.js';
 import { quoteIdentifier } from './postgres-migrations.js';
@@ -65,12 +65,15 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow): St
 /** Moves the signals that were buffered for a new fork to the end of its inbox. Requires the lock of the key. */
 export function takeEarlySignalsStatement(schema: string, key: WorkflowKey, nowMs: number): Statement {
   const table = `${quoteIdentifier(schema)}.workflow`;
+  // PostgreSQL cannot decode the escapes of NUL and of lone surrogates, so Unicode escapes are replaced first.
+  const appliesToFork = String.raw`replace(early.event, E'\\u', E'\\n')::json ->> 'name' IS DISTINCT FROM $3::text`;
   const text = `WITH early AS (DELETE FROM ${table}_signal WHERE key = $1 RETURNING *),
     added AS (INSERT INTO ${table}_event (workflow, seq, event_id, event)
       SELECT w.number, w.last_event + row_number() OVER (ORDER BY early.seq), early.event_id, early.event
-      FROM early JOIN ${table} w USING (key) WHERE early.until_ms > $2::double precision ON CONFLICT DO NOTHING RETURNING seq)
+      FROM early JOIN ${table} w USING (key) WHERE early.until_ms > $2::double precision AND ${appliesToFork}
+      ON CONFLICT DO NOTHING RETURNING seq)
     UPDATE ${table} SET last_event = coalesce((SELECT max(seq) FROM added), last_event) WHERE key = $1`;
-  return { text, values: [toWorkflowIndexKey(key), nowMs] };
+  return { text, values: [toWorkflowIndexKey(key), nowMs, EARLY_CANCEL_SIGNAL_NAME] };
 }
 
 export function deleteStatement(schema: string, key: WorkflowKey): Statement {

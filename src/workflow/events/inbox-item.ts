@@ -2,6 +2,7 @@
 // result of a child, so that every store can hold them.
 import type { StepDonePayload } from '../../core/records/step-address.js';
 import type { UnreadSignal, UpdateRequest } from '../../core/records/workflow-journal.js';
+import { EARLY_CANCEL_SIGNAL_NAME } from '../../ports/workflow-state.js';
 import type { WorkflowEvent, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ChildResult } from './event-message.js';
 import { barrierMarkerSentMs } from './marker-event.js';
@@ -10,8 +11,6 @@ import { decodeStartRequest, type StartItem } from './start-requests.js';
 import { CARRIED_ANSWERS_SIGNAL_NAME, updateNameOf, type CarriedUpdateAnswers } from './update-events.js';
 
 export const LIMITER_PERMIT_SIGNAL_NAME = 'pulsework/permit';
-/** A store buffers only signals for a workflow that has not started. */
-export const EARLY_CANCEL_SIGNAL_NAME = 'pulsework/cancel';
 
 /** The commands of an operator. Older workers leave them unread. */
 export const OPERATOR_SIGNAL_NAMES = { pause: 'pulsework/pause', 'retry-now': 'pulsework/retry-now' } as const;

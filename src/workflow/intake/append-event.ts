@@ -2,10 +2,11 @@
 import { hours } from '../../core/base/options.js';
 import type { StepDonePayload } from '../../core/records/step-address.js';
 import type { MessageProperties } from '../../core/message/properties.js';
+import { EARLY_CANCEL_SIGNAL_NAME } from '../../ports/workflow-state.js';
 import type { WorkflowEvent, WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 import { mayHoldReleasedId, releasedEventId, storedEventId } from '../events/event-ids.js';
 import type { InboxMessage } from '../events/event-message.js';
-import { EARLY_CANCEL_SIGNAL_NAME, decodeEvent } from '../events/inbox-item.js';
+import { decodeEvent } from '../events/inbox-item.js';
 import { isAnswerFor, namesRun, startIdOf } from '../events/run-identity.js';
 import { createSeenIdEvent } from '../events/start-requests.js';
 import { withoutCodec } from '../events/stored-records.js';

@@ -256,14 +256,14 @@ it('a signal handler can be added to a running workflow without a patch', async 
   expect(await run.test.result('main', 'A')).toEqual(['before', 'after']);
 });
 
-it('a signal or cancellation that was sent to an unused id does not apply to a fork with that id', async () => {
+it('a signal that was sent to an unused id applies to a fork with that id, but a cancellation does not', async () => {
   await using run = await startInKit([main((flow) => flow.step('open', ignore).then(() => flow.signal('go')))]);
   await run.test.signal('main', 'B', 'go', 'early');
   await run.test.cancel('main', 'B');
   await run.test.fork('main', 'A', { id: 'B' });
   await run.test.signal('main', 'B', 'go', 'late');
 
-  expect(await run.test.result('main', 'B')).toBe('late');
+  expect(await run.test.result('main', 'B')).toBe('early');
 });
 
 it.each(['cancel', 'terminate'] as const)('idReuse "after-failure" begins a new run after %s()', async (end) => {

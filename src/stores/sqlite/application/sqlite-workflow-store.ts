@@ -4,6 +4,7 @@ import { RefCountedResource } from '../../../core/records/ref-counted-resource.j
 import { hasEnded } from '../../../core/records/workflow-journal.js';
 import {
   MAX_CONSUMED_EVENT_IDS,
+  appliesToFork,
   applyStateChange,
   writeEndsLease,
   matchesVersionFilter,
@@ -240,7 +241,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
       const number = row?.number ?? statements.insert(record, wakeMs);
       statements.addJournalEntries(number, journal);
       for (const event of inbox) statements.addEvent(number, { ...event, atMs: wakeMs });
-      for (const event of statements.takeBufferedSignals(record, wakeMs))
+      for (const event of statements.takeBufferedSignals(record, wakeMs).filter(appliesToFork))
         if (!statements.hasEvent(number, event.eventId)) statements.addEvent(number, event);
       return true;
     });
