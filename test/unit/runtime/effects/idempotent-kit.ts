@@ -34,7 +34,7 @@ export class IdempotencyWorld {
       // Without time limits: their timers would hide those of the leases.
       calls: { run: (_what, call) => call(), acquire: (_what, call) => call() },
       logger: { debug: log('debug'), info: log('info'), warn: log('warn'), error: log('error') },
-      run: { interruption: undefined, limit: () => undefined },
+      run: { signal: this.aborts.signal, interruption: undefined, limit: () => undefined },
       ruled: () => undefined,
       processName: process,
       random: () => 0.5,
