@@ -43,7 +43,8 @@ async function replay(cli: Cli, flags: ReplayOptions & { readonly yes?: boolean 
     cli.interruptSignal.throwIfAborted();
     if (flags.dryRun === true) {
       cli.printResult(preview, () => out.printLine(`Would ${action}.`));
-      return reportFindings(cli, preview);
+      reportFindings(cli, preview);
+      return;
     }
     await cli.confirm([...preview.notes, `This will ${action}. Continue?`].join('\n'));
   }

@@ -214,9 +214,10 @@ async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<
   if (flags.dryRun === true) {
     if (action.kind === 'retry' && !canRetry(record.status))
       throw new CliError(`a ${record.status} workflow cannot be retried`);
-    return cli.printResult({ name, id, repeats }, () =>
+    cli.printResult({ name, id, repeats }, () =>
       cli.out.printLine(repeats ?? 'Only failed and undone work would run again.'),
     );
+    return;
   }
   if (repeats !== undefined) cli.out.printToStderr(repeats);
   return reportAction(cli, await performAction(client, { name, id }, action), flags);

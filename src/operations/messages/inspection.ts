@@ -92,8 +92,10 @@ export class Inspection {
   /** Undefined unless the workers report their status. */
   async watchWorkers(): Promise<WorkerStatusWatcher | undefined> {
     const { transport, clock, start } = this;
-    if (!start.options.status)
-      return void this.note('Retries that wait in a worker are not known, because "status" is off.');
+    if (!start.options.status) {
+      this.note('Retries that wait in a worker are not known, because "status" is off.');
+      return undefined;
+    }
     this.#watch ??= new WorkerStatusWatcher({ transport, clock, fullName: start.fullName });
     await waitUntilCaughtUp(this.#watch);
     return this.#watch;

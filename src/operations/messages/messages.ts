@@ -139,7 +139,11 @@ export class Messages {
 
   async #inspect<T>({ signal }: MessageRange, work: (inspection: Inspection) => Promise<T>): Promise<T> {
     const inspection = new Inspection(this.#start, signal);
-    return work(inspection).finally(() => inspection.close());
+    try {
+      return await work(inspection);
+    } finally {
+      await inspection.close();
+    }
   }
 
   #rangeOf({ since, until }: MessageRange): TimeRange {

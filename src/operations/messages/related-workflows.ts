@@ -30,9 +30,10 @@ export async function findRelatedWorkflows(
     for (const trigger of options.triggers ?? [])
       if (inspection.start.fullName(trigger.topic.name) === found.originTopic)
         ids.add(
-          await triggeredIdOf(trigger, found, inspection).catch(
-            () => void inspection.note(`A trigger of ${name} could not read message ${found.originId}.`),
-          ),
+          await triggeredIdOf(trigger, found, inspection).catch(() => {
+            inspection.note(`A trigger of ${name} could not read message ${found.originId}.`);
+            return undefined;
+          }),
         );
     for (const id of ids) {
       const record = id ? await lookup.get({ name, id }) : undefined;

@@ -108,10 +108,15 @@ export class Replay implements HandlerOperation {
   async #select(message: ReceivedMessage): Promise<void> {
     const [plan] = this.activePlans;
     const schema = await this.#schemas.schemaOfMessage(message);
-    if (message.unreadable !== undefined || schema === 'deleted') return this.#skip('cannot be read');
+    if (message.unreadable !== undefined || schema === 'deleted') {
+      this.#skip('cannot be read');
+      return;
+    }
     const isAcknowledged = await this.#inspection.isAcknowledged(plan.spec.subscription, message.id);
-    if (isAcknowledged === false || (message.deliverAtMs ?? 0) > this.clock.now())
-      return this.#skip('the workers have yet to handle');
+    if (isAcknowledged === false || (message.deliverAtMs ?? 0) > this.clock.now()) {
+      this.#skip('the workers have yet to handle');
+      return;
+    }
     this.#counts.selected += 1;
     if (this.#options.dryRun !== true) await this.#deliver({ ...message, schema });
   }

@@ -89,8 +89,10 @@ async function advanceInWorkers(
   messageId: string | undefined,
 ): Promise<number> {
   const watch = await inspection.watchWorkers();
-  if (watch === undefined)
-    return inspection.noteShortfall('Set "status" to run the retries that wait in a worker.') ?? 0;
+  if (watch === undefined) {
+    inspection.noteShortfall('Set "status" to run the retries that wait in a worker.');
+    return 0;
+  }
   const { unblocked, unconfirmed } = await sendCommand(watch, {
     ...handlerIdentityOf(plan),
     action: 'retry-now',

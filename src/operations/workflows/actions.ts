@@ -53,10 +53,18 @@ export async function performAction(
   const record = await (action.kind === 'delete'
     ? requireRecordOrOutline(client, target)
     : requireWorkflowRecord(client.handle(target.name, target.id)));
-  // Another run may take the id while the operator confirms.
-  const handle = client.handleOfRecord(record);
   checkActionApplies(record, target, action);
   await confirm?.(record);
+  return actOnRun(client, record, action);
+}
+
+async function actOnRun(
+  client: WorkflowClient,
+  record: WorkflowRecord,
+  action: Exclude<WorkflowAction, { kind: 'start' }>,
+): Promise<ActionResult> {
+  // Another run may have taken the id while the operator confirmed.
+  const handle = client.handleOfRecord(record);
   const done = (outcome: string) => (): ActionResult => ({ handle, outcome });
   switch (action.kind) {
     case 'signal':
@@ -74,11 +82,11 @@ export async function performAction(
         'is blocked, so its cancellation takes effect only when you deploy corrected code; terminate it to end it now, without compensations',
       );
     case 'pause':
-      return client.pause(target.name, target.id).then(done('pause requested'));
+      return client.pause(record.name, record.id).then(done('pause requested'));
     case 'resume':
       return handle.resume().then(done('resumed'));
     case 'retry-now':
-      return client.retryNow(target.name, target.id).then(done('waiting steps are due now'));
+      return client.retryNow(record.name, record.id).then(done('waiting steps are due now'));
     case 'terminate':
       return handle.terminate().then(done('termination requested'));
     case 'delete':

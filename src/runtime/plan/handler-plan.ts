@@ -139,8 +139,7 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     concurrency,
     batch,
     maxInFlight,
-    // An older value of a compacted key must not be applied last.
-    ordering: spec.readCompacted === true && options.ordering === 'none' && concurrency > 1 ? 'key' : options.ordering,
+    ordering: resolveOrdering(options.ordering, spec, concurrency),
     brokerMayKeepOrder: usesOrderedNegativeAck(spec, context.capabilities),
     policy: resolveRedeliveryPolicy(options.redelivery, resolveRedeliveryPolicy(context.redelivery)),
     abandonAfterMs: options.abandonAfterMs ?? options.timeoutMs ?? 0,
@@ -158,6 +157,15 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     maxDelayedLaneMessages: definition.options.maxLaneMessages ?? Infinity,
     deliveryPause: options.deliveryPause && resolveDeliveryPause(options.deliveryPause),
   };
+}
+
+function resolveOrdering(
+  requested: HandlerPlan['ordering'],
+  spec: HandlerPlan['spec'],
+  concurrency: number,
+): HandlerPlan['ordering'] {
+  // An older value of a compacted key must not be applied last.
+  return spec.readCompacted === true && requested === 'none' && concurrency > 1 ? 'key' : requested;
 }
 
 function outputsOf(

@@ -37,28 +37,10 @@ export type InboxItem =
   | { readonly kind: 'cancel' | 'terminate' | 'resume' | keyof typeof OPERATOR_SIGNAL_NAMES };
 
 export function decodeEvent(event: WorkflowEvent): InboxItem {
-  const { kind, eventId, name = '', payload } = event;
+  const { kind, eventId, payload } = event;
   switch (kind) {
-    case 'signal': {
-      const update = updateNameOf(event);
-      if (update !== undefined) return { kind: 'update', id: eventId, name: update, value: payload };
-      if (name === EARLY_CANCEL_SIGNAL_NAME) return { kind: 'cancel' };
-      if (name === OPERATOR_SIGNAL_NAMES.pause) return { kind: 'pause' };
-      if (name === OPERATOR_SIGNAL_NAMES['retry-now']) return { kind: 'retry-now' };
-      if (name === LIMITER_PERMIT_SIGNAL_NAME) return { ...(payload as PermitGrant), kind: 'permit' };
-      // The ids of callers' signals contain a slash, so a caller cannot send answers.
-      if (name === CARRIED_ANSWERS_SIGNAL_NAME && !eventId.includes('/'))
-        return { ...(payload as CarriedUpdateAnswers), kind: 'answers' };
-      return (
-        decodeStartRequest(event) ?? {
-          kind,
-          eventId,
-          name,
-          payload,
-          ...(event.accepted && { accepted: event.accepted }),
-        }
-      );
-    }
+    case 'signal':
+      return decodeSignal(event);
     case 'child-ended': {
       const sentMs = barrierMarkerSentMs(event);
       return sentMs === undefined
@@ -72,6 +54,28 @@ export function decodeEvent(event: WorkflowEvent): InboxItem {
     case 'resume':
       return { kind };
   }
+}
+
+function decodeSignal(event: WorkflowEvent): InboxItem {
+  const { eventId, name = '', payload } = event;
+  const update = updateNameOf(event);
+  if (update !== undefined) return { kind: 'update', id: eventId, name: update, value: payload };
+  if (name === EARLY_CANCEL_SIGNAL_NAME) return { kind: 'cancel' };
+  if (name === OPERATOR_SIGNAL_NAMES.pause) return { kind: 'pause' };
+  if (name === OPERATOR_SIGNAL_NAMES['retry-now']) return { kind: 'retry-now' };
+  if (name === LIMITER_PERMIT_SIGNAL_NAME) return { ...(payload as PermitGrant), kind: 'permit' };
+  // The ids of callers' signals contain a slash, so a caller cannot send answers.
+  if (name === CARRIED_ANSWERS_SIGNAL_NAME && !eventId.includes('/'))
+    return { ...(payload as CarriedUpdateAnswers), kind: 'answers' };
+  return (
+    decodeStartRequest(event) ?? {
+      kind: 'signal',
+      eventId,
+      name,
+      payload,
+      ...(event.accepted && { accepted: event.accepted }),
+    }
+  );
 }
 
 /** Like `decodeEvent`, for the run that reads the event. */
