@@ -73,10 +73,9 @@ export function inversifyResolver(container: Container): HandlerResolver {
     },
     async isScoped(handlerClass, declared) {
       const roots = await planDependencyTree(handlerClass, child, await defaultScopeOf(container));
-      const isScoped = isMessageScoped(handlerClass, declared, roots);
-      if (isScoped || declared) await createSingletons(roots, child);
-      return isScoped;
+      return isMessageScoped(handlerClass, declared, roots);
     },
+    createSingletons: async (handlerClass) => createSingletons(await planDependencyTree(handlerClass, child), child),
     resolveScoped: (handlerClass, scope) => resolveMessageScopedInstance(handlerClass, scope, child),
     async close() {
       instances.clear();
@@ -120,10 +119,11 @@ function constraintsOf({ name, tags = new Map() }: PlannedBinding['injectedAs'] 
  * a failure for all later messages, and a factory would keep that message's container.
  */
 async function createSingletons(bindings: readonly PlannedBinding[], parent: Container): Promise<void> {
-  for (const binding of bindings)
-    await (binding.scope === 'Singleton'
-      ? createSingleton(binding, parent)
-      : createSingletons(binding.dependencies, parent));
+  await Promise.all(
+    bindings.map((binding) =>
+      binding.scope === 'Singleton' ? createSingleton(binding, parent) : createSingletons(binding.dependencies, parent),
+    ),
+  );
 }
 
 async function createSingleton({ token, injectedAs }: PlannedBinding, parent: Container): Promise<void> {

@@ -44,6 +44,7 @@ export class NestProviders {
       resolveScoped: (handlerClass, scope) =>
         pick(handlerClass).resolveScoped?.(handlerClass, scope) ?? fallback.resolve(handlerClass),
       isScoped: (handlerClass, declared) => pick(handlerClass).isScoped?.(handlerClass, declared) ?? false,
+      createSingletons: async (handlerClass) => pick(handlerClass).createSingletons?.(handlerClass),
       reference: (referenceClass) => fallback.reference?.(referenceClass),
       close: () => fallback.close?.(),
     };

@@ -10,6 +10,7 @@ import { redactedError } from '../core/outcome/redacted-error.js';
 import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
+import { systemClock } from '../system/system-clock.js';
 import { StallRegistry } from '../reporting/stall-registry.js';
 import {
   RefCountedResolvers,
@@ -55,6 +56,8 @@ import { createEncodingContext } from './plan/encoding-context.js';
 const ABORT_GRACE_MS = 1_000;
 /** How long the publishers stay open after `drainHandlers`, in case the host never finishes its shutdown. */
 const MAX_PUBLISH_ONLY_MS = 30_000;
+/** A singleton may await a reference that the program sets only after the start has returned. */
+const MAX_SINGLETON_WAIT_MS = 3_000;
 const START_EXTENSION_OPERATION_NAME = 'starting an extension such as workflows';
 
 export interface DrainReport {
@@ -340,6 +343,7 @@ export class Runtime {
       const control = this.#createRuntimeControl();
       this.#telemetry.start(control);
       await this.#plugins.start(control);
+      if (this.#lifecycleHooks.beforeHandlersStart === undefined) await this.#createSingletons();
     } catch (error) {
       const { clock, logger, drainDeadlineMs } = this.#startPlan.options;
       await this.#closeAll(new Shutdown(clock, logger, drainDeadlineMs));
@@ -359,6 +363,7 @@ export class Runtime {
     if (beforeHandlersStart === undefined) return;
     try {
       await beforeHandlersStart(this);
+      if (this.state === 'running') await this.#createSingletons();
     } catch (error) {
       await this.drain();
       throw error;
@@ -456,6 +461,26 @@ export class Runtime {
       }
     }
     if (problems.length > 0) throw new ConfigurationError(problems);
+  }
+
+  /** A container caches a singleton's failure, so one that comes after the start stops the runtime. */
+  async #createSingletons(): Promise<void> {
+    const pending = this.#startPlan.classes.flatMap((each) => each.createSingletons() ?? []);
+    if (pending.length === 0) return;
+    const created = Promise.all(pending);
+    // Virtual time does not pass while a test awaits the start.
+    if (await endsWithin(systemClock, Promise.allSettled([created]), MAX_SINGLETON_WAIT_MS)) {
+      await created;
+      return;
+    }
+    const { logger } = this.#startPlan.options;
+    logger.warn('a singleton of a request-scoped handler is still being created; its messages wait for it');
+    created.catch((error: unknown) => {
+      if (this.state !== 'running') return;
+      this.#fatalError ??= toError(error);
+      logger.error('runtime stopping because a singleton could not be created', { error: toError(error) });
+      void this.drain();
+    });
   }
 
   /** Classic and scalable topics have separate transaction coordinators. */

@@ -9,7 +9,7 @@ import { createEncodingContext } from '../../runtime/plan/encoding-context.js';
 import { normalizeResolver } from '../../runtime/plan/handler-classes.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import { planStart } from '../../runtime/plan/start-checks.js';
+import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { RuntimeRef } from '../../runtime/runtime-ref.js';
 import { Runtime } from '../../runtime/runtime.js';
 import type { Workflows } from '../../workflow/workflows.js';
@@ -104,6 +104,7 @@ export class LocalHandlers {
       isClosed: () => this.#isStopping && this.#runtime?.state !== 'draining',
       isFallback: true,
     });
+    const startPlan = planStart(this.#options);
     this.#runtime = await Runtime.start({
       ...this.#options,
       transport: publishOnlyTransport(transport, {
@@ -111,7 +112,7 @@ export class LocalHandlers {
         publisher: (topic, request) =>
           this.#terminatedTopics.openPublisher(topic, () => this.#openPublisher(topic, request)),
       }),
-      handlers: await this.#buildHandlerDefinitions(),
+      handlers: await this.#buildHandlerDefinitions(startPlan),
       plugins: [...plugins.map(disableUnlessMessagePlugin), observer],
       // These belong to the workers or to the caller, and a runtime would lock or close them.
       resolve: undefined,
@@ -126,6 +127,7 @@ export class LocalHandlers {
     this.#runtimeClosedPromise = this.#watchForClose(this.#runtime);
     if (scan.signal.aborted) this.#onAbort();
     else scan.signal.addEventListener('abort', this.#onAbort);
+    for (const each of startPlan.classes) await each.createSingletons();
     return this.#runtime;
   }
 
@@ -153,9 +155,8 @@ export class LocalHandlers {
   }
 
   /** Only the handlers of queues with letters start, so that unrelated dependencies need not be available. */
-  async #buildHandlerDefinitions(): Promise<HandlerDefinition[]> {
+  async #buildHandlerDefinitions({ classes, options }: StartPlan): Promise<HandlerDefinition[]> {
     const { handlers, resolve } = this.#options;
-    const { classes, options } = planStart(this.#options);
     const plans = new Map(this.#scan.activePlans.map((plan) => [plan.name, plan]));
     const definitions = [...handlers, ...this.#workflows.allHandlers].filter((handler) => typeof handler === 'object');
     for (const each of classes) {

@@ -19,6 +19,7 @@ import { withoutUndefined, OptionChecker } from '../../core/base/options.js';
 import { isTopic } from '../../core/message/topic.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Plugin } from '../../ports/plugin.js';
+import { startFailedError } from '../base/lifecycle.js';
 import { RunScope, type MessageScope } from './message-scope.js';
 import { looksMinified, withStableIdempotencyScope } from './minified-classes.js';
 
@@ -43,6 +44,8 @@ export type HandlerResolver =
        * @param declared whether the class declares `scope: 'message'`, which applies regardless of the result.
        */
       isScoped?(handlerClass: ResolvableClass, declared: boolean): boolean | Promise<boolean>;
+      /** Creates the shared services of a message-scoped class. They may await the references. @internal */
+      createSingletons?(handlerClass: ResolvableClass): Promise<void>;
       /** Returns the `RuntimeRef` or `WorkflowsRef` that it injects, so that an application started from a config sets it. */
       reference?(referenceClass: new () => object): object | undefined | Promise<object | undefined>;
       /** Called once, after the handlers and workflows have stopped. The runtime can still publish. */
@@ -57,6 +60,11 @@ export interface ClassHandlers {
   bind(instance: object): void;
   /** Binds the handlers to a single instance, or to an instance per run if the class is message-scoped. */
   resolve(resolver: Resolver, logger: Logger): Promise<void>;
+  /**
+   * Call after `resolve`, once the references are set. Returns undefined if there is nothing to create.
+   * @throws PulseworkError START_FAILED
+   */
+  createSingletons(): Promise<void> | undefined;
 }
 
 /** A `HandlerResolver` with its defaults. */
@@ -64,6 +72,7 @@ export interface Resolver {
   resolve(handlerClass: HandlerClass): object | Promise<object>;
   resolveScoped(handlerClass: HandlerClass, scope: MessageScope): object | Promise<object>;
   isScoped(handlerClass: HandlerClass, declared: boolean): Promise<boolean>;
+  createSingletons(handlerClass: HandlerClass): Promise<void> | undefined;
   close(): Promise<void>;
 }
 
@@ -145,6 +154,7 @@ export function normalizeResolver(given: HandlerResolver = (handlerClass) => new
         : resolver.resolveScoped(handlerClass, scope),
     isScoped: async (handlerClass: ResolvableClass, declared) =>
       (await resolver.isScoped?.(handlerClass, declared)) === true || declared,
+    createSingletons: (handlerClass: ResolvableClass) => resolver.createSingletons?.(handlerClass),
     close: async () => resolver.close?.(),
   };
 }
@@ -167,6 +177,7 @@ function createClassHandlers(
   const { name, scope, ...defaults } = options;
   const isMinified = name === undefined && looksMinified(handlerClass.name);
   let instance: HandlerInstance = {};
+  let scopedResolver: Resolver | undefined;
   let callScoped: ((method: string | symbol, input: unknown) => Promise<unknown>) | undefined;
   const definitions = methods.map((each) => {
     const { method } = each;
@@ -188,6 +199,7 @@ function createClassHandlers(
       bind(await resolver.resolve(handlerClass));
       return;
     }
+    scopedResolver = resolver;
     callScoped = async (method, input) => {
       const run = new RunScope(input);
       try {
@@ -198,7 +210,11 @@ function createClassHandlers(
       }
     };
   };
-  return { handlerClass, definitions, bind, resolve };
+  const createSingletons = (): Promise<void> | undefined =>
+    scopedResolver?.createSingletons(handlerClass)?.catch((error: unknown) => {
+      throw startFailedError(`a singleton of class ${handlerClass.name} could not be created`, error);
+    });
+  return { handlerClass, definitions, bind, resolve, createSingletons };
 }
 
 function validateInstance(

@@ -1,10 +1,11 @@
 // A handler class without a binding behaves as if the user had bound it.
 import 'reflect-metadata';
-import { Container, inject, injectable, multiInject, named, preDestroy, tagged } from 'inversify';
-import { expect, it, onTestFinished } from 'vitest';
+import { Container, inject, injectable, multiInject, named, postConstruct, preDestroy, tagged } from 'inversify';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { Handler, Subscribe } from '../../../decorators/index.js';
 import { DELIVERY, inversifyResolver } from '../../../decorators/inversify.js';
-import { RuntimeRef, success, topic, type Delivery, type HandlerClass } from '../../../src/index.js';
+import { embedded } from '../../../src/embedded.js';
+import { Runtime, RuntimeRef, success, topic, type Delivery, type HandlerClass } from '../../../src/index.js';
 import { testRuntime } from '../../../src/testing.js';
 
 const orders = topic<string>('orders');
@@ -92,6 +93,63 @@ it.each(['plain', 'named', 'tagged', 'multiple'] as const)(
     });
   },
 );
+
+/** A request-scoped handler whose singleton runs `connect` in `@postConstruct`. */
+function billingWithBank(connect: (runtime: RuntimeRef) => Promise<unknown>) {
+  @injectable('Singleton')
+  class Bank {
+    constructor(@inject(RuntimeRef) readonly runtime: RuntimeRef) {}
+
+    @postConstruct()
+    async open() {
+      await connect(this.runtime);
+    }
+  }
+  const { Billing, calls } = billing(inject(Bank));
+  injectable('Request')(Billing);
+  const container = new Container();
+  container.bind(Bank).toSelf();
+  return { Billing, calls, container };
+}
+
+it('a singleton of a request-scoped handler can publish in @postConstruct', async () => {
+  const { Billing, calls, container } = billingWithBank((runtime) => runtime.publisher(topic('audit')).publish('open'));
+  const kit = await handleTwoOrders(Billing, container);
+
+  expect(calls).toHaveLength(2);
+  expect(kit.published('audit')).toMatchObject([{ payload: 'open' }]);
+});
+
+async function startAndSetReference({ Billing, container }: ReturnType<typeof billingWithBank>) {
+  const reference = new RuntimeRef();
+  container.bind(RuntimeRef).toConstantValue(reference);
+  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  const resolve = inversifyResolver(container);
+  const runtime = await Runtime.start({ transport: embedded(), handlers: [Billing], resolve, logger });
+  onTestFinished(async () => void (await runtime.close()));
+  reference.set(runtime);
+  return runtime;
+}
+
+it('a singleton can await a reference that the program sets after the start', async () => {
+  const application = billingWithBank((runtime) => runtime.get());
+  const runtime = await startAndSetReference(application);
+  await runtime.publisher(orders).publish('A');
+
+  await expect.poll(() => application.calls).toHaveLength(1);
+});
+
+it('a singleton that fails after the start stops the runtime', async () => {
+  const runtime = await startAndSetReference(
+    billingWithBank((reference) => reference.get().then(() => Promise.reject(new Error('connection refused')))),
+  );
+
+  await expect(runtime.closed).rejects.toMatchObject({
+    code: 'START_FAILED',
+    // Inversify wraps an error from `@postConstruct`.
+    cause: { cause: { message: 'connection refused' } },
+  });
+});
 
 it('a toFactory binding cannot read the delivery, and the binding that its error suggests can', async () => {
   const seen: string[] = [];
