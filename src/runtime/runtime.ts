@@ -100,7 +100,7 @@ export interface ApplicationLifecycleHooks {
   readonly holdHandlers?: ((options: Pick<StartPlan['options'], 'clock' | 'logger'>) => Promise<void>) | undefined;
   /** Whether a handler waits for a subscription that other consumers hold, instead of failing the start. */
   readonly standsBy?: boolean | undefined;
-  /** Runs after everything is closed, also if startup fails. */
+  /** Runs after everything is closed, also if startup fails. After `drainHandlers`, the publishers are still open. */
   readonly afterClose?: () => Promise<void>;
   readonly connectStore?: ConnectStore | undefined;
 }
@@ -316,7 +316,7 @@ export class Runtime {
   async drainHandlers(): Promise<void> {
     if (this.#drainResult === undefined) {
       void this.drain();
-      this.#publishOnlyPhase = { begun: deferred(), ended: deferred() };
+      if (this.#plugins.canPublishAfterClose) this.#publishOnlyPhase = { begun: deferred(), ended: deferred() };
     }
     await (this.#publishOnlyPhase?.begun.promise ?? this.#drainResult);
   }
@@ -653,6 +653,12 @@ export class Runtime {
     const { transport, attemptStore, clock, logger, drainDeadlineMs } = this.#startPlan.options;
     const closePort = (port: string, close: () => Promise<void>): Promise<boolean> =>
       shutdown.close(port, () => this.#calls.run(`closing the ${port}`, close, `the ${port}`));
+    const runCloseHooks = async (): Promise<void> => {
+      await this.#plugins.close(shutdown);
+      if (this.#publishOnlyPhase === undefined) this.#plugins.rejectPendingPublishes();
+      const { afterClose } = this.#lifecycleHooks;
+      if (afterClose !== undefined) await closePort('application', afterClose);
+    };
     this.#stalls.close();
     this.#activity?.close();
     const lastReport = this.#statusReporter?.close();
@@ -665,6 +671,8 @@ export class Runtime {
     // An instance may publish a last message when it is destroyed.
     await closePort('resolver', () => this.#handlerResolver.close());
     if (this.#publishOnlyPhase !== undefined) {
+      // The hooks may use services that the host closes next.
+      await runCloseHooks();
       await shutdown.end();
       this.#publishOnlyPhase.begun.resolve();
       await endsWithin(clock, this.#publishOnlyPhase.ended.promise, MAX_PUBLISH_ONLY_MS);
@@ -675,9 +683,8 @@ export class Runtime {
     if (lastReport !== undefined) await shutdown.close('status channel', () => lastReport);
     if (!(await closePort('transport', () => transport.close())))
       await shutdown.close('transport', () => this.#destroyTransport());
-    await this.#plugins.close(shutdown);
-    const { afterClose } = this.#lifecycleHooks;
-    if (afterClose !== undefined) await closePort('application', afterClose);
+    if (this.#publishOnlyPhase === undefined) await runCloseHooks();
+    else this.#plugins.rejectPendingPublishes();
     await shutdown.end();
     for (const extension of [...this.#extensions, ...this.#startPromiseByExtension.keys()]) extension.destroy();
     this.#telemetry.close();

@@ -70,6 +70,13 @@ export class PluginHost {
     return this.#plugins.some((plugin) => plugin.aroundPublish !== undefined && plugin.onReceive !== undefined);
   }
 
+  /** False if a plugin's `onClose` may release something that its publish hooks need, such as a key. */
+  get canPublishAfterClose(): boolean {
+    return this.#plugins.every(
+      (plugin) => plugin.onClose === undefined || (plugin.aroundPublish === undefined && plugin.onCreate === undefined),
+    );
+  }
+
   get observesSettlements(): boolean {
     return this.#pluginsWithOnSettled.length + this.#pluginsWithOnDeadLettered.length > 0;
   }
@@ -186,18 +193,17 @@ export class PluginHost {
     for (const plugin of this.#drainingPlugins) this.#warnStillRunning(plugin, 'onDrain');
   }
 
-  /**
-   * Closes plugins in reverse order. Each gets a share of the remaining time before the next starts. Then waits for all
-   * of them until the timeout.
-   */
-  async close(shutdown: Shutdown): Promise<void> {
-    await this.#runCloseHooks(shutdown);
+  rejectPendingPublishes(): void {
     const message =
       'the runtime closed while an aroundPublish hook was running; the message may or may not have been sent';
     for (const reject of this.#pendingPublishRejecters) reject(new PulseworkError('ALREADY_CLOSED', message));
   }
 
-  async #runCloseHooks({ forced, abandoned }: Shutdown): Promise<void> {
+  /**
+   * Closes plugins in reverse order. Each gets a share of the remaining time before the next starts. Then waits for all
+   * of them until the timeout.
+   */
+  async close({ forced, abandoned }: Shutdown): Promise<void> {
     const startMs = this.#clock.elapsedMs();
     const endMs = startMs + this.#closeTimeoutMs;
     const timeout = new AbortController();

@@ -10,7 +10,7 @@ import { Handler, Subscribe } from '../../../decorators/index.js';
 import { PulseworkModule, type PulseworkModuleOptions } from '../../../decorators/nestjs.js';
 import { deferred, sleep } from '../../../src/core/base/waits.js';
 import { embedded } from '../../../src/embedded.js';
-import { RuntimeRef, defineHandler, seconds, success, topic } from '../../../src/index.js';
+import { RuntimeRef, defineHandler, seconds, success, topic, type Plugin } from '../../../src/index.js';
 import { WorkflowsRef, defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
@@ -149,6 +149,29 @@ it('handlers finish before the shutdown hooks, which can publish even after the 
 
   expect([backlogs, runtime.state, warnings(), world.clock.pendingTimers]).toEqual([[0, 0, 0], 'closed', [], []]);
   expect((await world.read('audit')).map(payloadOf)).toEqual(names);
+});
+
+const passThrough: Plugin = { name: 'pass-through', aroundPublish: (request, next) => next(request) };
+
+it.each([
+  ['another plugin', 'published', (onClose: () => void) => [passThrough, { name: 'audit', onClose }]],
+  ['a plugin that wraps publishes', 'rejected', (onClose: () => void) => [{ ...passThrough, onClose }]],
+])('onStop and the onClose of %s run before providers close, whose message is %s', async (_, result, plugins) => {
+  const events: string[] = [];
+  const database = hooks((runtime) => ({
+    async onModuleDestroy() {
+      events.push('database closed');
+      const publishing = runtime.publisher(topic('audit')).publish('closed');
+      events.push(await publishing.then(() => 'published').catch(() => 'rejected'));
+    },
+  }));
+  const app = await startApp(
+    { providers: [database] },
+    { plugins: plugins(() => void events.push('onClose')), onStop: () => events.push('onStop') },
+  );
+  await whileTimePasses(app.close());
+
+  expect(events).toEqual(['onClose', 'onStop', 'database closed', result]);
 });
 
 it('a shutdown hook that waits for the runtime to close does not hang', async () => {
