@@ -1,10 +1,13 @@
 // The recipes of docs/guides/workflow-operations.md on three workers.
-import { hours, minutes, seconds } from 'pulsework';
+import { hours, minutes, poison, seconds } from 'pulsework';
+import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { crashAll } from './events.js';
-import { ORDERS, orders, placeOrders, receipts, results, startOrders, withLetters } from './shop.js';
+import { performBulkAction, selectWorkflows, type BulkAction } from '../../src/operations/workflows/bulk-actions.js';
+import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { SHORT_EVENTS, crashAll } from './events.js';
+import { ORDERS, orders, placeOrders, receipts, results, startOrders, statuses, withLetters } from './shop.js';
 import { ids, outage, running, startFleet } from './story.js';
 
 const order = defineWorkflow({ name: 'order', version: 1, input: z.string(), run: (flow) => flow.signal('paid') });
@@ -80,5 +83,51 @@ describe('repair a trigger', () => {
     for (const id of ORDERS) await fleet.publish(receipts, id);
     await fleet.advanceBy(minutes(6));
     expect([shipped.toSorted(), fleet.deadLetters(orders), fleet.deadLetters(receipts)]).toEqual([ORDERS, [], []]);
+  });
+});
+
+describe('retry or cancel many workflows', () => {
+  /** Lists the workflows, and returns a function that confirms the action. */
+  async function select(fleet: TestFleet, action: BulkAction) {
+    const operations = () => new WorkflowOperations(fleet.worker(3).runtime);
+    const { workflows } = await fleet.run(selectWorkflows(operations(), action, {}));
+    return () => fleet.run(performBulkAction(operations(), action, workflows));
+  }
+
+  it.each(SHORT_EVENTS)('two operators retry the same orders around %s, and each ships once', async (_, event) => {
+    const shipped: string[] = [];
+    const release = (ship: (id: string) => unknown) =>
+      running(
+        defineWorkflow({
+          name: 'order',
+          version: 1,
+          input: z.string(),
+          run: (flow, id) => flow.step('ship', () => ship(id)).then(() => flow.sleep('transit', seconds(20))),
+        }),
+      );
+    const fleet = await startFleet(release(() => poison('bug')));
+    await startOrders(fleet, 'order');
+    await fleet.deploy(release((id) => shipped.push(id)));
+    const [first, second] = [await select(fleet, 'retry'), await select(fleet, 'retry')];
+    expect(await first()).toMatchObject({ completed: ORDERS.length });
+    await event(fleet);
+    expect(await second()).toMatchObject({ completed: 0 });
+    await fleet.advanceBy(minutes(2));
+    expect([shipped.toSorted(), await statuses(fleet, 'order')]).toEqual([ORDERS, ['completed']]);
+  });
+
+  it('a cancellation that failed in a database outage can be repeated, and spares a later order', async () => {
+    const fleet = await startFleet(running(order));
+    await startOrders(fleet, 'order');
+    const confirm = await select(fleet, 'cancel');
+    await startOrders(fleet, 'order', ['later']);
+    const endOutage = fleet.isolateDatabase();
+    await expect(confirm()).rejects.toMatchObject({ code: 'STORE_FAILED' });
+    endOutage();
+    await confirm();
+    await crashAll(fleet);
+    await fleet.advanceBy(minutes(1));
+    const cancelled = await fleet.workflows.list({ name: 'order', status: 'cancelled' });
+    expect(cancelled.map(({ id }) => id).sort()).toEqual(ORDERS);
   });
 });
