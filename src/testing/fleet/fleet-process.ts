@@ -1,4 +1,6 @@
 // One simulated process of a test fleet, from its start to its exit or crash.
+import { PulseworkError } from '../../core/base/errors.js';
+import { deferred } from '../../core/base/waits.js';
 import type { PulseworkConfig } from '../../operations/config.js';
 import { assembleApplication, type RunningApplication } from '../../operations/start-application.js';
 import type { Clock } from '../../ports/clock.js';
@@ -13,6 +15,7 @@ import { CrashableClock } from '../faults/crashable-clock.js';
 import { planTestRuntime, type TestConfig } from '../runtime/test-runtime-options.js';
 import { mistakesOnlyLogger } from '../runtime/visible-mistakes.js';
 import type { FleetWorld } from './fleet-world.js';
+import { shareResolver } from './shared-resolvers.js';
 
 /** Hooks and resolvers may load modules or read files, which takes real time. */
 const REAL_START_MS = 2_000;
@@ -41,6 +44,7 @@ export class SimulatedProcess {
   readonly #name: string;
   readonly #clock: CrashableClock;
   readonly #disk: AttemptMemory;
+  readonly #crashed = deferred();
   #restoreGlobals: (() => void) | undefined;
 
   /** @throws ConfigurationError */
@@ -54,7 +58,7 @@ export class SimulatedProcess {
       name,
       clock: this.#clock,
       sleep: (ms, signal) => this.#sleep(ms, signal),
-      crash: () => new Promise(() => this.exit()),
+      crash: () => new Promise(() => this.crash()),
     };
     this.config = this.#adaptConfig(typeof release === 'function' ? release(process) : release);
   }
@@ -71,7 +75,21 @@ export class SimulatedProcess {
       connectStore: (store) => this.connectStore(store),
     });
     starting.then(({ runtime }) => runtime.closed).then(exit, exit);
-    return this.#world.driver.run(starting, `the start of ${this.#name}`, REAL_START_MS);
+    return this.#world.driver.run(this.unlessCrashed(starting), `the start of ${this.#name}`, REAL_START_MS);
+  }
+
+  /** The work of a crashed process never ends. @throws PulseworkError ILLEGAL_STATE if the process crashes first. */
+  unlessCrashed<T>(work: Promise<T>): Promise<T> {
+    const fail = (): never => {
+      throw new PulseworkError('ILLEGAL_STATE', `${this.#name} has crashed; restart it, or use another worker`);
+    };
+    return Promise.race([work, this.#crashed.promise.then(fail)]);
+  }
+
+  crash(): void {
+    this.exit();
+    // A start still succeeds if its first message causes the crash.
+    this.#world.clock.nextTurn(() => this.#crashed.resolve());
   }
 
   connectStore<S extends { readonly name: string }>(store: S): S {
@@ -98,13 +116,23 @@ export class SimulatedProcess {
     const defaults = { random: () => values.next(0) / 2 ** 32, transport: this.transport };
     const plan = planTestRuntime(given, defaults, watcher, 'testFleet');
     world.addHandlers(plan);
-    for (const [topic, count] of plan.partitionCountByTopic)
-      if (world.broker.partitionCount(topic) === 0) world.broker.createPartitionedTopic(topic, count);
+    for (const [topic, count] of plan.partitionCountByTopic) {
+      const current = world.broker.partitionCount(topic);
+      if (current === 0) world.broker.createPartitionedTopic(topic, count);
+      else if (current < count) world.broker.growPartitions(topic, count);
+    }
     // A crash skips cleanup, but the test continues and needs its globals restored.
     const guard = { ...systemGlobalGuard, install: () => (this.#restoreGlobals = systemGlobalGuard.install()) };
-    const replaced = { store: this.connectStore(world.workflowStore), [DETERMINISM_GUARD_TEST_HOOK]: guard };
+    const resolve = shareResolver(given.resolve, this.#clock);
+    const workflowResolver = given.workflows?.resolve;
+    const replaced = {
+      store: this.connectStore(world.workflowStore),
+      resolve: workflowResolver === given.resolve ? resolve : shareResolver(workflowResolver, this.#clock),
+      [DETERMINISM_GUARD_TEST_HOOK]: guard,
+    };
     return {
       ...plan.config,
+      resolve,
       status: given.status,
       logger: this.#createLogger(given.logger),
       attemptStore: given.attemptStore && memoryAttemptStore({ memory: this.#disk }),

@@ -41,33 +41,47 @@ export class FleetWorker {
 
   /** The workflow API. The clock runs while a call is awaited. @throws PulseworkError ILLEGAL_STATE */
   get workflows(): Workflows {
-    const { workflows } = this.#running;
-    if (workflows !== undefined) return this.#world.driver.drive(workflows);
+    const { workflows, process } = this.#running;
+    if (workflows !== undefined) return this.#world.driver.drive(workflows, (work) => process.unlessCrashed(work));
     throw new PulseworkError('ILLEGAL_STATE', `the config of ${this.name} has no "workflows"`);
   }
 
   /** Ends the process at once. Nothing is finished or released, and the worker stays down until it is restarted. */
   crash(): void {
-    this.#process?.exit();
+    this.#process?.crash();
   }
 
-  /** Shuts down gracefully, as on SIGTERM, and advances the clock until the process has exited. */
+  /**
+   * Shuts down gracefully, as on SIGTERM, and advances the clock until the process has exited.
+   * @throws PulseworkError ILLEGAL_STATE if the worker is not running, or crashes during the shutdown.
+   */
   async stop(options?: Parameters<Runtime['drain']>[0]): Promise<DrainReport> {
-    return this.#world.driver.run(this.runtime.drain(options), `the shutdown of ${this.name}`);
+    const { runtime, process } = this.#running;
+    return this.#world.driver.run(process.unlessCrashed(runtime.drain(options)), `the shutdown of ${this.name}`);
+  }
+
+  /** Like `stop`, but accepts a worker that is down or crashes. @internal */
+  async ensureStopped(deadlineMs?: number): Promise<void> {
+    try {
+      await this.stop({ deadlineMs });
+    } catch (error) {
+      if (this.isRunning) throw error;
+    }
   }
 
   /** Stops the worker if it is running, and starts it again. @throws the errors of `startApplication`. */
   async restart(release: FleetRelease = this.#release): Promise<void> {
     const process = new SimulatedProcess(this.#world, this.name, release, this.#disk);
-    if (this.isRunning) await this.stop();
+    await this.ensureStopped();
     this.#release = release;
     this.#process = process;
     this.#application = undefined;
     this.#application = await process.start();
   }
 
-  get #running(): RunningApplication {
-    if (this.isRunning && this.#application !== undefined) return this.#application;
+  get #running(): RunningApplication & { readonly process: SimulatedProcess } {
+    const process = this.#process;
+    if (process?.hasExited === false && this.#application !== undefined) return { ...this.#application, process };
     throw new PulseworkError('ILLEGAL_STATE', `${this.name} is not running; call its restart() first`);
   }
 }

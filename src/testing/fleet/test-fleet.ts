@@ -246,5 +246,5 @@ function createSharedStore(): WorkflowStore {
 }
 
 async function stopAll(workers: readonly FleetWorker[], deadlineMs?: number): Promise<void> {
-  await Promise.all(workers.filter(({ isRunning }) => isRunning).map((worker) => worker.stop({ deadlineMs })));
+  await Promise.all(workers.map((worker) => worker.ensureStopped(deadlineMs)));
 }

@@ -41,16 +41,19 @@ export class ClockDriver {
     );
   }
 
-  /** Wraps a workflow API, its schedules and its handles, so that the clock runs while their calls are awaited. */
-  drive<T extends object>(api: T): T {
-    const overrides = 'schedules' in api ? { schedules: this.drive(api.schedules as object) } : {};
-    const driveIfHandle = (value: unknown): unknown => (isHandleOrIterator(value) ? this.drive(value) : value);
+  /**
+   * Wraps a workflow API, its schedules and its handles, so that the clock runs while their calls are awaited.
+   * @param guard may end a call early.
+   */
+  drive<T extends object>(api: T, guard: (work: Promise<unknown>) => Promise<unknown> = (work) => work): T {
+    const overrides = 'schedules' in api ? { schedules: this.drive(api.schedules as object, guard) } : {};
+    const driveIfHandle = (value: unknown): unknown => (isHandleOrIterator(value) ? this.drive(value, guard) : value);
     const driven: T = interceptMethods(
       api,
       (method, call) => {
         const result = call();
         if (!isPromise(result)) return driveIfHandle(result);
-        const work = result.then(driveIfHandle);
+        const work = guard(result.then(driveIfHandle));
         return whenAwaited(work, () => this.run(work, `${method}()`));
       },
       Symbol.asyncIterator in api ? { [Symbol.asyncIterator]: () => driven } : overrides,

@@ -49,6 +49,43 @@ describe('testFleet', () => {
     expect(fleet.workers.map(({ isRunning }) => isRunning)).toEqual([false, true, true]);
   });
 
+  it('continues a rollout when a worker crashes during its shutdown', async () => {
+    const fleet = await startFleet(({ sleep, crash }) => ({
+      handlers: [defineHandler({ ...billing, handle: () => sleep(seconds(5)).then(crash) })],
+    }));
+    await fleet.publish(orders, 'a');
+    await fleet.deploy({ handlers: [defineHandler({ ...billing, handle: () => success() })] });
+    expect(fleet.outcomes().map(({ outcome }) => outcome)).toEqual(['success']);
+  });
+
+  it('fails the calls and the start of a crashed worker at once', async () => {
+    const fleet = await startFleet(running(nap));
+    const startMs = fleet.clock.now();
+    const handle = await fleet.workflows.start(nap, { id: 'a', input: minutes(1) });
+    fleet.worker(1).crash();
+    await expect(handle.result()).rejects.toThrow('worker-1 has crashed');
+    await expect(fleet.deploy(({ crash }) => ({ handlers: [], onStart: crash }))).rejects.toThrow('has crashed');
+    expect(fleet.clock.now()).toBe(startMs);
+  });
+
+  it('restarts workers that crash on their first message', async () => {
+    const fleet = await startFleet(({ crash }) => ({
+      ...running(nap),
+      handlers: [defineHandler({ ...billing, handle: crash })],
+    }));
+    await fleet.publish(orders, 'a');
+    await fleet.restart();
+    expect(fleet.workers.map(({ isRunning }) => isRunning)).toEqual([false, false, false]);
+  });
+
+  it('adds the partitions of a new release, and keeps them after a rollback', async () => {
+    const first = { handlers: [defineHandler({ ...billing, handle: () => success() })], partitions: { orders: 2 } };
+    const fleet = await startFleet(first);
+    await fleet.deploy({ ...first, partitions: { orders: 4 } });
+    await fleet.deploy(first);
+    expect(fleet.broker.partitionCount('orders')).toBe(4);
+  });
+
   it('moves the step of a crashed worker to another worker when its lease expires', async () => {
     const fleet = await startFleet(({ name, sleep }) =>
       running(

@@ -1,0 +1,23 @@
+// The processes of a plain config share its resolver, so only the last one that uses it may close it.
+import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
+import type { CrashableClock } from '../faults/crashable-clock.js';
+import { interceptMethods } from '../faults/intercept-methods.js';
+
+/** A process is identified by its clock. */
+const usersByResolver: WeakMap<object, Set<CrashableClock>> = new WeakMap();
+
+/** Returns the resolver as the process sees it. */
+export function shareResolver(
+  resolver: HandlerResolver | undefined,
+  process: CrashableClock,
+): HandlerResolver | undefined {
+  if (typeof resolver !== 'object') return resolver;
+  const users = usersByResolver.get(resolver) ?? new Set();
+  usersByResolver.set(resolver, users);
+  return interceptMethods(resolver, (method, call) => {
+    users.add(process);
+    if (method !== 'close') return call();
+    users.delete(process);
+    return [...users].every(({ hasCrashed }) => hasCrashed) ? call() : undefined;
+  });
+}
