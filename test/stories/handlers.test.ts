@@ -67,6 +67,36 @@ it('concurrency: new workers take over part of the backlog of a slow worker', as
   expect(handledBy).toHaveLength(120);
 });
 
+it.each(HANDLER_EVENTS)(
+  'batches: only the order that fails its batch is dead-lettered through %s',
+  async (_, event) => {
+    const stored: string[] = [];
+    const fleet = await startFleet(({ sleep }) => ({
+      handlers: [
+        defineHandler({
+          name: 'store',
+          subscription: 'archive',
+          source: orders,
+          batch: { maxMessages: 500, maxWaitMs: 200 },
+          redelivery: { maxDeliveries: 2 },
+          async handle(deliveries) {
+            const payloads = deliveries.map(({ payload }) => payload);
+            await sleep(seconds(5));
+            if (payloads.includes('invalid')) throw new Error('constraint violated');
+            stored.push(...payloads);
+            return success();
+          },
+        }),
+      ],
+    }));
+    await placeOrders(fleet, ['invalid', ...ORDERS]);
+    await event(fleet);
+    await fleet.advanceBy(minutes(5));
+    expect(distinct(stored)).toEqual(ORDERS);
+    expect(distinct(fleet.deadLetters(orders).map(({ payload }) => String(payload)))).toEqual(['invalid']);
+  },
+);
+
 it('consume several topics: a pattern finds a topic and partitions that appeared while the workers were down', async () => {
   const read: string[] = [];
   const handler = defineHandler({
