@@ -86,6 +86,25 @@ describe('behind PgBouncer', () => {
     await runtime.drain();
   });
 
+  test.for(['session', 'transaction'])(
+    'a waiting caller and a full pool need no extra server session in %s mode',
+    async (mode, { postgres }) => {
+      const connectionString = await startPgBouncer(postgres.url, `pool_mode = ${mode}\ndefault_pool_size = 3`);
+      const pool = postgres.newPool({ connectionString, max: 3, idleTimeoutMillis: 0 });
+      const store = postgresWorkflowStore({ pool, schema: postgres.schema });
+      await store.open();
+      onTestFinished(() => store.close());
+      await startAndAcquireLease(store);
+      let polls = 0;
+      onTestFinished(store.changes!.watch(WORKFLOW_KEY, 0, () => void polls++));
+      await expect.poll(() => polls, PATIENT).toBeGreaterThan(10);
+      const queries = Promise.all([1, 2, 3].map(() => pool.query('SELECT pg_sleep(0.2)')));
+
+      expect(await store.get(WORKFLOW_KEY)).toMatchObject(WORKFLOW_KEY);
+      expect(await queries).toHaveLength(3);
+    },
+  );
+
   test('in session mode, only one outbox relay becomes leader and the attempt store opens', async ({ postgres }) => {
     const connectionString = await startPgBouncer(postgres.url, 'pool_mode = session');
     const options = () => ({ pool: postgres.newPool({ connectionString, max: 1 }), schema: postgres.schema });

@@ -11,27 +11,27 @@ const POOLER_DETECTION_ROUNDS = 8;
 /** A pooler in session mode keeps a second client waiting if it has no free session. */
 const SECOND_CONNECTION_TIMEOUT_MS = 5_000;
 
+export type PoolerMode = 'none' | 'session' | 'transaction';
+
 /** @param first a connection from `source` with no open transaction */
-export async function detectSessionSharingPooler(
-  source: ConnectionSource,
-  first: PostgresConnection,
-): Promise<boolean> {
+export async function detectPoolerMode(source: ConnectionSource, first: PostgresConnection): Promise<PoolerMode> {
   const session = await readServerSessionId(first);
   // A pooler invents the process id that it sends at login.
-  if (session.startsWith(`${String((first.client as PgClient).processID)} `)) return false;
+  if (session.startsWith(`${String((first.client as PgClient).processID)} `)) return 'none';
   const connecting = source.connectEvenIfPoolFull();
   connecting.catch(noop);
   try {
     for (let round = 0; round < POOLER_DETECTION_ROUNDS; round++) {
       // Ask twice, because two clients that alternate can stay in step with a round-robin pooler.
-      if ((await readServerSessionId(first)) !== session || (await readServerSessionId(first)) !== session) return true;
+      if ((await readServerSessionId(first)) !== session || (await readServerSessionId(first)) !== session)
+        return 'transaction';
       const other = connecting.then(readServerSessionId);
       const answered = other.then(noop, noop);
       if (!(await endsWithin(source.clock, answered, SECOND_CONNECTION_TIMEOUT_MS)))
-        return (await readServerSessionId(first)) !== session;
-      if ((await other) === session) return true;
+        return (await readServerSessionId(first)) === session ? 'session' : 'transaction';
+      if ((await other) === session) return 'transaction';
     }
-    return false;
+    return 'session';
   } finally {
     releaseOnArrival(connecting, (second) => second.close());
   }

@@ -7,7 +7,7 @@ import type { DatabaseInspection, StoreDatabase } from '../../ports/store-databa
 import { ConnectionSource } from './connection-source.js';
 import { inspectDatabase } from './database-inspection.js';
 import { createSiblingPool, type OwnPool, type PgPool } from './pg-driver.js';
-import { detectSessionSharingPooler } from './pooler-detection.js';
+import { detectPoolerMode, type PoolerMode } from './pooler-detection.js';
 import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 import { isSerializationFailure, isTransactionConflict, toPostgresStoreError } from './postgres-errors.js';
@@ -45,7 +45,7 @@ export class PostgresDatabase implements StoreDatabase {
   #migrationPromise: Promise<void> | undefined;
   /** Set by a serialization failure, which shows that the default isolation level is stricter than the statements need. */
   #pinsIsolation = false;
-  #poolerDetectionPromise: Promise<boolean> | undefined;
+  #poolerDetectionPromise: Promise<PoolerMode> | undefined;
 
   constructor(options: PostgresDatabaseOptions) {
     this.name = `postgres ${options.schema}`;
@@ -120,9 +120,11 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   /** From now on, statements use connections outside the pool while other queries fill it. */
-  enableSpareConnections(): void {
+  async enableSpareConnections(): Promise<void> {
     const pool = createSiblingPool(this.pool, SPARE_CONNECTIONS);
-    this.#spare = pool && { pool, connections: new ConnectionSource(pool, this.name, this.clock) };
+    // A full pooler in session mode accepts another connection, and then leaves its statements unanswered.
+    if (pool === undefined || (await this.poolerMode().catch(() => undefined)) === 'session') return;
+    this.#spare = { pool, connections: new ConnectionSource(pool, this.name, this.clock) };
   }
 
   closeSpareConnections(): void {
@@ -165,10 +167,15 @@ export class PostgresDatabase implements StoreDatabase {
     }
   }
 
-  /** Whether a pooler shares server sessions between clients. The answer is cached. @throws PulseworkError STORE_* */
-  isBehindSessionSharingPooler(): Promise<boolean> {
+  /** Whether a pooler shares server sessions between clients. @throws PulseworkError STORE_* */
+  async isBehindSessionSharingPooler(): Promise<boolean> {
+    return (await this.poolerMode()) === 'transaction';
+  }
+
+  /** The answer is cached. @throws PulseworkError STORE_* */
+  poolerMode(): Promise<PoolerMode> {
     this.#poolerDetectionPromise ??= this.#withConnection((connection) =>
-      detectSessionSharingPooler(this.connections, connection),
+      detectPoolerMode(this.connections, connection),
     ).catch((error: unknown) => {
       this.#poolerDetectionPromise = undefined;
       throw this.toStoreError('connecting', error);

@@ -121,7 +121,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
       async () => {
         await this.#database.ensureMigrated();
         await this.#database.enablePreparedStatements();
-        this.#database.enableSpareConnections();
+        await this.#database.enableSpareConnections();
         this.#notifications.open();
       },
       () => undefined,

@@ -99,7 +99,8 @@ export class WorkflowNotifications implements ChangeChannel {
   }
 
   async #listen(): Promise<void> {
-    if (await this.#database.isBehindSessionSharingPooler()) return;
+    // In session mode, the listener could take a session that the user's pool needs.
+    if ((await this.#database.poolerMode()) !== 'none') return;
     const connection = await this.#database.connections.connectEvenIfPoolFull();
     if (!this.#upkeep.isRunning || this.isListening) {
       connection.close();
