@@ -23,17 +23,20 @@ function createSite(limits: workflow.WorkflowLimits<number>) {
   const broker = new EmbeddedBroker({ clock });
   const store = workflow.memoryWorkflowStore();
   const active = new Set<number>();
-  let runtime: core.Runtime | undefined;
-  const stop = async () => void (await Promise.all([runtime?.drain(), clock.advanceBy(1_000)]));
-  onTestFinished(stop);
-  const deploy = async (release: typeof current) => {
-    await stop();
-    runtime = await release.Runtime.start({
+  const runtimes: core.Runtime[] = [];
+  const stop = async (kept = 0) =>
+    void (await Promise.all([...runtimes.splice(kept).map((each) => each.drain()), clock.advanceBy(1_000)]));
+  onTestFinished(() => stop());
+  /** @param kept how many of the oldest workers keep running */
+  const deploy = async (release: typeof current, kept = 0) => {
+    await stop(kept);
+    const runtime = await release.Runtime.start({
       transport: embedded({ broker }),
       clock,
       handlers: [],
       logger: core.consoleLogger({ level: 'silent' }),
     });
+    runtimes.push(runtime);
     const job = release.defineWorkflow({
       name: 'job',
       version: 1,
@@ -83,6 +86,19 @@ it.for([
     }
   },
 );
+
+it('workers of both releases share a limit exactly', async ({ skip }) => {
+  skip(!hasCommit('e8249abd'), 'this clone lacks the commit of release 1.1.0');
+  const old = await (released ??= releasedPackage('e8249abd'));
+  const site = createSite({ concurrency: 50 });
+  const first = await site.deploy(current);
+  await first.start(range(120));
+  const second = await site.deploy(old, 1);
+  for (const [round, worker] of [second, first, second, first].entries()) {
+    await worker.finish(range(15).map((n) => n + 15 * round));
+    expect(site.active).toEqual(new Set(range(50).map((n) => n + 15 * (round + 1))));
+  }
+});
 
 it.each([
   ['300 holders', { concurrency: 300 }, 310, 300, 4_000],
