@@ -2,7 +2,7 @@
 export { Workflow, defineWorkflow } from './workflow/define/define-workflow.js';
 export { Query, Signal, Update } from './workflow/define/decorated-methods.js';
 export { workflowContract } from './workflow/define/definition.js';
-export type { FlowOf } from './workflow/define/flow-of.js';
+export type { ExtendedFlow, FlowOf } from './workflow/define/flow-of.js';
 export type {
   DeclaredQueries,
   DeclaredSignals,

@@ -1,5 +1,12 @@
 // Workflows as the compiler sees them. Checked by `tsc`, never run.
-import { Workflow, defineWorkflow, type Flow, type WorkflowHandle, type Workflows } from 'pulsework/workflow';
+import {
+  Workflow,
+  defineWorkflow,
+  type ExtendedFlow,
+  type Flow,
+  type WorkflowHandle,
+  type Workflows,
+} from 'pulsework/workflow';
 import { poison, retryAfter, topic } from 'pulsework';
 import { z } from 'zod';
 
@@ -91,3 +98,17 @@ const unknown: string = await flow.step('charge', { topic: 'charges', input: 5 }
 await flow.step('charge', { topic: 'c', input: 5, result: Charged }, { compensate: (done) => void done.amount });
 
 export const used = { ofClass, signalled, limited, all, child, remote, unknown };
+
+@Workflow('lengths', { version: 1, input: z.array(z.string()) })
+class Lengths {
+  async run(extended: ExtendedFlow<Lengths>, words: string[]) {
+    return extended.shouldContinue() ? [] : extended.map('measure', words, (word) => word.length);
+  }
+
+  stop() {
+    return undefined;
+  }
+}
+void workflows.signal(Lengths, 'a', 'stop');
+// @ts-expect-error -- the class has no such signal
+void workflows.signal(Lengths, 'a', 'other');

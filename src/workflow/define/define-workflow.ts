@@ -13,7 +13,7 @@ import {
   type WorkflowDefinition,
   type WorkflowOptions,
 } from './definition.js';
-import type { FlowOf } from './flow-of.js';
+import type { ExtendedFlow } from './flow-of.js';
 
 interface DefinitionOptions<
   I extends StandardSchemaV1,
@@ -28,7 +28,7 @@ interface DefinitionOptions<
   readonly queries?: Q | undefined;
   readonly updates?: U | undefined;
   readonly run: (
-    flow: FlowOf<{ readonly input: I; readonly signals: S; readonly queries: Q; readonly updates: U }>,
+    flow: ExtendedFlow<{ readonly input: I; readonly signals: S; readonly queries: Q; readonly updates: U }>,
     input: StandardSchemaV1.InferOutput<I>,
   ) => Promise<Returned>;
 }

@@ -475,8 +475,8 @@ export interface WorkflowContext<U extends DeclaredUpdates = DeclaredUpdates> ex
 }
 
 /**
- * The complete `flow` argument of a workflow method. It is a separate type so that existing test doubles of `Flow` and
- * `WorkflowContext` keep compiling. `FlowOf` adds the types of one workflow.
+ * A `flow` with signal handlers, scopes and detached children. It is a separate type so that existing test doubles
+ * of `Flow` and `WorkflowContext` keep compiling. `FlowOf` adds the types of one workflow.
  */
 export interface FullFlow<U extends DeclaredUpdates = DeclaredUpdates> extends WorkflowContext<U> {
   /**
@@ -498,21 +498,6 @@ export interface FullFlow<U extends DeclaredUpdates = DeclaredUpdates> extends W
    * const quote = await flow.scope('quote', () => flow.child(Quote, order), { timeoutMs: minutes(5) });
    */
   scope<T>(name: string, run: () => PromiseLike<T>, options?: ScopeOptions): Scope<T>;
-  /**
-   * Runs one step for each item, a few at a time, and returns the results in the order of the items. After a step has
-   * failed permanently, no further item starts, and the call rejects once the started ones have ended.
-   *
-   * @example
-   * const receipts = await flow.map('send', users, (user, step) => send(user, step.idempotencyKey), { concurrency: 20 });
-   */
-  map<Item, R>(
-    name: string,
-    items: readonly Item[],
-    run: (item: Item, context: RunningStep) => R,
-    options?: MapOptions<Exclude<Awaited<R>, Outcome>>,
-  ): Promise<Exclude<Awaited<R>, Outcome>[]>;
-  /** Whether the history has grown so large that the workflow should call `continueAsNew`. The answer is recorded. */
-  shouldContinue(): boolean;
   /** Starts a detached child, and resolves once it exists. From then on, it runs regardless of how this workflow ends. */
   startChild<W extends WorkflowReference>(
     workflow: W,

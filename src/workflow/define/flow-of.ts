@@ -1,5 +1,6 @@
 // The `flow` argument with the types of one workflow.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { Outcome } from '../../core/outcome/outcome.js';
 import type {
   ContinueAsNewInput,
   QueryName,
@@ -10,7 +11,7 @@ import type {
   WorkflowTypeBrand,
   UpdatesOf,
 } from './contract-types.js';
-import type { SignalOptions, FullFlow } from './definition.js';
+import type { SignalOptions, FullFlow, MapOptions, RunningStep } from './definition.js';
 
 type ReceivedSignal<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : ReceivedSignalPayload<W, N>;
 
@@ -43,6 +44,28 @@ export interface FlowOf<W> extends FullFlow, WorkflowTypeBrand<W> {
   /** Also accepts the input of a later version, whose type this workflow does not know. It is checked at runtime. */
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- `unknown` would hide the known input from editors
   continueAsNew<Given>(input: ContinueAsNewInput<W> | Given): Promise<never>;
+}
+
+/**
+ * `FlowOf<W>` with every method that a workflow receives. Later releases add methods to this type, so do not implement
+ * it by hand. The other flow types stay as they are, so that their test doubles keep compiling.
+ */
+export interface ExtendedFlow<W = unknown> extends FlowOf<W> {
+  /**
+   * Runs one step for each item, a few at a time, and returns the results in the order of the items. After a step has
+   * failed permanently, no further item starts, and the call rejects once the started ones have ended.
+   *
+   * @example
+   * const receipts = await flow.map('send', users, (user, step) => send(user, step.idempotencyKey), { concurrency: 20 });
+   */
+  map<Item, R>(
+    name: string,
+    items: readonly Item[],
+    run: (item: Item, context: RunningStep) => R,
+    options?: MapOptions<Exclude<Awaited<R>, Outcome>>,
+  ): Promise<Exclude<Awaited<R>, Outcome>[]>;
+  /** Whether the history has grown so large that the workflow should call `continueAsNew`. The answer is recorded. */
+  shouldContinue(): boolean;
 }
 
 /** The key of the record's tick on a `flow` object. It is registered, so that two copies of the package share it. */
