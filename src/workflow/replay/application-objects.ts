@@ -2,6 +2,11 @@
 import type { ValidationResult } from '../define/runnable-workflow.js';
 import { valueAt, isContainer, type ValuePath } from './value-paths.js';
 
+const CREDENTIAL_NAME_PATTERN =
+  /((api|access|private|secret|signing)[-_]?key|secret|token|password|passphrase|authorization)$/i;
+/** The history has an empty placeholder for a symbol, and a replay takes its value from the schema. */
+const UNRECORDED = Symbol('unrecorded');
+
 export interface ApplicationObjects {
   /** Class instances. Their fields may change and hold secrets, so the history leaves them out. */
   readonly services: ReadonlySet<unknown>;
@@ -26,6 +31,14 @@ export async function findApplicationObjects(
     else services.add(part);
   }
   return { services, constants };
+}
+
+/** Copies a constant without its credentials and services. Its other fields may decide what the workflow does. */
+export function withoutSecrets(value: unknown, name = ''): unknown {
+  if (typeof value === 'string') return CREDENTIAL_NAME_PATTERN.test(name) ? UNRECORDED : value;
+  if (Array.isArray(value)) return value.map((part) => withoutSecrets(part));
+  if (!isContainer(value)) return mayBeService(value) ? UNRECORDED : value;
+  return Object.fromEntries(Object.entries(value).map(([field, part]) => [field, withoutSecrets(part, field)]));
 }
 
 function candidatePaths(value: unknown, stored: unknown, path: ValuePath): readonly ValuePath[] {

@@ -9,7 +9,7 @@ import { entriesOfKind, type EntryOfKind } from '../../core/records/decoded-entr
 import type { JournalEntry, ParsedValue } from '../../core/records/workflow-journal.js';
 import { fromStoredValue, toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type ValidationResult } from '../define/runnable-workflow.js';
-import { findApplicationObjects } from './application-objects.js';
+import { findApplicationObjects, withoutSecrets } from './application-objects.js';
 import { valueAt, withValueAt } from './value-paths.js';
 
 /** `parsed` is absent if the schema returned the value unchanged. */
@@ -33,9 +33,11 @@ export async function parseOnce(schema: StandardSchemaV1 | undefined, stored: un
     if (!parsed.hasInstances && JSON.stringify(parsed.value) === JSON.stringify(stored)) return {};
     const parseAgain = (): Promise<ValidationResult> => validateStoredValue(schema, stored);
     const { services, constants } = await findApplicationObjects(checked.value, stored, parseAgain);
+    let output = checked.value;
+    for (const path of constants) output = withValueAt(output, path, withoutSecrets(valueAt(output, path)));
     return {
       parsed: {
-        ...(services.size > 0 ? describeOutput(checked.value, services) : parsed),
+        ...(services.size + constants.length > 0 ? describeOutput(output, services) : parsed),
         ...(constants.length > 0 && { constants }),
       },
     };
@@ -93,7 +95,7 @@ export async function readParsed(
   let { value } = copy;
   for (const path of parsed.constants) {
     const constant = 'value' in fresh ? valueAt(fresh.value, path) : undefined;
-    if (matches(constant, valueAt(recorded, path))) value = withValueAt(value, path, constant);
+    if (matches(withoutSecrets(constant), valueAt(recorded, path))) value = withValueAt(value, path, constant);
     else onChangedConstant?.(path.join('.'));
   }
   return { value };
