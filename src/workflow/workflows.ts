@@ -5,6 +5,7 @@ import { internalsOf } from '../runtime/runtime.js';
 import { openStore } from './base/open-store.js';
 import { runQueryOnWorker } from './client/remote-query.js';
 import { WorkflowClient } from './client/workflow-client.js';
+import { ensureSeedSecret } from './intake/seed-secret.js';
 import { hasTriggerRecord, registerTriggers } from './intake/trigger-forwarding.js';
 import { runQuery, MissingReleaseError } from './worker/query.js';
 import type { ProgressEvent, ProgressOptions } from './base/progress-feed.js';
@@ -54,6 +55,9 @@ export class Workflows extends WorkflowClient {
       });
       // Older workers must know the triggers before the caller starts a run. Upkeep reports and repeats a failure.
       await Promise.allSettled(bound.workflows.filter(hasTriggerRecord).map((each) => registerTriggers(each, machine)));
+      // After a failure, the first message creates the secret.
+      const triggered = bound.workflows.filter(({ options }) => options.triggers?.some(({ kind }) => kind === 'start'));
+      await Promise.allSettled(triggered.map(({ name }) => ensureSeedSecret(name, machine)));
       return new Workflows(resolved, machine);
     } catch (error) {
       await Promise.allSettled(opened.map(async (part) => part.close()));

@@ -101,7 +101,11 @@ inVirtualTime('a schedule that is set while a worker deletes its record survives
 
   expect(racing.size).toBe(0);
   expect((await schedules.list()).map(({ id }) => id).sort()).toEqual(['delete', 'write']);
-  expect(await namesIn(inner)).toHaveLength(2);
+  expect(await namesIn(inner)).toEqual([
+    'pulsework/schedule/payment',
+    'pulsework/schedule/payment',
+    'pulsework/seeds/payment',
+  ]);
 });
 
 inVirtualTime('an unused controller of 1.0.0 is not deleted while the upgrade may be in progress', async (fleet) => {

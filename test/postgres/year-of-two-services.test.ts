@@ -139,8 +139,9 @@ async function liveThroughAYear(database: SharedDatabase): Promise<void> {
         runtimes.push(runtime);
         if (deploy < DEPLOYS) await service.work(deploy, workflows, database);
       }
-      const isCurrent = ({ status, runStartedMs }: Awaited<ReturnType<typeof records>>[number]): boolean =>
-        status !== 'running' || runStartedMs >= startedMs;
+      // A seed secret has no encoded value, so it is never written again.
+      const isCurrent = ({ name, status, runStartedMs }: Awaited<ReturnType<typeof records>>[number]): boolean =>
+        status !== 'running' || runStartedMs >= startedMs || name.startsWith('pulsework/seeds/');
       await eventually(async () => (await records()).every(isCurrent)).toBe(true);
       for (const { name } of services) {
         const kept = Array.from({ length: Math.min(deploy + 1, DEPLOYS) }, (_, n) => n).filter(
@@ -154,6 +155,8 @@ async function liveThroughAYear(database: SharedDatabase): Promise<void> {
       await eventually(async () => (await records()).map(({ name, id }) => `${name} ${id}`).sort()).toEqual([
         'pulsework/schedule/payments-report rare',
         'pulsework/schedule/thumbnails-report rare',
+        'pulsework/seeds/payments-report secret',
+        'pulsework/seeds/thumbnails-report secret',
       ]);
     } finally {
       await Promise.all(runtimes.map((runtime) => runtime.drain()));

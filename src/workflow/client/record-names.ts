@@ -5,6 +5,7 @@ import { TRIGGER_RECORD_PREFIX } from '../intake/trigger-forwarding.js';
 import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
 import { SCHEDULE_RECORD_PREFIX } from '../schedules/schedule-state.js';
 import { queryRecordVersionOf } from './remote-query.js';
+import { SEED_SECRET_RECORD_PREFIX } from '../intake/seed-secret.js';
 import { HOLDS_RECORD_PREFIX } from '../intake/shared-holds.js';
 
 /** Whether a record belongs to a schedule, a limit or a query instead of a workflow. */
@@ -36,6 +37,7 @@ export function recordNamesOf(workflow: string): readonly string[] {
     ...controllerNamesOf(workflow),
     TRIGGER_RECORD_PREFIX + workflow,
     HOLDS_RECORD_PREFIX + workflow,
+    SEED_SECRET_RECORD_PREFIX + workflow,
     workflow,
     queryNameOf(workflow),
   ];

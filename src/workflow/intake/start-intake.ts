@@ -36,6 +36,7 @@ import {
   treatmentOfExistingChild,
   type ParentCommand,
 } from './parent-replies.js';
+import { ensureSeedSecret } from './seed-secret.js';
 
 export interface StartDependencies extends AppendDependencies, Pick<ActivationDependencies, 'outgoing'> {
   readonly capabilities: WorkflowStoreCapabilities;
@@ -91,14 +92,17 @@ async function hasEndedWithReusableId(
 }
 
 /** Returns undefined for a caller's start, which is a new decision each time. */
-function seedFromCause(
+async function seedFromCause(
   { name, id }: WorkflowKey,
   { pulseworkCause, parent, parentSeed }: StartEvent,
-  { outgoing }: StartDependencies,
-): string | undefined {
-  const cause = parent && parentSeed !== undefined ? `${parentSeed}/${parent.run}/${parent.at}` : pulseworkCause;
+  deps: StartDependencies,
+): Promise<string | undefined> {
+  const cause =
+    parent && parentSeed !== undefined
+      ? `${parentSeed}/${parent.run}/${parent.at}`
+      : pulseworkCause && `${await ensureSeedSecret(name, deps)}/${pulseworkCause}`;
   // The event topic names the application's namespace and the workflow.
-  return cause === undefined ? undefined : derivedSeed(outgoing.fullName(eventTopicName(name)), id, cause);
+  return cause === undefined ? undefined : derivedSeed(deps.outgoing.fullName(eventTopicName(name)), id, cause);
 }
 
 function startFactsOf(
@@ -118,7 +122,7 @@ async function createOrJoin(given: Omit<Start, 'workflow'>, deps: StartDependenc
   const { version = 0, input, attributes = {}, parent, parentSeed } = event;
   const request = mayReuseId ? await toStartRequest(key, event, version, deps) : undefined;
   const unique = deps.newSeed();
-  const seed = seedFromCause(key, event, deps) ?? unique;
+  const seed = (await seedFromCause(key, event, deps)) ?? unique;
   const workflow = {
     version,
     input,
@@ -166,7 +170,7 @@ async function toStartRequest(
   if (parent !== undefined)
     return createSeenIdEvent(startRequestId(messageIdOf({ record: parent, idSeed: parentSeed }, parent.at)));
   const signal = signalOfStartEvent(event);
-  const seed = seedFromCause(key, event, deps);
+  const seed = await seedFromCause(key, event, deps);
   const start = { version, input, attributes, ...(seed !== undefined && { seed }) };
   if (signal === undefined) {
     const eventId = event.eventId ?? deps.newSeed();

@@ -8,6 +8,7 @@ import type { EventMessage } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
 import { withoutCodec } from '../events/stored-records.js';
 import { storeEvent, type IntakeDependencies } from '../intake/event-intake.js';
+import { ensureSeedSecret } from '../intake/seed-secret.js';
 import {
   MAX_QUEUED_TICKS,
   SCHEDULE_ID_SEARCH_ATTRIBUTE,
@@ -60,6 +61,7 @@ class Scheduler {
       (state, command) => this.#applyCommand(state, command),
       await this.#startDueWorkflows(stored),
     );
+    if (commanded.options !== undefined) await ensureSeedSecret(this.#workflowName, this.#deps);
     const state = await this.#enforceOverlapPolicy(queueDueTicks(this.#applyCatchUpPolicy(commanded, nowMs), nowMs));
     const { starting, queued, nextMs } = state;
     if (starting.length > 0) return { state, nextRunAt: 'now' };

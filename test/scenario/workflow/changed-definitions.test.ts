@@ -1,7 +1,7 @@
 // Values, ids and children keep their meaning when definitions change, time passes or the database is restored.
 import { days, hours, minutes, topic } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
-import { defineWorkflow, scheduledTime, startOn, workflowContract } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore, scheduledTime, startOn, workflowContract } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { performAction } from '../../../src/operations/workflows/actions.js';
@@ -103,6 +103,38 @@ test('a schema hands over constants and services, and keeps the fields of a serv
   expect(fleet.logs.map(({ fields }) => fields)).toMatchObject([{ field: 'plan' }]);
 });
 
+test('the credentials in a plain object stay out of the history, and can be rotated', async () => {
+  class Client {
+    header = 'test-key-3';
+  }
+  const gateway = {
+    fee: 30,
+    apiKey: 'test-key-1',
+    auth: { password: 'test-key-2' },
+    client: new Client(),
+    pay: () => 1,
+  };
+  const fleet = await started(
+    running(
+      defineWorkflow({
+        ...job,
+        input: z.string().transform(() => gateway),
+        run: (flow, via) => flow.signal('done').then(() => [via === gateway, via.fee, via.apiKey]),
+      }),
+    ),
+    'card',
+  );
+  await fleet.workflows.start('job', { id: 'b', input: 'card' });
+  await fleet.settled();
+  expect(JSON.stringify(await fleet.workflows.history('job', 'a'))).not.toContain('test-key');
+  gateway.apiKey = 'rotated';
+  await fleet.workflows.signal('job', 'a', 'done');
+  expect(await resultOf(fleet)).toEqual([true, 30, 'rotated']);
+  gateway.fee = 40;
+  await fleet.workflows.signal('job', 'b', 'done');
+  expect(await resultOf(fleet, 'b')).toEqual([false, 30, 'rotated']);
+});
+
 test('a client and an operator follow the idReuse option of the worker', async () => {
   const fleet = await startFleet(
     running(defineWorkflow({ ...job, idReuse: 'after-end', run: async (_flow, month) => month })),
@@ -184,6 +216,31 @@ test('a tick or message that runs again on a restored database repeats its keys,
   const repeats = (keys: unknown[]) => keys.map((key, index) => key === first[index]);
   expect(repeats(await keysOfOneNight('public/default', 2))).toEqual([true, true, false, false]);
   expect(repeats(await keysOfOneNight('public/staging', 3))).toEqual([false, false, false, false]);
+});
+
+test.each(['tick', 'message'])('only a copy of the database repeats the uuid that follows a %s', async (cause) => {
+  const requests = topic('requests', { payload: z.string() });
+  const triggers = cause === 'message' ? [startOn(requests, { id: ({ payload }) => payload })] : [];
+  const release = running(defineWorkflow({ ...job, triggers, run: async (flow) => flow.uuid() }));
+  async function runOnce(earlierProcesses: number, workflowStore = memoryWorkflowStore()) {
+    // Each process of a fleet has its own random values.
+    const fleet = await startFleet({ handlers: [] }, { workers: earlierProcesses, workflowStore });
+    await fleet.deploy(release, { pauseMs: 0 });
+    if (cause === 'tick') await fleet.workflows.schedules.set('job', 'tick', { everyMs: hours(1), input: null });
+    await fleet.advanceBy(minutes(1));
+    const backup = memoryWorkflowStore();
+    await backup.open();
+    for (const record of await workflowStore.list({ limit: 100 })) await backup.start(record, record, record.createdMs);
+    await fleet.publish(requests, 'a');
+    await fleet.advanceBy(hours(1));
+    const [run] = await fleet.workflows.list({ name: 'job' });
+    return { id: run!.id, uuid: run!.result, backup };
+  }
+  const { id, uuid, backup } = await runOnce(1);
+  const elsewhere = await runOnce(2);
+  expect(elsewhere.id).toBe(id);
+  expect(elsewhere.uuid).not.toBe(uuid);
+  expect(await runOnce(3, backup)).toMatchObject({ id, uuid });
 });
 
 test('an invalid or incomplete list of patches is reported', async () => {
