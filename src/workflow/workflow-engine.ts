@@ -5,6 +5,8 @@ import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStore } from
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { pollTimersByStore } from '../ports/poll-timers.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
+import { internalsOf } from '../runtime/runtime.js';
+import { DeadLetterPublisher } from '../runtime/settle/dead-letter-publisher.js';
 import { TimedCalls } from '../runtime/base/timed-calls.js';
 import type { ActivationDependencies, PublishOutage } from './base/activation-dependencies.js';
 import { SkippedRecords } from './base/handover.js';
@@ -84,6 +86,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly plainDataWarning: PlainDataWarning | undefined;
   readonly #barrierMarkerPublisher: BarrierMarkerPublisher;
   readonly #options: ResolvedWorkflowsOptions;
+  readonly #context: ExtensionContext;
   readonly #store: WorkflowStore;
   readonly #instantiatedWorkflows: InstantiatedWorkflows;
   readonly #timedStoreCalls: TimedCalls;
@@ -151,6 +154,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.directEventWriter = new DirectEventWriter(this, context.publishers);
     this.#barrierMarkerPublisher = new BarrierMarkerPublisher(context, this.owner);
     this.#options = options;
+    this.#context = context;
     this.patchPresence = new PatchPresence(this);
     this.#strandedMonitor = new StrandedWorkflowMonitor(this, context.stalls);
     this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
@@ -233,6 +237,14 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
         this.#heldTimeoutsByWorkflow.get(name)?.lag,
       ),
     ];
+  }
+
+  deadLettersOf(handler: string): DeadLetterPublisher | undefined {
+    const { plans } = internalsOf(this.#options.runtime).startPlan();
+    const plan = plans.find(({ name }) => name === handler);
+    const { clock, environment, transport } = this.#context.options;
+    const services = { ...this.#context, clock, environment, logger: this.logger, calls: this.#timedStoreCalls };
+    return plan && new DeadLetterPublisher({ ...services, plan, maxMessageBytes: transport.maxMessageBytes });
   }
 
   get storeName(): string {

@@ -5,13 +5,16 @@ import { buildDeadLetterMessage } from '../../core/outcome/dead-letter.js';
 import { isClosedError, toError } from '../../core/base/errors.js';
 import { copyMessage } from '../../core/message/copy-bytes.js';
 import type { EncodedMessage } from '../../core/message/message.js';
+import { poison } from '../../core/outcome/outcome.js';
 import type { DeadLetterSettlement, PermanentFailure } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { Environment } from '../../system/environment.js';
-import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { ArrivedMessage } from '../state/arrived-message.js';
+import { DeliveryRecord } from '../state/delivery-record.js';
+import { NO_FAILURES } from '../state/failure-histories.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import type { PendingPublish, PendingSettlement } from '../state/pending-settlement.js';
+import { PendingSettlement, type PendingPublish } from '../state/pending-settlement.js';
 import type { TimedCalls } from '../base/timed-calls.js';
 import { isPermanent, type PublishFailure } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
@@ -73,6 +76,15 @@ export class DeadLetterPublisher {
     if (!isClosedError(failure.error)) this.#logFailure(record, settlement, pending, topic, failure);
     if (failure.kind === 'transient') return failure;
     return this.#applyRejectionPolicy(record, settlement, pending, failure);
+  }
+
+  /** Dead-letters the stored copy of an acknowledged message. Undefined when the copy may be deleted. */
+  publishCopy(message: ArrivedMessage, error: Error): Promise<PublishFailure | undefined> {
+    const outcome = poison(error);
+    const settlement = { kind: 'dead-letter', cause: outcome.cause, failure: outcome.failure } as const;
+    const origin = { startedMs: this.#options.clock.now(), observer: undefined };
+    const pending = new PendingSettlement(outcome, settlement, origin);
+    return this.publish(new DeliveryRecord(message, NO_FAILURES), settlement, pending);
   }
 
   /** Applies `onDeadLetterRefused`. */

@@ -7,7 +7,7 @@ const WRITE_LEASE_MS = 1_000;
 
 /** A worker may not have stored the signals that were published after `publishedMs`. */
 export interface TimeoutHold {
-  readonly reason: 'starting' | 'paused' | 'store outage' | 'catching up' | 'retrying a message';
+  readonly reason: 'starting' | 'paused' | 'store outage' | 'catching up' | 'retrying a message' | 'forwarding';
   readonly publishedMs: number;
   readonly sinceMs: number;
   /** The worker may crash, or its messages may move to another worker. */

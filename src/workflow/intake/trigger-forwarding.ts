@@ -2,10 +2,11 @@
 // the first therefore has a controller that describes its triggers. A worker that lacks those triggers stores a copy of
 // the message with that controller, which only workers with the version can lease.
 import { toError } from '../../core/base/errors.js';
-import { hours } from '../../core/base/options.js';
+import { hours, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import type { EncodedPayload } from '../../core/message/codec.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { DeadLetterPublisher } from '../../runtime/settle/dead-letter-publisher.js';
+import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
 import { findVersion, isRunnable, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { sendCommand } from '../events/controller-commands.js';
@@ -28,6 +29,12 @@ export const TRIGGER_RECORD_PREFIX = 'pulsework/triggers/';
 /** The turns of an idle controller show that its version still has a worker. */
 export const TRIGGER_IDLE_TURN_MS: number = hours(1);
 const MAX_LISTED_VERSIONS = 1_000;
+const DEAD_LETTER_RETRY_MS = seconds(10);
+
+export interface TriggerControllerDependencies extends IntakeDependencies {
+  /** Undefined if this worker does not run the handler. */
+  deadLettersOf(handler: string): DeadLetterPublisher | undefined;
+}
 
 interface TriggerState {
   /** A hash of the triggers, by the name of their handler. */
@@ -41,12 +48,13 @@ interface MessageCopy {
   readonly message: unknown;
   readonly handler: string;
   readonly key: string | undefined;
+  readonly publishedMs: number;
   /** The ids that the forwarding worker starts with its own version. */
   readonly startedIds: readonly string[];
 }
 
 interface CopiedMessage {
-  readonly encoded: EncodedPayload;
+  readonly encoded: ArrivedMessage;
   readonly delivery: Omit<Delivery, 'signal'>;
 }
 
@@ -127,16 +135,17 @@ export async function planForwarding(
 export async function forwardMessage(
   key: WorkflowKey,
   message: Delivery,
-  { payload, key: messageKey, schema }: EncodedPayload,
+  encoded: ArrivedMessage,
   ownEvents: readonly EventMessage[],
   deps: IntakeDependencies,
 ): Promise<void> {
   const { signal: _signal, ...delivery } = withPayload(message, undefined);
-  const copied: CopiedMessage = { delivery, encoded: { payload, key: messageKey, schema } };
+  const copied: CopiedMessage = { delivery, encoded };
   const command: MessageCopy = {
     message: toStoredValue(copied, 'the message'),
     handler: message.handler,
     key: message.key,
+    publishedMs: Math.max(message.publishTimeMs, encoded.deliverAtMs ?? 0),
     startedIds: ownEvents.flatMap(({ kind, id }) => (kind === 'start' ? id : [])),
   };
   const eventId = `${message.handler}/${messageIdentityOf(message)}/${message.publishTimeMs}`;
@@ -145,9 +154,23 @@ export async function forwardMessage(
   );
 }
 
+/** Returns the publish time of the oldest copy that waits for a version of this worker. @throws store errors */
+export async function oldestForwardedMs(
+  name: string,
+  deps: Pick<IntakeDependencies, 'storeOnce' | 'versions'>,
+): Promise<number | undefined> {
+  let oldestMs: number | undefined;
+  for (const { options } of deps.versions(name).filter(hasTriggerRecord)) {
+    const key = triggerRecordKey(name, options.version);
+    for (const { payload } of await deps.storeOnce('reading workflow events', (store) => store.inbox(key, 0)))
+      oldestMs = Math.min(oldestMs ?? Infinity, (payload as MessageCopy).publishedMs);
+  }
+  return oldestMs;
+}
+
 export function createTriggerController(
   key: WorkflowKey,
-  deps: IntakeDependencies,
+  deps: TriggerControllerDependencies,
 ): Controller<TriggerState, MessageCopy> {
   const name = key.name.slice(TRIGGER_RECORD_PREFIX.length);
   const workflow = findVersion(deps.versions(name), Number(key.id));
@@ -155,13 +178,37 @@ export function createTriggerController(
     // Only a custom store that ignores the version filter grants this lease.
     if (workflow === undefined)
       throw new Error(`version ${key.id} of workflow "${name}" is not registered on this worker`);
-    for (const copy of copies) await applyCopy(workflow, copy, deps);
+    const keptCommands: MessageCopy[] = [];
+    for (const copy of copies) {
+      const error = await applyCopy(workflow, copy, deps);
+      if (error !== undefined && !(await deadLetterCopy(copy, error, deps))) keptCommands.push(copy);
+    }
+    if (keptCommands.length > 0)
+      return { state: stateOf(workflow), keptCommands, nextRunAt: deps.clock.now() + DEAD_LETTER_RETRY_MS };
     const idleUntilMs = deps.clock.now() + TRIGGER_IDLE_TURN_MS;
     return { state: { ...stateOf(workflow), idleUntilMs }, nextRunAt: idleUntilMs };
   };
 }
 
-async function applyCopy(workflow: DeclaredWorkflow, copy: MessageCopy, deps: IntakeDependencies): Promise<void> {
+/** @returns whether the copy may be deleted */
+async function deadLetterCopy(
+  { handler, message }: MessageCopy,
+  error: Error,
+  deps: TriggerControllerDependencies,
+): Promise<boolean> {
+  const { delivery, encoded } = fromStoredValue(message) as CopiedMessage;
+  const letters = deps.deadLettersOf(handler);
+  const fields = { handler, topic: delivery.topic, messageId: delivery.originId, error };
+  deps.logger.error('workflow trigger rejected a message that an older worker had forwarded', fields);
+  return letters !== undefined && (await letters.publishCopy(encoded, error)) === undefined;
+}
+
+/** @returns why the message was rejected */
+async function applyCopy(
+  workflow: DeclaredWorkflow,
+  copy: MessageCopy,
+  deps: IntakeDependencies,
+): Promise<Error | undefined> {
   const {
     name,
     options: { version },
@@ -169,12 +216,7 @@ async function applyCopy(workflow: DeclaredWorkflow, copy: MessageCopy, deps: In
   const { delivery, encoded } = fromStoredValue(copy.message) as CopiedMessage;
   const message = { ...delivery, signal: new AbortController().signal };
   const subscription = triggerSubscriptionsOf([workflow]).find((each) => each.name === copy.handler);
-  if (subscription === undefined) return;
-  const reject = (error: Error): void =>
-    deps.logger.error(
-      'workflow trigger rejected a message that an older worker had forwarded; correct it and publish it again',
-      { workflow: name, version, topic: message.topic, messageId: message.originId, error },
-    );
+  if (subscription === undefined) return undefined;
   let events: readonly EventMessage[];
   try {
     const [own] = await eventsByVersion(
@@ -184,15 +226,15 @@ async function applyCopy(workflow: DeclaredWorkflow, copy: MessageCopy, deps: In
     );
     events = applyCreationHooks(name, own?.events ?? [], message, deps);
   } catch (error) {
-    reject(toError(error));
-    return;
+    return toError(error);
   }
   const selected: EventMessage[] = [];
   for (const event of events) {
     const runVersion = await versionOfRun({ name, id: event.id }, deps);
-    const applies = runVersion === undefined ? !copy.startedIds.includes(event.id) : runVersion === version;
+    // This version may give another id to the run that the forwarding worker has started.
+    const isHandled = event.kind === 'start' ? copy.startedIds.length > 0 : copy.startedIds.includes(event.id);
+    const applies = runVersion === undefined ? !isHandled : runVersion === version;
     if (applies) selected.push(event.kind === 'start' ? { ...event, version } : event);
   }
-  const reason = await storeTriggerEvents(name, selected, message, deps);
-  if (reason !== undefined) reject(reason);
+  return storeTriggerEvents(name, selected, message, deps);
 }

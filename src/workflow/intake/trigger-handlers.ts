@@ -1,11 +1,11 @@
 // Consumes the topics in a workflow's `triggers`. A message is acknowledged once its events are stored.
-import type { EncodedPayload } from '../../core/message/codec.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import { toError } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
 import { dependencyDown, poison, retry, skip, success, defer, type Outcome } from '../../core/outcome/outcome.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
+import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { eventTopicName } from '../events/event-message.js';
 import { isStoreDown, type IntakeDependencies } from './event-intake.js';
@@ -78,7 +78,7 @@ async function handle(
   { message, ids }: { readonly message: Delivery; readonly ids: string[] },
   deps: IntakeDependencies,
 ): Promise<Outcome> {
-  const encoded = (): EncodedPayload => HandlerDelivery.recordAndRunOf(message).record.message;
+  const encoded = (): ArrivedMessage => HandlerDelivery.recordAndRunOf(message).record.message;
   let versions: readonly VersionEvents[];
   try {
     versions = await eventsByVersion(subscription, message, encoded);

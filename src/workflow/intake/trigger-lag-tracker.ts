@@ -9,6 +9,7 @@ import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { withoutCodec } from '../events/stored-records.js';
 import { readOthersHolds, writeHolds, type HoldOwner, type TimeoutHold } from './shared-holds.js';
+import { oldestForwardedMs } from './trigger-forwarding.js';
 
 /** A backlog counts as read once no late message has arrived for this long. */
 const QUIET_TIME_UNTIL_CAUGHT_UP_MS = seconds(2);
@@ -20,7 +21,10 @@ const SHARE_RETRY_MS = 250;
 const SHARED_HOLD_TTL_MS = seconds(10);
 const MAX_HOLDS = 1_000;
 
-export type TriggerLagDependencies = Pick<ActivationDependencies, 'clock' | 'logger' | 'owner' | 'storeOnce'>;
+export type TriggerLagDependencies = Pick<
+  ActivationDependencies,
+  'clock' | 'logger' | 'owner' | 'storeOnce' | 'versions'
+>;
 
 export class TriggerLagTracker {
   /** The handlers of the topics that send signals. */
@@ -83,7 +87,12 @@ export class TriggerLagTracker {
     const others = await this.#deps.storeOnce('reading timeout holds', (store) =>
       readOthersHolds(withoutCodec(store), this.#owner),
     );
-    return [...others, ...this.#ownHolds()];
+    const holds = [...others, ...this.#ownHolds()];
+    // Read last, because a worker ends its hold once it has forwarded the message.
+    const publishedMs = await oldestForwardedMs(this.#workflow, this.#deps);
+    if (publishedMs !== undefined)
+      holds.push({ reason: 'forwarding', publishedMs, sinceMs: Math.max(sinceMs, publishedMs), expiresAtMs: Infinity });
+    return holds;
   }
 
   close(): void {

@@ -1,12 +1,15 @@
 // The controllers that a worker runs for each of its workflow types.
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { TRIGGER_RECORD_PREFIX, createTriggerController } from '../intake/trigger-forwarding.js';
+import {
+  TRIGGER_RECORD_PREFIX,
+  createTriggerController,
+  type TriggerControllerDependencies,
+} from '../intake/trigger-forwarding.js';
 import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
 import { createStartOrderController, hasNoRunningWorkflow } from '../limits/start-order.js';
 import { createLimiterController, isLimiterUnused } from '../limits/limiter.js';
 import { SCHEDULE_RECORD_PREFIX, isScheduleDeleted } from '../schedules/schedule-state.js';
 import { createScheduleController } from '../schedules/scheduler.js';
-import type { IntakeDependencies } from '../intake/event-intake.js';
 import { ControllerActivation, type ControllerDependencies } from './controller-activation.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
@@ -15,7 +18,7 @@ type AnyControllerActivation = Pick<ControllerActivation<never, never>, keyof Co
 /** Returns undefined if the key belongs to a workflow. */
 export function createControllerActivation(
   key: WorkflowKey,
-  deps: ControllerDependencies & IntakeDependencies & Pick<ActivationDependencies, 'trouble'>,
+  deps: ControllerDependencies & TriggerControllerDependencies & Pick<ActivationDependencies, 'trouble'>,
 ): AnyControllerActivation | undefined {
   if (key.name.startsWith(TRIGGER_RECORD_PREFIX))
     return new ControllerActivation(key, deps, createTriggerController(key, deps), () => false);

@@ -1,0 +1,100 @@
+// docs/guides/workflow-versioning.md, "Change a trigger": old workers forward messages while a rollout is halfway.
+import { hours, minutes, seconds, topic } from 'pulsework';
+import type { TestFleet } from 'pulsework/testing';
+import { defineWorkflow, memoryWorkflowStore, signalOn, startOn, type WorkflowOptions } from 'pulsework/workflow';
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { withLetters } from './shop.js';
+import { ids, running, startFleet } from './story.js';
+
+const ORDERS = ids('order', 12);
+const payments = topic('payments', { payload: z.string() });
+const paidAs = (signal: string) => signalOn(payments, { signal, id: ({ payload }) => payload });
+const order = (version: number, options: Partial<WorkflowOptions>, timeoutMs = hours(1)) =>
+  defineWorkflow({
+    name: 'order',
+    version,
+    input: z.unknown(),
+    ...options,
+    run: async (flow) => (await flow.signal(version === 1 ? 'paid' : 'settled', { timeoutMs })) ?? 'timed out',
+  });
+const first = order(1, { triggers: [paidAs('paid')] });
+const results = async (fleet: TestFleet) =>
+  (await fleet.workflows.list({ name: 'order' })).map(({ result, status }) => result ?? status);
+
+/** The new worker takes three seconds to pick up forwarded messages. */
+async function startOnNewWorker(second: typeof first) {
+  // A redrive skips the dead letters of a store named "memory".
+  const workflowStore = Object.assign(memoryWorkflowStore(), { name: 'shared' });
+  const fleet = await startFleet(running(first), { workflowStore });
+  const acquire = workflowStore.acquire.bind(workflowStore);
+  workflowStore.acquire = async (key, lease) => {
+    if (key.name === 'pulsework/triggers/order')
+      await new Promise<void>((resolve) => fleet.clock.setTimer(seconds(3), resolve));
+    return acquire(key, lease);
+  };
+  await fleet.deploy(running(first, second), { workers: 1 });
+  for (const id of ORDERS) await fleet.worker(1).workflows.start('order', { id, input: null });
+  return fleet;
+}
+
+async function payAll(fleet: TestFleet) {
+  for (const id of ORDERS) await fleet.publish(payments, id, { key: id });
+  await fleet.advanceBy(seconds(30));
+}
+
+test.each([
+  ['its signal schema', { triggers: [paidAs('settled')], signals: { settled: z.number() } }],
+  ['its trigger', { triggers: [signalOn(payments, { signal: 'settled', id: () => '' })] }],
+])('a payment that the new version rejects in %s is dead-lettered, and can be redriven', async (_, faulty) => {
+  const fleet = await startOnNewWorker(order(2, faulty));
+  await payAll(fleet);
+  expect(fleet.deadLetters('payments')).toHaveLength(ORDERS.length);
+  await fleet.deploy(running(first, order(2, { triggers: [paidAs('settled')] })));
+  await withLetters(fleet, (letters) => letters.redrive());
+  await fleet.advanceBy(seconds(30));
+  expect(await results(fleet)).toEqual(ORDERS);
+});
+
+test('a rejected payment waits in the store until the broker accepts its dead letter', async () => {
+  const second = order(2, { triggers: [paidAs('settled')], signals: { settled: z.number() } });
+  const fleet = await startOnNewWorker(second);
+  for (const id of ORDERS) await fleet.publish(payments, id, { key: id });
+  await fleet.settled();
+  expect(fleet.deadLetters('payments').length).toBeLessThan(ORDERS.length);
+  const end = fleet.isolateBroker();
+  await fleet.advanceBy(minutes(1));
+  end();
+  await fleet.advanceBy(minutes(1));
+  expect(fleet.deadLetters('payments')).toHaveLength(ORDERS.length);
+});
+
+test('a payment that is forwarded just before its timeout arrives in time', async () => {
+  const fleet = await startOnNewWorker(order(2, { triggers: [paidAs('settled')] }, 20_500));
+  await fleet.worker(1).workflows.start('order', { id: 'unpaid', input: null });
+  await fleet.advanceBy(20_400);
+  await payAll(fleet);
+  expect(await results(fleet)).toEqual([...ORDERS, 'timed out']);
+});
+
+test('a payment that is forwarded during a rollback wins over its timeout when the release returns', async () => {
+  const second = order(2, { triggers: [paidAs('settled')] }, minutes(2));
+  const fleet = await startOnNewWorker(second);
+  await fleet.settled();
+  await fleet.deploy(running(first));
+  await payAll(fleet);
+  await fleet.advanceBy(minutes(3));
+  await fleet.deploy(running(first, second));
+  expect(await results(fleet)).toEqual(ORDERS);
+});
+
+test('a message starts one run although the new version gives it another id', async () => {
+  const starting = (version: number) =>
+    order(version, {
+      triggers: [startOn(payments, { id: version === 1 ? (m) => m.payload : (m) => `eu-${m.payload}` })],
+    });
+  const fleet = await startFleet(running(starting(1)));
+  await fleet.deploy(running(starting(1), starting(2)), { workers: 1 });
+  await payAll(fleet);
+  expect(await results(fleet)).toHaveLength(ORDERS.length);
+});
