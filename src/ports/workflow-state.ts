@@ -20,6 +20,15 @@ export const MAX_CONSUMED_EVENT_IDS = 1_000;
 /** A worker may send such an event for each timer, and a repeat is harmless. These ids are forgotten first. */
 export const MARKER_EVENT_ID_PREFIX = '/marker/';
 
+/** The ids that no later run needs: markers, and the results of children and remote steps. `*` matches any text. */
+export const SINGLE_RUN_EVENT_ID_PATTERNS: readonly string[] = [
+  `${MARKER_EVENT_ID_PREFIX}*`,
+  '/reply/*',
+  '/step-done/*',
+  'workflow/*/done',
+  'workflow/*/ended@*',
+];
+
 /** A store buffers only signals for a workflow that has not started. */
 export const EARLY_CANCEL_SIGNAL_NAME = 'pulsework/cancel';
 

@@ -267,7 +267,7 @@ for (const [ending, expected] of [
   });
 
 for (const change of ['continueAsNew', 'retry'])
-  inVirtualTime(`the markers of timers do not displace an event id at ${change}`, async (fleet) => {
+  inVirtualTime(`markers and results do not displace an event id at ${change}`, async (fleet) => {
     const job = define('job', async (flow) => {
       await flow.signal('paid');
       await flow.signal('go');
@@ -283,7 +283,16 @@ for (const change of ['continueAsNew', 'retry'])
       { nowMs: 0, keepMs: 0 },
     ];
     const marker = { kind: 'child-ended', payload: { run: 0, at: 0, sentMs: 0 } } as const;
-    for (let n = 0; n < 1_000; n++) await store.append(key, { ...marker, eventId: `/marker/${n}` }, times);
+    const forms = [
+      '/marker/1',
+      '/reply/result/1/0@s',
+      '/step-done/1',
+      'workflow/job/1/1/0/1/done',
+      'workflow/child/1/1/ended@s',
+    ];
+    // With the two signals, these fill the limit exactly.
+    const others = Array.from({ length: 998 }, (_, n) => `other/${n}`);
+    for (const eventId of [...others, ...forms]) await store.append(key, { ...marker, eventId }, times);
     await settled(fleet, handle.signal('go'));
     if (change === 'retry') await settled(fleet, handle.retry());
 

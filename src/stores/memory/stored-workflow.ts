@@ -1,7 +1,7 @@
 // The in-memory store's representation of a workflow.
 import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
 import {
-  MARKER_EVENT_ID_PREFIX,
+  SINGLE_RUN_EVENT_ID_PATTERNS,
   MAX_CONSUMED_EVENT_IDS,
   applyStateChange,
   createInitialState,
@@ -105,8 +105,10 @@ function trimConsumedEventIds({ seenEventIds, inbox }: StoredWorkflow): void {
   for (const id of consumed) if (!kept.has(id)) seenEventIds.delete(id);
 }
 
+const SINGLE_RUN_EVENT_ID = new RegExp(`^(${SINGLE_RUN_EVENT_ID_PATTERNS.join('|').replaceAll('*', '.*')})$`, 's');
+
 export function eventIdsToKeep(ids: Iterable<string>): readonly string[] {
-  return [...ids].filter((id) => !id.startsWith(MARKER_EVENT_ID_PREFIX)).slice(-MAX_CONSUMED_EVENT_IDS);
+  return [...ids].filter((id) => !SINGLE_RUN_EVENT_ID.test(id)).slice(-MAX_CONSUMED_EVENT_IDS);
 }
 
 export function toWorkflowRecord({ state, wakeMs }: StoredWorkflow): WorkflowRecord {

@@ -6,7 +6,7 @@ import { quoteIdentifier } from './postgres-migrations.js';
 import { serializeEvent } from './workflow-calls.js';
 import { toAttributeIndexKey, toJsonOrNull, newWorkflowColumns, toWorkflowIndexKey } from './workflow-rows.js';
 import type { Statement } from './workflow-statements.js';
-import { IS_MARKER_SQL } from './workflow-batch-statements.js';
+import { IS_SINGLE_RUN_ID_SQL } from './workflow-batch-statements.js';
 
 export function restoreStatement(schema: string, workflow: RestoredWorkflow): Statement {
   const { record, journal, inbox = [], replacesSeed, keepsEventIds = false, forgetsEventIds = [] } = workflow;
@@ -30,11 +30,11 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow): St
   const count = put(inbox.length, 'bigint');
   const keptIds = put(keepsEventIds ? MAX_CONSUMED_EVENT_IDS : 0, 'bigint');
   const forgottenIds = put(forgetsEventIds.map(toIndexableKey), 'text[]');
-  const isForgotten = `(event_id = ANY (${eventIds} || ${forgottenIds}) OR ${IS_MARKER_SQL}
+  const isForgotten = `(event_id = ANY (${eventIds} || ${forgottenIds}) OR ${IS_SINGLE_RUN_ID_SQL}
     OR seq <= coalesce((SELECT seq FROM ${table}_event
-    WHERE workflow = (SELECT number FROM target) AND NOT ${IS_MARKER_SQL} ORDER BY seq DESC OFFSET ${keptIds} LIMIT 1), 0))`;
+    WHERE workflow = (SELECT number FROM target) AND NOT ${IS_SINGLE_RUN_ID_SQL} ORDER BY seq DESC OFFSET ${keptIds} LIMIT 1), 0))`;
   const highestKeptSeq = `SELECT coalesce(max(seq), 0) FROM (SELECT seq, event_id FROM ${table}_event
-    WHERE workflow = w.number AND NOT ${IS_MARKER_SQL} ORDER BY seq DESC LIMIT ${keptIds}) latest WHERE event_id <> ALL (${forgottenIds})`;
+    WHERE workflow = w.number AND NOT ${IS_SINGLE_RUN_ID_SQL} ORDER BY seq DESC LIMIT ${keptIds}) latest WHERE event_id <> ALL (${forgottenIds})`;
   // `last_event` is the highest `seq`, or 0. New events must not collide with the rows that this statement deletes.
   const stored =
     replacesSeed === undefined

@@ -3,15 +3,15 @@
 //
 // A statement that waits for a row lock sees the latest version of that row, but its original snapshot of all other
 // rows. All contended state therefore lives in the workflow row: epoch, version, lease expiry and the last event number.
-import { MARKER_EVENT_ID_PREFIX, MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
+import { SINGLE_RUN_EVENT_ID_PATTERNS, MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
 import { SET_TCP_USER_TIMEOUT_SQL } from './postgres-connection.js';
 import { quoteIdentifier } from './postgres-migrations.js';
 import type { WorkflowCall, OptionalWriteClause } from './workflow-calls.js';
 import { RECORD_COLUMNS, selectInboxSql, selectJournalSql } from './workflow-rows.js';
 
-export const IS_MARKER_SQL: string = `event_id LIKE '${MARKER_EVENT_ID_PREFIX}%'`;
+export const IS_SINGLE_RUN_ID_SQL: string = `event_id LIKE ANY ('{${SINGLE_RUN_EVENT_ID_PATTERNS.join().replaceAll('*', '%')}}')`;
 /** The newest event stays, because `last_event` must be the highest stored `seq`. */
-const IS_PRUNED_SQL = `(e.seq <= w.edge OR (${IS_MARKER_SQL} AND e.seq < w.last_event))`;
+const IS_PRUNED_SQL = `(e.seq <= w.edge OR (${IS_SINGLE_RUN_ID_SQL} AND e.seq < w.last_event))`;
 
 /** A group skips locked workflows, so that it neither deadlocks nor waits for one of them. A single call waits. */
 export type LockedRowPolicy = 'skip' | 'wait';
@@ -191,7 +191,7 @@ export class WorkflowBatchStatements {
       // A statement cannot both update and delete a row, so events that are consumed and pruned together are only deleted.
       case 'continued':
         return `continued AS MATERIALIZED (SELECT w.number, w.consumed, w.last_event, w.last_consumed, coalesce((SELECT e.seq FROM ${this.#eventsTable} e
-              WHERE ${isDone} AND NOT ${IS_MARKER_SQL} ORDER BY e.seq DESC OFFSET ${MAX_CONSUMED_EVENT_IDS} LIMIT 1), 0) AS edge
+              WHERE ${isDone} AND NOT ${IS_SINGLE_RUN_ID_SQL} ORDER BY e.seq DESC OFFSET ${MAX_CONSUMED_EVENT_IDS} LIMIT 1), 0) AS edge
             FROM written w WHERE w.seed IS NOT NULL),
           pruned AS (DELETE FROM ${this.#eventsTable} e USING continued w WHERE ${isDone} AND ${IS_PRUNED_SQL}),
           remembered AS (UPDATE ${this.#eventsTable} e SET event = NULL FROM continued w

@@ -22,7 +22,7 @@ export function replyToParent(
   end: Pick<ChildResult, 'value' | 'error' | 'startId'>,
 ): IntakeResult {
   const payload: ChildResult = { run, at, seed, isReply: true, ...end };
-  const eventId = `${subject}/${run}/${at}@${seed}`;
+  const eventId = `/reply/${subject}/${run}/${at}@${seed}`;
   return { kind: 'reply', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
 }
 

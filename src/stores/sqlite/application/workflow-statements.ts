@@ -16,7 +16,7 @@ import type {
   WorkflowRecord,
   WorkflowStore,
 } from '../../../ports/workflow-store.js';
-import { MARKER_EVENT_ID_PREFIX, type WorkflowState } from '../../../ports/workflow-state.js';
+import { SINGLE_RUN_EVENT_ID_PATTERNS, type WorkflowState } from '../../../ports/workflow-state.js';
 import { createStatementCache } from '../database/prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from '../database/sqlite-driver.js';
 import { ignoreErrors } from '../database/sqlite-errors.js';
@@ -190,7 +190,8 @@ export class WorkflowStatements {
   /** Deletes the ids of consumed events, except the newest `kept`. */
   trimConsumedEventIds(number: number, kept: number): void {
     const consumed = 'FROM pulsework_workflow_event WHERE workflow = ? AND event IS NULL';
-    this.#prepareCached(`DELETE ${consumed} AND event_id GLOB '${MARKER_EVENT_ID_PREFIX}*'`).run(number);
+    const isSingleRunId = SINGLE_RUN_EVENT_ID_PATTERNS.map((pattern) => `event_id GLOB '${pattern}'`).join(' OR ');
+    this.#prepareCached(`DELETE ${consumed} AND (${isSingleRunId})`).run(number);
     const sql = `DELETE ${consumed} AND seq <= (SELECT seq ${consumed} ORDER BY seq DESC LIMIT 1 OFFSET ?)`;
     this.#prepareCached(sql).run(number, number, kept);
   }
