@@ -267,7 +267,7 @@ function createSharedState(
     slots: new ConcurrencySlots(plan, wake),
     gate: new DeliveryStartGate(pauses, outage, connections, freezeGuard),
     deliveryPause: plan.deliveryPause && new DeliveryPause({ policy: plan.deliveryPause, pauses, clock, wake }),
-    outgoingPublisher: new OutgoingMessagePublisher(plan, { publishers, fullName, clock, calls }),
+    outgoingPublisher: new OutgoingMessagePublisher(plan, { publishers, fullName, clock, calls, logger }),
     deadLetters: new DeadLetterPublisher({
       plan,
       publishers,

@@ -5,8 +5,10 @@ import { PulseworkError, catchIfPromise, isPermanentError, toError } from '../..
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { PreEncodedMessage } from '../../core/records/recorded-outcome.js';
+import { EVENT_TOPIC_PREFIX } from '../../core/records/workflow-codec.js';
 import { fullTopicName, localName } from '../../core/message/topic-name.js';
 import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
 import type { RunObserver } from '../../ports/telemetry.js';
 import type { Transaction } from '../../ports/transaction.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
@@ -26,6 +28,7 @@ export class OutgoingMessagePublisher {
   readonly #toFullTopicName: (name: string) => string;
   readonly #clock: Clock;
   readonly #calls: TimedCalls;
+  readonly #logger: Logger;
   /** False until a publish has succeeded, and again after a failure. */
   #isOutputAvailable = false;
 
@@ -36,6 +39,7 @@ export class OutgoingMessagePublisher {
       readonly fullName: (name: string) => string;
       readonly clock: Clock;
       readonly calls: TimedCalls;
+      readonly logger: Logger;
     },
   ) {
     this.#plan = plan;
@@ -43,6 +47,7 @@ export class OutgoingMessagePublisher {
     this.#toFullTopicName = parts.fullName;
     this.#clock = parts.clock;
     this.#calls = parts.calls;
+    this.#logger = parts.logger;
   }
 
   /** Publishes the encoded messages that have no receipt yet, and waits for their receipts. */
@@ -183,11 +188,23 @@ export class OutgoingMessagePublisher {
     const { publishes, name } = this.#plan;
     const isListed = publishes === undefined || publishes.has(to);
     if (isListed || (publishes.has(declared) && localName(to) === localName(topic.name))) return to;
+    // The work is done by now. The handler had to run, because it may only observe the workflows that it does not list.
+    if (replyTo !== undefined && to === declared && isEventTopic(to) && [...publishes].some(isEventTopic)) {
+      this.#logger.warn('handler replied to a workflow that its "publishes" does not list; add it there', {
+        handler: name,
+        topic: to,
+      });
+      return to;
+    }
     if (replyTo !== undefined) rememberRejectedReply(this.#plan, to);
     const topicName = JSON.stringify(replyTo ?? topic.name);
     const rule = `handler ${JSON.stringify(name)} sends to topic ${topicName}, which its "publishes" does not list; add it there`;
     throw new PulseworkError('PUBLISH_REFUSED', rule);
   }
+}
+
+function isEventTopic(name: string): boolean {
+  return localName(name).includes(EVENT_TOPIC_PREFIX);
 }
 
 function createPendingPublish(topic: string, message: EncodedMessage, run: RunObserver | undefined): PendingPublish {
