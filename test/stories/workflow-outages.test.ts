@@ -58,6 +58,18 @@ describe('an order that waits for a payment from a trigger', () => {
     });
   });
 
+  it('shows a long hold as a stall until the trigger resumes', async () => {
+    const fleet = await placeOrders();
+    const stalls = () => JSON.stringify(fleet.workers.map(({ runtime }) => runtime.stalls()));
+    triggerOf(fleet).pause();
+    await fleet.advanceBy(minutes(15));
+    expect(stalls()).toContain('workflows are held by a trigger: paused');
+    triggerOf(fleet).resume();
+    await fleet.advanceBy(minutes(5));
+
+    expect(stalls()).not.toContain('are held');
+  });
+
   it('times out although a paused worker has crashed and delayed messages keep arriving', async () => {
     const fleet = await placeOrders();
     for (let second = 280; second < 320; second++)
@@ -77,7 +89,7 @@ describe('a remote step', () => {
   const order = (run: (flow: FullFlow) => Promise<unknown>) =>
     running(defineWorkflow({ name: 'order', version: 1, input: z.null(), run }));
 
-  async function shop(options: Parameters<FullFlow['step']>[2], repliesTo = 'order') {
+  async function shop(options: Parameters<FullFlow['step']>[2], repliesTo = ['order']) {
     const [charged, audited]: [string[], string[]] = [[], []];
     const fleet = await startFleet(order((flow) => flow.step('charge', { topic: charges, input: flow.id }, options)));
     const service = await fleet.startService((process: FleetProcess) => ({
@@ -86,7 +98,7 @@ describe('a remote step', () => {
           name: 'payments',
           subscription: 'payments',
           source: charges,
-          publishes: [workflowEvents(repliesTo)],
+          publishes: repliesTo.map(workflowEvents),
           async handle(delivery: Delivery<string>) {
             await process.sleep(minutes(2));
             charged.push(delivery.payload);
@@ -149,8 +161,17 @@ describe('a remote step', () => {
     expect([await outcomesOf(fleet), charged]).toEqual([['charged'], ['a']]);
   });
 
+  it('completes with a warning if the handler still lists the former name of the workflow', async () => {
+    const { fleet, charged, start } = await shop(once, ['purchase']);
+    await start();
+    await fleet.advanceBy(minutes(10));
+
+    expect([await outcomesOf(fleet), charged]).toEqual([['charged'], ['a']]);
+    expect(fleet.logs.filter(({ message }) => message.includes('does not list'))).toHaveLength(1);
+  });
+
   it('is not repeated by a handler that may not reply to it', async () => {
-    const { fleet, charged, start } = await shop({ timeoutMs: minutes(30), redelivery: { maxDeliveries: 2 } }, 'other');
+    const { fleet, charged, start } = await shop({ timeoutMs: minutes(30), redelivery: { maxDeliveries: 2 } }, []);
     await start();
     await fleet.advanceBy(hours(2));
 

@@ -1,4 +1,4 @@
-// Reports hanging steps, failing steps, missed ticks and long limit queues as stalls of the kind `workflow`.
+// Reports hanging steps, failing steps, missed ticks, held timeouts and long limit queues as stalls of the kind `workflow`.
 import { minutes } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 import { OperationStalls, type OperationStallsOptions } from '../../ports/operation-stalls.js';
@@ -54,6 +54,12 @@ export class TroubleMonitor {
 
   onTicksMissed(workflow: string, schedule: string): void {
     this.#report(`ticks ${workflow}`, `schedule "${schedule}" of workflow "${workflow}" has missed ticks`);
+  }
+
+  /** Call once a minute for as long as the hold lasts. */
+  onTimeoutsHeld(workflow: string, reason: string): void {
+    const problem = `the timeouts of "${workflow}" workflows are held by a trigger: ${reason}`;
+    this.#report(`held ${workflow}`, problem, 2 * CHECK_INTERVAL_MS);
   }
 
   #check(): void {

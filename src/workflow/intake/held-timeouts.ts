@@ -1,6 +1,7 @@
 // Delays the marker that lets a timeout fire, for as long as any worker may still have its signal on a trigger's topic.
 import { hours, minutes, seconds } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import type { TimerTimes } from '../events/marker-event.js';
 import type { TimeoutHold } from './shared-holds.js';
 import { TriggerLagTracker, type TriggerLagDependencies } from './trigger-lag-tracker.js';
@@ -8,22 +9,24 @@ import { TriggerLagTracker, type TriggerLagDependencies } from './trigger-lag-tr
 const MAX_HOLD_MS: TimerTimes = { waitsMs: hours(24), deadlinesMs: minutes(1) };
 const CHECK_INTERVAL_MS = seconds(1);
 const REPORT_AFTER_MS = seconds(10);
+const STALL_AFTER_MS = minutes(10);
 const REPORT_INTERVAL_MS = minutes(1);
 /** A workflow beyond this limit asks again within a minute. */
 const MAX_WAITING_WORKFLOWS = 10_000;
 
+type Dependencies = TriggerLagDependencies & Pick<ActivationDependencies, 'trouble'>;
 type SendMarker = (id: string, readUpTo: TimerTimes) => void;
 
 export class HeldTimeouts {
   readonly lag: TriggerLagTracker;
   readonly #workflow: string;
-  readonly #deps: TriggerLagDependencies;
+  readonly #deps: Dependencies;
   readonly #send: SendMarker;
   readonly #dueById: Map<string, TimerTimes> = new Map();
   readonly #nextCheck: Alarm;
   #nextReportMs = -Infinity;
 
-  constructor(workflow: string, deps: TriggerLagDependencies, send: SendMarker) {
+  constructor(workflow: string, deps: Dependencies, send: SendMarker) {
     this.lag = new TriggerLagTracker(workflow, deps);
     this.#workflow = workflow;
     this.#deps = deps;
@@ -70,6 +73,7 @@ export class HeldTimeouts {
     const hold = holds.find(({ sinceMs }) => nowMs - sinceMs >= REPORT_AFTER_MS);
     if (hold === undefined || nowMs < this.#nextReportMs) return;
     this.#nextReportMs = nowMs + REPORT_INTERVAL_MS;
+    if (nowMs - hold.sinceMs >= STALL_AFTER_MS) this.#deps.trouble.onTimeoutsHeld(this.#workflow, hold.reason);
     this.#deps.logger.warn('workflow timeouts are held, because a trigger may still have their signals', {
       workflow: this.#workflow,
       id,
