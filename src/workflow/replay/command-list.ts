@@ -25,6 +25,7 @@ export class CommandList {
   #mayBeOpen: Command[] = [];
   #firstUnrecorded = 0;
   #hasMismatch = false;
+  readonly #reopened: Set<Command> = new Set();
   /** In a run that was ended while it was blocked: how many commands its code had issued. */
   #countWhenBlocked = Infinity;
 
@@ -58,6 +59,14 @@ export class CommandList {
   reopen(wait: Command): void {
     this.#mayBeOpen = [...this.open, wait].toSorted((one, other) => one.at - other.at);
     wait.state = 'open';
+    this.#reopened.add(wait);
+  }
+
+  withdrawReopenedWaits(): void {
+    for (const wait of this.open.filter((command) => this.#reopened.has(command))) {
+      wait.state = 'withdrawn';
+      wait.hasLostRace = true;
+    }
   }
 
   /** Returns a command that is not part of the run. */

@@ -453,6 +453,7 @@ export class Execution {
   #apply(entry: JournalEntry): Promise<void> | undefined {
     this.resultsFromEarlierRun?.applied(entry);
     if (startsTurn(entry)) this.#rules?.randomValues.beginTurn(++this.turn, this.#rules.keptTurns?.turn);
+    if (this.#isStopFromOlderRelease(entry)) this.#commandList.withdrawReopenedWaits();
     const marker = decodeMarker(entry);
     if (marker !== undefined) {
       this.#format.applyFormatMarker(marker.format);
@@ -592,6 +593,12 @@ export class Execution {
     const keptTurns = this.#rules?.keptTurns;
     if (keptTurns !== undefined && (entry.kind === 'attempt' || entry.kind === 'attempt-failed')) return -Infinity;
     return ('keptMs' in entry ? entry.keptMs : undefined) ?? keptTurns?.turn?.keptMs ?? entry.atMs;
+  }
+
+  /** Releases before format 5 did not reopen the loser of a race, so their cancellations and deadlines passed it by. */
+  #isStopFromOlderRelease(entry: JournalEntry): boolean {
+    const isDeadline = entry.kind === 'completed' && this.commands[entry.at]?.isDeadline === true;
+    return (isDeadline || entry.kind === 'cancelled') && this.#format.requiredMarkers(entry.atMs).length > 0;
   }
 
   #applyMarker(marker: Marker): Promise<void> | undefined {
