@@ -1,5 +1,5 @@
 // The recipes of docs/guides/stopping-workflows.md on three workers, and each way in which work stops.
-import { days, defineHandler, hours, minutes, seconds, topic } from 'pulsework';
+import { days, defineHandler, hours, minutes, seconds, success, topic } from 'pulsework';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
 import { defineWorkflow, stepResult, workflowEvents, type FullFlow, type WorkflowOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
@@ -119,6 +119,51 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
     },
   );
 
+  it('runs again after the timeout of its attempt', async () => {
+    const fleet = await startJob((flow, process) =>
+      flow.step(
+        'book',
+        async ({ attempt, signal }) => {
+          await process.sleep(attempt === 1 ? seconds(20) : 1, manner === 'heeds' ? signal : undefined).catch(() => 0);
+          return attempt;
+        },
+        { timeoutMs: seconds(10) },
+      ),
+    );
+    await fleet.advanceBy(minutes(2));
+
+    expect(await stateOf(fleet)).toMatchObject({ status: 'completed', result: 2 });
+  });
+
+  it('writes every message of a batch after a shutdown', async () => {
+    const rows = topic<number>('rows');
+    const written = new Set<number>();
+    const fleet = await startFleet((process) => ({
+      handlers: [
+        defineHandler({
+          name: 'rows',
+          subscription: 'rows',
+          source: rows,
+          batch: { maxMessages: 10, maxWaitMs: seconds(1) },
+          async handle(deliveries) {
+            const signal = manner === 'heeds' ? deliveries[0]?.signal : undefined;
+            for (const { payload } of deliveries) {
+              await process.sleep(seconds(5), signal).catch(() => undefined);
+              if (signal?.aborted !== true) written.add(payload);
+            }
+            return success();
+          },
+        }),
+      ],
+    }));
+    for (let row = 0; row < 30; row++) await fleet.publish(rows, row);
+    await fleet.advanceBy(seconds(12));
+    await STOPS.shutdown(fleet);
+    await fleet.advanceBy(minutes(5));
+
+    expect(written.size).toBe(30);
+  });
+
   it('does not repeat a compensation after a termination', async () => {
     expect(await book('compensation', 'termination')).toMatchObject({ status: 'terminated', worked: [untilAbort] });
   });
@@ -217,6 +262,35 @@ describe('clean up after a cancellation', () => {
     await fleet.advanceBy(minutes(1));
 
     expect((await stateOf(fleet))?.status).toBe('cancelled');
+  });
+
+  it.each(['cancellation', 'scope deadline'])('replays a %s that left a race loser open in format 4', async (stop) => {
+    const release = (reopens: boolean) =>
+      define(async (flow) => {
+        const decision = flow.signal('decision');
+        await flow.race({ decision, late: flow.sleep('late', 100) });
+        async function branch(name: string, wait: Promise<unknown>) {
+          try {
+            await wait;
+          } finally {
+            await flow.step(name, () => undefined);
+          }
+        }
+        // In release 1.1, the loser never settled.
+        const loser = reopens ? decision : new Promise(() => undefined);
+        const both = () => Promise.all([branch('first', loser), branch('second', flow.sleep('work', hours(1)))]);
+        await (stop === 'cancellation' ? both() : flow.scope('both', both, { timeoutMs: seconds(5) })).catch(() => 0);
+        await flow.sleep('rest', minutes(5));
+      });
+    const fleet = await startFleet(running(release(false)));
+    await fleet.workflows.start('job', { id: 'a', input: null });
+    await fleet.advanceBy(seconds(1));
+    if (stop === 'cancellation') await fleet.workflows.cancel('job', 'a');
+    await fleet.advanceBy(seconds(10));
+    await fleet.deploy(running(release(true)));
+    await fleet.advanceBy(minutes(6));
+
+    expect((await stateOf(fleet))?.status).toBe('completed');
   });
 
   it('publishes nothing if the cancellation came before the start', async () => {
@@ -318,6 +392,49 @@ describe('stop a run and start again', () => {
       for (const handle of handles) expect(await handle.result()).toBe(2);
     },
   );
+
+  describe.each(['a compensation', 'a cleanup step'])('while the cancelled run is in %s', (cleanup) => {
+    it.each([0, minutes(1)])('for %i ms, keeps the signals that follow the start for the new run', async (ms) => {
+      const fleet = await startJob(
+        async (flow, process) => {
+          const lines: unknown[] = [];
+          flow.onSignal('line', (line) => void lines.push(line));
+          await flow.step('charge', () => 1, { compensate: () => process.sleep(ms) });
+          try {
+            await flow.signal('end');
+            return lines;
+          } finally {
+            if (cleanup === 'a cleanup step') await flow.step('clean', () => process.sleep(ms), { onCancel: 'finish' });
+          }
+        },
+        { idReuse: 'after-end' },
+      );
+      const start = { id: 'a', input: null };
+      const old = await fleet.workflows.start('job', start);
+      await old.cancel();
+      if (ms > 0) await fleet.workflows.signal('job', 'a', 'line', 'before the start');
+      const next = await fleet.workflows.start('job', start);
+      if (ms > 0) await old.signal('line', 'by the old handle');
+      await fleet.workflows.signal('job', 'a', 'line', 'by id');
+      await fleet.workflows.signalWithStart('job', { ...start, signal: 'line', payload: 'with a start' });
+      await next.signal('line', 'by the new handle');
+      await next.signal('end');
+      await fleet.advanceBy(minutes(5));
+
+      expect(await stateOf(fleet)).toMatchObject({ run: 2, result: ['by id', 'with a start', 'by the new handle'] });
+    });
+  });
+
+  it('still delivers a signal that the cleanup waits for', async () => {
+    const run = (flow: FullFlow) => flow.signal('never').finally(() => flow.signal('released'));
+    const fleet = await startJob(run, { idReuse: 'after-end' });
+    await fleet.workflows.cancel('job', 'a');
+    await fleet.workflows.start('job', { id: 'a', input: null });
+    await fleet.workflows.signal('job', 'a', 'released');
+    await fleet.advanceBy(minutes(1));
+
+    expect(await stateOf(fleet)).toMatchObject({ run: 2, status: 'running' });
+  });
 
   it('applies a further cancellation to the start before it', async () => {
     const { fleet, client } = await startSync();

@@ -66,7 +66,7 @@ import { storedEventId } from '../events/event-ids.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { startRequestId } from '../events/start-requests.js';
 import { RunTracker } from './run-handle.js';
-import { beginRunForUnreadSignals } from '../intake/event-intake.js';
+import { beginRunForUnreadSignals } from '../intake/id-reuse.js';
 import { Schedules } from '../schedules/schedules.js';
 import { executeUpdate, type UpdateCall, type UpdateOptions } from './update.js';
 import {

@@ -12,6 +12,7 @@ import { createSeenIdEvent } from '../events/start-requests.js';
 import { withoutCodec } from '../events/stored-records.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { findAddressedRun, type AddressingDependencies } from './addressed-run.js';
+import { anyVersionPermitsIdReuse, awaitsNextRun, beginRunForUnreadSignals } from './id-reuse.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
 import { isStartedBy, parentCommandOf } from './parent-replies.js';
 
@@ -115,6 +116,10 @@ async function appendToNamedRun(
   // A workflow that this worker does not register may belong to a service with another store.
   if (record === undefined) return command === undefined && deps.versions(key.name).length > 0 ? 'replaced' : 'unknown';
   if (command !== undefined && !isStartedBy(command, record)) return 'of another parent';
+  const { requestId } = message;
+  const hasJoined = requestId !== undefined && requestId !== record.startId;
+  if (hasJoined && mayReachNextRun(key, event, deps) && (await awaitsNextRun(key, requestId, deps)))
+    return appendToCurrentOrNextRun(key, event, deps, false);
   return append(key, { ...event, startId: startIdOf(record) }, 0, deps);
 }
 
@@ -129,9 +134,18 @@ async function appendToCurrentOrNextRun(
     const early = { ...event, kind: 'signal', name: EARLY_CANCEL_SIGNAL_NAME } as const;
     return appendToCurrentOrNextRun(key, early, deps, false);
   }
+  // A confirmed start may have waited for this end, and no worker has begun its run yet.
+  if (answer === 'ended' && !precedesStart && mayReachNextRun(key, event, deps)) {
+    await beginRunForUnreadSignals(key, undefined, deps);
+    return append(key, event, EARLY_EVENT_RETENTION_MS, deps);
+  }
   // A known event may come from a write whose answer was lost.
   if (answer !== 'ended' && event.kind === 'signal' && !precedesStart) void logIfEarly(key, event, deps);
   return answer;
+}
+
+function mayReachNextRun(key: WorkflowKey, event: WorkflowEvent, deps: AppendDependencies): boolean {
+  return anyVersionPermitsIdReuse(deps.versions(key.name)) && decodeEvent(event).kind === 'signal';
 }
 
 function append(

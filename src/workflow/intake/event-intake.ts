@@ -12,7 +12,7 @@ import type { ActivationDependencies } from '../base/activation-dependencies.js'
 import { findAddressedRun } from './addressed-run.js';
 import { appendEvent } from './append-event.js';
 import { validateEvent } from './event-validation.js';
-import { restartIfSignalsUnread, idReuseOf } from './id-reuse.js';
+import { beginRunForUnreadSignals } from './id-reuse.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
 import { parentCommandOf, replyToParent } from './parent-replies.js';
 import type { PlainDataWarning } from '../base/plain-data-warning.js';
@@ -55,17 +55,6 @@ export async function storeEvent(
     if (isPermanentError(error)) return rejectEvent(key, event, toError(error), deps);
     throw error;
   }
-}
-
-/** @returns whether the workflow has ended with signals that begin its next run */
-export async function beginRunForUnreadSignals(
-  key: WorkflowKey,
-  context: MessageProperties | undefined,
-  deps: IntakeDependencies,
-): Promise<boolean> {
-  const previous = await deps.store('reading a workflow', (store) => store.read(key));
-  const policy = previous && idReuseOf(previous, deps.versions(key.name));
-  return previous !== undefined && restartIfSignalsUnread(previous, policy, context, deps);
 }
 
 /** Whether the event may have given its workflow something to do. */

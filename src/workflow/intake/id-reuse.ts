@@ -92,7 +92,7 @@ export async function startNextRun(
       ...createSeenIdEvent(eventId),
       payload: { startIds },
     })),
-    ...signalsForNextRun(previous, policy).map(createSignalWithStartEvent),
+    ...signalEventsForNextRun(previous, policy),
     ...(request === undefined ? [] : [request]),
   ];
   const next = { record, journal: [], inbox, replacesSeed: seed, keepsEventIds: true };
@@ -120,6 +120,17 @@ export async function restartIfSignalsUnread(
   };
   await startNextRun(previous, policy, workflow, undefined, deps);
   return true;
+}
+
+/** @returns whether the workflow has ended with signals that begin its next run */
+export async function beginRunForUnreadSignals(
+  key: WorkflowKey,
+  context: NewWorkflow['context'],
+  deps: IdReuseDependencies & { versions(name: string): readonly DeclaredWorkflow[] },
+): Promise<boolean> {
+  const previous = await deps.store('reading a workflow', (store) => store.read(key));
+  const policy = previous && idReuseOf(previous, deps.versions(key.name));
+  return previous !== undefined && restartIfSignalsUnread(previous, policy, context, deps);
 }
 
 /** The starts, with or without a signal, that belong to the next run. The first one begins it. */
@@ -158,6 +169,31 @@ function signalsForNextRun(
   // A cancellation or termination applies to the signals before it. A later one begins a run, as it would after the end.
   const stopSeq = latestStopSeq(previous) ?? Infinity;
   return signals.filter(({ seq = 0 }) => seq > stopSeq);
+}
+
+/** Adds the signals that follow a start after a stop, unless the handle of the stopped run sent them. */
+function signalEventsForNextRun(previous: WorkflowSnapshot, policy: IdReusePolicy | undefined): WorkflowEvent[] {
+  const stopSeq = latestStopSeq(previous) ?? Infinity;
+  const startSeq = requestsForNextRun(previous, policy).find(({ seq = 0 }) => seq > stopSeq)?.seq ?? Infinity;
+  const following = previous.inbox.filter((event) => {
+    const item = decodeEvent(event);
+    return event.seq > startSeq && event.startId === undefined && item.kind === 'signal' && item.start === undefined;
+  });
+  return signalsForNextRun(previous, policy)
+    .map((signal) => ({ ...createSignalWithStartEvent(signal), seq: signal.seq ?? 0 }))
+    .concat(following)
+    .toSorted((one, other) => one.seq - other.seq)
+    .map(({ seq: _seq, ...event }) => event);
+}
+
+/** Whether a start follows a stop, and still waits for the stopped run to end. */
+export async function awaitsNextRun(key: WorkflowKey, requestId: string, deps: IdReuseDependencies): Promise<boolean> {
+  const inbox = await deps.store('reading workflow events', (store) => store.inbox(key, 0));
+  const request = inbox.find(({ eventId }) => eventId === requestId);
+  if (request === undefined) return false;
+  const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
+  if (snapshot === undefined) return false;
+  return snapshot.record.startId === requestId || request.seq > (latestStopSeq(snapshot) ?? Infinity);
 }
 
 function latestStopSeq({ journal, inbox }: WorkflowSnapshot): number | undefined {

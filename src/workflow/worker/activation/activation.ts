@@ -775,7 +775,7 @@ export class Activation {
     const writer = new RunEndWriter(this.#writer, this.#inbox, this.#log);
     const released = await (end.change.status === 'continued'
       ? writer.continueAsNew(end.change, this.#execution)
-      : writer.endWorkflow(end, rejections));
+      : writer.endWorkflow(end, rejections, (this.#execution as Execution | undefined)?.lastCancelSeq));
     return released === undefined
       ? { kind: 'ending', end, rejectedWriteCount: rejections + 1 }
       : { kind: 'released', wakeMs: released.wakeMs };

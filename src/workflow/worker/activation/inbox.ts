@@ -57,6 +57,8 @@ export class Inbox {
   readonly rejectedUpdates: RejectedUpdates = new RejectedUpdates();
   /** Each item with its `seq`, in arrival order. */
   readonly #seqByItem = new Map<InboxItem, number>();
+  /** The items that were sent through a handle of this run. */
+  readonly #addressedItems = new WeakSet<InboxItem>();
   #lastSeenSeq = 0;
   readonly #reportedBufferedSignalNames = new Set<string>();
   readonly #record: WorkflowRecord;
@@ -77,8 +79,8 @@ export class Inbox {
   }
 
   /** The events that the last write of the workflow consumes. */
-  get seqsConsumedAtEnd(): readonly number[] {
-    return [...this.#seqByItem].flatMap(([item, seq]) => (outlivesRun(item) ? [] : seq));
+  seqsConsumedAtEnd(passedOn: ReadonlySet<InboxItem>): readonly number[] {
+    return [...this.#seqByItem].flatMap(([item, seq]) => (outlivesRun(item) || passedOn.has(item) ? [] : seq));
   }
 
   /** A pause is consumed only together with the resume that ends it. */
@@ -110,6 +112,7 @@ export class Inbox {
   add(events: readonly InboxEvent[]): void {
     for (const event of events) {
       const item = decodeEventFor(this.#record, event);
+      if (event.startId !== undefined) this.#addressedItems.add(item);
       if (!this.rejectedUpdates.add(item, event.seq)) this.#seqByItem.set(item, event.seq);
     }
     this.#lastSeenSeq = Math.max(this.#lastSeenSeq, events.at(-1)?.seq ?? 0);
@@ -124,9 +127,10 @@ export class Inbox {
     environment: TimeAndRandom,
     kind?: InboxItem['kind'],
   ): Promise<AppliedItem | undefined> {
+    const withheld = this.#signalsToWithhold(execution);
     for (const [item, seq] of this.#seqByItem) {
       if (kind !== undefined && item.kind !== kind) continue;
-      if (this.#isForNextRun(item, seq, execution)) continue;
+      if (withheld?.has(item) === true || this.#isForNextRun(item, seq, execution)) continue;
       const wasRejected = item.kind === 'update' && this.rejectedUpdates.has(item.id);
       const effect = wasRejected ? {} : await effectOf(item, seq, execution, environment);
       if (effect === undefined) continue;
@@ -134,6 +138,26 @@ export class Inbox {
       return { item, seq, ...effect };
     }
     return undefined;
+  }
+
+  /** Returns the signals from the first start that follows the latest cancellation or termination. */
+  signalsAfterRestart(lastCancelSeq: number | undefined): ReadonlySet<InboxItem> {
+    const entries = [...this.#seqByItem];
+    const unreadStop = entries.findLast(([{ kind }]) => kind === 'cancel' || kind === 'terminate');
+    const stopSeq = unreadStop?.[1] ?? lastCancelSeq ?? Infinity;
+    const later = entries.flatMap(([item, seq]) => (seq > stopSeq && !this.#addressedItems.has(item) ? item : []));
+    const first = later.findIndex(
+      (item) => 'start' in item && item.start !== undefined && item.eventId !== this.#record.startId,
+    );
+    return new Set(first < 0 ? [] : itemsOfKind(later.slice(first), 'signal'));
+  }
+
+  /** Code that waits after a cancellation may need a signal to end, or may never end, so nothing is withheld from it. */
+  #signalsToWithhold(execution: Execution): ReadonlySet<InboxItem> | undefined {
+    const { lastCancelSeq } = execution;
+    if (lastCancelSeq === undefined || execution.open.some(({ isWait, isDeadline }) => isWait && !isDeadline))
+      return undefined;
+    return this.signalsAfterRestart(lastCancelSeq);
   }
 
   /** A start that follows a cancellation stays in the inbox, and begins the next run once this one has ended. */

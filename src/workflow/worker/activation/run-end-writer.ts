@@ -47,18 +47,25 @@ export class RunEndWriter {
    * @param rejections how often new events have rejected this write
    * @returns undefined if they have rejected it again
    */
-  async endWorkflow(end: WorkflowEndWrite, rejections: number): Promise<Release | undefined> {
+  async endWorkflow(
+    end: WorkflowEndWrite,
+    rejections: number,
+    lastCancelSeq: number | undefined,
+  ): Promise<Release | undefined> {
     const { deps, lease, limiterClient } = this.#context;
     const { change } = end;
     await limiterClient?.beforeWorkflowEnd(this.#inbox.items);
     const { lastSeenSeq, items } = this.#inbox;
-    const signals = itemsOfKind(items, 'signal');
+    const passedOn = this.#allowsReuseAfter(change)
+      ? this.#inbox.signalsAfterRestart(lastCancelSeq)
+      : new Set<InboxItem>();
+    const signals = itemsOfKind(items, 'signal').filter((signal) => !passedOn.has(signal));
     const { stateBeforeTimerFired } = this.#writer.pending;
     const unlessNewEvent = stateBeforeTimerFired !== undefined && rejections < MAX_FINAL_WRITE_RETRIES;
     const answer = await this.#writer.write(
       change,
       { release: { seen: lastSeenSeq }, keepsInbox: true, unlessNewEvent },
-      this.#buildLastWrite(end, signals),
+      this.#buildLastWrite(end, signals, passedOn),
     );
     if (!answer.released && stateBeforeTimerFired !== undefined) {
       this.#inbox.add(await lease.readInbox(lastSeenSeq));
@@ -80,7 +87,15 @@ export class RunEndWriter {
     return { wakeMs: undefined };
   }
 
-  #buildLastWrite({ change, entries, outgoing }: WorkflowEndWrite, signals: readonly UnreadSignal[]): PendingWrite {
+  #allowsReuseAfter({ status }: WorkflowChange): boolean {
+    return status !== 'continued' && allowsReuse(this.#idReuse, status);
+  }
+
+  #buildLastWrite(
+    { change, entries, outgoing }: WorkflowEndWrite,
+    signals: readonly UnreadSignal[],
+    passedOn: ReadonlySet<InboxItem>,
+  ): PendingWrite {
     const { deps, lease, rows, reporter } = this.#context;
     const last = this.#writer.pending.copy();
     if (signals.length > 0) last.add(createNoteEntry({ kind: 'unread', signals }, deps.clock.now()));
@@ -88,9 +103,8 @@ export class RunEndWriter {
     for (const entry of entries)
       last.add(entry.kind === 'ended' ? { ...entry, ...policy } : entry, reporter.progressFor(entry, undefined));
     last.outgoing.push(...outgoing);
-    if (change.status !== 'continued' && allowsReuse(this.#idReuse, change.status))
-      last.outgoing.push(rows.buildRestartEventRow(lease.record));
-    last.consumedInboxSeqs = last.consumedInboxSeqs.concat(this.#inbox.seqsConsumedAtEnd);
+    if (this.#allowsReuseAfter(change)) last.outgoing.push(rows.buildRestartEventRow(lease.record));
+    last.consumedInboxSeqs = last.consumedInboxSeqs.concat(this.#inbox.seqsConsumedAtEnd(passedOn));
     return last;
   }
 
