@@ -63,7 +63,7 @@ export function unlistedPatches(
   { options: { patches } }: DeclaredWorkflow,
   journal: readonly JournalEntry[],
 ): readonly { readonly name: string; readonly isCertain: boolean }[] {
-  const listed = [...(patches?.current ?? []), ...(patches?.retired ?? [])];
+  const listed = [LARGE_HISTORY_PATCH, ...(patches?.current ?? []), ...(patches?.retired ?? [])];
   return recordedPatches(journal)
     .filter(({ name, declared }) => declared !== 'retired' && !listed.includes(name))
     .map(({ name, declared }) => ({ name, isCertain: patches !== undefined || declared !== undefined }));

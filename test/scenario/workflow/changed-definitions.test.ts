@@ -253,3 +253,22 @@ test('an invalid or incomplete list of patches is reported', async () => {
   const fleet = await started(release([], []));
   expect((await fleet.workflows.describe('job', 'a'))?.error?.message).toContain('add the name to "patches.current"');
 });
+
+test('a definition with declared patches resumes after flow.shouldContinue() has become true', async () => {
+  const fleet = await started(
+    running(
+      defineWorkflow({
+        ...job,
+        patches: { current: [] },
+        async run(flow) {
+          while (!flow.shouldContinue()) await flow.step('read', () => 'x'.repeat(500_000));
+          return flow.signal('done');
+        },
+      }),
+    ),
+  );
+  await fleet.restart();
+  await fleet.workflows.signal('job', 'a', 'done', 'resumed');
+  await fleet.advanceBy(minutes(1));
+  expect(await fleet.workflows.describe('job', 'a')).toMatchObject({ result: 'resumed', waits: [] });
+});
