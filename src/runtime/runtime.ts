@@ -21,7 +21,6 @@ import {
 import { startupLogFields } from './explain/explanation-text.js';
 import type { HandlerResolver } from './plan/handler-classes.js';
 import { openSubscription } from './receive/joined-subscription.js';
-import { warnAboutNamedRetryTopics } from './receive/named-retry-topics.js';
 import { STANDBY_SUBSCRIPTION, isSubscriptionBusy } from './receive/standby.js';
 import { warnAboutSharedScopes } from './plan/scope-warnings.js';
 import { DependencyOutages } from './schedule/dependency-outages.js';
@@ -361,7 +360,6 @@ export class Runtime {
     this.#stopPurgingKeys = startPurgingExpiredKeys(keyStores, this.#startPlan.options);
     this.#statusReporter?.setWorkerState('running');
     this.#logStart();
-    void warnAboutNamedRetryTopics(this.#startPlan.plans, this.#startPlan.options, () => this.state === 'running');
     if (beforeHandlersStart === undefined) return;
     try {
       await beforeHandlersStart(this);

@@ -174,41 +174,6 @@ describe('remove or rename a retry topic', () => {
     expect(fleet.logs.map(({ message }) => message).join()).toContain('add a handler with this topic as its source');
   });
 
-  const unreadRetryWarnings = (fleet: TestFleet) =>
-    fleet.logs.filter(({ message }) => message.includes('a retry topic that no handler reads'));
-
-  it.each([{}, { retryTopic: true }, { retryTopic: 'new-retries' }])(
-    'a release with %j names the old custom retry topic until it is empty',
-    async (settings) => {
-      const { release, place, expectAllCharged } = shop();
-      const before = release({ retryTopic: 'billing-retries' });
-      const fleet = await startFleet(before);
-      await place(fleet);
-      await fleet.advanceBy(seconds(5));
-      await fleet.deploy(release(settings));
-      await fleet.advanceBy(seconds(1));
-      const warning = { fields: { topic: 'persistent://public/default/billing-retries', backlog: 4 } };
-      expect(unreadRetryWarnings(fleet)).toMatchObject(Array(3).fill(warning));
-
-      await fleet.deploy(before);
-      await expectAllCharged(fleet);
-      await fleet.deploy(release(settings));
-      expect(unreadRetryWarnings(fleet)).toHaveLength(3);
-    },
-  );
-
-  it("a worker leaves another service's retry topic alone", async () => {
-    const { release, place } = shop();
-    const fleet = await startFleet(release({ retryTopic: 'billing-retries' }));
-    await place(fleet);
-    await fleet.advanceBy(seconds(5));
-    const handler = defineHandler({ name: 'ship', source: orders, subscription: 'shipping', handle: () => success() });
-    await fleet.scale(4, { handlers: [handler] });
-    await fleet.advanceBy(seconds(1));
-    expect(unreadRetryWarnings(fleet)).toEqual([]);
-    expect([...fleet.broker.stats('billing-retries').subscriptions.keys()]).toEqual(['billing']);
-  });
-
   it('a second handler finishes a retry topic with a custom name', async () => {
     const { release, chargeOn, place, expectAllCharged } = shop();
     const fleet = await startFleet(release({ retryTopic: 'billing-retries' }));

@@ -7,12 +7,12 @@ import type { HandlerPlan } from './handler-plan.js';
 
 /** The handler's default retry topics that no handler of this release reads. */
 export function formerRetryTopics(plan: HandlerPlan): readonly string[] {
+  const isRead = (topic: string): boolean =>
+    (plan.peers ?? [plan]).some(
+      ({ spec, retry }) => subscribesTo(spec, topic) || retry?.spec.topics.includes(topic) === true,
+    );
   const topics = new Set(plan.spec.topics.map((source) => retryTopicName(source, plan.spec.subscription)));
-  return [...topics].filter((topic) => !isNonPersistentTopic(topic) && !isReadBy(plan.peers ?? [plan], topic));
-}
-
-export function isReadBy(plans: readonly Pick<HandlerPlan, 'spec' | 'retry'>[], topic: string): boolean {
-  return plans.some(({ spec, retry }) => subscribesTo(spec, topic) || retry?.spec.topics.includes(topic) === true);
+  return [...topics].filter((topic) => !isNonPersistentTopic(topic) && !isRead(topic));
 }
 
 /** Exclusive and Failover promise a single active worker, but every worker would receive from a retry topic. */

@@ -8,7 +8,7 @@ import { retrySubscriptionSpec, type HandlerPlan } from '../plan/handler-plan.js
 import { subscribeForHandler, type OpenSubscriptionOptions } from './joined-subscription.js';
 
 const CHECK_INTERVAL_MS = 30_000;
-export const UNREAD_RETRIES_WARNING =
+const UNREAD_RETRIES_WARNING =
   'retries are waiting in a retry topic that no handler reads; set "retryTopic" again, or add a handler with this topic as its source';
 
 /**
