@@ -24,7 +24,7 @@ import {
   startRequestId,
   type StartItem,
 } from '../events/start-requests.js';
-import { unreadSignals } from '../replay/run-origin.js';
+import { latestStopSeq, unreadSignals } from '../replay/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
 export type IdReuseDependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'newSeed' | 'feed'> & {
@@ -194,12 +194,6 @@ export async function awaitsNextRun(key: WorkflowKey, requestId: string, deps: I
   const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
   if (snapshot === undefined) return false;
   return snapshot.record.startId === requestId || request.seq > (latestStopSeq(snapshot) ?? Infinity);
-}
-
-function latestStopSeq({ journal, inbox }: WorkflowSnapshot): number | undefined {
-  const unread = inbox.findLast((event) => ['cancel', 'terminate'].includes(decodeEvent(event).kind));
-  // A timeout has no position.
-  return unread?.seq ?? journal.flatMap((entry) => (entry.kind === 'cancelled' ? (entry.seq ?? []) : [])).at(-1);
 }
 
 /** Call before `continueAsNew` empties the journal, which tells handles whether their start joined this run. */

@@ -67,10 +67,28 @@ export function unreadSignals({ journal, inbox }: SourceRun): readonly UnreadSig
   return [...noted, ...itemsOfKind(inbox.map(decodeEvent), 'signal')];
 }
 
+export function latestStopSeq({ journal, inbox }: SourceRun): number | undefined {
+  const unread = inbox.findLast((event) => ['cancel', 'terminate'].includes(decodeEvent(event).kind));
+  // A timeout has no position.
+  return unread?.seq ?? journal.flatMap((entry) => (entry.kind === 'cancelled' ? (entry.seq ?? []) : [])).at(-1);
+}
+
+/** A start that follows a cancellation or termination belongs to the next run, and so do the signals after it. */
+function withoutEventsOfNextRun(source: SourceRun): SourceRun {
+  const stopSeq = latestStopSeq(source) ?? Infinity;
+  const first = source.inbox.findIndex((event) => {
+    const item = decodeEvent(event);
+    return (
+      event.seq > stopSeq && event.eventId !== source.record.startId && 'start' in item && item.start !== undefined
+    );
+  });
+  return first < 0 ? source : { ...source, inbox: source.inbox.slice(0, first) };
+}
+
 export function buildForkedWorkflow(source: SourceRun, next: NextRunOptions): RestoredWorkflow {
   const plan = planRetry(source, next.from);
   const journal = buildFirstEntries(source, { ...plan, turns: toTurnsOfFork(plan.turns, source.record) }, next);
-  const inbox = (next.from === undefined ? unreadSignals(source) : []).map(
+  const inbox = (next.from === undefined ? unreadSignals(withoutEventsOfNextRun(source)) : []).map(
     ({ start: _start, seq: _seq, ...signal }) => signal,
   );
   return { record: { ...buildNextRunRecord(source, next), ...next.recordOverrides }, journal, inbox };
