@@ -1,5 +1,6 @@
 // Reports hanging steps, failing steps, missed ticks, held timeouts and long limit queues as stalls of the kind `workflow`.
 import { minutes } from '../../core/base/options.js';
+import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import { OperationStalls, type OperationStallsOptions } from '../../ports/operation-stalls.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
@@ -14,6 +15,8 @@ const QUEUED_FOR_MINUTES = 15;
 const FAILURES_TO_REPORT = 5;
 /** Another worker may see the recovery, so a report expires. It outlasts the delay of the alert. */
 const REPORT_LIFETIME_MS = minutes(10);
+/** Further failing steps of a workflow type share one report, which ends only by expiring. */
+const MAX_REPORTS = 1_000;
 const QUEUE_CHECK_INTERVAL_MS = minutes(5);
 const CHECK_INTERVAL_MS = minutes(1);
 const QUEUE_SAMPLE_SIZE = 100;
@@ -44,12 +47,15 @@ export class TroubleMonitor {
     this.#runningSteps.delete(command);
   }
 
-  onAttemptFailed(key: WorkflowKey, command: StepCommand, reason: string): void {
-    if (command.failures + command.uncountedFailures + 1 >= FAILURES_TO_REPORT)
-      this.#report(
-        `failing ${key.name}`,
-        `${describeCommand(command)} of workflow ${describeKey(key)} keeps failing: ${reason}`,
-      );
+  /** Call with each new journal entry of a step. */
+  onStepEntry(key: WorkflowKey, command: StepCommand, entry: JournalEntry): void {
+    if (entry.kind === 'completed' && this.#stalls.hasWaiters) this.#endReport(reportIdOf(key, command));
+    if (entry.kind !== 'attempt-failed' || entry.isDeferred === true) return;
+    if (command.failures + command.uncountedFailures + 1 < FAILURES_TO_REPORT) return;
+    const name = `failing ${key.name}`;
+    const problem = `${describeCommand(command)} of workflow ${describeKey(key)} keeps failing: ${entry.error.message}`;
+    const id = this.#expiryMsByReport.size < MAX_REPORTS ? reportIdOf(key, command) : name;
+    this.#report(name, problem, REPORT_LIFETIME_MS, id);
   }
 
   onTicksMissed(workflow: string, schedule: string): void {
@@ -69,7 +75,7 @@ export class TroubleMonitor {
       const problem = `${describeCommand(command)} of workflow ${describeKey(key)} has run for over ${HANGING_AFTER_MINUTES} minutes without a heartbeat; set its "timeoutMs"`;
       this.#report(`hanging ${key.name}`, problem, 0);
     }
-    this.#stalls.keepWaitersWhere((name) => (this.#expiryMsByReport.get(name) ?? 0) >= nowMs);
+    for (const [id, expiryMs] of this.#expiryMsByReport) if (expiryMs < nowMs) this.#endReport(id);
     if (this.#runningSteps.size > 0 || this.#stalls.hasWaiters) this.#nextCheck.ensureSet(CHECK_INTERVAL_MS);
   }
 
@@ -96,9 +102,19 @@ export class TroubleMonitor {
     this.#stalls.close();
   }
 
-  #report(name: string, problem: string, lifetimeMs: number = REPORT_LIFETIME_MS): void {
-    this.#expiryMsByReport.set(name, this.#clock.elapsedMs() + lifetimeMs);
+  /** Reports with the same `name` share a stall, which ends with the last of them. */
+  #report(name: string, problem: string, lifetimeMs: number = REPORT_LIFETIME_MS, id: string = name): void {
+    this.#expiryMsByReport.set(id, this.#clock.elapsedMs() + lifetimeMs);
     this.#nextCheck.ensureSet(CHECK_INTERVAL_MS);
-    this.#stalls.addWaiter(name, { name, error: new Error(problem) });
+    this.#stalls.addWaiter(id, { name, error: new Error(problem) });
   }
+
+  #endReport(id: string): void {
+    this.#expiryMsByReport.delete(id);
+    this.#stalls.removeWaiter(id);
+  }
+}
+
+function reportIdOf({ name, id }: WorkflowKey, command: StepCommand): string {
+  return JSON.stringify([name, id, command.at]);
 }

@@ -609,8 +609,7 @@ export class Activation {
     else if (isStep(command)) this.#log.logStepFailure(command, entry);
     else if (entry.kind === 'command' && entry.rejectedStep !== undefined)
       this.#log.logRejectedStep(entry.rejectedStep);
-    if (entry.kind === 'attempt-failed' && entry.isDeferred !== true && isStep(command))
-      this.#deps.trouble.onAttemptFailed(this.key, command, entry.error.message);
+    if (isStep(command)) this.#deps.trouble.onStepEntry(this.key, command, entry);
     this.#reporter.traceJournalEntry(entry, command);
     this.#writer.pending.entries.push(...this.#formatVersionEntriesToWriteBefore(entry));
     this.#writer.pending.add(entry, this.#reporter.progressFor(entry, command));
