@@ -95,7 +95,9 @@ export interface RetriesOptions {
   readonly id?: string | undefined;
   /** How many retries to list. All are counted, and all are run. @default 50 */
   readonly limit?: number | undefined;
+  /** Stops the operation. The result is then marked as incomplete. */
   readonly signal?: AbortSignal | undefined;
+  /** Called with the number of retries that have been found or run so far. */
   readonly onProgress?: ((count: number) => void) | undefined;
 }
 

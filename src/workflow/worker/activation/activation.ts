@@ -519,19 +519,23 @@ export class Activation {
   }
 
   async #applyEvent(applied: AppliedItem): Promise<void> {
-    const { item, seq, entry, dropReason, commandsToResend = [], isKeptForNextRun } = applied;
+    const { item, seq, entry, commandsToResend = [], isKeptForNextRun } = applied;
     if (applied.rejection !== undefined) await this.#storeRejection(applied.rejection);
-    if (applied.lateStep !== undefined) this.#log.logLateReply(applied.lateStep);
-    if (applied.resultProblem !== undefined) this.#log.logChildResultUnparsed(applied.resultProblem);
+    this.#logEventProblems(applied);
     if (isKeptForNextRun !== true) this.#writer.pending.consumedInboxSeqs.push(seq);
     if (item.kind === 'marker') this.#timeoutBarrier.onBarrierMarkerReceived(item.sentMs, item.deadlinesMs);
     if (item.kind === 'retry-now') for (const step of this.#execution.open.filter(isStep)) step.endBackoff(this.#nowMs);
-    if (item.kind === 'misaddressed') this.#log.logMisaddressedEvent(item.eventId);
-    if (item.kind === 'signal' && dropReason !== undefined) this.#log.logSignalDropped(item, dropReason);
     if (applied.expiredStep?.step.remote !== undefined)
       await this.#sendRemoteStep(applied.expiredStep, applied.expiredStep.step.remote);
     for (const child of commandsToResend) await this.#startChild(child);
     if (entry !== undefined) await this.#recordEntry(entry);
+  }
+
+  #logEventProblems({ item, lateStep, resultProblem, dropReason }: AppliedItem): void {
+    if (lateStep !== undefined) this.#log.logLateReply(lateStep);
+    if (resultProblem !== undefined) this.#log.logChildResultUnparsed(resultProblem);
+    if (item.kind === 'misaddressed') this.#log.logMisaddressedEvent(item.eventId);
+    if (item.kind === 'signal' && dropReason !== undefined) this.#log.logSignalDropped(item, dropReason);
   }
 
   /** Call before the update is consumed, so that a crash cannot lose the answer. */
@@ -650,13 +654,15 @@ export class Activation {
   async #sendRemoteStep(command: StepCommand, remote: RemoteStepSpec): Promise<void> {
     const attempt = await buildRemoteStepAttempt(this.#execution, command, remote, this.#outboxRowBuilder, this.#nowMs);
     // A test's stub replaces only a request that could be sent.
-    if (attempt.entry.kind === 'attempt' && this.#deps.stubFor(this.#execution.record, command) !== undefined)
-      return this.#recordSilently({
+    if (attempt.entry.kind === 'attempt' && this.#deps.stubFor(this.#execution.record, command) !== undefined) {
+      this.#recordSilently({
         kind: 'attempt',
         at: command.at,
         attempt: command.attempts + 1,
         atMs: this.#nowMs,
       });
+      return;
+    }
     this.#writer.pending.outgoing.push(...attempt.outgoing);
     await this.#recordEntry(attempt.entry);
   }

@@ -11,6 +11,7 @@ import type { InboxEvent, WorkflowRecord } from '../../../ports/workflow-store.j
 import type { ChildResult } from '../../events/event-message.js';
 import { decodeEventFor, itemsOfKind, outlivesRun, type InboxItem } from '../../events/inbox-item.js';
 import { isAnswerFor } from '../../events/run-identity.js';
+import type { CarriedUpdateAnswers } from '../../events/update-events.js';
 import { messageIdPrefix } from '../../events/workflow-ids.js';
 import { orAccepted } from '../../replay/accepted-values.js';
 import type { Command } from '../../replay/command.js';
@@ -192,14 +193,11 @@ function effectOf(
     case 'update':
       return effectOfUpdate(item, execution, atMs);
     case 'answers':
-      if (item.run >= execution.record.run) return undefined;
-      return { entry: createNoteEntry({ kind: 'answers', answers: item.answers, isCarried: true }, atMs) };
+      return effectOfCarriedAnswers(item, execution, atMs);
     case 'cancel':
       return effectOfCancel(execution, seq, atMs);
     case 'resume':
-      return execution.open.some((command) => isStep(command) && command.attempt.kind === 'stuck')
-        ? { entry: { kind: 'resumed', atMs } }
-        : {};
+      return effectOfResume(execution, atMs);
     case 'child-ended':
       return effectOfChildResult(item, execution, atMs);
     case 'step-done':
@@ -215,6 +213,21 @@ function effectOf(
     case 'terminate':
       return undefined;
   }
+}
+
+function effectOfCarriedAnswers(
+  item: CarriedUpdateAnswers,
+  execution: Execution,
+  atMs: number,
+): InboxEffect | undefined {
+  if (item.run >= execution.record.run) return undefined;
+  return { entry: createNoteEntry({ kind: 'answers', answers: item.answers, isCarried: true }, atMs) };
+}
+
+function effectOfResume(execution: Execution, atMs: number): InboxEffect {
+  return execution.open.some((command) => isStep(command) && command.attempt.kind === 'stuck')
+    ? { entry: { kind: 'resumed', atMs } }
+    : {};
 }
 
 function effectOfStarts(given: readonly string[], { record }: Execution, atMs: number): InboxEffect {
