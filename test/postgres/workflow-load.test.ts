@@ -1,6 +1,7 @@
 // What the PostgreSQL workflow store does for busy pools, waiting callers and large searches.
-import type pg from 'pg';
+import pg from 'pg';
 import { postgresWorkflowStore, type PostgresStoreOptions } from 'pulsework/postgres';
+import { FakeClock } from 'pulsework/testing';
 import { expect, onTestFinished, vi } from 'vitest';
 import { test } from '../support/servers/postgres/postgres-test.js';
 import { eventually } from '../support/workflow/every-store.js';
@@ -10,8 +11,8 @@ const NEW = { version: 1, seed: 's', attributes: {} };
 const LEASE = { owner: 'one', nowMs: 0, leaseMs: 1_000 };
 const range = (length: number) => Array.from({ length }, (_, n) => n);
 
-async function open({ pool, schema }: PostgresStoreOptions) {
-  const store = postgresWorkflowStore({ pool, schema });
+async function open({ pool, schema, clock }: PostgresStoreOptions) {
+  const store = postgresWorkflowStore({ pool, schema, clock });
   await store.open();
   onTestFinished(() => store.close());
   return store;
@@ -41,6 +42,22 @@ test('an announcement reaches a watcher of another store', async ({ postgres }) 
   await eventually(() => (worker.changes!.announce!(KEY), listener.mock.calls.length)).toBeGreaterThan(0);
 
   expect(listener).toHaveBeenCalledWith({ ended: false, inboxSeq: 0, isAnnounced: true });
+});
+
+test('the listening connection closes soon after the pool has ended', async ({ postgres }) => {
+  const { schema, url } = postgres;
+  const clock = new FakeClock();
+  const pool = new pg.Pool({ connectionString: url, application_name: schema, max: 1 });
+  const sql = `SELECT FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE application_name = $1 AND locktype = 'advisory'`;
+  const listeners = async () => (await postgres.pool.query(sql, [schema])).rowCount;
+  const unwatch = (await open({ pool, schema, clock })).changes!.watch(KEY, 0, () => undefined);
+  await clock.advanceBy(5);
+  await eventually(listeners).toBe(1);
+  unwatch();
+  await pool.end();
+  await clock.advanceBy(5_000);
+
+  await eventually(listeners).toBe(0);
 });
 
 test('concurrent reads of schedules share statements', async ({ postgres }) => {

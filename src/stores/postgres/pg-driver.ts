@@ -21,6 +21,7 @@ export interface PgPool extends PostgresPool {
     readonly query_timeout?: number | undefined;
     readonly connectionTimeoutMillis?: number | undefined;
   };
+  readonly ending?: boolean;
   readonly waitingCount?: number;
   readonly totalCount?: number;
   readonly idleCount?: number;

@@ -7,6 +7,7 @@ import { seconds } from '../../core/base/options.js';
 import { PollingLoop } from '../../core/base/timers.js';
 import type { ChangeChannel } from '../../ports/workflow-changes.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { PgPool } from './pg-driver.js';
 import {
   HEARTBEAT_INTERVAL_MS,
   HEARTBEAT_TIMEOUT_MS,
@@ -123,7 +124,9 @@ export class WorkflowNotifications implements ChangeChannel {
 
   /** After a failure, the next waiting caller connects again. */
   async #checkConnection(): Promise<void> {
-    if (!this.isListening || this.#database.clock.elapsedMs() - this.#neededMs > LISTEN_IDLE_MS) this.#stopListening();
+    const { ending }: PgPool = this.#database.pool;
+    const isIdle = this.#database.clock.elapsedMs() - this.#neededMs > LISTEN_IDLE_MS;
+    if (!this.isListening || isIdle || ending === true) this.#stopListening();
     else await this.#connection?.query('-- pulsework heartbeat').catch(() => this.#stopListening());
   }
 
