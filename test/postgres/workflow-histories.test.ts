@@ -42,6 +42,39 @@ inVirtualTime(
   },
 );
 
+for (const load of ['succeeds', 'fails once', 'crashes the worker'])
+  inVirtualTime(`a history above a quarter of the heap, when its load ${load}`, async (fleet) => {
+    const job = define('job', async (flow) => {
+      for (let n = 0; n < 13; n++) await flow.step('page', page);
+      await flow.signal('go');
+      await flow.signal('next');
+    });
+    setHeap(8e6);
+    await (await fleet.worker([job])).start(job, START);
+    await fleet.advanceBy(1);
+    await fleet.stopWorkers();
+    const inner = fleet.newStore();
+    const omittedBytes = (await inner.open().then(() => inner.read({ name: 'job', id: 'a' }, { maxJournalBytes: 1 })))
+      ?.omittedJournalBytes;
+    await inner.close();
+    const readJob = vi.fn(inner.read.bind(inner));
+    if (load === 'fails once') readJob.mockRejectedValueOnce(new Error('connection lost'));
+    if (load === 'crashes the worker') readJob.mockReturnValueOnce(new Promise(() => undefined));
+    const read: typeof inner.read = (key, limits) =>
+      key.name === 'job' ? readJob(key, limits) : inner.read(key, limits);
+    await (await fleet.worker([job], { store: storeWith(inner, { read }) })).signal(job, 'a', 'go');
+    await fleet.advanceBy(1);
+    await Promise.all([fleet.stopWorkers(), fleet.advanceBy(5_000)]);
+    const workflows = await fleet.worker([job]);
+    await fleet.advanceBy(minutes(1));
+    await workflows.signal(job, 'a', 'next');
+    await fleet.advanceBy(1);
+
+    // The memory store holds every journal anyway.
+    const isBlocked = load === 'crashes the worker' && omittedBytes !== undefined;
+    expect((await workflows.describe(job, 'a'))?.status).toBe(isBlocked ? 'blocked' : 'completed');
+  });
+
 inVirtualTime('flow.shouldContinue() keeps its answers on a worker with another heap', async (fleet) => {
   const job = define('job', async (flow) => {
     let pages = 0;

@@ -61,8 +61,8 @@ export function withPayloadCodec(
         if (snapshot !== undefined) plainDataWarning?.checkSnapshot(snapshot);
         return decoder.decodeSnapshot(snapshot);
       }),
-    read: (key) =>
-      store.read(key, { maxJournalBytes }).then((snapshot) => {
+    read: (key, limits) =>
+      store.read(key, limits ?? { maxJournalBytes }).then((snapshot) => {
         if (snapshot?.omittedJournalBytes !== undefined) throw historyTooLargeError(snapshot.omittedJournalBytes);
         return decoder.decodeSnapshot(snapshot);
       }),

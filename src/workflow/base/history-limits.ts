@@ -12,6 +12,8 @@ export interface HistoryLimits {
   readonly largeBytes: number;
   /** During a replay, a journal is in memory as text, as entries and as the values that the code receives. */
   readonly maxLoadedBytes: number;
+  /** Whether a journal between the two sizes fits depends on its values and on the store, so a worker tries it. */
+  readonly maxTriedBytes: number;
   readonly maxRunningBytes: number;
   readonly cacheBytes: number;
 }
@@ -21,6 +23,7 @@ export function historyLimitsFor(heapLimitBytes: number): HistoryLimits {
   return {
     largeBytes: Math.min(16 * MIB, heapBytes / 16),
     maxLoadedBytes: Math.min(MAX_STRING_BYTES, heapBytes / 4),
+    maxTriedBytes: Math.min(MAX_STRING_BYTES, heapBytes / 2),
     maxRunningBytes: heapBytes / 2,
     cacheBytes: Math.max(32 * MIB, heapBytes / 16),
   };
@@ -35,6 +38,6 @@ export function historyTooLargeError(bytes: number): WorkflowError {
   );
 }
 
-export function isHistoryTooLarge({ message }: Error): boolean {
+export function isHistoryTooLarge({ message }: Pick<Error, 'message'>): boolean {
   return message.includes(TOO_LARGE);
 }

@@ -1,6 +1,7 @@
 // Acquires and renews the lease on one workflow. A lost lease is never regained. Every write carries its epoch.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { Timer } from '../../ports/clock.js';
 import type {
   AcquiredWorkflow,
@@ -13,6 +14,8 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from './activation-dependencies.js';
+import { historyTooLargeError, isHistoryTooLarge } from './history-limits.js';
+import { toJournalError } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 
 /** Delay before retrying a write with an unknown result. */
@@ -70,7 +73,28 @@ export class Lease {
     this.#stopWatchingInbox = this.#deps.changes?.watch(this.key, INBOX_POLL_INTERVAL_MS, ({ inboxSeq }) =>
       clock.nextTurn(() => this.#onInboxSeq(inboxSeq)),
     );
-    return acquired;
+    if (terminates || acquired.omittedJournalBytes === undefined) return acquired;
+    return this.#tryLargeJournal(acquired, acquired.omittedJournalBytes).catch((error: unknown) => {
+      this.stopRenewing();
+      throw error;
+    });
+  }
+
+  /** Stores an error first, which the next write removes. If the replay crashes this worker, no other worker tries. */
+  async #tryLargeJournal(acquired: AcquiredWorkflow, bytes: number): Promise<AcquiredWorkflow> {
+    const maxJournalBytes = this.#deps.historyLimits.maxTriedBytes;
+    const { status, waits, error } = acquired.record;
+    if (bytes > maxJournalBytes || (error !== undefined && isHistoryTooLarge(error))) return acquired;
+    if (hasEnded(status) || acquired.inbox.some(({ kind }) => kind === 'terminate')) return acquired;
+    const change = { status, waits, error: toJournalError(historyTooLargeError(bytes)) };
+    await this.write({ entries: [], consumed: [], outgoing: [], change });
+    const whole = await this.#deps
+      .store('reading a workflow', (store) => store.read(this.key, { maxJournalBytes }))
+      .catch(async (failure: unknown) => {
+        await this.write({ entries: [], consumed: [], outgoing: [], change: { status, waits, error } });
+        throw failure;
+      });
+    return whole === undefined ? acquired : { ...acquired, journal: whole.journal, omittedJournalBytes: undefined };
   }
 
   /** @throws WorkflowError WORKFLOW_LEASE_LOST */
