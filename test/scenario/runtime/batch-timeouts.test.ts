@@ -1,4 +1,5 @@
 // Batch handlers against the clock: time limits are those of runs, not of the wait for a batch, and a drain waits for none.
+import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { on, seconds, skip, success, type Delivery, type Outcome } from '../../../src/index.js';
 import { BatchWorld } from '../../support/fixtures/batch-world.js';
@@ -157,19 +158,27 @@ describe('a graceful shutdown with a batch handler', () => {
     expect({ backlog, unacked, redeliveries }).toEqual({ backlog: 3, unacked: 0, redeliveries: 0 });
   });
 
-  it('never acknowledges a message that no handler has seen, even after the deadline', async () => {
-    const runtime = await world.startBatches(
-      (all) => new Promise((resolve) => all[0]?.signal.addEventListener('abort', () => resolve(success()))),
-      { concurrency: 1, onError: [on(Error, () => skip('not mine'))], batch: { maxMessages: 2, maxWaitMs: 10 } },
-    );
-    await world.publishAll('a');
-    await world.clock.advanceBy(seconds(1));
-    await world.publishAll('b');
-    await world.clock.advanceBy(seconds(1));
-    await world.drain(runtime, 0);
+  it.each([
+    // A call that saw its signal may have stopped early, so its message returns to the broker too.
+    { call: 'stops on its signal', backlog: 2, run: ([first]: readonly Delivery[]) => once(first!.signal, 'abort') },
+    { call: 'finishes its work', backlog: 1, run: () => world.wait(2_500) },
+  ])(
+    'never acknowledges a message that no handler has seen if the running call $call after the deadline',
+    async ({ backlog, run }) => {
+      const runtime = await world.startBatches((all) => run(all).then(() => success()), {
+        concurrency: 1,
+        onError: [on(Error, () => skip('not mine'))],
+        batch: { maxMessages: 2, maxWaitMs: 10 },
+      });
+      await world.publishAll('a');
+      await world.clock.advanceBy(seconds(1));
+      await world.publishAll('b');
+      await world.clock.advanceBy(seconds(1));
+      await world.drain(runtime, 0);
 
-    expect(world.batches).toEqual(['a#1']);
-    expect(world.backlog('orders', 's')).toBe(1);
-    expect(world.broker.stats('orders').subscriptions.get('s')).toMatchObject({ unacked: 0, redeliveries: 0 });
-  });
+      expect(world.batches).toEqual(['a#1']);
+      expect(world.backlog('orders', 's')).toBe(backlog);
+      expect(world.broker.stats('orders').subscriptions.get('s')).toMatchObject({ unacked: 0, redeliveries: 0 });
+    },
+  );
 });
