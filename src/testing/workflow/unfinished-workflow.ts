@@ -15,7 +15,7 @@ export class LastWarningRecorder {
   wrapLogger(logger: Logger): Logger {
     const mistakes = mistakesOnlyLogger('testWorkflow');
     const recording = (level: 'warn' | 'error') => (message: string, fields?: LogFields) => {
-      this.text = formatWarning(message, fields);
+      if (!isSymptom(fields)) this.text = formatWarning(message, fields);
       logger[level](message, fields);
       if (logger.isEnabled?.('warn') === false) mistakes.warn(message, fields);
     };
@@ -27,6 +27,11 @@ export class LastWarningRecorder {
       error: recording('error'),
     };
   }
+}
+
+/** Skipped time causes summaries of stalls, and stalls that only say that a workflow waits. They would hide the cause. */
+function isSymptom({ kind, stalls }: LogFields = {}): boolean {
+  return kind === 'workflow' || stalls !== undefined;
 }
 
 function formatWarning(message: string, fields: LogFields = {}): string {
