@@ -426,7 +426,13 @@ describe('stop a run and start again', () => {
   });
 
   it('still delivers a signal that the cleanup waits for', async () => {
-    const run = (flow: FullFlow) => flow.signal('never').finally(() => flow.signal('released'));
+    const run = async (flow: FullFlow) => {
+      try {
+        return await flow.signal('never');
+      } finally {
+        await flow.signal('released');
+      }
+    };
     const fleet = await startJob(run, { idReuse: 'after-end' });
     await fleet.workflows.cancel('job', 'a');
     await fleet.workflows.start('job', { id: 'a', input: null });

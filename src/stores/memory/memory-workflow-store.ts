@@ -271,15 +271,20 @@ class MemoryWorkflowStore implements WorkflowStore {
     for (const id of forgetsEventIds) stored.seenEventIds.delete(id);
     for (const event of inbox)
       this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq, atMs: record.runStartedMs });
-    for (const { event, untilMs } of this.#bufferedSignals.get(workflowKeyToString(record))?.events ?? [])
-      if (untilMs > record.runStartedMs && appliesToFork(event) && !stored.seenEventIds.has(event.eventId))
-        this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq });
-    this.#bufferedSignals.delete(workflowKeyToString(record));
+    this.#deliverEarlySignals(stored, record);
     stored.writeVersion += 1;
     stored.lastWrite = undefined;
     this.#workflows.set(workflowKeyToString(record), stored);
     this.#setWakeTime(stored, record.runStartedMs);
     return true;
+  }
+
+  /** Gives a restored workflow the signals that were sent to its id before it existed. */
+  #deliverEarlySignals(stored: StoredWorkflow, record: RestoredWorkflow['record']): void {
+    for (const { event, untilMs } of this.#bufferedSignals.get(workflowKeyToString(record))?.events ?? [])
+      if (untilMs > record.runStartedMs && appliesToFork(event) && !stored.seenEventIds.has(event.eventId))
+        this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq });
+    this.#bufferedSignals.delete(workflowKeyToString(record));
   }
 
   async delete(key: WorkflowKey): Promise<boolean> {

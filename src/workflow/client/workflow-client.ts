@@ -37,7 +37,7 @@ import {
 } from '../define/definition.js';
 import { getRecordOrOutline, withoutCodec } from '../events/stored-records.js';
 import { takesSignal } from '../intake/event-validation.js';
-import { anyVersionPermitsIdReuse, allowsReuse, idReuseOf } from '../intake/id-reuse.js';
+import { anyVersionPermitsIdReuse, allowsReuse, beginRunForUnreadSignals, idReuseOf } from '../intake/id-reuse.js';
 import { withoutInputAcceptance } from '../replay/accepted-values.js';
 import { purgeWorkflows } from './purge.js';
 import { createQueryCall, type QueryCall } from './query-call.js';
@@ -66,7 +66,6 @@ import { storedEventId } from '../events/event-ids.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { startRequestId } from '../events/start-requests.js';
 import { RunTracker } from './run-handle.js';
-import { beginRunForUnreadSignals } from '../intake/id-reuse.js';
 import { Schedules } from '../schedules/schedules.js';
 import { executeUpdate, type UpdateCall, type UpdateOptions } from './update.js';
 import {
