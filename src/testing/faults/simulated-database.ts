@@ -32,11 +32,11 @@ export class SimulatedDatabase {
   }
 
   /** Returns the store as the process sees it. */
-  connect<S extends { readonly name: string }>(store: S, process: CrashableClock): S {
-    const connection = this.#guard(store, process);
+  connect<S extends { readonly name: string }>(store: S, processClock: CrashableClock): S {
+    const connection = this.#guard(store, processClock);
     // The leader of any other outbox must poll to keep its lease.
     if (store.name === 'memory' || Object.is(store, this.#workflowStore))
-      pollTimersByStore.set(connection, { setTimer: (ms, poll) => this.polls.setTimer(process, ms, poll) });
+      pollTimersByStore.set(connection, { setTimer: (ms, poll) => this.polls.setTimer(processClock, ms, poll) });
     return connection;
   }
 
@@ -47,9 +47,9 @@ export class SimulatedDatabase {
   }
 
   /** Releases the locks of one process, or of all. */
-  disconnect(process?: CrashableClock): void {
+  disconnect(processClock?: CrashableClock): void {
     for (const [release, owner] of this.#processByRelease)
-      if (process === undefined || owner === process) {
+      if (processClock === undefined || owner === processClock) {
         this.#processByRelease.delete(release);
         void release();
       }
@@ -57,12 +57,12 @@ export class SimulatedDatabase {
   }
 
   /** @param release ends the lock that `target` stands for. */
-  #guard<T extends object>(target: T, process: CrashableClock, release?: () => Promise<void>): T {
-    if (release !== undefined) this.#processByRelease.set(release, process);
+  #guard<T extends object>(target: T, processClock: CrashableClock, release?: () => Promise<void>): T {
+    if (release !== undefined) this.#processByRelease.set(release, processClock);
     // A lock can arrive after the crash of the process that waited for it.
-    if (process.hasCrashed) this.disconnect(process);
+    if (processClock.hasCrashed) this.disconnect(processClock);
     return interceptMethods(target, (method, call, args) => {
-      if (process.hasCrashed) return new Promise(() => undefined);
+      if (processClock.hasCrashed) return new Promise(() => undefined);
       const isLost = this.#isDown || (release !== undefined && !this.#processByRelease.has(release));
       if (release !== undefined && ['end', 'commit', 'rollback'].includes(method))
         this.#processByRelease.delete(release);
@@ -72,7 +72,7 @@ export class SimulatedDatabase {
         return Promise.resolve();
       if (LOCAL_METHODS.has(method)) return call();
       if (isLost) return Promise.reject(new PulseworkError('STORE_FAILED', 'simulated database outage'));
-      return this.#observe(method, call, args).then((result) => this.#guardLock(method, result, process));
+      return this.#observe(method, call, args).then((result) => this.#guardLock(method, result, processClock));
     });
   }
 
@@ -83,14 +83,17 @@ export class SimulatedDatabase {
     return result;
   }
 
-  #guardLock(method: string, result: unknown, process: CrashableClock): unknown {
+  #guardLock(method: string, result: unknown, processClock: CrashableClock): unknown {
     if (method === 'lead') {
       const lead = result as OutboxLead | undefined;
-      return lead && this.#guard(lead, process, () => lead.end());
+      return lead && this.#guard(lead, processClock, () => lead.end());
     }
     const answer = method === 'begin' ? (result as EffectAnswer<object>) : undefined;
     if (answer?.kind !== 'begun') return result;
-    return { ...answer, transaction: this.#guard(answer.transaction, process, () => answer.transaction.rollback()) };
+    return {
+      ...answer,
+      transaction: this.#guard(answer.transaction, processClock, () => answer.transaction.rollback()),
+    };
   }
 
   async #findNextDueMs(beforeMs: number): Promise<number> {

@@ -54,13 +54,13 @@ export class SimulatedProcess {
     this.#disk = disk;
     this.#clock = new CrashableClock(world.clock);
     this.transport = world.connectToBroker(this.#clock);
-    const process: FleetProcess = {
+    const fleetProcess: FleetProcess = {
       name,
       clock: this.#clock,
       sleep: (ms, signal) => this.#sleep(ms, signal),
       crash: () => new Promise(() => this.crash()),
     };
-    this.config = this.#adaptConfig(typeof release === 'function' ? release(process) : release);
+    this.config = this.#adaptConfig(typeof release === 'function' ? release(fleetProcess) : release);
   }
 
   get hasExited(): boolean {

@@ -41,8 +41,9 @@ export class FleetWorker {
 
   /** The workflow API. The clock runs while a call is awaited. @throws PulseworkError ILLEGAL_STATE */
   get workflows(): Workflows {
-    const { workflows, process } = this.#running;
-    if (workflows !== undefined) return this.#world.driver.drive(workflows, (work) => process.unlessCrashed(work));
+    const { workflows, workerProcess } = this.#running;
+    if (workflows !== undefined)
+      return this.#world.driver.drive(workflows, (work) => workerProcess.unlessCrashed(work));
     throw new PulseworkError('ILLEGAL_STATE', `the config of ${this.name} has no "workflows"`);
   }
 
@@ -56,8 +57,8 @@ export class FleetWorker {
    * @throws PulseworkError ILLEGAL_STATE if the worker is not running, or crashes during the shutdown.
    */
   async stop(options?: Parameters<Runtime['drain']>[0]): Promise<DrainReport> {
-    const { runtime, process } = this.#running;
-    return this.#world.driver.run(process.unlessCrashed(runtime.drain(options)), `the shutdown of ${this.name}`);
+    const { runtime, workerProcess } = this.#running;
+    return this.#world.driver.run(workerProcess.unlessCrashed(runtime.drain(options)), `the shutdown of ${this.name}`);
   }
 
   /** Like `stop`, but accepts a worker that is down or crashes. @internal */
@@ -71,17 +72,18 @@ export class FleetWorker {
 
   /** Stops the worker if it is running, and starts it again. @throws the errors of `startApplication`. */
   async restart(release: FleetRelease = this.#release): Promise<void> {
-    const process = new SimulatedProcess(this.#world, this.name, release, this.#disk);
+    const workerProcess = new SimulatedProcess(this.#world, this.name, release, this.#disk);
     await this.ensureStopped();
     this.#release = release;
-    this.#process = process;
+    this.#process = workerProcess;
     this.#application = undefined;
-    this.#application = await process.start();
+    this.#application = await workerProcess.start();
   }
 
-  get #running(): RunningApplication & { readonly process: SimulatedProcess } {
-    const process = this.#process;
-    if (process?.hasExited === false && this.#application !== undefined) return { ...this.#application, process };
+  get #running(): RunningApplication & { readonly workerProcess: SimulatedProcess } {
+    const workerProcess = this.#process;
+    if (workerProcess?.hasExited === false && this.#application !== undefined)
+      return { ...this.#application, workerProcess };
     throw new PulseworkError('ILLEGAL_STATE', `${this.name} is not running; call its restart() first`);
   }
 }

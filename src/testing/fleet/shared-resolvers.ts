@@ -9,15 +9,15 @@ const usersByResolver: WeakMap<object, Set<CrashableClock>> = new WeakMap();
 /** Returns the resolver as the process sees it. */
 export function shareResolver(
   resolver: HandlerResolver | undefined,
-  process: CrashableClock,
+  processClock: CrashableClock,
 ): HandlerResolver | undefined {
   if (typeof resolver !== 'object') return resolver;
   const users = usersByResolver.get(resolver) ?? new Set();
   usersByResolver.set(resolver, users);
   return interceptMethods(resolver, (method, call) => {
-    users.add(process);
+    users.add(processClock);
     if (method !== 'close') return call();
-    users.delete(process);
+    users.delete(processClock);
     return [...users].every(({ hasCrashed }) => hasCrashed) ? call() : undefined;
   });
 }

@@ -148,14 +148,14 @@ export class TestFleet extends TestKit implements AsyncDisposable {
   /** Connects a `WorkflowClient` in a process of its own, such as an API server. Its handles survive deploys. */
   async connectClient(contracts: WorkflowClientOptions['contracts']): Promise<WorkflowClient> {
     const { driver, workflowStore } = this.#world;
-    const process = this.#createProcess('client', (own) => {
+    const ownProcess = this.#createProcess('client', (own) => {
       const { namespace, topics, workflowCodec } =
         typeof this.#release === 'function' ? this.#release(own) : this.#release;
       return { namespace, topics, workflowCodec, handlers: [] };
     });
-    this.#clients.push(process);
-    const { runtime } = await process.start();
-    const store = process.connectStore(workflowStore);
+    this.#clients.push(ownProcess);
+    const { runtime } = await ownProcess.start();
+    const store = ownProcess.connectStore(workflowStore);
     return driver.drive(await this.run(WorkflowClient.connect({ runtime, store, contracts })));
   }
 
@@ -167,11 +167,11 @@ export class TestFleet extends TestKit implements AsyncDisposable {
   async operate<T>(command: (config: PulseworkConfig, transport: Transport) => Promise<T>): Promise<T> {
     // The virtual clock would not wait for these modules to load.
     await loadAutoCodec();
-    const process = this.#createProcess('operator', this.#release);
+    const ownProcess = this.#createProcess('operator', this.#release);
     try {
-      return await this.run(command(process.config, process.transport));
+      return await this.run(command(ownProcess.config, ownProcess.transport));
     } finally {
-      process.exit();
+      ownProcess.exit();
     }
   }
 
