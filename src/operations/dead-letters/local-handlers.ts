@@ -214,7 +214,8 @@ function publishOnlyTransport(transport: Transport, own: Pick<Transport, 'subscr
   const { name, capabilities, clock, isVolatile, maxMessageBytes } = transport;
   return {
     name,
-    capabilities,
+    // A redrive delivers only selected letters, so its handlers must acknowledge each one individually.
+    capabilities: new Set([...capabilities].filter((capability) => capability !== 'cumulative-ack')),
     clock,
     isVolatile,
     maxMessageBytes,

@@ -111,20 +111,21 @@ it('a redrive reruns an idempotent handler that dead-lettered the message, once 
   expect(world.runs).toHaveLength(2);
 });
 
-it.each([false, true])(
-  'a redrive publishes the messages that the handler returns (transactional: %s)',
-  async (transactional) => {
-    await world.store(3);
-    const invoices = topic('invoices');
-    world.outcome = ({ payload }) => success(invoices.message(payload));
-    const letters = world.letters([world.handler({ transactional })]);
+it.each([
+  { transactional: false },
+  { transactional: true },
+  { transactional: true, type: 'failover', ordering: 'partition' },
+] as const)('a redrive publishes the messages that the handler returns (%j)', async (options) => {
+  await world.store(3);
+  const invoices = topic('invoices');
+  world.outcome = ({ payload }) => success(invoices.message(payload));
+  const letters = world.letters([world.handler(options)]);
 
-    expect(await letters.redrive()).toMatchObject({ completed: 3 });
+  expect(await letters.redrive()).toMatchObject({ completed: 3 });
 
-    expect(broker.stats('invoices').messagesIn).toBe(3);
-    expect(await listAll(letters)).toEqual([]);
-  },
-);
+  expect(broker.stats('invoices').messagesIn).toBe(3);
+  expect(await listAll(letters)).toEqual([]);
+});
 
 it("a redrive runs a renamed class handler through its resolver, and calls a plugin's onSettled but not onStart", async () => {
   const events: unknown[] = [];
