@@ -20,6 +20,7 @@ const VARYING: Readonly<Record<string, string>> = {
   ORIGIN_MESSAGE_ID: 'assigned by the broker',
   REAL_TOPIC: 'the full name of the topic',
   'pulsework-first-failure-time': 'a time',
+  'pulsework-first-publish-time': 'a time',
   'pulsework-last-failure-time': 'a time',
   'pulsework-host': 'the name of this machine',
   'pulsework-process-id': 'the process id',
