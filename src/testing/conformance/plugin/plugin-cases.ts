@@ -135,20 +135,6 @@ export const pluginCases: readonly PluginCase[] = [
     },
   },
   {
-    title: 'a batch handler throws',
-    async run(world) {
-      let throwing = true;
-      const handleBatch = (): Outcome => {
-        if (!throwing) return success();
-        throwing = false;
-        throw new Error('thrown by the batch handler');
-      };
-      await world.startRuntime({ handleBatch });
-      await world.publish('a', 'b', 'c');
-      await world.waitForFinishedMessages(3);
-    },
-  },
-  {
     title: 'a graceful shutdown waits for a handler',
     async run(world) {
       let begun = false;
@@ -177,6 +163,21 @@ export const pluginCases: readonly PluginCase[] = [
       const report = await world.advanceUntilSettled(runtime.drain({ deadlineMs: 1_000 }), 'the drain');
       if (report.stillRunning.length > 0)
         world.reportProblem("a run does not end although its delivery's signal has aborted");
+    },
+  },
+  // A split aborts signals too. The check stops at the first hang, and the case above names that fault more precisely.
+  {
+    title: 'a batch handler throws',
+    async run(world) {
+      let throwing = true;
+      const handleBatch = (): Outcome => {
+        if (!throwing) return success();
+        throwing = false;
+        throw new Error('thrown by the batch handler');
+      };
+      await world.startRuntime({ handleBatch });
+      await world.publish('a', 'b', 'c');
+      await world.waitForFinishedMessages(3);
     },
   },
   {
