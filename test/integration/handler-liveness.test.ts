@@ -210,7 +210,7 @@ test.for(['retry', 'batch'] as const)(
       hasFrozen = true;
     };
     const ordered = { type: 'key-shared', ordering: 'key' } as const;
-    await start([
+    const worker = await start([
       wait === 'retry'
         ? handlerOf(ordered, ({ payload }) =>
             hasFrozen ? (runs.push(payload), success()) : (freezeOnce(), retryAfter(2_000)),
@@ -221,11 +221,16 @@ test.for(['retry', 'batch'] as const)(
             subscription: 's',
             ...ordered,
             batch: { maxWaitMs: 2_000 },
-            plugins: [{ name: 'freeze', aroundHandler: (_delivery, next) => (freezeOnce(), next()) }],
             handle: (deliveries) => (runs.push(...deliveries.map(({ payload }) => payload)), success()),
           }),
     ]);
-    await input.publish('old', { key: 'account' });
+    const published = input.publish('old', { key: 'account' });
+    if (wait === 'batch') {
+      // A message counts as running while it waits for its batch.
+      await expect.poll(() => worker.health()[0]?.running, { ...WAIT, interval: 5 }).toBe(1);
+      freezeOnce();
+    }
+    await published;
     await expect.poll(() => hasFrozen, WAIT).toBe(true);
     await new Promise(setImmediate);
     await input.publish('new', { key: 'account' });
