@@ -30,6 +30,10 @@ export class RunTracker {
     this.#pendingCallId = pendingCallId;
   }
 
+  get address(): RunAddress {
+    return this.#address;
+  }
+
   /** Sends events that no other run accepts. */
   readonly send: EventSender['send'] = (key, event) => this.#sender.send(key, { ...event, ...this.#address });
 

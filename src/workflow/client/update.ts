@@ -6,6 +6,7 @@ import { hasEnded, type UpdateAnswer } from '../../core/records/workflow-journal
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import type { UpdateSchemas } from '../define/contract-types.js';
+import type { IdReusePolicy } from '../define/definition.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, validateValue } from '../define/runnable-workflow.js';
 import { fromJournalError } from '../define/recorded-error.js';
@@ -19,8 +20,9 @@ import {
 import type { EventSender } from './event-sender.js';
 import { releasedEventId, storedEventId } from '../events/event-ids.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
-import { startIdOf } from '../events/run-identity.js';
+import { namesRun, startIdOf, type RunAddress } from '../events/run-identity.js';
 import { updateAnswersIn, signalNameForUpdate } from '../events/update-events.js';
+import { idReuseOf, requestsForNextRun, restartIfSignalsUnread } from '../intake/id-reuse.js';
 import { watchForNextChange } from './next-change.js';
 import { readWorkflow } from './rerun.js';
 
@@ -38,6 +40,13 @@ export interface UpdateCall {
   readonly options: UpdateOptions;
 }
 
+/** The `address` is set if the call comes through the handle of one run. */
+export type RunSender = Pick<EventSender, 'send'> & { readonly address?: RunAddress };
+
+interface TimedCall extends UpdateCall {
+  readonly startedMs: number;
+}
+
 const DEFAULT_TIMEOUT_MS = seconds(60);
 const MIN_POLL_INTERVAL_MS = 20;
 
@@ -46,15 +55,12 @@ const UPDATE_OPTIONS = {
   timeoutMs: option.durationMs(),
 } satisfies OptionTable<UpdateOptions>;
 
-export async function executeUpdate(
-  host: ClientHost,
-  sender: Pick<EventSender, 'send'>,
-  call: UpdateCall,
-): Promise<unknown> {
-  const { key, name, options } = call;
+export async function executeUpdate(host: ClientHost, sender: RunSender, given: UpdateCall): Promise<unknown> {
+  const { key, name, options } = given;
   assertValidOptions('update', UPDATE_OPTIONS, options);
   const what = `update ${JSON.stringify(name)}`;
-  const snapshot = await readWorkflow(host, key);
+  const call = { ...given, startedMs: host.clock.elapsedMs() };
+  const snapshot = await readTargetRun(host, call, sender.address ?? {});
   const schemas = schemasOf(host, call, snapshot.record.version);
   const input = await validateValue(schemas.input, call.input);
   if ('problem' in input) throw invalidValueError(key, `${what} was rejected: ${input.problem}`);
@@ -98,50 +104,95 @@ function schemasOf(host: ClientHost, { key, name }: UpdateCall, version: number)
   );
 }
 
-/** @throws if no answer can come */
-function findUpdateAnswer(
-  snapshot: WorkflowSnapshot | undefined,
-  { key, name }: UpdateCall,
-  updateId: string,
-): UpdateAnswer | undefined {
-  if (snapshot === undefined) throw workflowNotFoundError(key);
+/** An update that follows a cancellation and a start is for the new run, so it waits until that run exists. */
+async function readTargetRun(host: ClientHost, call: TimedCall, address: RunAddress): Promise<WorkflowSnapshot> {
+  const { key, options } = call;
+  const policyOf = (snapshot: WorkflowSnapshot): IdReusePolicy | undefined =>
+    idReuseOf(snapshot, host.versions(key.name));
+  const isTarget = (snapshot: WorkflowSnapshot): boolean =>
+    !isForNextRun(snapshot, policyOf(snapshot), address) ||
+    (options.updateId !== undefined && storedAnswerOf(snapshot, call.name, options.updateId) !== undefined);
+  const first = await readWorkflow(host, key);
+  if (isTarget(first)) return first;
+  const remedy = 'it was not sent, because the cancelled run must end before the new run begins; repeat the call';
+  return pollWorkflow(host, call, remedy, (snapshot) => {
+    if (isTarget(snapshot)) return snapshot;
+    // A worker begins the run too, so a failure here only delays it.
+    if (hasEnded(snapshot.record.status))
+      restartIfSignalsUnread(snapshot, policyOf(snapshot), undefined, host).then(
+        () => host.dispatch(key, false),
+        () => undefined,
+      );
+    return undefined;
+  });
+}
+
+function isForNextRun(snapshot: WorkflowSnapshot, policy: IdReusePolicy | undefined, address: RunAddress): boolean {
+  const { record, inbox } = snapshot;
+  const ended = hasEnded(record.status) ? record : ({ ...record, status: 'cancelled' } as const);
+  const requests = requestsForNextRun({ ...snapshot, record: ended }, policy);
+  if (namesRun(address)) return requests.some(({ eventId }) => eventId === address.requestId);
+  // Cleanup code that waits for a condition may need the update to end.
+  const mayNeedUpdate =
+    !hasEnded(record.status) &&
+    record.waits.some(({ isCondition }) => isCondition) &&
+    !inbox.some(({ kind }) => kind === 'cancel' || kind === 'terminate');
+  return requests.length > 0 && !mayNeedUpdate;
+}
+
+function storedAnswerOf(snapshot: WorkflowSnapshot, name: string, updateId: string): UpdateAnswer | undefined {
   const carried = itemsOfKind(snapshot.inbox.map(decodeEvent), 'answers').flatMap(({ answers }) => answers);
   const event = { kind: 'signal', name: signalNameForUpdate(name), eventId: updateId } as const;
   const ids = [storedEventId(event), releasedEventId(event)];
-  const answer = [...snapshot.journal.flatMap(updateAnswersIn), ...carried].find(
+  return [...snapshot.journal.flatMap(updateAnswersIn), ...carried].find(
     (each) => each.name === name && ids.includes(each.id),
   );
+}
+
+/** @throws if no answer can come */
+function findUpdateAnswer(
+  snapshot: WorkflowSnapshot,
+  { key, name }: UpdateCall,
+  updateId: string,
+): UpdateAnswer | undefined {
+  const answer = storedAnswerOf(snapshot, name, updateId);
   const { status } = snapshot.record;
   if (answer !== undefined || !hasEnded(status)) return answer;
   throw wrongStateError(key, `has ended (${status}) and did not answer update ${JSON.stringify(name)}`);
 }
 
-/** Reads the store after local progress, and otherwise at growing intervals. Keeps waiting while the store is down. */
-async function awaitAnswer(
-  host: ClientHost,
-  call: UpdateCall,
-  updateId: string,
-  startId: string,
-): Promise<UpdateAnswer> {
-  const { timeoutMs = DEFAULT_TIMEOUT_MS } = call.options;
-  const what = `update ${JSON.stringify(call.name)} of workflow ${describeKey(call.key)}`;
+function awaitAnswer(host: ClientHost, call: TimedCall, updateId: string, startId: string): Promise<UpdateAnswer> {
   const remedy = `it may still run; repeat the call with updateId ${JSON.stringify(updateId)} to get its answer`;
-  const startedMs = host.clock.elapsedMs();
+  return pollWorkflow(host, call, remedy, (snapshot) => {
+    if (startIdOf(snapshot.record) === startId) return findUpdateAnswer(snapshot, call, updateId);
+    throw wrongStateError(
+      call.key,
+      `was replaced by a new run before the answer to update ${JSON.stringify(call.name)} was read`,
+    );
+  });
+}
+
+/** Reads the store after local progress, and otherwise at growing intervals. Keeps waiting while the store is down. */
+async function pollWorkflow<T>(
+  host: ClientHost,
+  { key, name, options: { timeoutMs = DEFAULT_TIMEOUT_MS }, startedMs }: TimedCall,
+  remedy: string,
+  find: (snapshot: WorkflowSnapshot) => T | undefined,
+): Promise<T> {
+  const what = `update ${JSON.stringify(name)} of workflow ${describeKey(key)}`;
   for (;;) {
     const waitedMs = host.clock.elapsedMs() - startedMs;
     const pauseMs = Math.min(Math.max(MIN_POLL_INTERVAL_MS, waitedMs / 5), host.scanIntervalMs, timeoutMs - waitedMs);
-    const change = watchForNextChange(host, call.key, undefined, Math.max(0, pauseMs));
+    const change = watchForNextChange(host, key, undefined, Math.max(0, pauseMs));
     try {
       if (change.shouldStop())
         throw new PulseworkError('ALREADY_CLOSED', `the runtime closed during ${what}; ${remedy}`);
-      const [read] = await Promise.allSettled([host.storeOnce('reading a workflow', (store) => store.read(call.key))]);
-      if (read.status === 'fulfilled' && read.value !== undefined && startIdOf(read.value.record) !== startId)
-        throw wrongStateError(
-          call.key,
-          `was replaced by a new run before the answer to update ${JSON.stringify(call.name)} was read`,
-        );
-      const answer = read.status === 'fulfilled' ? findUpdateAnswer(read.value, call, updateId) : undefined;
-      if (answer !== undefined) return answer;
+      const [read] = await Promise.allSettled([host.storeOnce('reading a workflow', (store) => store.read(key))]);
+      if (read.status === 'fulfilled') {
+        if (read.value === undefined) throw workflowNotFoundError(key);
+        const found = find(read.value);
+        if (found !== undefined) return found;
+      }
       const cause: unknown = read.status === 'rejected' ? read.reason : undefined;
       if (waitedMs >= timeoutMs)
         throw new PulseworkError('CALL_TIMED_OUT', `${what} had no answer within ${timeoutMs} ms; ${remedy}`, {

@@ -67,7 +67,7 @@ import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { startRequestId } from '../events/start-requests.js';
 import { RunTracker } from './run-handle.js';
 import { Schedules } from '../schedules/schedules.js';
-import { executeUpdate, type UpdateCall, type UpdateOptions } from './update.js';
+import { executeUpdate, type RunSender, type UpdateCall, type UpdateOptions } from './update.js';
 import {
   invalidValueError,
   describeKey,
@@ -103,7 +103,6 @@ export interface WorkflowClientOptions {
   readonly contracts: readonly Exclude<WorkflowReference, string>[];
 }
 
-type Sender = Pick<EventSender, 'send'>;
 export type RunQuery = (call: QueryCall) => Promise<unknown>;
 
 export type ListOptions = Partial<WorkflowFilter>;
@@ -270,7 +269,7 @@ export class WorkflowClient {
     return { ...handle, events: (options = {}) => run.follow(validateEventsOptions(options).signal) };
   }
 
-  #createHandle<W>(key: WorkflowKey, sender: Sender): HandleOf<W> {
+  #createHandle<W>(key: WorkflowKey, sender: RunSender): HandleOf<W> {
     const { id } = key;
     const signal: WorkflowHandle['signal'] = (name, payload, options) =>
       this.#sendSignal(sender, key, name, payload, options);
@@ -313,7 +312,7 @@ export class WorkflowClient {
   }
 
   async #sendSignal(
-    sender: Sender,
+    sender: RunSender,
     key: WorkflowKey,
     name: string,
     payload: unknown,
@@ -367,7 +366,7 @@ export class WorkflowClient {
   }
 
   /** Every update passes through here, so that `testRuntime` can run its clock meanwhile. @internal */
-  runUpdate(sender: Sender, call: UpdateCall): Promise<unknown> {
+  runUpdate(sender: RunSender, call: UpdateCall): Promise<unknown> {
     return executeUpdate(this.#host, sender, copyArgument(call));
   }
 
@@ -574,7 +573,7 @@ export class WorkflowClient {
     }
   }
 
-  async #sendControlEvent(sender: Sender, key: WorkflowKey, kind: 'cancel' | 'terminate' | 'resume'): Promise<void> {
+  async #sendControlEvent(sender: RunSender, key: WorkflowKey, kind: 'cancel' | 'terminate' | 'resume'): Promise<void> {
     // Workers of earlier releases store the id as it is, so it has its stored form already.
     const eventId = storedEventId({ kind, eventId: this.#newId() });
     const { ignoreReason } = await sender.send(key, { v: 1, id: key.id, kind, eventId });
