@@ -5,7 +5,7 @@ import { retry, success } from '../../core/outcome/outcome.js';
 import { readStepRequest } from '../../core/records/step-request.js';
 import type { Clock } from '../../ports/clock.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import { rejectedReplyTopicsOf } from '../settle/step-failure-reply.js';
+import { handlersThatRepliedToSteps, rejectedReplyTopicsOf } from '../settle/step-failure-reply.js';
 import type { Logger } from '../../ports/logger.js';
 
 type HandleDelivery = (delivery: Delivery) => unknown;
@@ -17,9 +17,9 @@ export function withStepRequestChecks(
   clock: Clock,
   logger: Logger,
 ): HandleDelivery {
-  if (plan.publishes === undefined) return handle;
-  const listedTopics = [...plan.publishes];
+  const listedTopics = plan.publishes && [...plan.publishes];
   return (delivery) => {
+    if (listedTopics === undefined && !handlersThatRepliedToSteps.has(plan)) return handle(delivery);
     const request = readStepRequest(delivery.properties);
     if (request === undefined) return handle(delivery);
     if (rejectedReplyTopicsOf(plan).has(request.replyTopic)) {
@@ -27,7 +27,7 @@ export function withStepRequestChecks(
       return retry(new PulseworkError('PUBLISH_REFUSED', rule));
     }
     const isExpired = clock.now() > delivery.publishTimeMs + request.expiresAfterMs;
-    if (!isExpired || !listedTopics.some(request.isReplyTopic)) return handle(delivery);
+    if (!isExpired || listedTopics?.some(request.isReplyTopic) === false) return handle(delivery);
     const { handler, topic, originId } = delivery;
     logger.warn('remote step request skipped: its step has timed out', { handler, topic, messageId: originId });
     return success(request.createExpiryReply());

@@ -1,6 +1,7 @@
 // A step or a compensation, local or remote, and the state of its attempts.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { minutes, seconds } from '../../../core/base/options.js';
+import { redeliveryDelayMs } from '../../../core/outcome/redelivery-policy.js';
 import type { CommandEntry, JournalEntry, JournalError } from '../../../core/records/workflow-journal.js';
 import { stepFailedError } from '../../define/recorded-error.js';
 import {
@@ -15,6 +16,8 @@ import { SeededRandomValues } from '../seeded-values.js';
 
 /** Cap on the exponential backoff after interrupted attempts, which keeps a step from crashing all workers at once. */
 const MAX_CRASH_BACKOFF_MS = minutes(10);
+/** The requests of a remote step with more attempts left do not expire. */
+const MAX_ATTEMPTS_WITH_EXPIRY = 100;
 
 /** `interruptions` counts the consecutive earlier attempts that have no recorded result. */
 export type StepAttempt =
@@ -54,6 +57,7 @@ export class StepCommand extends Command {
   readonly #work: StepWork;
   #attempts = 0;
   #lastFailureMs = 0;
+  #failuresBeforeAttempt = 0;
 
   constructor(at: number, name: string, work: StepWork, context: CommandContext) {
     super(at, name, context);
@@ -159,6 +163,7 @@ export class StepCommand extends Command {
     const { remote, timeoutMs } = this.step;
     const interruptions = 'interruptions' in this.attempt ? this.attempt.interruptions + 1 : 0;
     this.#attempts = attempt;
+    this.#failuresBeforeAttempt = this.failures;
     this.startedMs = atMs;
     this.isTimeoutExtended = false;
     if (sent === true && remote !== undefined)
@@ -179,9 +184,29 @@ export class StepCommand extends Command {
     this.uncountedFailures = spent ? 0 : this.uncountedFailures + 1;
   }
 
-  /** As for a local step, a result counts as late for another `timeoutMs` after the timeout has fired. */
+  /** Returns how long the step goes on if no attempt is answered, or undefined if its request must never expire. */
+  requestLifetimeMs(failures: number = this.failures): number | undefined {
+    const { policy, timeoutMs } = this.step;
+    const attempts = Math.max(1, policy.maxDeliveries - failures);
+    if (this.kind === 'compensate' || this.isCleanup || timeoutMs === undefined || attempts > MAX_ATTEMPTS_WITH_EXPIRY)
+      return undefined;
+    let lifetimeMs = timeoutMs * (attempts + Number(this.compensatesLateReply));
+    try {
+      for (let next = 1; next < attempts; next++) lifetimeMs += redeliveryDelayMs(policy, failures + next, () => 0);
+    } catch {
+      // The step fails when it reaches this backoff.
+    }
+    return lifetimeMs;
+  }
+
+  /**
+   * A handler may execute the request until it expires, so the step waits that long for a result to compensate. After
+   * the last attempt, or if the request never expires, this is another `timeoutMs`.
+   */
   onOverdue(timedOutMs: number): void {
-    this.attempt = { kind: 'overdue', dueMs: timedOutMs + (this.step.timeoutMs ?? 0) };
+    const { timeoutMs = 0 } = this.step;
+    const lifetimeMs = this.requestLifetimeMs(this.#failuresBeforeAttempt) ?? 2 * timeoutMs;
+    this.attempt = { kind: 'overdue', dueMs: timedOutMs - timeoutMs + lifetimeMs };
     this.isTimeoutExtended = false;
   }
 

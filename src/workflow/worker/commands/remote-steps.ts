@@ -20,7 +20,6 @@ import { STEP_ADDRESS_PROPERTY, type StepAddress, type StepDonePayload } from '.
 import { attemptFailedEntry, permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
 import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
 import { fromJournalError } from '../../define/recorded-error.js';
-import { redeliveryDelayMs } from '../../../core/outcome/redelivery-policy.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 
 /** The broker may drop a request or its reply. Without a timeout, the request is repeated after this time, doubling. */
@@ -29,8 +28,6 @@ const INITIAL_REQUEST_RESEND_DELAY_MS = hours(1);
 const OUTAGE_THRESHOLD_MS = seconds(15);
 /** How long a handler has to reply after an outage whose beginning is unknown. */
 const MAX_RECOVERY_MS = minutes(5);
-/** The requests of a step with more attempts left do not expire. */
-const MAX_ATTEMPTS_WITH_EXPIRY = 100;
 
 /** Returns when a step starts its next attempt or repeats an unanswered request. */
 export function nextAttemptAtMs({ attempt, nextMs, startedMs = 0, context }: StepCommand): number {
@@ -60,7 +57,8 @@ export async function buildRemoteStepAttempt(
       v: 1,
       replyTo: rows.replyTopicOf(name),
       ...about,
-      expiresAfterMs: remainingLifetimeMs(command),
+      // A request that is sent again has expired once, perhaps only by the handler's clock.
+      expiresAfterMs: command.isSent ? undefined : command.requestLifetimeMs(),
     };
     const properties = { ...message?.properties, [STEP_ADDRESS_PROPERTY]: JSON.stringify(address) };
     const options = { key: id, ...message, properties };
@@ -69,29 +67,6 @@ export async function buildRemoteStepAttempt(
   } catch (error) {
     return { entry: permanentFailureEntry(command, error, atMs), outgoing: [] };
   }
-}
-
-/** Returns how long the step goes on if no attempt is answered, or undefined if its next request must never expire. */
-function remainingLifetimeMs({
-  kind,
-  step,
-  failures,
-  isSent,
-  isCleanup,
-  compensatesLateReply,
-}: StepCommand): number | undefined {
-  const { policy, timeoutMs } = step;
-  const attempts = Math.max(1, policy.maxDeliveries - failures);
-  // A request that is sent again has expired once, perhaps only by the handler's clock.
-  if (kind === 'compensate' || isCleanup || isSent || timeoutMs === undefined || attempts > MAX_ATTEMPTS_WITH_EXPIRY)
-    return undefined;
-  let lifetimeMs = timeoutMs * (attempts + Number(compensatesLateReply));
-  try {
-    for (let next = 1; next < attempts; next++) lifetimeMs += redeliveryDelayMs(policy, failures + next, () => 0);
-  } catch {
-    // The step fails when it reaches this backoff.
-  }
-  return lifetimeMs;
 }
 
 /** Returns the entry for a reply, or the step whose success came too late, or nothing. */

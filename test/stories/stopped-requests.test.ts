@@ -1,0 +1,143 @@
+// What becomes of the remote requests and updates around a stopped run, as in docs/guides/stopping-workflows.md.
+import { defineHandler, minutes, seconds, success, topic, type Delivery } from 'pulsework';
+import { defineWorkflow, remoteStep, stepResult, workflowEvents, type FullFlow } from 'pulsework/workflow';
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { running, startFleet } from './story.js';
+
+describe('an order whose payment service is down', () => {
+  const charges = topic<string>('charges');
+
+  async function shop({ listsTopic = true } = {}) {
+    const [charged, refunded, audited] = [new Set<unknown>(), [] as unknown[], [] as string[]];
+    const order = defineWorkflow({
+      name: 'order',
+      version: 1,
+      input: z.null(),
+      run: (flow: FullFlow) =>
+        flow.step(
+          'charge',
+          { topic: charges, input: flow.id },
+          { timeoutMs: minutes(3), redelivery: { maxDeliveries: 5 }, compensate: (key) => void refunded.push(key) },
+        ),
+    });
+    const fleet = await startFleet(running(order));
+    const service = await fleet.startService(() => ({
+      handlers: [
+        defineHandler({
+          name: 'payments',
+          subscription: 'payments',
+          source: charges,
+          ...(listsTopic && { publishes: [workflowEvents('order')] }),
+          handle(delivery: Delivery<string>) {
+            const key = remoteStep(delivery)?.idempotencyKey;
+            charged.add(key);
+            return stepResult(delivery, key);
+          },
+        }),
+        defineHandler({
+          name: 'audit',
+          subscription: 'audit',
+          source: charges,
+          handle: ({ payload }) => (audited.push(payload), success()),
+        }),
+      ],
+    }));
+    const start = (id: string) => fleet.workflows.start('order', { id, input: null });
+    return { fleet, service, start, charged, refunded, audited };
+  }
+
+  it.each([
+    [1, 5, 1],
+    [1, 17, 1],
+    [4, 17, 1],
+    [1, 20, 0],
+  ])('is cancelled at minute %i, and keeps no charge if the service returns at minute %i', async (at, back, count) => {
+    const { fleet, service, start, charged, refunded } = await shop();
+    await service.stop();
+    const order = await start('a');
+    await fleet.advanceBy(minutes(at));
+    await order.cancel();
+    await fleet.advanceBy(minutes(back - at));
+    await service.restart();
+    await fleet.advanceBy(minutes(1));
+
+    expect([(await order.describe())?.status, charged.size, refunded]).toEqual(['cancelled', count, [...charged]]);
+  });
+
+  it('is skipped after its expiry by a handler without "publishes" that has replied before', async () => {
+    const { fleet, service, start, charged, audited } = await shop({ listsTopic: false });
+    await start('a');
+    await fleet.advanceBy(seconds(1));
+    const subscriptions = ['payments', 'audit'].map((name) => service.runtime.subscription(name, 'charges'));
+    for (const subscription of subscriptions) subscription.pause();
+    const late = await start('b');
+    await fleet.advanceBy(minutes(20));
+    for (const subscription of subscriptions) subscription.resume();
+    await fleet.advanceBy(minutes(1));
+
+    expect([(await late.describe())?.status, charged.size, audited.join('')]).toEqual(['failed', 1, 'abbbbb']);
+  });
+});
+
+describe('an update after cancel() and start()', () => {
+  type Cleanup = 'compensation' | 'sleep' | 'condition';
+
+  async function restart(cleanup: Cleanup, ms: number) {
+    const fleet = await startFleet((process) =>
+      running(
+        defineWorkflow({
+          name: 'cart',
+          version: 1,
+          input: z.string(),
+          idReuse: 'after-end',
+          updates: { add: { input: z.string() } },
+          async run(flow: FullFlow, owner) {
+            const items: unknown[] = [];
+            flow.onUpdate('add', (item) => `${owner}: ${items.push(item)}`);
+            await flow.step('hold', () => 1, { compensate: () => process.sleep(cleanup === 'compensation' ? ms : 0) });
+            try {
+              await flow.condition('full', () => items.length > 5);
+            } finally {
+              if (cleanup === 'sleep') await flow.sleep('clean up', ms);
+              if (cleanup === 'condition') await flow.condition('released', () => items.includes('release'));
+            }
+          },
+        }),
+      ),
+    );
+    const old = await fleet.workflows.start('cart', { id: 'a', input: 'old' });
+    await fleet.advanceBy(seconds(1));
+    await old.update('add', 'first', { updateId: 'first' });
+    await old.cancel();
+    const next = await fleet.workflows.start('cart', { id: 'a', input: 'new' });
+    return { fleet, old, next, byId: fleet.workflows.handle('cart', 'a') };
+  }
+
+  describe.each(['byId', 'next'] as const)('through the handle %s', (route) => {
+    it.each<[Cleanup, number]>([
+      ['compensation', 0],
+      ['compensation', seconds(20)],
+      ['sleep', seconds(20)],
+    ])('reaches the new run after a %s of %i ms', async (cleanup, ms) => {
+      const handles = await restart(cleanup, ms);
+
+      expect(await handles[route].update('add', 'book')).toBe('new: 1');
+    });
+  });
+
+  it('stays with the cancelled run if it comes through its handle, or repeats an answered update', async () => {
+    const { old, byId } = await restart('sleep', seconds(20));
+
+    expect(await old.update('add', 'book')).toBe('old: 2');
+    expect(await byId.update('add', 'first', { updateId: 'first' })).toBe('old: 1');
+  });
+
+  it('reaches cleanup code that waits for a condition, unless it is for the new run', async () => {
+    const { byId, next } = await restart('condition', 0);
+
+    await expect(next.update('add', 'release', { timeoutMs: seconds(5) })).rejects.toThrow('it was not sent');
+    expect(await byId.update('add', 'release')).toBe('old: 2');
+    expect(await next.update('add', 'book')).toBe('new: 1');
+  });
+});
