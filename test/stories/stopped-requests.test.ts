@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { running, startFleet } from './story.js';
 
 describe('an order whose payment service is down', () => {
-  const charges = topic<string>('charges');
+  const [charges, refunds] = [topic<string>('charges'), topic('refunds')];
 
   async function shop({ listsTopic = true } = {}) {
     const [charged, refunded, audited] = [new Set<unknown>(), [] as unknown[], [] as string[]];
@@ -18,7 +18,11 @@ describe('an order whose payment service is down', () => {
         flow.step(
           'charge',
           { topic: charges, input: flow.id },
-          { timeoutMs: minutes(3), redelivery: { maxDeliveries: 5 }, compensate: (key) => void refunded.push(key) },
+          {
+            timeoutMs: minutes(3),
+            redelivery: { maxDeliveries: 5 },
+            compensate: { topic: refunds, input: (key) => key },
+          },
         ),
     });
     const fleet = await startFleet(running(order));
@@ -34,6 +38,13 @@ describe('an order whose payment service is down', () => {
             charged.add(key);
             return stepResult(delivery, key);
           },
+        }),
+        defineHandler({
+          name: 'refunds',
+          subscription: 'payments',
+          source: refunds,
+          publishes: [workflowEvents('order')],
+          handle: (delivery) => (refunded.push(delivery.payload), stepResult(delivery, null)),
         }),
         defineHandler({
           name: 'audit',
