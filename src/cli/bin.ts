@@ -48,8 +48,15 @@ async function runCommand(commandLine: readonly string[]): Promise<never> {
     signals: systemProcessSignals,
     programPath,
     importModule,
-    fork: (args, added) =>
-      fork(programPath, args, { env: { ...inheritedEnv, ...added }, stdio: ['ignore', 1, 2, 'ipc'] }),
+    fork: (args, added, output) =>
+      fork(programPath, args, {
+        env: { ...inheritedEnv, ...added },
+        stdio: ['ignore', output === 'stderr' ? 2 : 1, 2, 'ipc'],
+      }),
+    parent: process.send && {
+      send: (message) => new Promise((resolve) => process.send?.(message, () => resolve())),
+      receive: () => new Promise((resolve) => process.once('message', resolve)),
+    },
   };
   const exitCode = await main(commandLine, host);
   await Promise.all([stdout, stderr].map((stream) => new Promise((resolve) => stream.write('', resolve))));

@@ -21,6 +21,7 @@ const COMMAND_LOADERS: Readonly<Record<string, () => Promise<AddCommand>>> = {
   retries: async () => (await import('./commands/retries.js')).addRetriesCommand,
   explain: async () => (await import('./commands/explain.js')).addExplainCommand,
   doctor: async () => (await import('./commands/doctor.js')).addDoctorCommand,
+  rehearse: async () => (await import('./commands/rehearse.js')).addRehearseCommand,
   provision: async () => (await import('./commands/provision.js')).addProvisionCommand,
   migrate: async () => (await import('./commands/migrate.js')).addMigrateCommand,
   'dead-letters': async () => (await import('./commands/dead-letters.js')).addDeadLettersCommand,

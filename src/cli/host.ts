@@ -3,6 +3,14 @@ import type { ChildProcess } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import type { ProcessSignals } from '../ports/process-signals.js';
 
+/** The `pulsework` process that forked this one. */
+export interface ParentProcess {
+  /** Resolves once the message has left this process, or the parent is gone. */
+  send(message: object): Promise<void>;
+  /** Resolves with the next message. */
+  receive(): Promise<unknown>;
+}
+
 export interface ProcessHost {
   readonly cwd: string;
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -21,8 +29,12 @@ export interface ProcessHost {
   holdPreloadedListeners?(): () => Promise<unknown>;
   /** The path of the `pulsework` program. */
   readonly programPath: string;
-  /** Runs the program in a child process, which shuts down gracefully when it is disconnected. */
-  fork(args: readonly string[], env: Readonly<Record<string, string>>): ChildProcess;
+  /**
+   * Runs the program in a child process, which shuts down gracefully when it is disconnected.
+   * @param output where the child's standard output goes. @default 'stdout'
+   */
+  fork(args: readonly string[], env: Readonly<Record<string, string>>, output?: 'stdout' | 'stderr'): ChildProcess;
+  readonly parent?: ParentProcess | undefined;
   /** Imports a JavaScript or TypeScript file by its absolute path. */
   importModule(path: string): Promise<Readonly<Record<string, unknown>>>;
 }

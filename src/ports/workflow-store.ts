@@ -332,6 +332,9 @@ export interface WorkflowStoreCapabilities {
   readonly ordersCommands?: boolean | undefined;
 }
 
+/** A store that was opened for reading. */
+export type WorkflowReader = Pick<WorkflowStore, 'get' | 'read' | 'list' | 'count' | 'close'>;
+
 /**
  * Stores workflows. Calls fail with ILLEGAL_STATE before `open` and ALREADY_CLOSED after the last `close`.
  * @throws PulseworkError STORE_LOCKED, STORE_FULL, STORE_NOT_WRITABLE: nothing has changed; STORE_FAILED,
@@ -346,6 +349,11 @@ export interface WorkflowStore {
   readonly capabilities?: WorkflowStoreCapabilities | undefined;
   /** Opens the store, creating it if necessary. Each `open` needs one `close`. */
   open(): Promise<void>;
+  /**
+   * Opens a separate reader that creates, migrates and writes nothing. Returns undefined if the tables do not exist.
+   * @internal
+   */
+  openReadOnly?(): Promise<WorkflowReader | undefined>;
   /** Extra calls are allowed. */
   close(): Promise<void>;
   /**

@@ -1,4 +1,5 @@
 // `pulsework dev`: a local broker, and a worker and other programs that restart on change.
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -18,6 +19,7 @@ import { CliError, EXIT } from '../exit-codes.js';
 import { findConfig } from '../load-config.js';
 import { readableLogger } from '../logs.js';
 import { DRAIN_DEADLINE_MS, ProcessSupervisor } from '../process-supervisor.js';
+import { watchReplays } from '../replay-watchdog.js';
 import { watchSources } from '../watch-sources.js';
 
 interface DevOptions {
@@ -114,8 +116,19 @@ function buildRunCommandArguments({ config, namespace, healthPort, dashboard, da
   ];
 }
 
-function superviseWorker({ host, out }: Cli, url: string, args: readonly string[]): ProcessSupervisor {
-  return new ProcessSupervisor('worker', () => host.fork(['run', '--pretty', ...args], { PULSAR_URL: url }), out);
+function superviseWorker({ host, out, interruptSignal }: Cli, url: string, args: readonly string[]): ProcessSupervisor {
+  const fork = (): ChildProcess => {
+    const child = host.fork(['run', '--pretty', '--dev-rehearsal', ...args], { PULSAR_URL: url });
+    const onExit = (isReplaying: unknown): void => {
+      if (isReplaying !== undefined && !interruptSignal.aborted)
+        out.printToStderr(
+          'error: the replay of a local workflow run never ended; look for a loop that awaits no flow call',
+        );
+    };
+    void watchReplays(child).then(onExit);
+    return child;
+  };
+  return new ProcessSupervisor('worker', fork, out);
 }
 
 function superviseProgram({ host, out }: Cli, url: string, file: string, options: DevOptions): ProcessSupervisor {

@@ -23,6 +23,8 @@ interface RunOptions {
   readonly pretty?: boolean;
   /** Passed by `pulsework dev`: a port, or true for the default. */
   readonly devDashboard?: number | true;
+  /** Passed by `pulsework dev`. */
+  readonly devRehearsal?: boolean;
 }
 
 const DEFAULT_HEALTH_PORT = 8081;
@@ -44,6 +46,7 @@ export function addRunCommand(program: Command, cli: Cli): void {
     .option('--drain-deadline <duration>', 'how long a shutdown waits for running handlers', parseDurationMs)
     .option('--pretty', 'log readable lines instead of JSON, including successes')
     .addOption(new Option('--dev-dashboard [port]').argParser(parsePort).hideHelp())
+    .addOption(new Option('--dev-rehearsal').hideHelp())
     .action((modules: string[], options: RunOptions) => run(cli, modules, options));
 }
 
@@ -78,7 +81,13 @@ async function startWorker(
   const logger = options.pretty === true ? readableLogger(cli, 'debug') : (config.logger ?? jsonLogger(cli));
   const status = config.status === true ? { version: readManifest(cli.host.cwd).version || undefined } : config.status;
   const drainDeadlineMs = options.drainDeadline ?? config.drainDeadlineMs;
-  const worker = { ...config, ...signals.wrapHooks(cli, config), plugins, logger, status, drainDeadlineMs };
+  const hooks = signals.wrapHooks(cli, config);
+  // The rehearsal resolves workflow classes, which may need the hook.
+  const onStart = async (): Promise<void> => {
+    await hooks.onStart?.();
+    if (options.devRehearsal === true) await (await import('../dev-rehearsal.js')).rehearseLocalRuns(cli, config);
+  };
+  const worker = { ...config, ...hooks, onStart, plugins, logger, status, drainDeadlineMs };
   const { runtime } = await assembleApplication(worker, await cli.transport({}), { standsBy: true }).catch(
     (error: unknown) => {
       // A signal drained the runtime while the workflows were starting.

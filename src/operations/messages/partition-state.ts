@@ -1,6 +1,7 @@
 // Reads the cursors of a partition from Pulsar's admin API or the embedded broker, without subscribing.
 import { comparePositions } from '../../core/client/entry-order.js';
 import { parseMessageId, type MessageId } from '../../core/message/message-id.js';
+import { partitionOf } from '../../core/message/topic-name.js';
 import type { Transport } from '../../ports/transport.js';
 import { toTopicUrlPath } from '../../transports/wire/network/broker-http.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
@@ -8,8 +9,12 @@ import type { WireTransport } from '../../transports/wire/wire-transport.js';
 export interface PartitionState {
   /** Pulsar forgets earlier deletions when it loads the topic again. */
   readonly hasDeletedEntries: boolean;
+  /** The retained entries. A producer batch counts as one. */
+  readonly entryCount: number;
   /** Whether the whole entry is acknowledged. Undefined if the subscription does not exist. */
   isAcknowledged(subscription: string, id: MessageId): boolean | undefined;
+  /** The entry up to which everything is acknowledged, if the broker says. */
+  acknowledgedUpTo?(subscription: string): MessageId | undefined;
 }
 
 /** A subset of `EmbeddedBroker`, which operations must not load. */
@@ -34,7 +39,11 @@ export async function readPartitionState(transport: Transport, partition: string
   const { broker, client } = transport as Partial<WireTransport & { broker: LocalBroker }>;
   if (broker !== undefined) {
     const { messagesIn, entries } = broker.stats(partition);
-    return { hasDeletedEntries: messagesIn > entries, isAcknowledged: (name, id) => broker.isAcknowledged(name, id) };
+    return {
+      hasDeletedEntries: messagesIn > entries,
+      entryCount: entries,
+      isAcknowledged: (name, id) => broker.isAcknowledged(name, id),
+    };
   }
   if (client?.inspector.adminUrl === undefined) return 'PULSAR_ADMIN_URL ("adminUrl") is not set';
   if (!partition.startsWith('persistent://')) return 'the topic is scalable';
@@ -42,12 +51,18 @@ export async function readPartitionState(transport: Transport, partition: string
   const cursors = new Map(
     Object.entries(stats.cursors).map(([name, cursor]) => [
       decodeURIComponent(name.replaceAll('+', ' ')),
-      parseCursor(cursor),
+      { isAcknowledged: parseCursor(cursor), position: cursor.markDeletePosition },
     ]),
   );
   return {
     hasDeletedEntries: stats.entriesAddedCounter > stats.numberOfEntries,
-    isAcknowledged: (name, id) => cursors.get(name)?.(id),
+    entryCount: stats.numberOfEntries,
+    isAcknowledged: (name, id) => cursors.get(name)?.isAcknowledged(id),
+    acknowledgedUpTo(name) {
+      const position = cursors.get(name)?.position;
+      if (position === undefined || position.includes('-')) return undefined;
+      return parseMessageId(`${position}:${partitionOf(partition)}`, partition);
+    },
   };
 }
 

@@ -12,9 +12,13 @@ export interface KeyOptions<P> {
   readonly scope?: string | undefined;
 }
 
+export function defaultIdempotencyScope(subscription: string, handler: string): string {
+  return `${subscription}/${handler}`;
+}
+
 /** @param maker the function to name in errors. @throws PulseworkError IDEMPOTENCY_KEY_INVALID */
 export function buildIdempotencyKey<P>(maker: string, options: KeyOptions<P>, delivery: Delivery<P>): string {
-  const { scope = `${delivery.subscription}/${delivery.handler}` } = options;
+  const { scope = defaultIdempotencyScope(delivery.subscription, delivery.handler) } = options;
   let key: unknown;
   try {
     key = options.key(delivery);

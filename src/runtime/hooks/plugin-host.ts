@@ -81,9 +81,9 @@ export class PluginHost {
     return this.#pluginsWithOnSettled.length + this.#pluginsWithOnDeadLettered.length > 0;
   }
 
-  /** Undefined without `onReceive` hooks. A handler's own plugins see the payload that the runtime's have restored. */
+  /** Undefined without `onReceive` hooks. */
   payloadRestorerFor(handler: string, attached: readonly Plugin[] = []): RestorePayload | undefined {
-    return composeReceiveHooks(handler, [...this.#plugins.toReversed(), ...attached.toReversed()]);
+    return composeReceiveHooks(handler, this.#plugins, attached);
   }
 
   /** Returns a function that calls every `onWorkflowStatus`, or undefined without such plugins. */

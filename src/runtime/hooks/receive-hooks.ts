@@ -15,9 +15,16 @@ export type RestorePayload = (
   run: { readonly signal: AbortSignal },
 ) => Payload | Promise<Payload>;
 
-/** @param plugins in the order of their calls. @returns undefined if none has the hook. */
-export function composeReceiveHooks(handler: string, plugins: readonly Plugin[]): RestorePayload | undefined {
-  const hooked = plugins.filter((plugin) => plugin.onReceive !== undefined);
+/**
+ * A handler's own plugins see the payload that the runtime's have restored.
+ * @returns undefined if no plugin has the hook.
+ */
+export function composeReceiveHooks(
+  handler: string,
+  shared: readonly Plugin[],
+  attached: readonly Plugin[],
+): RestorePayload | undefined {
+  const hooked = [...shared.toReversed(), ...attached.toReversed()].filter((plugin) => plugin.onReceive !== undefined);
   if (hooked.length === 0) return undefined;
   return (record, run) => {
     const { message: received, originTopic: topic, attempt } = record;

@@ -10,8 +10,12 @@ export function looksMinified(className: string): boolean {
 }
 
 /** The source is part of the scope, because classes on different topics may share a subscription and a method name. */
+export function stableScopeOf({ subscription, source }: HandlerDefinition, method: string | symbol): string {
+  return `${subscription}/${String(method)}@${sourceName(source)}`;
+}
+
 export function withStableIdempotencyScope(definition: HandlerDefinition, method: string | symbol): HandlerDefinition {
-  const scope = `${definition.subscription}/${String(method)}@${sourceName(definition.source)}`;
+  const scope = stableScopeOf(definition, method);
   const options = { ...definition.options };
   if (options.idempotent instanceof Idempotency) options.idempotent = options.idempotent.withStableScope(scope);
   if (options.effects instanceof Effects) options.effects = options.effects.withStableScope(scope);

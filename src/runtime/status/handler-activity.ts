@@ -16,7 +16,7 @@ import {
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { listBlockedKeys, listWaitingRetries } from './handler-controls.js';
 import { LatencyHistogram } from './latency-histogram.js';
-import { handlerIdentityOf } from './handler-identity.js';
+import { handlerIdentityOf, idempotencyScopeOf } from './handler-identity.js';
 import type { ObservedRunner } from './observed-runner.js';
 import type { HandlerReport, LatencySummary, RecentFailure } from './report-types.js';
 import { formatKeyForDisplay, redactAndTruncate } from './display-text.js';
@@ -135,6 +135,7 @@ export class HandlerActivity implements RunListener {
     return {
       ...handlerIdentityOf(plan),
       consumerName: plan.spec.consumerName,
+      idempotencyScope: idempotencyScopeOf(plan) ?? '',
       health: {
         ...{ state, pausedBy, dependenciesDown, running, blocked, oldestRunMs },
         reason: shown(reason),

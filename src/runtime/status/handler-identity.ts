@@ -1,5 +1,7 @@
 // Identifies a handler across workers, releases and the deployments that share a namespace.
 import { withoutPartition } from '../../core/message/topic-name.js';
+import { defaultIdempotencyScope } from '../effects/idempotency-key.js';
+import { looksMinified, stableScopeOf } from '../plan/minified-classes.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { HandlerIdentity } from './report-types.js';
 
@@ -13,6 +15,16 @@ export function handlerIdentityOf({ name, spec }: HandlerPlan): HandlerIdentity 
     subscription: spec.subscription,
     sources: [...new Set(sources)].sort().slice(0, MAX_SOURCES),
   };
+}
+
+/** The scope of the handler's `idempotent` or `effects` records. Undefined without these options. */
+export function idempotencyScopeOf({ name, spec, idempotent, effects, definition }: HandlerPlan): string | undefined {
+  const guard = idempotent ?? effects;
+  if (guard === undefined || guard.scope !== undefined) return guard?.scope;
+  const { handlerClass, method = '' } = definition.declaredBy ?? {};
+  const isMinified =
+    handlerClass !== undefined && looksMinified(handlerClass.name) && name.split('.')[0] === handlerClass.name;
+  return isMinified ? stableScopeOf(definition, method) : defaultIdempotencyScope(spec.subscription, name);
 }
 
 export function isSameHandler(a: HandlerIdentity, b: HandlerIdentity): boolean {

@@ -63,6 +63,8 @@ export type ReportedHealth = Pick<
 export interface HandlerReport extends HandlerIdentity {
   /** Pulsework 1.0 does not send it. */
   readonly consumerName?: string | undefined;
+  /** The scope of `idempotent` or `effects`, or empty without them. Pulsework 1.1 does not send it. */
+  readonly idempotencyScope?: string | undefined;
   readonly health: ReportedHealth;
   /** Since the worker started. */
   readonly totals: OutcomeCounts;

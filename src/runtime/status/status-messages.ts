@@ -59,6 +59,7 @@ const truncatedListGuard = (row: Readonly<Record<string, TypeGuard>>): TypeGuard
 const isHandlerReport = objectGuard({
   ...HANDLER_IDENTITY_FIELDS,
   consumerName: optional(isString),
+  idempotencyScope: optional(isString),
   health: objectGuard({
     state: isString,
     reason: optional(isString),

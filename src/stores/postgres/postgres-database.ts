@@ -11,7 +11,7 @@ import { detectPoolerMode, type PoolerMode } from './pooler-detection.js';
 import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 import { isSerializationFailure, isTransactionConflict, toPostgresStoreError } from './postgres-errors.js';
-import { migrate, migrationScript, MIGRATIONS } from './postgres-migrations.js';
+import { migrate, migrationScript, readSchemaVersion, MIGRATIONS } from './postgres-migrations.js';
 import { PreparedStatements } from './prepared-statements.js';
 import { grantWorkerRights } from './worker-rights.js';
 
@@ -28,6 +28,8 @@ export interface PostgresDatabaseOptions {
   readonly clock: Clock;
   /** Whether times follow the server's clock. False if the user chose `clock`. @default false */
   readonly usesServerClock?: boolean | undefined;
+  /** Uses the tables as they are. @default false */
+  readonly skipsMigration?: boolean | undefined;
   /** Overrides the migrations in tests. */
   readonly migrations?: readonly string[] | undefined;
 }
@@ -95,6 +97,17 @@ export class PostgresDatabase implements StoreDatabase {
       };
     } catch (error) {
       throw this.toStoreError('inspecting', error);
+    }
+  }
+
+  /** Returns a view that never migrates, or undefined if the schema has no tables. @throws PulseworkError STORE_* */
+  async withoutMigration(): Promise<PostgresDatabase | undefined> {
+    const { schema, migrations = MIGRATIONS } = this.#options;
+    try {
+      const { version } = await this.#withConnection((each) => readSchemaVersion(each, schema, this.name, migrations));
+      return version === 0 ? undefined : new PostgresDatabase({ ...this.#options, skipsMigration: true });
+    } catch (error) {
+      throw this.toStoreError('opening', error);
     }
   }
 
@@ -202,7 +215,8 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   async #migrate(): Promise<void> {
-    const { schema, migrations = MIGRATIONS } = this.#options;
+    const { schema, migrations = MIGRATIONS, skipsMigration } = this.#options;
+    if (skipsMigration === true) return;
     try {
       await this.#withConnection((connection) => migrate(connection, schema, this.name, migrations));
     } catch (error) {

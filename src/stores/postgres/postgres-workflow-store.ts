@@ -22,6 +22,7 @@ import type {
   WorkflowFilter,
   WorkflowKey,
   WorkflowNews,
+  WorkflowReader,
   WorkflowRecord,
   WorkflowSnapshot,
   WorkflowStore,
@@ -64,6 +65,8 @@ import { workflowLeaseLostError } from '../../core/records/lease-lost.js';
 const UNIQUE_VIOLATION = '23505';
 /** Begins the names of schedules and limiters. */
 const INTERNAL_WORKFLOW_NAME_PREFIX = 'pulsework/';
+/** Journals up to this size can share a statement. */
+const MAX_BATCHED_JOURNAL_BYTES = 256 * 1_024;
 /** With stale statistics, the planner would read and sort all workflows of a name. */
 const BEGIN_PURGE_SQL = `${BEGIN_SHORT_TRANSACTION_SQL}
   SET LOCAL enable_sort = off; SET LOCAL enable_incremental_sort = off; SET LOCAL jit = off`;
@@ -84,6 +87,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   };
   readonly #database: PostgresDatabase;
   readonly #schema: string;
+  readonly #turn: () => Promise<void>;
   readonly #statements: WorkflowStatements;
   readonly #callBatcher: WorkflowCallBatcher;
   readonly #notifications: WorkflowNotifications;
@@ -111,6 +115,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
         return readServerTimeMs({ query: (text) => database.query('reading the time', text) });
       };
     this.#schema = schema;
+    this.#turn = turn;
     this.#statements = new WorkflowStatements(schema);
     this.#callBatcher = new WorkflowCallBatcher(database, schema, turn);
     this.#openRefCount = new RefCountedResource(`workflow store "${this.name}"`);
@@ -126,6 +131,17 @@ export class PostgresWorkflowStore implements WorkflowStore {
       },
       () => undefined,
     );
+  }
+
+  async openReadOnly(): Promise<WorkflowReader | undefined> {
+    const database = await this.#database.withoutMigration();
+    if (database === undefined) return undefined;
+    const reader = new PostgresWorkflowStore(database, this.#schema, this.#turn);
+    await reader.#openRefCount.open(
+      () => database.enablePreparedStatements(),
+      () => undefined,
+    );
+    return reader;
   }
 
   /** Leaves the user's pool open. */
@@ -261,7 +277,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
   ): Promise<WorkflowSnapshot | undefined> {
     this.#requireOpen();
     const call = buildWorkflowCall(key, { max_bytes: limits?.maxJournalBytes });
-    const [row] = await (key.name.startsWith(INTERNAL_WORKFLOW_NAME_PREFIX)
+    const isSmall = (limits?.maxJournalBytes ?? Infinity) <= MAX_BATCHED_JOURNAL_BYTES;
+    const [row] = await (isSmall || key.name.startsWith(INTERNAL_WORKFLOW_NAME_PREFIX)
       ? this.#callBatcher.run('read', call)
       : this.#callBatcher.runAlone('read', call));
     return row && toWorkflowSnapshot(toWorkflowRecord(row), row);

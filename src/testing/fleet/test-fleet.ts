@@ -160,14 +160,18 @@ export class TestFleet extends TestKit implements AsyncDisposable {
   }
 
   /**
-   * Runs a function of `pulsework/operations` in a process of its own, with the config of the latest deploy.
+   * Runs a function of `pulsework/operations` in a process of its own, with the config of a release.
+   * @param release defaults to that of the latest deploy.
    * @example
    * await fleet.operate((config, transport) => new DeadLetters({ ...config, transport }).redrive());
    */
-  async operate<T>(command: (config: PulseworkConfig, transport: Transport) => Promise<T>): Promise<T> {
+  async operate<T>(
+    command: (config: PulseworkConfig, transport: Transport) => Promise<T>,
+    release: FleetRelease = this.#release,
+  ): Promise<T> {
     // The virtual clock would not wait for these modules to load.
     await loadAutoCodec();
-    const ownProcess = this.#createProcess('operator', this.#release);
+    const ownProcess = this.#createProcess('operator', release);
     try {
       return await this.run(command(ownProcess.config, ownProcess.transport));
     } finally {

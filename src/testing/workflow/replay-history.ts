@@ -8,9 +8,9 @@ import { systemGlobalGuard } from '../../system/global-guard.js';
 import { systemClock } from '../../system/system-clock.js';
 import { findMissingRelease } from '../../workflow/base/handover.js';
 import { createDeterminismGuardFactory } from '../../workflow/define/determinism.js';
-import { adaptToChangedCode } from '../../workflow/replay/changed-code.js';
-import { Execution } from '../../workflow/replay/execution.js';
+import type { Execution } from '../../workflow/replay/execution.js';
 import { IGNORED_PATCH_WARNING } from '../../workflow/replay/patches.js';
+import { replaySnapshot } from '../../workflow/worker/dry-replay.js';
 import { immediateResultEntry } from '../../workflow/worker/commands/new-commands.js';
 import { validateResult } from '../../workflow/worker/activation/workflow-end.js';
 import { WorkflowError } from '../../workflow/define/workflow-errors.js';
@@ -55,11 +55,10 @@ export async function replayHistory(
       logger: consoleLogger({ level: 'warn' }),
     };
     const release = systemGlobalGuard.install();
-    const replayed = new Execution({ ...workflow, watch }, record, deps);
-    const { execution } = await replayed
-      .replay(journal)
-      .then(() => adaptToChangedCode(replayed, journal, deps, record.runStartedMs))
-      .finally(release);
+    const snapshot = { record, journal, inbox: [] };
+    const { execution } = await replaySnapshot({ ...workflow, watch }, snapshot, deps, record.runStartedMs).finally(
+      release,
+    );
     // A worker would now check the conditions, and the next result that a retry keeps.
     if (!execution.isOver && !hasEnded(record.status)) immediateResultEntry(execution, execution.nowMs);
     if (execution.problem !== undefined) throw execution.problem;

@@ -7,7 +7,7 @@ import { updateNameOf } from '../events/update-events.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { acceptValue, type AcceptResult } from '../replay/accepted-values.js';
 
-interface Dependencies extends Pick<ActivationDependencies, 'store'> {
+export interface ValidationDependencies extends Pick<ActivationDependencies, 'store'> {
   versions(name: string): readonly DeclaredWorkflow[];
 }
 
@@ -18,7 +18,7 @@ type Validated<Event> = { readonly event: Event } | { readonly problem: string }
 export async function validateEvent(
   key: WorkflowKey,
   event: EventMessage,
-  deps: Dependencies,
+  deps: ValidationDependencies,
 ): Promise<Validated<EventMessage>> {
   if (event.kind === 'result' || event.kind === 'restart') return { event };
   if (event.kind !== 'start') return validateSignal(key, event, undefined, deps);
@@ -59,7 +59,7 @@ async function validateSignal(
   key: WorkflowKey,
   event: InboxMessage,
   startVersion: number | undefined,
-  deps: Dependencies,
+  deps: ValidationDependencies,
 ): Promise<Validated<InboxMessage>> {
   // The workflow validates an update, because its caller waits for the answer.
   if (event.kind !== 'signal' || updateNameOf(event) !== undefined) return { event: { ...event, accepted: undefined } };

@@ -9,8 +9,7 @@ import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, type EventMessage, type InboxMessage } from '../events/event-message.js';
 import { withoutCodec } from '../events/stored-records.js';
-import type { IntakeDependencies } from './event-intake.js';
-import { takesSignal } from './event-validation.js';
+import { takesSignal, type ValidationDependencies } from './event-validation.js';
 import { allowsReuse, idReuseOf } from './id-reuse.js';
 import { eventOf } from './trigger-events.js';
 
@@ -104,7 +103,7 @@ export async function selectEvents(
   name: string,
   [newest, ...older]: readonly VersionEvents[],
   forwardedTo: readonly number[],
-  deps: IntakeDependencies,
+  deps: ValidationDependencies,
 ): Promise<readonly EventMessage[]> {
   const latest = newest?.events ?? [];
   if (older.length === 0 && forwardedTo.length === 0) return latest;
@@ -125,7 +124,7 @@ export async function selectEvents(
 }
 
 /** Returns undefined if a start would begin a new run under the id. */
-export async function versionOfRun(key: WorkflowKey, deps: IntakeDependencies): Promise<number | undefined> {
+export async function versionOfRun(key: WorkflowKey, deps: ValidationDependencies): Promise<number | undefined> {
   const record = await deps.store('reading a workflow', (store) => withoutCodec(store).get(key));
   return record === undefined || allowsReuse(idReuseOf({ record }, deps.versions(key.name)), record.status)
     ? undefined

@@ -29,6 +29,8 @@ export interface ReplayedRun {
   readonly execution: Execution;
   /** The execution has applied these entries. A worker must record them before it does anything else. */
   readonly amendments: readonly JournalEntry[];
+  /** The paths of the added input fields that stay undefined. */
+  readonly absentFields?: readonly string[] | undefined;
 }
 
 interface Run extends Pick<WorkflowSnapshot, 'record' | 'journal'> {
@@ -97,15 +99,16 @@ async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<Replaye
   if (added.length === 0) return replayed;
 
   const unnoticed = await findUnnoticedFields(run, replayed, added);
-  for (const field of added) if (!unnoticed.has(field)) warnOnce(run, ABSENT_FIELD_WARNING, field.path.join('.'));
-  if (unnoticed.size === 0) return replayed;
+  const absentFields = added.filter((field) => !unnoticed.has(field)).map(({ path }) => path.join('.'));
+  for (const field of absentFields) warnOnce(run, ABSENT_FIELD_WARNING, field);
+  if (unnoticed.size === 0) return { ...replayed, absentFields };
   const value = [...unnoticed].reduce<unknown>(
     (filled, field) => withValueAt(filled, field.path, field.value),
     recorded.value,
   );
   const parsed = { ...recorded, value, ...(output.hasInstances && { hasInstances: true as const }) };
   const filled = await replayWith(run, [...replayed.amendments, createInputEntry(parsed, run.nowMs)]);
-  return filled.execution.problem === undefined ? filled : replayed;
+  return { ...(filled.execution.problem === undefined ? filled : replayed), absentFields };
 }
 
 /** A field that no finished turn has looked for cannot change the past. */

@@ -1,21 +1,15 @@
 // Answers a query by replaying the workflow's journal and then its pending events. No commands are performed.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { findMissingRelease, type HandoverDependencies } from '../base/handover.js';
-import { adaptToChangedCode } from '../replay/changed-code.js';
-import { Execution } from '../replay/execution.js';
 import { parseQueryResult, queryError, type QueryCall } from '../client/query-call.js';
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type RunnableWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, workflowNotFoundError } from '../define/workflow-errors.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { Inbox } from './activation/inbox.js';
-import { inputBeforeStart, takeNextInput } from './activation/next-input.js';
-
-const MAX_SIMULATED_COMMAND_RESULTS = 1_000;
+import { applyPendingEvents, replaySnapshot } from './dry-replay.js';
 
 export type QueryDependencies = HandoverDependencies &
   Pick<ActivationDependencies, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
@@ -46,12 +40,9 @@ export async function computeStoredQueryAnswer(
   await requireRelease(workflow, snapshot, machine);
   const input = await validateStoredValue(normalizeQuerySchemas(workflow.options.queries?.[name]).input, call.input);
   if ('problem' in input) throw queryError(call, `was rejected: ${input.problem}`);
-  const replayed = new Execution(workflow, snapshot.record, machine);
-  const inbox = new Inbox(snapshot.record, hasEnded(snapshot.record.status) ? [] : snapshot.inbox);
-  const first = snapshot.journal.length === 0 ? inputBeforeStart(replayed, inbox, machine.clock.now()) : undefined;
-  await replayed.replay(first === undefined ? snapshot.journal : [...replayed.markersBefore(first), first]);
-  const { execution } = await adaptToChangedCode(replayed, snapshot.journal, machine, machine.clock.now());
+  const { execution, inbox } = await replaySnapshot(workflow, snapshot, machine, machine.clock.now());
   if (execution.problem !== undefined) throw execution.problem;
+  // A signal must be visible to its sender before a worker has recorded it.
   await applyPendingEvents(execution, inbox, machine);
   const answer: ((input: unknown) => unknown) | undefined = execution.queryHandlers.get(name);
   if (answer === undefined) {
@@ -82,28 +73,4 @@ async function requireRelease(
   const { name, id } = snapshot.record;
   const message = `only a worker that knows ${missing} can query workflow ${describeKey({ name, id })}`;
   throw new MissingReleaseError('WORKFLOW_DIVERGED', message, { workflow: { name, id } });
-}
-
-/** Makes a signal visible to its sender before a worker has recorded it. */
-async function applyPendingEvents(
-  execution: Execution,
-  inbox: Inbox,
-  { clock, random }: QueryDependencies,
-): Promise<void> {
-  if (inbox.has('terminate')) return;
-  // The limit stops a workflow that publishes in an endless loop.
-  for (let assumed = 0; !execution.isOver && assumed < MAX_SIMULATED_COMMAND_RESULTS;) {
-    const nowMs = execution.record.endedMs ?? clock.now();
-    // A worker completes a publish without waiting, before it takes the next event.
-    const publish = execution.open.find(({ kind }) => kind === 'publish');
-    if (publish !== undefined) {
-      assumed += 1;
-      await execution.apply({ kind: 'completed', at: publish.at, atMs: nowMs });
-      continue;
-    }
-    const taken = await takeNextInput(execution, inbox, { nowMs, random });
-    if (taken === undefined) return;
-    if (taken.kind !== 'event') assumed += 1;
-    if (taken.entry !== undefined) await execution.apply(execution.annotate(taken.entry));
-  }
 }

@@ -1,5 +1,6 @@
 // A SQLite WorkflowStore that processes on one host can share. Calls resolve after the commit. If the store opened the
 // file itself, commits are synced to disk.
+import { existsSync } from 'node:fs';
 import { RefCountedResource } from '../../../core/records/ref-counted-resource.js';
 import { hasEnded } from '../../../core/records/workflow-journal.js';
 import {
@@ -28,6 +29,7 @@ import type {
   WorkflowEvent,
   WorkflowFilter,
   WorkflowKey,
+  WorkflowReader,
   WorkflowRecord,
   WorkflowSnapshot,
   WorkflowStore,
@@ -78,6 +80,20 @@ export class SqliteWorkflowStore implements WorkflowStore {
       },
       () => undefined,
     );
+  }
+
+  async openReadOnly(): Promise<WorkflowReader | undefined> {
+    const { pathOrDatabase } = this.#options;
+    if (!('exec' in pathOrDatabase) && !existsSync(pathOrDatabase.path)) return undefined;
+    const reader = new SqliteWorkflowStore({ ...this.#options, isReadOnly: true });
+    await reader.open();
+    let hasTables = false;
+    try {
+      hasTables = await reader.#read((statements) => statements.hasTables());
+      return hasTables ? reader : undefined;
+    } finally {
+      if (!hasTables) await reader.close();
+    }
   }
 
   close(): Promise<void> {

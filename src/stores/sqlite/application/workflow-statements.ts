@@ -56,6 +56,10 @@ export class WorkflowStatements {
     }
   }
 
+  hasTables(): boolean {
+    return this.#prepareCached(`SELECT 1 FROM sqlite_schema WHERE name = 'pulsework_workflow'`).get() !== undefined;
+  }
+
   find({ name, id }: WorkflowKey): WorkflowRow | undefined {
     const sql = `SELECT ${WORKFLOW_COLUMNS_SQL} FROM pulsework_workflow WHERE name = ? AND id = ?`;
     const row = this.#prepareCached(sql).get(toStorableText(name), toStorableText(id));

@@ -43,6 +43,8 @@ export interface SqliteFileOptions {
   readonly keepsUserPragmas?: boolean | undefined;
   /** Syncs writes even if the user's settings are weaker, and rejects unsafe journal modes. @default false */
   readonly forcesFsync?: boolean | undefined;
+  /** Neither creates, configures nor migrates the file. @default false */
+  readonly isReadOnly?: boolean | undefined;
   /** The kind of crash that a confirmed write survives. `process` is faster. @default 'machine' */
   readonly survivesCrashOf?: 'machine' | 'process' | undefined;
 }
@@ -148,15 +150,17 @@ export class SqliteFile {
   }
 
   async #open(): Promise<SqliteConnection> {
-    const { pathOrDatabase } = this.#options;
+    const { pathOrDatabase, isReadOnly = false } = this.#options;
     const isGiven = 'exec' in pathOrDatabase;
-    if (!isGiven) await createFile(pathOrDatabase.path);
+    if (!isGiven) await (isReadOnly ? access(pathOrDatabase.path, constants.R_OK) : createFile(pathOrDatabase.path));
     const connection = toSqliteConnection(
       isGiven ? pathOrDatabase : await openDatabase(pathOrDatabase.path, pathOrDatabase.driver),
     );
     try {
       await this.retryWhileBusy(() =>
-        this.#withShortBusyTimeout(connection, () => this.#configureAndMigrate(connection)),
+        this.#withShortBusyTimeout(connection, () =>
+          isReadOnly ? this.#configureForReading(connection) : this.#configureAndMigrate(connection),
+        ),
       );
     } catch (error) {
       if (this.#options.keepsUserPragmas !== true) ignoreErrors(() => releaseExclusiveLock(connection));
@@ -165,6 +169,14 @@ export class SqliteFile {
     }
     this.#connection = connection;
     return connection;
+  }
+
+  #configureForReading(connection: SqliteConnection): void {
+    if (this.#options.keepsUserPragmas !== true) {
+      connection.pragma(`busy_timeout = ${MAX_BLOCKING_LOCK_WAIT_MS}`);
+      connection.pragma('query_only = ON');
+    }
+    this.#format.check(connection, this.#options.storeName);
   }
 
   #configureAndMigrate(connection: SqliteConnection): void {
@@ -259,7 +271,7 @@ export class SqliteFile {
     this.#connection = undefined;
     if (connection === undefined) return;
     const isOurs = !('exec' in this.#options.pathOrDatabase);
-    if (isOurs || this.#options.exclusive) checkpointAndUnlock(connection);
+    if ((isOurs || this.#options.exclusive) && this.#options.isReadOnly !== true) checkpointAndUnlock(connection);
     if (isOurs) connection.close();
   }
 

@@ -1,0 +1,27 @@
+// Before each start of its worker, `pulsework dev` reports what the saved code does to the local workflow runs.
+import { seconds } from '../core/base/options.js';
+import type { PulseworkConfig } from '../operations/config.js';
+import { rehearseWorkflows } from '../operations/rehearse/rehearse-workflows.js';
+import { WorkflowHandlers } from '../operations/workflow-handlers.js';
+import { systemEnvironment } from '../system/environment.js';
+import { systemClock } from '../system/system-clock.js';
+import type { Cli } from './cli.js';
+import { printFindings } from './rehearsal-output.js';
+import { reportReplaysTo } from './replay-watchdog.js';
+
+/** Runs in the worker's process. It skips a store that it would have to open for writing, and then close. */
+export async function rehearseLocalRuns({ host, out }: Cli, config: PulseworkConfig): Promise<void> {
+  if (config.workflows?.store.openReadOnly === undefined) return;
+  const { callTimeoutMs = seconds(30) } = config;
+  const { findings, stored } = await rehearseWorkflows(config, {
+    declared: new WorkflowHandlers(config.workflows, config.workflowCodec).declaredWorkflows,
+    runtime: { clock: systemClock, environment: systemEnvironment, callTimeoutMs },
+    ownerOf: () => 'nobody',
+    supervision: host.parent && reportReplaysTo(host.parent),
+  });
+  await stored?.reader.close();
+  printFindings(
+    out,
+    findings.filter(({ status }) => status !== 'info'),
+  );
+}

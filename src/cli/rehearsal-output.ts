@@ -1,0 +1,40 @@
+// Prints the progress and the findings of a rehearsal.
+import { counted } from '../operations/rehearse/tally.js';
+import type { Rehearsal, RehearsalFinding, RehearsalProgress } from '../operations/rehearse/types.js';
+import type { Output } from './output.js';
+
+const BAR_WIDTH = 20;
+const INDENT = ' '.repeat(10);
+
+export function showRehearsalProgress(out: Output, { subject, done, total }: RehearsalProgress): void {
+  const filled = Math.floor((BAR_WIDTH * Math.min(done, total)) / Math.max(1, total));
+  const [count, of] = [done, total].map((number) => number.toLocaleString('en-US'));
+  out.showProgress(`[${'#'.repeat(filled).padEnd(BAR_WIDTH, '-')}] ${count}/${of} ${subject}`);
+}
+
+export function printFindings(out: Output, findings: readonly RehearsalFinding[]): void {
+  for (const { status, check, message, count = 0, examples = [], fix } of findings) {
+    out.printLine(`${status.padEnd(INDENT.length)}${check}: ${message}`);
+    const more = count > examples.length ? ` and ${(count - examples.length).toLocaleString('en-US')} more` : '';
+    if (examples.length > 0) out.printLine(`${INDENT}ids: ${examples.join(', ')}${more}`);
+    if (fix !== undefined) out.printLine(`${INDENT}fix: ${fix}`);
+  }
+}
+
+export function printRehearsal(out: Output, { ok, findings, checked }: Rehearsal): void {
+  printFindings(out, findings);
+  if (findings.length > 0) out.printLine();
+  const { runs, schedules, schemas, subscriptions, topics } = checked;
+  out.printLine(
+    `Checked ${counted(runs, 'unfinished run')}, ${counted(schedules, 'schedule')}, ${counted(schemas, 'schema')} and ${counted(subscriptions, 'subscription')}.`,
+  );
+  for (const { handler, topic, waiting, hasMoreWaiting, recent } of topics.filter(
+    (each) => each.waiting + each.recent > 0 || each.hasMoreWaiting,
+  ))
+    out.printLine(
+      `Decoded ${waiting.toLocaleString('en-US')} waiting and ${counted(recent, 'recent message')} of ${topic} for "${handler}".${hasMoreWaiting ? ' More may be waiting.' : ''}`,
+    );
+  if (ok) out.printLine('Found nothing that this release would harm.');
+  else if (findings.some(({ status }) => status === 'error')) out.printLine('This release is not safe to deploy.');
+  else out.printLine('Some checks could not be made, so this release is not known to be safe.');
+}

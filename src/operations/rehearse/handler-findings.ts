@@ -1,0 +1,180 @@
+// Compares the handlers of the new release with the subscriptions and the running workers.
+import { defaultIdempotencyScope } from '../../runtime/effects/idempotency-key.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { idempotencyScopeOf } from '../../runtime/status/handler-identity.js';
+import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
+import type { Inspection } from '../messages/inspection.js';
+import { readsSource, retryTopicsOf, type LiveSubscription, type LiveSubscriptions } from './live-subscriptions.js';
+import { counted } from './tally.js';
+import type { RehearsalFinding } from './types.js';
+import type { TypeOwner } from './workflow-findings.js';
+
+const check = 'handlers';
+const ADMIN_URL_FIX = "set PULSAR_ADMIN_URL to the cluster's HTTP address";
+
+/** How many messages a topic retains. */
+export type CountRetained = (topic: string) => Promise<{ readonly count: number; readonly isLowerBound: boolean }>;
+
+export async function handlerFindings(
+  live: LiveSubscriptions,
+  inspection: Inspection,
+  countRetained: CountRetained,
+): Promise<RehearsalFinding[]> {
+  const findings = coverageFindings(live);
+  if (!live.hasStatistics && live.ownWorkers.size === 0) return findings;
+  const abandoned = live.all.filter((each) => isAbandoned(each, live, inspection));
+  for (const [plan, topics] of live.sourcesByPlan)
+    for (const topic of topics) {
+      const own = findSubscription(live, plan, topic);
+      const found =
+        own === undefined ? await newSubscriptionFinding(plan, topic, live, countRetained) : scopeFinding(plan, own);
+      if (found !== undefined && !findings.some(({ message }) => message === found.message)) findings.push(found);
+    }
+  return [...findings, ...abandoned.map((each) => abandonedFinding(each, live, inspection))];
+}
+
+export function findSubscription(
+  { all }: LiveSubscriptions,
+  { spec }: HandlerPlan,
+  topic: string,
+): LiveSubscription | undefined {
+  return all.find((each) => each.topic === topic && each.subscription === spec.subscription);
+}
+
+/** A worker consumes the event topic of each of its workflow types. */
+export function ownerOfWorkflowType(
+  name: string,
+  live: LiveSubscriptions | undefined,
+  { start }: Inspection,
+): TypeOwner {
+  if (live === undefined) return 'unknown';
+  const topic = start.fullName(eventTopicName(name));
+  const { consumers = [] } =
+    live.all.find((each) => each.topic === topic && each.subscription === EVENT_SUBSCRIPTION) ?? {};
+  if (consumers.length === 0) return live.hasStatistics ? 'nobody' : 'unknown';
+  if (live.ownWorkers.size === 0) return 'unknown';
+  return consumers.every(({ worker }) => live.ownWorkers.has(worker)) ? 'this application' : 'another application';
+}
+
+function coverageFindings({
+  hasStatistics,
+  ownWorkers,
+  unreadTopicCount,
+  sourcesByPlan,
+}: LiveSubscriptions): RehearsalFinding[] {
+  const findings: RehearsalFinding[] = [];
+  const hasTopics = [...sourcesByPlan.values()].some((topics) => topics.length > 0);
+  if (!hasStatistics && ownWorkers.size > 0) {
+    const message = "backlogs need the admin API, so only the workers' status and the recent messages were checked";
+    findings.push({ check, status: 'warning', message, fix: ADMIN_URL_FIX });
+  } else if (!hasStatistics && hasTopics) {
+    const message = 'could not check the subscriptions: there is no admin API, and no worker reports its status';
+    findings.push({ check, status: 'unchecked', message, fix: ADMIN_URL_FIX });
+  } else if (ownWorkers.size === 0) {
+    const message = 'found no running worker of this application, so removed and renamed handlers are not known';
+    findings.push({
+      check,
+      status: 'warning',
+      message,
+      fix: 'unless this is the first deploy, check the broker and the namespace',
+    });
+  }
+  if (unreadTopicCount > 0) {
+    const message = `did not look for removed handlers on ${counted(unreadTopicCount, 'other topic')}`;
+    findings.push({ check, status: 'warning', message, fix: 'set "status", so that the workers name their topics' });
+  }
+  return findings;
+}
+
+function isAbandoned(
+  { topic, subscription, consumers }: LiveSubscription,
+  { ownWorkers }: LiveSubscriptions,
+  inspection: Inspection,
+): boolean {
+  if (consumers.length === 0 || !consumers.every(({ worker }) => ownWorkers.has(worker))) return false;
+  return !inspection.start.plans.some(
+    (plan) =>
+      plan.spec.subscription === subscription &&
+      (readsSource(plan, topic) || retryTopicsOf(plan, inspection).includes(topic)),
+  );
+}
+
+function abandonedFinding(
+  { topic, subscription, backlog, consumers }: LiveSubscription,
+  live: LiveSubscriptions,
+  { start }: Inspection,
+): RehearsalFinding {
+  const subject = `subscription "${subscription}" on ${topic}`;
+  const handler = consumers[0]?.handler ?? '';
+  const successor = start.plans.find(
+    (plan) => readsSource(plan, topic) && findSubscription(live, plan, topic)?.consumers[0] === undefined,
+  );
+  if (successor !== undefined) {
+    const message = `${subject} would keep a backlog with no consumer, and "${successor.spec.subscription}" would handle the same messages during the rollout`;
+    return {
+      check,
+      status: 'error',
+      message,
+      count: backlog,
+      fix: `keep the name "${subscription}", or remove "${handler}" in a release of its own`,
+    };
+  }
+  if (backlog === 0) {
+    const message = `no handler would consume ${subject}, which is empty now but would retain every new message`;
+    return {
+      check,
+      status: 'warning',
+      message,
+      fix: `after the rollout, run: pulsar-admin topics unsubscribe -s ${subscription} ${topic}`,
+    };
+  }
+  const size = backlog === undefined ? 'a backlog' : `a backlog of ${backlog.toLocaleString('en-US')}`;
+  const message = `${subject} would keep ${size} with no consumer`;
+  return {
+    check,
+    status: 'error',
+    message,
+    count: backlog,
+    fix: `keep a handler on it until it is empty; "${handler}" consumes it now`,
+  };
+}
+
+async function newSubscriptionFinding(
+  { spec: { subscription, initialPosition } }: HandlerPlan,
+  topic: string,
+  { all, hasStatistics }: LiveSubscriptions,
+  countRetained: CountRetained,
+): Promise<RehearsalFinding | undefined> {
+  if (initialPosition === 'latest') return undefined;
+  const { count, isLowerBound } = await countRetained(topic);
+  if (count === 0) return undefined;
+  const amount = `${isLowerBound ? 'at least ' : ''}${counted(count, 'old message')}`;
+  // Messages that no subscription has seen are waiting for their first consumer.
+  const isFirst = hasStatistics && !all.some((each) => each.topic === topic);
+  return {
+    check,
+    status: isFirst ? 'warning' : 'error',
+    message: `subscription "${subscription}" is new and would process ${amount} of ${topic}`,
+    count,
+    fix: `keep the old name, or set initialPosition: 'latest'; to process them, first create the subscription with "pulsework provision"`,
+  };
+}
+
+function scopeFinding(plan: HandlerPlan, { subscription, consumers }: LiveSubscription): RehearsalFinding | undefined {
+  const scope = idempotencyScopeOf(plan);
+  const renamed = consumers.find(({ handler }) => handler !== plan.name);
+  const defaultScope = defaultIdempotencyScope(subscription, plan.name);
+  // Without a worker's status, only a new name shows that the default scope changes.
+  const changed = consumers.find(({ handler, idempotencyScope: reported }) =>
+    reported === undefined ? scope === defaultScope && handler !== plan.name : reported !== '' && reported !== scope,
+  );
+  if (scope !== undefined && changed !== undefined) {
+    const before = changed.idempotencyScope ?? defaultIdempotencyScope(subscription, changed.handler);
+    const change = changed.handler === plan.name ? `"${plan.name}"` : `renaming "${changed.handler}" to "${plan.name}"`;
+    const message = `${change} changes its idempotency scope from "${before}" to "${scope}", so duplicates of finished messages would run again`;
+    return { check, status: 'error', message, fix: `set scope: '${before}' in "idempotent" or "effects"` };
+  }
+  if (renamed === undefined) return undefined;
+  const message = `renaming "${renamed.handler}" to "${plan.name}" changes the ids of its outgoing messages`;
+  return { check, status: 'warning', message, fix: 'keep the name if a consumer deduplicates by these ids' };
+}

@@ -1,0 +1,156 @@
+// Finds out which subscriptions exist and which workers consume them, from the broker's statistics and the workers' status.
+import { isNonPersistentTopic, withoutPartition } from '../../core/message/topic-name.js';
+import { subscribesTo } from '../../core/message/topic-pattern.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { canReadFormerRetryTopics, formerRetryTopics } from '../../runtime/plan/former-retry-topics.js';
+import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
+import { namespaceOf } from '../doctor/topic-uses.js';
+import type { Inspection } from '../messages/inspection.js';
+import { listSubscribedTopics } from '../monitor/broker-stats-poll.js';
+import { createStatsReader } from '../monitor/topic-stats.js';
+import { waitUntilCaughtUp } from '../workers/worker-commands.js';
+import { WorkerStatusWatcher, type KnownWorker } from '../workers/worker-status-watcher.js';
+
+/** Besides the topics that the release or a worker's status names. */
+const MAX_OTHER_TOPICS = 2_000;
+/** The handler and the worker, as `planStart` names a consumer. */
+const CONSUMER_NAME_PATTERN = /^(.+)@([^@]*:\d+-\w+)/;
+
+export interface LiveConsumer {
+  readonly handler: string;
+  /** Identifies the process. A consumer of another client is its own worker. */
+  readonly worker: string;
+  /** Empty without `idempotent` and `effects`. Undefined unless the worker's status says. */
+  readonly idempotencyScope?: string | undefined;
+}
+
+export interface LiveSubscription {
+  /** Without the partition. */
+  readonly topic: string;
+  readonly subscription: string;
+  /** In entries. Undefined without statistics. */
+  backlog: number | undefined;
+  readonly consumers: LiveConsumer[];
+}
+
+export interface LiveSubscriptions {
+  readonly all: readonly LiveSubscription[];
+  /** The workers that the new release would replace. */
+  readonly ownWorkers: ReadonlySet<string>;
+  /** Without statistics, only the subscriptions of the workers that report their status are known. */
+  readonly hasStatistics: boolean;
+  readonly unreadTopicCount: number;
+  /** The existing source topics of each handler. */
+  readonly sourcesByPlan: ReadonlyMap<HandlerPlan, readonly string[]>;
+}
+
+/** @throws if the broker or its admin API fails */
+export async function readLiveSubscriptions(inspection: Inspection): Promise<LiveSubscriptions> {
+  const { start, transport, directory, signal } = inspection;
+  const sourcesByPlan = new Map<HandlerPlan, readonly string[]>();
+  for (const plan of start.plans)
+    sourcesByPlan.set(plan, await existingTopics(await listSubscribedTopics(plan.spec, directory), inspection));
+  const byKey = new Map<string, LiveSubscription>();
+  const entryOf = (topic: string, subscription: string): LiveSubscription => {
+    const key = JSON.stringify([topic, subscription]);
+    const entry = byKey.get(key) ?? { topic, subscription, backlog: undefined, consumers: [] };
+    byKey.set(key, entry);
+    return entry;
+  };
+  const reported = (await readWorkers(inspection)).flatMap(({ report, isMissing }) =>
+    isMissing ? [] : report.handlers.map((handler) => ({ ...handler, worker: report.id })),
+  );
+  for (const { handler, subscription, sources = [], consumerName = '', worker, idempotencyScope } of reported)
+    for (const topic of sources.filter((source) => /^[\w-]+:\/\//.test(source)))
+      entryOf(topic, subscription).consumers.push({
+        handler,
+        worker: CONSUMER_NAME_PATTERN.exec(consumerName)?.[2] ?? worker,
+        idempotencyScope,
+      });
+
+  const readStats = createStatsReader(transport, signal);
+  const named = new Set([...[...sourcesByPlan.values()].flat(), ...[...byKey.values()].map(({ topic }) => topic)]);
+  const others: string[] = [];
+  if (typeof readStats === 'function') {
+    for (const namespace of new Set([start.options.namespace, ...[...named].map(namespaceOf)]))
+      for (const topic of await directory.list(namespace))
+        if (!named.has(topic) && !/\/__[^/]*$/.test(topic)) others.push(topic);
+    const read = async (topic: string): Promise<void> => {
+      for (const { subscriptions } of await readStats(topic))
+        for (const [name, { msgBacklog, consumers }] of Object.entries(subscriptions)) {
+          const entry = entryOf(topic, name);
+          entry.backlog = (entry.backlog ?? 0) + msgBacklog;
+          for (const { consumerName } of consumers) {
+            const [, handler = consumerName, worker = consumerName] = CONSUMER_NAME_PATTERN.exec(consumerName) ?? [];
+            if (!entry.consumers.some((each) => each.worker === worker)) entry.consumers.push({ handler, worker });
+          }
+        }
+    };
+    await Promise.all([...named, ...others.slice(0, MAX_OTHER_TOPICS)].map(read));
+  }
+  const all = [...byKey.values()];
+  return {
+    all,
+    ownWorkers: findOwnWorkers(all, inspection),
+    hasStatistics: typeof readStats === 'function',
+    unreadTopicCount: Math.max(0, others.length - MAX_OTHER_TOPICS),
+    sourcesByPlan,
+  };
+}
+
+/** Without their partitions. A reader would create a missing topic. */
+export async function existingTopics(topics: readonly string[], { directory }: Inspection): Promise<string[]> {
+  const existing: string[] = [];
+  for (const topic of new Set(topics.map(withoutPartition)))
+    if (!isNonPersistentTopic(topic) && (await directory.has(topic))) existing.push(topic);
+  return existing;
+}
+
+/** The topics from which the handler takes retries, including those that an earlier release used. */
+export function retryTopicsOf(plan: HandlerPlan, { transport }: Inspection): readonly string[] {
+  return [
+    ...(plan.retry?.spec.topics ?? []),
+    ...(canReadFormerRetryTopics(plan, transport) ? formerRetryTopics(plan) : []),
+  ];
+}
+
+export function readsSource({ spec }: HandlerPlan, topic: string): boolean {
+  return subscribesTo(spec, topic) || spec.topics.some((source) => withoutPartition(source) === topic);
+}
+
+/**
+ * Applications can share topics, so a worker belongs to this one if they share a subscription. If none does, every
+ * subscription may have been renamed, and a handler's name decides.
+ */
+function findOwnWorkers(all: readonly LiveSubscription[], { start: { plans } }: Inspection): ReadonlySet<string> {
+  const workersWhere = (matches: (plan: HandlerPlan, live: LiveSubscription, handler: string) => boolean): string[] =>
+    all.flatMap((live) =>
+      live.consumers.flatMap(({ worker, handler }) =>
+        plans.some((plan) => matches(plan, live, handler)) ? worker : [],
+      ),
+    );
+  const sharing = workersWhere(
+    (plan, live) => plan.spec.subscription === live.subscription && readsSource(plan, live.topic),
+  );
+  if (sharing.length > 0) return new Set(sharing);
+  return new Set(
+    workersWhere(
+      (plan, { topic, subscription }, handler) =>
+        plan.name === handler && (readsSource(plan, topic) || plan.spec.subscription === subscription),
+    ),
+  );
+}
+
+/** The running release may report its status even if the new one does not. */
+async function readWorkers(inspection: Inspection): Promise<readonly KnownWorker[]> {
+  const { transport, clock, start } = inspection;
+  const topics = [STATUS_TOPIC, CONTROL_TOPIC].map(start.fullName);
+  if ((await existingTopics(topics, inspection)).length < topics.length) return [];
+  const watch = new WorkerStatusWatcher({ transport, clock, fullName: start.fullName });
+  try {
+    await waitUntilCaughtUp(watch);
+    return watch.workers();
+  } finally {
+    await watch.close();
+  }
+}

@@ -1,0 +1,138 @@
+// Decodes the waiting, retrying and recent messages of each handler with the new schemas, and words the result.
+import { formatMessageId } from '../../core/message/message-id.js';
+import { originIdOf, readOrigin, readSourceRedrive } from '../../core/message/origin.js';
+import { readRetryLetter } from '../../core/outcome/retry-letter.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { ForeignLetterFilter } from '../../runtime/receive/foreign-letter-filter.js';
+import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
+import { EVENT_SUBSCRIPTION } from '../../workflow/events/event-message.js';
+import type { Inspection } from '../messages/inspection.js';
+import { readRange } from '../messages/topic-range.js';
+import { findSubscription } from './handler-findings.js';
+import { existingTopics, retryTopicsOf, type LiveSubscriptions } from './live-subscriptions.js';
+import { SILENT_LOGGER, createMessageJudge, type IntakeCheck, type MessageProblem } from './message-judge.js';
+import { sampleTopic, type SampleRequest } from './message-sample.js';
+import { addToTally, counted, failedCheck, type Group, type Tally } from './tally.js';
+import type { RehearsalFinding, RehearseOptions, TopicSample } from './types.js';
+
+const MAX_DEAD_LETTERS_READ = 100_000;
+const MESSAGES_PER_PROGRESS = 100;
+
+export interface MessageCheck extends Pick<RehearseOptions, 'onProgress'> {
+  readonly inspection: Inspection;
+  readonly live: LiveSubscriptions;
+  readonly intakeChecks: ReadonlyMap<string, IntakeCheck>;
+  readonly sample: number;
+  readonly sinceMs: number;
+}
+
+interface MessageSubject {
+  readonly kind: MessageProblem['kind'];
+  readonly isWaiting: boolean;
+}
+
+export async function checkMessages(
+  deps: MessageCheck,
+): Promise<{ readonly findings: RehearsalFinding[]; readonly topics: TopicSample[] }> {
+  const { inspection, live } = deps;
+  const findings: RehearsalFinding[] = [];
+  const topics: TopicSample[] = [];
+  for (const [plan, sources] of live.sourcesByPlan)
+    for (const topic of [...sources, ...(await existingTopics(retryTopicsOf(plan, inspection), inspection))])
+      try {
+        const { sample, groups } = await checkTopic(plan, topic, !sources.includes(topic), deps);
+        topics.push(sample);
+        findings.push(...groups.map((group) => findingOf(group, sample, plan)));
+      } catch (error) {
+        findings.push(failedCheck('messages', `the messages of ${topic}`, error, plan.redact));
+      }
+  return { findings, topics };
+}
+
+function planSample(plan: HandlerPlan, topic: string, isRetryTopic: boolean, deps: MessageCheck): SampleRequest {
+  const { subscription, initialPosition } = plan.spec;
+  const own = findSubscription(deps.live, plan, topic);
+  const isNew = own === undefined && deps.live.hasStatistics;
+  const ofNew = isRetryTopic || initialPosition !== 'latest' ? 'all' : 'none';
+  // A retry is a copy of a source message. An old event may rightly address a version that is gone.
+  const hasRecent = subscription !== EVENT_SUBSCRIPTION && (!isRetryTopic || !deps.live.hasStatistics);
+  return {
+    topic,
+    subscription,
+    waiting: isNew ? ofNew : own?.backlog === 0 ? 'none' : 'unacknowledged',
+    recentSinceMs: hasRecent ? deps.sinceMs : undefined,
+    size: deps.sample,
+  };
+}
+
+async function checkTopic(
+  plan: HandlerPlan,
+  topic: string,
+  isRetryTopic: boolean,
+  deps: MessageCheck,
+): Promise<{ readonly sample: TopicSample; readonly groups: readonly Group<MessageSubject>[] }> {
+  const { inspection, onProgress } = deps;
+  const judge = createMessageJudge(plan, inspection, deps.intakeChecks.get(plan.name));
+  const foreignLetters = new ForeignLetterFilter(plan, SILENT_LOGGER);
+  const tally: Tally<MessageSubject> = {};
+  const counts = { waiting: 0, recent: 0 };
+  let deadLettered: ReadonlySet<string> | undefined;
+  const request = planSample(plan, topic, isRetryTopic, deps);
+  const hasMoreWaiting = await sampleTopic(request, inspection, async (received, isWaiting) => {
+    const message: ArrivedMessage = readSourceRedrive(
+      isRetryTopic ? { ...received, ...readRetryLetter(received) } : received,
+    );
+    if (foreignLetters.rejects(message)) return;
+    if (counts[isWaiting ? 'waiting' : 'recent']++ % MESSAGES_PER_PROGRESS === 0)
+      onProgress?.({ subject: topic, done: counts[isWaiting ? 'waiting' : 'recent'], total: deps.sample });
+    const problem = await judge(message);
+    if (problem === undefined) return;
+    // The running release has failed on such a message too, so the deploy changes nothing.
+    if (!isWaiting && (deadLettered ??= await readDeadLetteredIds(plan, topic, deps)).has(originIdOf(message))) return;
+    addToTally(
+      tally,
+      { kind: problem.kind, isWaiting },
+      { id: formatMessageId(message.id), cause: problem.cause },
+      plan.redact,
+    );
+  });
+  return { sample: { handler: plan.name, topic, ...counts, hasMoreWaiting }, groups: Object.values(tally) };
+}
+
+async function readDeadLetteredIds(
+  plan: HandlerPlan,
+  source: string,
+  { inspection, sinceMs }: MessageCheck,
+): Promise<ReadonlySet<string>> {
+  const ids = new Set<string>();
+  for (const partition of await inspection.partitionsOf(plan.deadLetterTopic(source)))
+    for await (const letter of readRange(partition, { sinceMs, untilMs: Infinity }, inspection)) {
+      if (ids.size >= MAX_DEAD_LETTERS_READ) return ids;
+      const { originId, originTopic = source } = readOrigin(letter);
+      if (originTopic === source) ids.add(originId);
+    }
+  return ids;
+}
+
+function findingOf(
+  { subject: { kind, isWaiting }, cause, count, examples }: Group<MessageSubject>,
+  { handler, topic, waiting, recent }: TopicSample,
+  { deadLetter }: HandlerPlan,
+): RehearsalFinding {
+  const total = isWaiting ? waiting : recent;
+  const percent = (100 * count) / total;
+  const share = `${count.toLocaleString('en-US')} of ${counted(total, isWaiting ? 'waiting message' : 'recent message')} (${percent < 1 ? 'under 1' : Math.floor(percent)}%) on ${topic}`;
+  const base = { check: 'messages', count, examples } as const;
+  if (kind === 'unknown') {
+    const fix = 'a rehearsal starts no plugin, so let onReceive work without onStart';
+    return { ...base, status: 'unchecked', message: `could not decode ${share} for "${handler}": ${cause}`, fix };
+  }
+  return {
+    ...base,
+    status: 'error',
+    message: `"${handler}" would ${deadLetter === 'publish' ? 'dead-letter' : 'reject'} ${share}: ${cause}`,
+    fix: isWaiting
+      ? 'accept the old form too, for example with a default, until these messages are handled'
+      : 'accept the old form too, or change the producers first; pass --since if they have changed already',
+  };
+}

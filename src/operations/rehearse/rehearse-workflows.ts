@@ -1,0 +1,68 @@
+// The part of a rehearsal that needs only the workflow store.
+import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
+import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
+import type { PulseworkConfig } from '../config.js';
+import { openStoredWorkflows, type StoredWorkflows } from './stored-workflows.js';
+import { failedCheck } from './tally.js';
+import type { RehearsalFinding } from './types.js';
+import { workflowFindings, type TypeOwner } from './workflow-findings.js';
+import { WorkflowScan, emptyScanState, type ScanOptions, type ScanState } from './workflow-scan.js';
+
+export interface WorkflowRehearsalOptions extends Pick<ScanOptions, 'signal' | 'onProgress' | 'supervision'> {
+  readonly declared: readonly DeclaredWorkflow[];
+  readonly runtime: Pick<ResolvedRuntimeOptions, 'clock' | 'environment' | 'callTimeoutMs'>;
+  readonly ownerOf: (name: string) => TypeOwner;
+}
+
+export interface WorkflowRehearsal extends Pick<ScanState, 'runs' | 'schedules'> {
+  readonly findings: readonly RehearsalFinding[];
+  /** Undefined if the store has no tables or did not open. The caller closes its reader. */
+  readonly stored: StoredWorkflows | undefined;
+}
+
+/** A failure of the store becomes a finding. */
+export async function rehearseWorkflows(
+  { workflows: given, workflowCodec, resolve }: PulseworkConfig,
+  { declared, runtime, ownerOf, ...options }: WorkflowRehearsalOptions,
+): Promise<WorkflowRehearsal> {
+  if (given === undefined) return { findings: [], runs: 0, schedules: 0, stored: undefined };
+  const { clock, environment, callTimeoutMs } = runtime;
+  const workflows = { ...given, resolve: given.resolve ?? resolve };
+  const { store } = workflows;
+  const names = [...new Set(declared.map(({ name }) => name))];
+  const findings: RehearsalFinding[] = [];
+  let stored: StoredWorkflows | undefined;
+  let state = emptyScanState();
+  try {
+    stored = await openStoredWorkflows(store, declared, { clock, callTimeoutMs, workflowCodec });
+    if (stored === undefined) findings.push(missingTablesFinding(store.name, names.map(ownerOf)));
+    else {
+      const scan = new WorkflowScan(stored, { ...options, clock, environment, callTimeoutMs, workflows, names });
+      ({ state } = scan);
+      await scan.run();
+    }
+  } catch (error) {
+    findings.push(failedCheck('workflows', `all workflows in store "${store.name}"`, error, workflows.redact));
+  }
+  if (store.name === 'memory' && state.runs === 0) {
+    const message =
+      'the workflow store is in memory, so the runs of the workers are not known, and a deploy loses them';
+    findings.push({
+      check: 'workflows',
+      status: 'warning',
+      message,
+      fix: 'use sqliteWorkflowStore() or postgresWorkflowStore()',
+    });
+  }
+  const { runs, schedules } = state;
+  return { findings: [...workflowFindings(state, declared, ownerOf), ...findings], runs, schedules, stored };
+}
+
+/** Running workers would have created the tables. */
+function missingTablesFinding(store: string, owners: readonly TypeOwner[]): RehearsalFinding {
+  const message = `store "${store}" has no workflow tables`;
+  if (!owners.includes('this application'))
+    return { check: 'workflows', status: 'info', message: `${message}, so there is no run to replay` };
+  const fix = 'give the rehearsal the same database settings as the workers';
+  return { check: 'workflows', status: 'unchecked', message: `${message}, so the workers use another store`, fix };
+}

@@ -1,0 +1,61 @@
+// The options and the report of `rehearse`.
+
+/** The options of `rehearse`. */
+export interface RehearseOptions {
+  /** The most waiting messages, and the most recent ones, to decode for each handler and topic. @default 10,000 */
+  readonly sample?: number | undefined;
+  /** Acknowledged messages count as recent from this time on. @default 24 hours ago */
+  readonly since?: Date | undefined;
+  /** Stops the rehearsal, which then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+  /** Called after each group of runs or messages. */
+  readonly onProgress?: ((progress: RehearsalProgress) => void) | undefined;
+}
+
+/** How far a rehearsal is. */
+export interface RehearsalProgress {
+  /** `workflows`, or the full name of the topic that is being read. */
+  readonly subject: string;
+  readonly done: number;
+  /** An estimate. */
+  readonly total: number;
+}
+
+/** One cause of harm, or one piece of advice. */
+export interface RehearsalFinding {
+  readonly check: 'connection' | 'workflows' | 'versions' | 'messages' | 'schemas' | 'handlers';
+  /** `error` means that the deploy would do harm, and `unchecked` that it may. Both fail the rehearsal. */
+  readonly status: 'error' | 'unchecked' | 'warning' | 'info';
+  readonly message: string;
+  /** The number of runs, schedules or messages that the finding covers. */
+  readonly count?: number | undefined;
+  /** The ids of up to five of them. */
+  readonly examples?: readonly string[] | undefined;
+  readonly fix?: string | undefined;
+}
+
+/** The result of `rehearse`. */
+export interface Rehearsal {
+  /** Whether every check was made and found no harm. */
+  readonly ok: boolean;
+  /** The most serious come first. */
+  readonly findings: readonly RehearsalFinding[];
+  /** What the verdict rests on. */
+  readonly checked: {
+    readonly runs: number;
+    readonly schedules: number;
+    readonly schemas: number;
+    readonly subscriptions: number;
+    readonly topics: readonly TopicSample[];
+  };
+}
+
+/** The messages of one topic that were decoded for one handler. */
+export interface TopicSample {
+  readonly handler: string;
+  readonly topic: string;
+  readonly waiting: number;
+  /** Whether more messages wait than were decoded. */
+  readonly hasMoreWaiting: boolean;
+  readonly recent: number;
+}
