@@ -30,7 +30,7 @@ test.each([
   const fleet = await startFleet(shipping('scan'));
   await fleet.workflows.start('ship', { id: 'a', input: {} });
   await fleet.settled();
-  expect(await errorsOf(fleet, release)).toEqual(errors.map((text) => expect.stringContaining(text)));
+  expect(await errorsOf(fleet, release)).toEqual(errors.map((text): unknown => expect.stringContaining(text)));
   await fleet.deploy(release);
   await fleet.workflows.signal('ship', 'a', 'paid');
   await fleet.advanceBy(minutes(1));

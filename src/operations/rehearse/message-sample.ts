@@ -55,7 +55,7 @@ async function* readWaiting(
   partition: string,
   { subscription, waiting, size }: SampleRequest,
   inspection: Inspection,
-): AsyncGenerator<ReceivedMessage | undefined> {
+): AsyncGenerator<ReceivedMessage | undefined, undefined, undefined> {
   if (waiting === 'none') return;
   if (waiting === 'all') return yield* readRange(partition, ALL_TIME, inspection);
   const state = await readPartitionState(inspection.transport, partition);
