@@ -3,7 +3,6 @@ import { toError } from '../../core/base/errors.js';
 import { WriterSchemas } from '../../core/client/writer-schemas.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { Logger } from '../../ports/logger.js';
-import type { Plugin } from '../../ports/plugin.js';
 import { DecodeFailure } from '../../runtime/base/payload.js';
 import { composeReceiveHooks, type RestorePayload } from '../../runtime/hooks/receive-hooks.js';
 import { HandlerRun } from '../../runtime/invoke/handler-run.js';
@@ -38,7 +37,7 @@ export function createMessageJudge(
   { start, transport }: Inspection,
   checkIntake: IntakeCheck | undefined,
 ): (message: ArrivedMessage) => Promise<MessageProblem | undefined> {
-  const restore = composeReceiveHooks(plan.name, start.plugins, (plan.plugins ?? []) as readonly Plugin[]);
+  const restore = composeReceiveHooks(plan.name, start.plugins, plan.plugins ?? []);
   const decoder = new PayloadDecoder(plan, SILENT_LOGGER, restore && markingFailures(restore));
   const needsSchema = [...plan.readers.values(), plan.patternReader].some((each) => each?.codec.pulsar !== undefined);
   const schemas = new WriterSchemas(transport);

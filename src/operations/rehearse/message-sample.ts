@@ -97,9 +97,9 @@ export async function countRetained(
   const total = { count: 0, isLowerBound: false };
   for (const partition of partitions) {
     let count = 0;
-    for await (const _ of readRange(partition, ALL_TIME, inspection)) {
+    for await (const { id } of readRange(partition, ALL_TIME, inspection)) {
       if (++count * partitions.length <= limit) continue;
-      const state = await readPartitionState(inspection.transport, partition);
+      const state = await readPartitionState(inspection.transport, id.topic);
       count = Math.max(count, typeof state === 'string' ? 0 : state.entryCount);
       total.isLowerBound = true;
       break;

@@ -1,4 +1,5 @@
 // Asks whether the broker would accept the schemas of the new release. Connecting a producer would register them.
+import type { Codec } from '../../core/message/codec.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import type { PulseworkConfig } from '../config.js';
@@ -41,7 +42,7 @@ async function checkUse(
   inspection: Inspection,
   onCompared: () => void,
 ): Promise<RehearsalFinding | undefined> {
-  const { topic, codec, role } = use;
+  const { topic, codec } = use;
   if (codec === undefined) return undefined;
   const own = codec.pulsar?.schema;
   const exists = (await existingTopics([topic], inspection)).length > 0;
@@ -50,10 +51,20 @@ async function checkUse(
   onCompared();
   if (own && latest && schemaIdentity(own) === schemaIdentity(latest)) return undefined;
   const stated: TopicPolicies = (await reader?.policiesOf(topic, exists)) ?? {};
-  const policies = { ...stated, compatibility: stated.compatibility ?? DEFAULT_STRATEGY };
   const versions = own && latest ? await readVersions(topic, inspection) : [];
+  return compareWithRegistry(use, codec, { latest, versions }, stated);
+}
+
+function compareWithRegistry(
+  use: TopicUse,
+  codec: Codec,
+  { latest, versions }: { readonly latest: SchemaInfo | undefined; readonly versions: readonly SchemaInfo[] },
+  stated: TopicPolicies,
+): RehearsalFinding | undefined {
+  const own = codec.pulsar?.schema;
+  const policies = { ...stated, compatibility: stated.compatibility ?? DEFAULT_STRATEGY };
   // After a rollback, a producer finds its schema among the earlier versions.
-  if (own && role === 'output' && versions.some((each) => schemaIdentity(each) === schemaIdentity(own)))
+  if (own && use.role === 'output' && versions.some((each) => schemaIdentity(each) === schemaIdentity(own)))
     return undefined;
   for (const registered of [latest, ...(policies.compatibility.endsWith('_TRANSITIVE') ? versions : [])]) {
     const found = schemaFinding(use, codec, registered, policies);

@@ -181,11 +181,9 @@ export class WorkflowScan {
       return { problems: [{ kind: 'not-replayed', cause }] };
     }
     if (snapshot === undefined || snapshot.record.endedMs !== undefined) return undefined;
-    return this.#judge
-      .judge(snapshot)
-      .catch((thrown: unknown): RunVerdict => ({
-        problems: [{ kind: 'not-replayed', cause: toError(thrown).message }],
-      }));
+    return this.#judge.judge(snapshot).catch((thrown: unknown): RunVerdict => ({
+      problems: [{ kind: 'not-replayed', cause: toError(thrown).message }],
+    }));
   }
 
   #addRun(state: ScanState, record: WorkflowRecord, verdict: RunVerdict | undefined): void {
