@@ -25,7 +25,7 @@ const LONG = [
   'test/types/compiler-errors.test.ts',
   'test/unit/broker/scale.test.ts',
   'test/unit/campaign/{main,otel-lines}.test.ts',
-  'test/unit/cli/{dev-programs,environment}.test.ts',
+  'test/unit/cli/{dev-programs,environment,rehearse}.test.ts',
   'test/scenario/option-pairs{,-processes}.test.ts',
   'test/scenario/{workflow,embedded-transport}/*kills.test.ts',
   'test/unit/stores/*{kill,kills,processes}.test.ts',
@@ -40,6 +40,8 @@ const LONG = [
 ];
 /** Tests that `npm test` runs on a sample, and the integration tests run in full. */
 const SAMPLED = testsContaining(/\/support\/sample\.js/, ['test/unit', 'test/scenario', 'test/conformance']);
+/** The integration tests run these stories again, and rehearse each deploy. */
+const REHEARSED = testsContaining(/\.deploy\(/, ['test/stories']);
 /** `npm test` runs the memory and SQLite variants of these tests, and the integration tests run the PostgreSQL variant. */
 const EVERY_STORE = testsContaining(/\b(?:onEveryStore|inVirtualTime)\(/, ['test/postgres']);
 const ONLY_POSTGRES = testsContaining(/^/, ['test/postgres']).filter((path) => !EVERY_STORE.includes(path));
@@ -82,7 +84,10 @@ export default defineConfig({
           exclude: ['**/node_modules/**', ...UNIT, ...TOOLCHAIN, ...ONLY_POSTGRES, ...PULSAR, ...LONG],
         },
       },
-      { extends: true, test: { name: 'long', include: [...LONG, ...SAMPLED], env: { PULSEWORK_FULL_SAMPLES: '1' } } },
+      {
+        extends: true,
+        test: { name: 'long', include: [...LONG, ...SAMPLED, ...REHEARSED], env: { PULSEWORK_FULL_SAMPLES: '1' } },
+      },
       { extends: true, test: { name: 'toolchain', include: TOOLCHAIN } },
       {
         extends: true,

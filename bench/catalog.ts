@@ -24,6 +24,7 @@ import { segmentsBenchmark } from './worker/segments-benchmark.js';
 import { shareBenchmark } from './worker/share-benchmark.js';
 import { throughputBenchmarks } from './worker/throughput-benchmark.js';
 import { chainBenchmarks } from './workflow/chain-benchmarks.js';
+import { rehearseBenchmark } from './workflow/rehearse-benchmark.js';
 import { workflowBenchmark } from './workflow/workflow-benchmark.js';
 import { workflowSleepersBenchmark } from './workflow/workflow-sleepers-benchmark.js';
 
@@ -53,5 +54,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...chainBenchmarks,
   workflowBenchmark,
   workflowSleepersBenchmark,
+  rehearseBenchmark,
   startupBenchmark,
 ];

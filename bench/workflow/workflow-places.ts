@@ -13,6 +13,8 @@ import { requiredVariable } from '../wire/wire-broker.js';
 
 export interface WorkflowPlace {
   readonly store: WorkflowStore;
+  /** The path of the SQLite file, or the PostgreSQL schema. */
+  readonly location?: string;
   /** What its workflows take there; undefined where they are in this process. */
   readonly bytes: () => Promise<number | undefined>;
 }
@@ -59,7 +61,7 @@ async function inFile<T>(use: (place: WorkflowPlace) => Promise<T>): Promise<T> 
   const path = join(folder, 'workflows.db');
   try {
     const store = sqliteWorkflowStore({ path });
-    return await use({ store, bytes: async () => statSync(path).size + statSync(`${path}-wal`).size });
+    return await use({ store, location: path, bytes: async () => statSync(path).size + statSync(`${path}-wal`).size });
   } finally {
     await rm(folder, { recursive: true });
   }
@@ -78,7 +80,7 @@ async function inSchema<T>(use: (place: WorkflowPlace) => Promise<T>): Promise<T
     return Number(rows[0]?.bytes);
   };
   try {
-    return await use({ store: postgresWorkflowStore({ pool, schema }), bytes });
+    return await use({ store: postgresWorkflowStore({ pool, schema }), location: schema, bytes });
   } finally {
     await pool.query(`DROP SCHEMA IF EXISTS ${schema} CASCADE`);
     await pool.end();

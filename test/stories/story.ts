@@ -3,11 +3,14 @@ import { minutes } from 'pulsework';
 import { testFleet, type FleetRelease, type TestFleet, type TestFleetOptions } from 'pulsework/testing';
 import { memoryWorkflowStore, type WorkflowsOptions } from 'pulsework/workflow';
 import { onTestFinished } from 'vitest';
+import { IS_FULL } from '../support/sample.js';
+import { rehearseEachDeploy } from './rehearsed-deploys.js';
 
-/** Starts three workers, which close when the test ends. */
+/** Starts three workers, which close when the test ends. The integration tests also rehearse each deploy. */
 export async function startFleet(release: FleetRelease, options?: TestFleetOptions) {
   const fleet = await testFleet(release, options);
   onTestFinished(() => fleet.close());
+  if (IS_FULL) rehearseEachDeploy(fleet);
   return fleet;
 }
 

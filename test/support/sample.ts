@@ -1,7 +1,7 @@
 // Lets `npm test` run a sample of a long test. The integration tests run every file that imports this one again, in full.
 import { FAULTS, type Fault } from '../../src/testing.js';
 
-const IS_FULL = process.env['PULSEWORK_FULL_SAMPLES'] === '1';
+export const IS_FULL = process.env['PULSEWORK_FULL_SAMPLES'] === '1';
 
 /** The number of runs, seeds or messages to use. */
 export function sampleSize(quick: number, full: number): number {

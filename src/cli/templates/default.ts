@@ -159,6 +159,7 @@ export const DEFAULT_TEMPLATE: Template = {
     start: 'pulsework run --config dist/pulsework.config.js',
     test: 'tsx --test src/*.test.ts',
     check: 'tsc',
+    deploy: 'pulsework rehearse && kubectl apply -f deploy/kubernetes.yaml',
   },
   dependencies: {
     '@opentelemetry/api': '1.9.1',

@@ -39,6 +39,9 @@ CMD ["node_modules/.bin/pulsework", "run", "--health-host", "0.0.0.0"]
   'deploy/kubernetes.yaml': `# Set the image, and create two secrets with PULSAR_URL, DATABASE_URL and any other PULSAR_* settings:
 # - "worker" holds the worker's credentials.
 # - "worker-admin" holds an administrator's, and PULSAR_ADMIN_URL.
+#
+# Roll out with "npm run deploy". It first runs "pulsework rehearse", and stops if the release would harm running work.
+# Give it PULSAR_URL, PULSAR_ADMIN_URL and the workers' database as DATABASE_URL. A read-only database role is enough.
 
 # Creates the tables, topics and subscriptions for each release. Remove it if your pipeline runs both commands.
 # Unlike a Job, it accepts a new release at any time. It is separate, so that workers start while the admin API is down.

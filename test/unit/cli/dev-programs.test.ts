@@ -1,16 +1,15 @@
 // `pulsework dev` with other programs and linked packages, and the variable that tells an application about it.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { findLinkedPackages } from '../../../src/cli/linked-packages.js';
 import { runCli } from '../../support/fixtures/run-cli.js';
 import { bundledProgram } from '../../support/process/bundled-program.js';
-import { ROOT } from '../../support/repository-root.js';
+import { forkableProgram } from '../../support/process/forkable-program.js';
 
 /** @param links the target of each link, both from the new folder. */
 function createFolder(files: Record<string, string>, links: Record<string, string> = {}): string {
@@ -25,18 +24,8 @@ function createFolder(files: Record<string, string>, links: Record<string, strin
 const manifest = (...names: string[]): string =>
   JSON.stringify({ type: 'module', dependencies: Object.fromEntries(names.map((name) => [name, '*'])) });
 
-/** The shared bundle takes its source for its own path, and so would fork a TypeScript file. */
-async function forkableProgram(): Promise<string> {
-  const bundle = (await bundledProgram('src/cli/bin.ts')).at(-1)!;
-  const source = JSON.stringify(pathToFileURL(join(ROOT, 'src/cli/bin.ts')).href);
-  const copy = bundle.replace(/\.mjs$/, '-forkable.mjs');
-  writeFileSync(copy, readFileSync(bundle, 'utf8').replaceAll(source, 'import.meta.url'));
-  onTestFinished(() => rmSync(copy));
-  return copy;
-}
-
 async function startDev(cwd: string, ...args: string[]) {
-  const command = [await forkableProgram(), 'dev', '--memory', '--port', '0', ...args];
+  const command = [await forkableProgram('src/cli/bin.ts'), 'dev', '--memory', '--port', '0', ...args];
   const child = spawn(process.execPath, command, { cwd, env: {}, detached: true });
   // The pipes close only when the programs have ended too.
   const closed = once(child, 'close');
