@@ -108,10 +108,18 @@ async function runRehearsal(location: string): Promise<{ readonly rate: number; 
     fileURLToPath(new URL(path, import.meta.url)),
   );
   const startedMs = performance.now();
-  const child = spawn(process.execPath, [program ?? '', 'rehearse', '--json', `--config=${config}`], {
-    env: { POSTGRES_URL: process.env['POSTGRES_URL'], PULSAR_URL: server.serviceUrl, PULSEWORK_BENCH_STORE: location },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
+  const child = spawn(
+    process.execPath,
+    [...process.execArgv, program ?? '', 'rehearse', '--json', `--config=${config}`],
+    {
+      env: {
+        POSTGRES_URL: process.env['POSTGRES_URL'],
+        PULSAR_URL: server.serviceUrl,
+        PULSEWORK_BENCH_STORE: location,
+      },
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
+  );
   let peakBytes = 0;
   const sampling = setInterval(() => (peakBytes = Math.max(peakBytes, peakBytesOf(String(child.pid)))), 100);
   const [output] = await Promise.all([text(child.stdout), once(child, 'close')]);

@@ -16,7 +16,7 @@ test('a rehearsal reports messages, schemas and handlers, and changes nothing', 
   const namespace = `public/rehearse-${randomUUID()}`;
   const { admin } = pulsar;
   await admin.createNamespace(namespace);
-  await admin.call('PUT', `persistent/${namespace}/orders/partitions`, 2);
+  await admin.call('PUT', `/persistent/${namespace}/orders/partitions`, 2);
   const connect = () => {
     const transport = wire({
       serviceUrl: pulsar.serviceUrl,
@@ -43,13 +43,13 @@ test('a rehearsal reports messages, schemas and handlers, and changes nothing', 
   onTestFinished(() => runtime.close());
   for (const id of ['a', 'b', 'late', 'c']) await runtime.publisher(orders).publish({ id }, { key: id });
   const stateOfBroker = async () => {
-    const topics = ((await admin.call('GET', `persistent/${namespace}`)) as string[]).toSorted();
+    const topics = ((await admin.call('GET', `/persistent/${namespace}`)) as string[]).toSorted();
     const subscriptions = await Promise.all(
       topics.map(async (name) =>
         Object.entries((await admin.stats(name)).subscriptions).map(([own, each]) => [own, each.msgBacklog]),
       ),
     );
-    return { topics, subscriptions, schemas: await admin.call('GET', `schemas/${namespace}/receipts/schemas`) };
+    return { topics, subscriptions, schemas: await admin.call('GET', `/schemas/${namespace}/receipts/schemas`) };
   };
   await expect
     .poll(async () => (await rehearse(release(Order), connect())).checked.topics)

@@ -1,5 +1,6 @@
 // A rehearsal needs only the right to read, and neither migrates nor changes the tables.
 import pg from 'pg';
+import { systemClock } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { rehearse, startApplication } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';
@@ -31,7 +32,7 @@ async function contentsOf({ pool, schema }: PostgresPlace) {
 
 test('a read-only role rehearses tables that await a migration, and nothing changes', async ({ postgres }) => {
   const { pool, schema } = postgres;
-  const broker = new EmbeddedBroker();
+  const broker = new EmbeddedBroker({ clock: systemClock });
   const { runtime, workflows } = await startApplication(release('scan', pool, schema), embedded({ broker }));
   for (const id of ['a', 'b']) await workflows!.start('ship', { id, input: {} });
   await workflows!.schedules.set('ship', 'yearly', { cron: '0 0 1 1 *', input: {} });

@@ -97,7 +97,9 @@ async function compare(fleet: TestFleet, deploy: Deploy, untilMs: number) {
  * the deploy, in which every run is due.
  */
 async function findHarmedRuns({ release, stored, atMs }: Deploy) {
-  const runs = stored.filter(({ record }) => !record.name.startsWith('pulsework/') && record.status !== 'blocked');
+  const runs = stored.filter(({ record: { name, status }, inbox }) =>
+    name.startsWith('pulsework/') ? name.startsWith('pulsework/triggers/') && inbox.length > 0 : status !== 'blocked',
+  );
   if (runs.length === 0) return [];
   const workflowStore = memoryWorkflowStore();
   await using copy = await testFleet({ handlers: [] }, { workers: 1, workflowStore });
@@ -117,8 +119,11 @@ async function findHarmedRuns({ release, stored, atMs }: Deploy) {
   };
   await copy.scale(1, release);
   await copy.advanceBy(minutes(1));
-  // Runs that found no free slot within the minute are not harmed.
-  const isTaken = (name: string) => [...written].some((each) => each.startsWith(`${name} `)) && runs.length > 50;
-  const untouched = runs.filter(({ record: { name, id } }) => !written.has(`${name} ${id}`) && !isTaken(name));
+  const isWritten = ({ record }: WorkflowSnapshot) => written.has(`${record.name} ${record.id}`);
+  // In a long queue, a run may only have found no free slot within the minute.
+  const isQueued = ({ record: { name, version } }: WorkflowSnapshot) =>
+    runs.length > 50 &&
+    runs.some((run) => run.record.name === name && run.record.version === version && isWritten(run));
+  const untouched = runs.filter((run) => !isWritten(run) && !isQueued(run));
   return [...harmed.filter((name) => !name.startsWith('pulsework/')), ...untouched.map(({ record }) => record.id)];
 }

@@ -299,7 +299,7 @@ function readWorkflowSnapshot(
   const rest = { record: toWorkflowRecord(row), inbox: statements.readInboxEvents(number, 0) };
   const bytes = withJournal ? statements.readJournalBytes(number) : 0;
   if (bytes > maxJournalBytes) return { ...rest, journal: [], omittedJournalBytes: bytes };
-  return { ...rest, journal: bytes > 0 ? statements.readJournal(number) : [] };
+  return { ...rest, journal: bytes > 0 ? statements.readJournal(number, bytes) : [] };
 }
 
 /** Applies an accepted write. */

@@ -34,6 +34,8 @@ export interface WorkflowRow {
   readonly wasReleased: boolean;
 }
 
+/** One row is faster to read than many, but a large journal would be in memory twice. */
+const MAX_JOINED_JOURNAL_BYTES = 256 * 1_024;
 const WORKFLOW_COLUMNS_SQL = 'number, state, wake_ms, epoch, owner, until_ms, write_version, last_epoch, was_released';
 
 export class WorkflowStatements {
@@ -130,7 +132,13 @@ export class WorkflowStatements {
     this.#prepareCached('UPDATE pulsework_workflow SET wake_ms = ? WHERE number = ?').run(wakeMs, number);
   }
 
-  readJournal(number: number): readonly JournalEntry[] {
+  readJournal(number: number, bytes: number): readonly JournalEntry[] {
+    if (bytes <= MAX_JOINED_JOURNAL_BYTES) {
+      // SQLite keeps the order of a subquery for `group_concat`.
+      const sql = `SELECT group_concat(entry) AS entries
+        FROM (SELECT entry FROM pulsework_workflow_entry WHERE workflow = ? ORDER BY seq)`;
+      return JSON.parse(`[${String(this.#prepareCached(sql).get(number)?.['entries'] ?? '')}]`) as JournalEntry[];
+    }
     const rows = this.#prepareCached('SELECT entry FROM pulsework_workflow_entry WHERE workflow = ? ORDER BY seq').all(
       number,
     );
