@@ -40,7 +40,7 @@ test('a rehearsal reports messages, schemas and handlers, and changes nothing', 
     ],
   });
   const { runtime } = await startApplication(release(Order), connect());
-  onTestFinished(() => runtime.close());
+  onTestFinished(async () => void (await runtime.close()));
   for (const id of ['a', 'b', 'late', 'c']) await runtime.publisher(orders).publish({ id }, { key: id });
   const stateOfBroker = async () => {
     const topics = ((await admin.call('GET', `/persistent/${namespace}`)) as string[]).toSorted();

@@ -45,8 +45,8 @@ function rehearseDeploy(fleet: TestFleet, release: FleetRelease) {
     const failures = findings.filter(({ status }) => status === 'error' || status === 'unchecked');
     return { release, atMs: fleet.clock.now(), failures, stored };
   }, release);
-  return rehearsing.catch((error: Error) => {
-    if (error.name === 'ConfigurationError' || /simulated \w+ outage/.test(error.message)) return undefined;
+  return rehearsing.catch((error: unknown) => {
+    if (/^ConfigurationError|simulated \w+ outage/.test(String(error))) return undefined;
     throw error;
   });
 }
