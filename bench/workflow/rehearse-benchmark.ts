@@ -94,8 +94,9 @@ async function copyInPostgres(schema: string): Promise<void> {
         jsonb_set(${renamed('beginning')}::jsonb, '{createdMs}', to_jsonb(${later}))::text, ${later}, ${same}
       FROM copy, ${schema}.workflow WHERE name = '${tenSteps.name}';
     ${NUMBERS} INSERT INTO ${schema}.workflow_entry OVERRIDING SYSTEM VALUE
-      SELECT workflow + n * ${STRIDE}, seq, entry FROM copy, ${schema}.workflow_entry;
-    ANALYZE ${schema}.workflow, ${schema}.workflow_entry`);
+      SELECT workflow + n * ${STRIDE}, seq, entry FROM copy, ${schema}.workflow_entry`);
+  // Otherwise the server would tidy up after the copy during the rehearsal.
+  await pool.query(`VACUUM ANALYZE ${schema}.workflow, ${schema}.workflow_entry`);
   await pool.end();
 }
 

@@ -27,6 +27,9 @@ interface ChildMessage {
   readonly failure?: { readonly message: string; readonly exitCode: ExitCode };
 }
 
+/** Replays leave much garbage and little live data, so a tighter limit would mostly add collections. */
+const HEAP_GROWTH_PERCENT = 150;
+
 export function addRehearseCommand(program: Command, cli: Cli): void {
   cli
     .addCommand(program, 'rehearse', {
@@ -78,7 +81,7 @@ async function rehearseInChildren({ host, out, interruptSignal }: Cli, flags: Re
 
 async function rehearseForParent(cli: Cli, parent: ParentProcess, { sample, since }: RehearseFlags): Promise<void> {
   const send = (message: ChildMessage): Promise<void> => parent.send(message);
-  limitHeapGrowth();
+  limitHeapGrowth(HEAP_GROWTH_PERCENT);
   try {
     const { resumeFrom } = (await parent.receive()) as { readonly resumeFrom?: ScanState };
     const { rehearseSupervised } = await import('../../operations/rehearse/rehearse.js');

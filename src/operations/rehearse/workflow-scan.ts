@@ -19,6 +19,8 @@ import type { RehearseOptions } from './types.js';
 /** A run that a worker resumes during the scan is listed again, instead of being missed. */
 const UNFINISHED_STATUSES = ['blocked', 'stuck', 'running'] as const;
 const PAGE_SIZE = 100;
+/** With more, executions live long enough to be copied by the garbage collector. */
+const CONCURRENT_REPLAYS = 10;
 /** A larger journal is loaded and replayed alone. */
 const MAX_SHARED_JOURNAL_BYTES = 128 * 1_024;
 /** Ends the wait for a resolver or a schema that never answers. */
@@ -74,6 +76,9 @@ export interface ScanOptions
 }
 
 const NEVER_ENDS: RunVerdict = { problems: [{ kind: 'never-ends' }] };
+const BEHIND_ENDLESS_RUNS: RunVerdict = {
+  problems: [{ kind: 'not-replayed', cause: 'the replays of other runs never ended' }],
+};
 
 export function emptyScanState(): ScanState {
   return { statusIndex: 0, suspects: 0, runs: 0, schedules: 0, groups: {}, versions: [] };
@@ -158,16 +163,23 @@ export class WorkflowScan {
       await supervision.onReplay(fallback);
     }
     const verdicts = new Map<LoadedRecord, RunVerdict | undefined>();
-    const judging = Promise.all(group.map(async (each) => verdicts.set(each, await this.#judgeRun(each))));
+    const queue = group.values();
+    const judgeQueue = async (): Promise<void> => {
+      for (const each of queue) {
+        verdicts.set(each, NEVER_ENDS);
+        verdicts.set(each, await this.#judgeRun(each));
+      }
+    };
+    const judging = Promise.all(Array.from({ length: CONCURRENT_REPLAYS }, judgeQueue));
     if (await endsWithin(clock, Promise.allSettled([judging]), REPLAY_TIMEOUT_MS)) await judging;
-    for (const each of group) this.#addRun(state, each.record, verdicts.has(each) ? verdicts.get(each) : NEVER_ENDS);
+    for (const each of group)
+      this.#addRun(state, each.record, verdicts.has(each) ? verdicts.get(each) : BEHIND_ENDLESS_RUNS);
   }
 
   /** @returns undefined for a run of another type, or one that is gone. @throws if the store fails */
   async #judgeRun({ record, snapshot: small, error }: LoadedRecord): Promise<RunVerdict | undefined> {
     if (small === undefined && error === undefined) return undefined;
-    if (usageOf(this.state, record).endlessRuns >= MAX_ENDLESS_RUNS_PER_VERSION)
-      return { problems: [{ kind: 'not-replayed', cause: 'the replays of other runs never ended' }] };
+    if (usageOf(this.state, record).endlessRuns >= MAX_ENDLESS_RUNS_PER_VERSION) return BEHIND_ENDLESS_RUNS;
     let snapshot = small;
     try {
       const maxJournalBytes = historyLimitsFor(this.#options.environment.heapLimitBytes()).maxLoadedBytes;
