@@ -109,9 +109,18 @@ async function findHarmedRuns({ release, stored, atMs }: Deploy) {
     await workflowStore.restore!({ record: { ...record, status: 'running' }, journal, inbox });
   const written = new Set<string>();
   const harmed: string[] = [];
+  // A limiter also writes to a run that no worker can execute, but it leases the run without its journal.
+  const activated = new Set<string>();
+  const acquire = workflowStore.acquire.bind(workflowStore);
+  workflowStore.acquire = async (key, lease) => {
+    const acquired = await acquire(key, lease);
+    if (acquired !== undefined && lease.maxJournalBytes !== 0) activated.add(`${key.name} ${key.id}`);
+    return acquired;
+  };
   const write = workflowStore.write.bind(workflowStore);
   workflowStore.write = (key, next) => {
     const name = `${key.name} ${key.id}`;
+    if (!activated.has(name)) return write(key, next);
     const isLeft = 'waits' in next.change && next.change.waits.some(({ handover }) => handover !== undefined);
     if (!written.has(name) && (next.change.status === 'blocked' || isLeft)) harmed.push(name);
     written.add(name);
