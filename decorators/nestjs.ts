@@ -144,7 +144,7 @@ class Worker {
     return new Promise((resolve) => {
       const limit = clock.setTimer(MAX_BOOTSTRAP_WAIT_MS, () => {
         logger.warn(
-          'starting the handlers although an onApplicationBootstrap hook is still running, so event listeners may be missing; move slow work to onModuleInit, and do not wait for a handler in a hook',
+          'starting the handlers although an onApplicationBootstrap hook is still running or has failed, so event listeners may be missing; exit the process if the bootstrap fails, move slow work to onModuleInit, and do not wait for a handler in a hook',
           { waitedMs: MAX_BOOTSTRAP_WAIT_MS },
         );
         resolve();
