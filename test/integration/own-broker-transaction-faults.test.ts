@@ -36,10 +36,10 @@ test(
     const proxy = closedAfterTest(await new SharedPulsar(broker).proxy());
     await broker.admin.createSubscription('receipts', 'reader');
     let publishes = 0;
-    const loseSecondReceipt: Plugin = {
-      name: 'lose-receipt',
+    const countPublishes: Plugin = {
+      name: 'count-publishes',
       aroundPublish: (request, next) => {
-        if (request.topic.endsWith('receipts') && ++publishes === 2) proxy.cutAfter('to-client', 1);
+        if (request.topic.endsWith('receipts')) publishes += 1;
         return next(request);
       },
     };
@@ -51,23 +51,18 @@ test(
       transactional,
       handle: ({ attempt }) => {
         attempts.add(attempt);
-        return success(topic('receipts').message(1), topic('receipts').message(2));
+        return success(topic('receipts').message('first output'), topic('receipts').message('second output'));
       },
     });
     const transport = wire({ serviceUrl: proxy.serviceUrl });
     const runtime = closedAfterTest(
-      await Runtime.start({ transport, logger, handlers: [handler], plugins: [loseSecondReceipt] }),
+      await Runtime.start({ transport, logger, handlers: [handler], plugins: [countPublishes] }),
     );
-    const expected: string[] = [];
-    // An unrelated response can trigger the cut before the message is sent. The next order then tries again.
-    for (let order = 0; order < 10 && publishes <= 2; order++) {
-      publishes = 0;
-      await runtime.publisher(topic('orders')).publish(order);
-      await expect.poll(async () => (await broker.admin.stats('orders')).subscriptions['s']?.msgBacklog, WAIT).toBe(0);
-      expected.push('1', '2');
-    }
+    proxy.cutAnswerTo('second output');
+    await runtime.publisher(topic('orders')).publish(1);
+    await expect.poll(async () => (await broker.admin.stats('orders')).subscriptions['s']?.msgBacklog, WAIT).toBe(0);
 
-    expect(await committed(broker, 'receipts')).toEqual(expected);
+    expect(await committed(broker, 'receipts')).toEqual(['"first output"', '"second output"']);
     expect(publishes).toBeGreaterThan(2);
     expect([...attempts]).toEqual([1]);
   },

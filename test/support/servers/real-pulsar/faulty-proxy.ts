@@ -27,6 +27,7 @@ export class FaultyProxy {
   readonly #pairs = new Set<Pair>();
   readonly #cuts: { readonly direction: Direction; readonly bytes: number }[] = [];
   readonly #corruptions: { readonly direction: Direction; readonly text: string }[] = [];
+  #unanswered: string | undefined;
   #corrupted = 0;
   #accepted = 0;
   #refusing = false;
@@ -109,6 +110,11 @@ export class FaultyProxy {
     this.#cuts.push({ direction, bytes });
   }
 
+  /** The next connection that takes `text` to the broker, in one piece, ends before the client has read an answer. */
+  cutAnswerTo(text: string): void {
+    this.#unanswered = text;
+  }
+
   /** One bit of `text` is changed the next time that it passes in that direction, in one piece and on any connection. */
   corrupt(direction: Direction, text: string): void {
     this.#corruptions.push({ direction, text });
@@ -127,6 +133,7 @@ export class FaultyProxy {
     this.#frozen = false;
     this.#cuts.length = 0;
     this.#corruptions.length = 0;
+    this.#unanswered = undefined;
     this.delay(0);
     this.#eachStream((stream) => stream.thaw());
   }
@@ -147,10 +154,14 @@ export class FaultyProxy {
     }
     const broker = connect({ host: HOST, port: this.#targetPort, noDelay: true });
     broker.on('error', () => undefined);
-    const streams = {
-      'to-broker': new ProxiedStream(client, broker, (bytes) => this.#alter('to-broker', bytes)),
-      'to-client': new ProxiedStream(broker, client, (bytes) => this.#alter('to-client', bytes)),
-    };
+    const toClient = new ProxiedStream(broker, client, (bytes) => this.#alter('to-client', bytes));
+    const toBroker = new ProxiedStream(client, broker, (bytes) => {
+      this.#alter('to-broker', bytes);
+      if (this.#unanswered === undefined || !bytes.includes(this.#unanswered)) return;
+      this.#unanswered = undefined;
+      toClient.cutAfter(1);
+    });
+    const streams = { 'to-broker': toBroker, 'to-client': toClient };
     const pair: Pair = { client, broker, streams };
     this.#pairs.add(pair);
     client.once('close', () => this.#pairs.delete(pair));
