@@ -6,7 +6,7 @@ import { keyAsString } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { originOf, readSourceRedrive } from '../../core/message/origin.js';
 import type { Clock } from '../../ports/clock.js';
-import { replayProperties, suppressionListeners } from '../../runtime/base/replay-marks.js';
+import { replayProperties, suppressionListeners, type SuppressionCause } from '../../runtime/base/replay-marks.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { PulseworkConfig } from '../config.js';
 import type { HandlerOperation } from '../dead-letters/handler-operation.js';
@@ -19,6 +19,8 @@ import { formatMessageId } from '../../core/message/message-id.js';
 
 const MAX_PENDING_MESSAGES = 500;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
+const UNFINISHED_RUN_SKIP_REASON =
+  'start a workflow whose run is unfinished. Wait for its end or terminate it, and repeat the replay with the same replay id';
 
 export class Replay implements HandlerOperation {
   readonly clock: Clock;
@@ -39,7 +41,7 @@ export class Replay implements HandlerOperation {
     skipped: 0,
   };
   /** How each pending message counts if it succeeds, by id. */
-  readonly #pending: Map<string, 'completed' | 'suppressed'> = new Map();
+  readonly #pending: Map<string, 'completed' | SuppressionCause> = new Map();
   #pendingBytes = 0;
   #onSettled: (() => void) | undefined;
 
@@ -58,9 +60,9 @@ export class Replay implements HandlerOperation {
     this.#failure.abort(error);
   }
 
-  readonly #onSuppressed = ({ handler, id }: Delivery): void => {
+  readonly #onSuppressed = ({ handler, id }: Delivery, cause: SuppressionCause): void => {
     const key = formatMessageId(id);
-    if (handler === this.#options.handler && this.#pending.has(key)) this.#pending.set(key, 'suppressed');
+    if (handler === this.#options.handler && this.#pending.has(key)) this.#pending.set(key, cause);
   };
 
   async run(range: TimeRange): Promise<ReplayResult> {
@@ -137,8 +139,9 @@ export class Replay implements HandlerOperation {
     void feed
       .deliverToHandler({ ...message, properties: { ...message.properties, ...marks } }, originOf(message))
       .then((outcome) => {
-        const isSuppressed = outcome === 'completed' && this.#pending.get(key) === 'suppressed';
-        if (outcome !== 'unprocessed') this.#counts[isSuppressed ? 'suppressed' : outcome] += 1;
+        const fate = outcome === 'completed' ? (this.#pending.get(key) ?? outcome) : outcome;
+        if (fate === 'unfinished-run') this.#skip(UNFINISHED_RUN_SKIP_REASON);
+        else if (fate !== 'unprocessed') this.#counts[fate === 'recorded' ? 'suppressed' : fate] += 1;
         this.#pending.delete(key);
         this.#pendingBytes -= bytes;
         this.#onSettled?.();

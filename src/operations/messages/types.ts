@@ -80,7 +80,7 @@ export interface ReplayProgress {
   readonly suppressed: number;
   /** Messages that the replay dead-lettered. */
   readonly failed: number;
-  /** Matching messages that are unreadable, or that the workers have not acknowledged yet. */
+  /** Matching messages that are unreadable, are not acknowledged yet, or cannot start a run because one is unfinished. */
   readonly skipped: number;
 }
 

@@ -5,12 +5,15 @@ import type { MessageProperties } from '../../core/message/properties.js';
 /** Names the handler too, so that forwarded properties affect no other handler. A dead letter keeps it. */
 const REPLAY_PROPERTY = 'pulsework-replay';
 
-/** One for each replay that runs in this process. */
-export const suppressionListeners: Set<(delivery: Delivery) => void> = new Set();
+/** The work is already recorded, or it is a new run of a workflow whose current run has not ended. */
+export type SuppressionCause = 'recorded' | 'unfinished-run';
 
-/** Call when a delivery does not do its work, because that is already recorded. */
-export function reportSuppressed(delivery: Delivery): void {
-  for (const listener of suppressionListeners) listener(delivery);
+/** One for each replay that runs in this process. */
+export const suppressionListeners: Set<(delivery: Delivery, cause: SuppressionCause) => void> = new Set();
+
+/** Call when a delivery does not do its work. */
+export function reportSuppressed(delivery: Delivery, cause: SuppressionCause = 'recorded'): void {
+  for (const listener of suppressionListeners) listener(delivery, cause);
 }
 
 export function replayProperties(handler: string, replayId: string): MessageProperties {

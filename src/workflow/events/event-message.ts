@@ -63,8 +63,8 @@ export type EventMessage = {
         readonly eventId?: string | undefined;
         /** Set by a parent, because a worker without the child's definition may store the start. */
         readonly idReuse?: IdReusePolicy | undefined;
-        /** An operator's replay replaces an ended run, whatever its `idReuse` option says. */
-        readonly pulseworkReplay?: true | undefined;
+        /** Set by an operator's replay, which replaces an ended run. All event ids of that replay end with it. */
+        readonly pulseworkReplay?: string | undefined;
         readonly attributes?: Readonly<Record<string, string>> | undefined;
         readonly parent?: WorkflowParent | undefined;
         /** The caller holds a handle, and may ask which run took the start. */

@@ -52,7 +52,7 @@ export async function appendEvent(
     // A later run under this id looks for the current form.
     if (kind !== 'signal' && eventId !== storedEventId(message))
       await append(key, createSeenIdEvent(storedEventId(message)), 0, deps);
-    return STORED_RESULT;
+    return answer === 'known' ? { kind: 'stored', isRepeat: true } : STORED_RESULT;
   }
   await logIgnoredEvent(key, message, answer, deps);
   return answer === 'of another parent' ? STORED_RESULT : { kind: 'stored', ignoreReason: answer };

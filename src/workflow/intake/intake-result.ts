@@ -3,8 +3,10 @@ import type { EventMessage } from '../events/event-message.js';
 
 export interface StoredResult {
   readonly kind: 'stored';
-  /** `replaced` means that the event names a run that no longer exists. */
-  readonly ignoreReason?: 'exists' | 'ended' | 'replaced' | undefined;
+  /** `replaced`: the event names a run that no longer exists. `unfinished`: a replay has to wait for the end of a run. */
+  readonly ignoreReason?: 'exists' | 'ended' | 'replaced' | 'unfinished' | undefined;
+  /** The workflow has received this event before. */
+  readonly isRepeat?: true | undefined;
   /** For a start: the `startId` of the run that took it, if that is known. */
   readonly startId?: string | undefined;
 }

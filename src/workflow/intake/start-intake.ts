@@ -67,7 +67,7 @@ export async function storeStart(
   context: MessageProperties | undefined,
   deps: StartDependencies,
 ): Promise<IntakeResult> {
-  if (event.pulseworkReplay === true) return createOrJoin({ key, event, context, mayReuseId: true }, deps);
+  if (event.pulseworkReplay !== undefined) return createOrJoin({ key, event, context, mayReuseId: true }, deps);
   const versions = deps.versions(key.name);
   const mayReuseId = versions.length === 0 ? permitsIdReuse(event.idReuse) : anyVersionPermitsIdReuse(versions);
   const result = await createOrJoin({ key, event, context, mayReuseId }, deps);
@@ -196,17 +196,30 @@ async function startWithoutIdReuse(start: Start, deps: StartDependencies): Promi
   return (await createWorkflow(start, deps)) ? STORED_RESULT : handleExistingWorkflow(start, deps);
 }
 
-/** A replay replaces every ended run except the one that it has started itself. */
+/** A replay replaces the ended runs that it has not started itself. The definition decides about its further starts. */
 function reusePolicyFor(
   { event, workflow }: Start,
-  previous: WorkflowSnapshot,
+  previous: Parameters<typeof idReuseOf>[0],
   versions: ReturnType<StartDependencies['versions']>,
 ): ReturnType<typeof idReuseOf> {
-  if (event.pulseworkReplay === true) return previous.record.startId === workflow.startId ? 'never' : 'after-end';
+  const { startId = '' } = previous.record;
+  const { pulseworkReplay } = event;
+  if (pulseworkReplay !== undefined && startId === workflow.startId) return 'never';
+  if (pulseworkReplay !== undefined && !startId.endsWith(pulseworkReplay)) return 'after-end';
   return idReuseOf(previous, versions) ?? event.idReuse;
 }
 
+/** Such a start must not join the run. The store would remember it, and suppress it when the replay is repeated. */
+async function isReplayOfUnfinishedRun(start: Start, deps: StartDependencies): Promise<boolean> {
+  const { key, event } = start;
+  if (event.pulseworkReplay === undefined || event.signal !== undefined) return false;
+  const record = await deps.store('reading a workflow', (store) => store.get(key));
+  if (record === undefined || hasEnded(record.status)) return false;
+  return permitsIdReuse(reusePolicyFor(start, { record }, deps.versions(key.name)));
+}
+
 async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: StartDependencies): Promise<IntakeResult> {
+  if (await isReplayOfUnfinishedRun(start, deps)) return { kind: 'stored', ignoreReason: 'unfinished' };
   const { key, event, workflow } = start;
   const versions = deps.versions(key.name);
   const times = { nowMs: deps.clock.now(), keepMs: EARLY_EVENT_RETENTION_MS };
@@ -226,11 +239,23 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Star
     }
     previous = await deps.store('reading a workflow', (store) => store.read(key));
   }
-  if (await createWorkflow(start, deps)) return STORED_RESULT;
+  return (await createWorkflow(start, deps)) ? STORED_RESULT : joinExistingRun(start, answer, times.nowMs, deps);
+}
+
+/** @param answer the store's answer to the request, which was appended at `requestMs`. */
+async function joinExistingRun(
+  start: Start,
+  answer: string,
+  requestMs: number,
+  deps: StartDependencies,
+): Promise<IntakeResult> {
+  const { key, event } = start;
+  if (answer === 'known' && event.parent === undefined)
+    return { kind: 'stored', ignoreReason: 'exists', isRepeat: true };
   if (event.hasHandle !== true || answer !== 'added') return handleExistingWorkflow(start, deps);
   // The start has joined a run. One that is older than the request must be that run.
   const record = await deps.store('reading a workflow', (store) => store.get(key));
-  const startId = record !== undefined && record.createdMs < times.nowMs ? startIdOf(record) : undefined;
+  const startId = record !== undefined && record.createdMs < requestMs ? startIdOf(record) : undefined;
   return { kind: 'stored', ignoreReason: 'exists', startId };
 }
 

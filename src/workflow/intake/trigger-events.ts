@@ -7,6 +7,7 @@ import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, type WorkflowTrigger } from '../define/
 import { isStringMap, type EventMessage } from '../events/event-message.js';
 import { storeEvent, deadLetterReason, type IntakeDependencies } from './event-intake.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
+import type { IntakeResult } from './intake-result.js';
 import { replaySuffix, reportSuppressed } from '../../runtime/base/replay-marks.js';
 
 /** Stores the events of one message. @returns why one of them was rejected. @throws store errors */
@@ -18,7 +19,7 @@ export async function storeTriggerEvents(
 ): Promise<Error | undefined> {
   const events = anyVersionPermitsIdReuse(deps.versions(name)) ? mergeIntoSignalWithStart(given) : given;
   const stored = new Set<string>();
-  let ignoredCount = 0;
+  const results: [EventMessage, IntakeResult][] = [];
   try {
     for (const event of events) {
       const result = await storeEvent(name, event, deps.telemetry.contextOf(message.properties), deps);
@@ -32,14 +33,25 @@ export async function storeTriggerEvents(
           topic: message.topic,
         });
       stored.add(event.id);
-      if (result.kind === 'stored' && result.ignoreReason !== undefined && ++ignoredCount === events.length)
-        reportSuppressed(message);
+      results.push([event, result]);
     }
+    reportIfSuppressed(message, results);
     return undefined;
   } finally {
     // A workflow that is woken between its start and its signal could end without the signal.
     for (const id of stored) deps.wake({ name, id }, false);
   }
+}
+
+/** Tells an operator's replay that the message has had no effect, or has not started a run that it should have. */
+function reportIfSuppressed(message: Delivery, results: readonly [EventMessage, IntakeResult][]): void {
+  const stored = results.flatMap(([event, result]) => (result.kind === 'stored' ? { event, ...result } : []));
+  const signalled = stored.flatMap(({ event }) => (isPlainStart(event) ? [] : event.id));
+  const hasNoEffect = ({ event, ignoreReason, isRepeat }: (typeof stored)[number]): boolean =>
+    isRepeat === true || (isPlainStart(event) && ignoreReason !== undefined);
+  if (stored.some(({ event, ignoreReason }) => ignoreReason === 'unfinished' && !signalled.includes(event.id)))
+    reportSuppressed(message, 'unfinished-run');
+  else if (stored.length > 0 && stored.every(hasNoEffect)) reportSuppressed(message);
 }
 
 /** @throws the errors of plugins */
@@ -88,7 +100,7 @@ export function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessa
     id,
     kind: 'start',
     eventId: messageIdentityOf(message) + replaySuffix(message),
-    ...(replaySuffix(message) !== '' && { pulseworkReplay: true }),
+    ...(replaySuffix(message) !== '' && { pulseworkReplay: replaySuffix(message) }),
     pulseworkCause: causeOf(message),
     input,
     attributes: { ...attributes, [TRIGGER_TOPIC_SEARCH_ATTRIBUTE]: message.topic },
