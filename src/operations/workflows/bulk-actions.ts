@@ -20,7 +20,7 @@ import {
   type WorkflowTarget,
 } from './actions.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
-import { describeWaitingRetry, isHandledByParent } from './bulk-eligibility.js';
+import { describeWaitingRetry, isHandledByParent, latestRequestMsOf } from './bulk-eligibility.js';
 
 export const BULK_ACTIONS = ['retry', 'cancel', 'retry-now'] as const;
 export type BulkAction = (typeof BULK_ACTIONS)[number];
@@ -37,7 +37,12 @@ export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | '
   readonly repeats?: string | undefined;
 }
 
-type Candidate = SelectedWorkflow & Pick<WorkflowRecord, 'parent'>;
+type BulkFilter = Omit<WorkflowSearch, 'after' | 'limit'>;
+
+interface Candidate extends SelectedWorkflow, Pick<WorkflowRecord, 'parent'> {
+  /** When the workflow last had the request, or 0. */
+  readonly requestMs?: number;
+}
 
 /** The children that a retry of their parent does not run again. */
 interface IndependentChildren {
@@ -58,54 +63,94 @@ export interface BulkResult {
   readonly skipped: readonly (WorkflowKey & { readonly reason: string })[];
 }
 
-/** Finds the matches to which the action applies. */
+/** Finds the matches to which the action applies. If there are too many, a repeated action reaches the others. */
 export async function selectWorkflows(
   operations: WorkflowOperations,
   action: BulkAction,
-  filter: Omit<WorkflowSearch, 'after' | 'limit'>,
+  filter: BulkFilter,
+  limit: number = MAX_SELECTED_WORKFLOWS,
 ): Promise<WorkflowSelection> {
-  const found = new Map<string, Candidate>();
-  for (const status of eligibleStatusesFor(action, filter.status))
-    for (let after: WorkflowRecord | undefined, hasMore = true; hasMore && found.size <= MAX_SELECTED_WORKFLOWS;) {
-      const page = await operations.search({ ...filter, status, after, limit: PAGE_SIZE });
-      for (const record of page.records) {
-        const candidate = await toCandidate(operations, action, record);
-        if (candidate !== undefined) found.set(workflowKeyString(record), candidate);
-      }
-      [after, hasMore] = [page.records.at(-1), page.hasMore];
-    }
-  const selected = new Map([...found].slice(0, MAX_SELECTED_WORKFLOWS));
-  return {
-    workflows: await withoutRetriedChildren(operations, selected),
-    hasMore: found.size > MAX_SELECTED_WORKFLOWS,
-  };
+  let found = await findCandidates(operations, action, { ...filter, limit }, async () => 0);
+  const hasMore = found.size > limit;
+  // A workflow that has had the request may match again, for example because its retry has failed too.
+  if (hasMore)
+    found = await findCandidates(operations, action, { ...filter, limit }, (record) =>
+      latestRequestMsOf(operations, action, record).catch((error: unknown) => (skipReasonOf(record, error), Infinity)),
+    );
+  const last = lastInLine(found, limit);
+  if (last !== undefined) found.delete(workflowKeyString(last));
+  const workflows: SelectedWorkflow[] = [];
+  for (const workflow of await withoutRetriedChildren(operations, found))
+    workflows.push(action === 'retry' ? await withRepeats(operations, workflow) : workflow);
+  return { workflows, hasMore };
 }
 
-/** Leaves out a workflow that already has the request, so that a repeated action reaches the others. */
+/** Returns the candidates with the oldest requests, in the order of the search. One more than the limit may remain. */
+async function findCandidates(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  { limit, ...filter }: BulkFilter & { readonly limit: number },
+  requestMsOf: (record: WorkflowRecord) => Promise<number>,
+): Promise<Map<string, Candidate>> {
+  const found = new Map<string, Candidate>();
+  let last: Candidate | undefined;
+  for await (const record of searchMatches(operations, action, filter)) {
+    if ((record.retriedMs ?? 0) > (last?.requestMs ?? Infinity)) continue;
+    const candidate = await toCandidate(operations, action, record);
+    if (candidate === undefined) continue;
+    found.set(workflowKeyString(record), { ...candidate, requestMs: await requestMsOf(record) });
+    if (found.size > limit + 1) found.delete(workflowKeyString(lastInLine(found, limit) as Candidate));
+    last = lastInLine(found, limit);
+    if (last?.requestMs === 0) break;
+  }
+  return found;
+}
+
+/** The candidate with the latest request, if there are more than the limit. */
+function lastInLine(found: ReadonlyMap<string, Candidate>, limit: number): Candidate | undefined {
+  if (found.size <= limit) return undefined;
+  return [...found.values()].reduce((last, each) => ((each.requestMs ?? 0) >= (last.requestMs ?? 0) ? each : last));
+}
+
+async function* searchMatches(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  filter: BulkFilter,
+): AsyncGenerator<WorkflowRecord> {
+  for (const status of eligibleStatusesFor(action, filter.status))
+    for (let after: WorkflowRecord | undefined, hasMore = true; hasMore;) {
+      const page = await operations.search({ ...filter, status, after, limit: PAGE_SIZE });
+      yield* page.records;
+      [after, hasMore] = [page.records.at(-1), page.hasMore];
+    }
+}
+
+/** Leaves out a workflow that has yet to read the same request. */
 async function toCandidate(
   operations: WorkflowOperations,
   action: BulkAction,
   record: WorkflowRecord,
 ): Promise<Candidate | undefined> {
   const { name, id, status, createdMs, error, parent } = record;
-  const shown = (text: string | undefined): string | undefined =>
-    text && redactText(text, operations.redactRuleFor(name)).slice(0, MAX_ERROR_DETAIL_LENGTH);
-  const unlessUnreadable = (cause: unknown): undefined => void skipReasonOf(record, cause);
-  const candidate = { name, id, status, createdMs, parent, detail: shown(error?.message) };
-  if (action === 'retry-now') {
-    const detail = shown(await describeWaitingRetry(operations, record).catch(unlessUnreadable));
-    return detail === undefined ? undefined : { ...candidate, detail };
-  }
-  if (!hasEnded(status))
-    return (await operations.hasPendingEvent(record, action === 'cancel' ? 'cancel' : 'resume'))
-      ? undefined
-      : candidate;
-  return {
-    ...candidate,
-    repeats: shown(
-      await describeRepeats(operations.clientFor(name), record, { kind: 'retry' }).catch(unlessUnreadable),
-    ),
-  };
+  const detail =
+    action === 'retry-now'
+      ? await describeWaitingRetry(operations, record).catch((cause: unknown) => void skipReasonOf(record, cause))
+      : error?.message;
+  if (action === 'retry-now' && detail === undefined) return undefined;
+  if (!hasEnded(status) && (await operations.hasPendingEvent(record, action === 'retry' ? 'resume' : action)))
+    return undefined;
+  return { name, id, status, createdMs, parent, detail: redactDetail(operations, name, detail) };
+}
+
+async function withRepeats(operations: WorkflowOperations, workflow: SelectedWorkflow): Promise<SelectedWorkflow> {
+  const repeats = await describeRepeats(operations.clientFor(workflow.name), workflow, { kind: 'retry' }).catch(
+    (error: unknown) => void skipReasonOf(workflow, error),
+  );
+  return { ...workflow, repeats: redactDetail(operations, workflow.name, repeats) };
+}
+
+function redactDetail(operations: WorkflowOperations, name: string, text: string | undefined): string | undefined {
+  return text && redactText(text, operations.redactRuleFor(name)).slice(0, MAX_ERROR_DETAIL_LENGTH);
 }
 
 /** Leaves out the targets that the retry of another target runs again. */
@@ -138,7 +183,7 @@ async function withoutRetriedChildren(
 ): Promise<SelectedWorkflow[]> {
   const independentByParent = new Map<Candidate, IndependentChildren>();
   const workflows: SelectedWorkflow[] = [];
-  for (const [key, { parent: link, ...workflow }] of selected) {
+  for (const [key, { parent: link, requestMs: _requestMs, ...workflow }] of selected) {
     const parent = link && selected.get(workflowKeyString(link));
     if (link !== undefined && parent !== undefined && hasEnded(parent.status) && hasEnded(workflow.status)) {
       const independent = independentByParent.get(parent) ?? (await independentChildrenOf(operations, parent));

@@ -1,8 +1,40 @@
-// Decides whether a bulk action has anything to do for a workflow.
-import { hasEnded, isCommandEntry } from '../../core/records/workflow-journal.js';
+// Decides whether a bulk action has anything to do for a workflow, and how long the workflow has waited for it.
+import { hasEnded, isCommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { hasHandledFailureOf } from '../../workflow/replay/repeated-work.js';
 import type { WorkflowOperations } from './workflow-operations.js';
+
+/** For each bulk action, the entries that show that a run has had the request. */
+const TRACES_OF_REQUEST = {
+  retry: (journal) => journal.filter(({ kind }) => kind === 'resumed'),
+  cancel: (journal) => journal.filter(({ kind }) => kind === 'cancelled'),
+  'retry-now': earlyFailuresOf,
+} satisfies Record<string, (journal: readonly JournalEntry[]) => readonly JournalEntry[]>;
+
+/** When the workflow was last retried or had this request. 0 means never, and Infinity that the action will skip it. */
+export async function latestRequestMsOf(
+  operations: WorkflowOperations,
+  action: keyof typeof TRACES_OF_REQUEST,
+  record: WorkflowRecord,
+): Promise<number> {
+  const { name, id, status, retriedMs = 0 } = record;
+  if (await isHandledByParent(operations, record)) return Infinity;
+  // A blocked workflow reads no request, and its history may be too large to load.
+  if (hasEnded(status) || status === 'blocked') return retriedMs;
+  const { journal } = await operations.clientFor(name).history(name, id);
+  return Math.max(retriedMs, TRACES_OF_REQUEST[action](journal).at(-1)?.atMs ?? 0);
+}
+
+/** The attempts that failed before they were due, because an operator had ended their backoff. */
+function earlyFailuresOf(journal: readonly JournalEntry[]): JournalEntry[] {
+  const dueMsByStep = new Map<number, number>();
+  return journal.filter((entry) => {
+    if (entry.kind !== 'attempt-failed') return false;
+    const isEarly = entry.atMs < (dueMsByStep.get(entry.at) ?? 0);
+    dueMsByStep.set(entry.at, entry.nextMs);
+    return isEarly;
+  });
+}
 
 /** Describes the first step that waits for its next attempt, if any. */
 export async function describeWaitingRetry(

@@ -13,6 +13,7 @@ import {
   type WorkflowClient,
 } from '../../workflow/client/workflow-client.js';
 import { TYPE_PAUSE_RECORD_NAME } from '../../workflow/base/pauses.js';
+import { OPERATOR_SIGNAL_NAMES } from '../../workflow/events/inbox-item.js';
 import { withoutCodec } from '../../workflow/events/stored-records.js';
 
 export interface WorkflowSearch extends Pick<
@@ -112,11 +113,14 @@ export class WorkflowOperations {
   }
 
   /** Whether a workflow has a request that no worker has read yet. */
-  async hasPendingEvent({ name, id }: WorkflowRecord, kind: 'cancel' | 'resume'): Promise<boolean> {
+  async hasPendingEvent({ name, id }: WorkflowRecord, kind: 'cancel' | 'resume' | 'retry-now'): Promise<boolean> {
+    // Only the name of a signal needs decoding.
     const inbox = await this.#registrationOf(name).host.storeOnce('reading workflow events', (store) =>
-      withoutCodec(store).inbox({ name, id }, 0),
+      (kind === 'retry-now' ? store : withoutCodec(store)).inbox({ name, id }, 0),
     );
-    return inbox.some((event) => event.kind === kind);
+    return inbox.some((event) =>
+      kind === 'retry-now' ? event.name === OPERATOR_SIGNAL_NAMES[kind] : event.kind === kind,
+    );
   }
 
   async listProblemGroups(): Promise<readonly ProblemWorkflowGroup[]> {
@@ -202,9 +206,10 @@ export class WorkflowOperations {
   async #findById(name: string, id: string, filter: Partial<WorkflowSearch>): Promise<readonly WorkflowRecord[]> {
     const record = await this.clientFor(name).describeOrOutline(name, id);
     if (record === undefined) return [];
-    const { status = record.status, attributes = {} } = filter;
+    const { status = record.status, attributes = {}, createdFromMs = 0, createdBeforeMs = Infinity } = filter;
+    const isInRange = record.createdMs >= createdFromMs && record.createdMs < createdBeforeMs;
     const hasAttributes = Object.entries(attributes).every(([key, value]) => record.attributes[key] === value);
-    return status === record.status && hasAttributes ? [record] : [];
+    return status === record.status && hasAttributes && isInRange ? [record] : [];
   }
 
   /** If a worker and a client both have the name, prefers the one with redaction rules. */
