@@ -165,8 +165,7 @@ function toStoredLetter(
   const received = { ...message, id: parseMessageId(id), publishTimeMs: failedAtMs, redeliveryCount: 0, connection: 0 };
   const letters = queues.map((queue) => new StoredLetter(received, queue));
   return (
-    letters.find(({ queue }) => queue.subscription === retainedBy) ??
-    letters.find(({ belongsToQueue }) => belongsToQueue)
+    letters.find(({ queue }) => queue.subscription === retainedBy) ?? letters.find(({ standing }) => standing === 'own')
   );
 }
 

@@ -61,9 +61,14 @@ export class LocalHandlers {
     return 'the workflow store is in memory, so a worker might never see the event; redrive via "source"';
   }
 
+  /** Starts the handlers and their plugins. Do not call concurrently. */
+  async ensureStarted(): Promise<Runtime> {
+    return this.#runtime ?? this.#start();
+  }
+
   /** Starts the handlers on first use, and waits until this one can take a letter. Do not call concurrently. */
   async waitForIdleSubscription({ name }: HandlerPlan): Promise<RedriveSubscription> {
-    const runtime = this.#runtime ?? (await this.#start());
+    const runtime = await this.ensureStarted();
     if (this.#workflows.has(name) && !this.#isStopping) await this.#workflows.connect(runtime, this.#options.resolve);
     const feed = this.#getOrCreateSubscription(name);
     await feed.whenEmpty();

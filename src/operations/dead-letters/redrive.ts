@@ -10,7 +10,7 @@ import { findSourceDestination } from './source-route.js';
 import { consumesTopic, type StoredLetter } from './stored-letter.js';
 import { LetterRemovalSweep, type SweepDependencies, type LetterTask } from './letter-removal-sweep.js';
 import type { DeadLetterResult, RedriveRoute } from './types.js';
-import { checkEditReachesHandler } from './edit-check.js';
+import { packEdit } from './edit-packing.js';
 
 const NO_HANDLER_SKIP_REASON =
   'no configured handler matches the letter; pass the config of its application, or redrive via "retry-topic" or "source"';
@@ -49,9 +49,9 @@ export class Redrive {
       options.payload === undefined
         ? original
         : await payloadCodec.encodeAndValidateEdit(letter, original, options.payload);
-    const message = copyMessageWithContent(letter.message, content, letter.redriveProperties());
-    if (options.payload !== undefined)
-      await checkEditReachesHandler(letter, message, options.payload instanceof Uint8Array, scan);
+    const copy = copyMessageWithContent(letter.message, content, letter.redriveProperties());
+    const isEdited = options.payload !== undefined && options.dryRun !== true;
+    const message = isEdited ? await packEdit(letter, copy, scan, this.#handlers) : copy;
     if (route === 'retry-topic') return this.#prepareRetryTopicTask(letter, originTopic, message);
     if (route === 'source') {
       const destination = await findSourceDestination(letter, originTopic, scan.topicDirectory);

@@ -51,8 +51,8 @@ export class Scan {
     return this.backlogs.flatMap(({ cursors }) => cursors);
   }
 
-  get plugins(): StartPlan['options']['plugins'] {
-    return this.#startPlan.options.plugins;
+  get application(): Pick<StartPlan, 'options' | 'plugins'> {
+    return this.#startPlan;
   }
 
   /** The handlers of the queues that have letters. */

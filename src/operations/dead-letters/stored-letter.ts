@@ -40,6 +40,15 @@ const PROPERTIES_DROPPED_ON_REDRIVE: ReadonlySet<string> = new Set([
   REDRIVEN_FROM_PROPERTY,
 ]);
 
+/**
+ * Each subscription of a shared topic holds a copy of every letter.
+ * - `own`: this copy accounts for the letter.
+ * - `spare`: no handler owns the letter, so this copy accounts for it if the own copy is gone.
+ * - `leftover`: another handler's letter. It is not listed, but it is kept, because a change of the config may claim it.
+ * - `foreign`: the letter was moved for another subscription, and no change of the config makes it this one's.
+ */
+export type LetterStanding = 'own' | 'spare' | 'leftover' | 'foreign';
+
 export class StoredLetter {
   readonly message: ReceivedMessage;
   readonly queue: DeadLetterQueue;
@@ -52,14 +61,13 @@ export class StoredLetter {
     this.handlerPlan = this.#findPlan();
   }
 
-  /** False if another subscription of the topic accounts for this letter. */
-  get belongsToQueue(): boolean {
+  /** Decides whose the letter is. Every list, count and removal goes by this. */
+  get standing(): LetterStanding {
     const movedFor = readMovedLetterInfo(this.message)?.subscription;
-    return movedFor === undefined ? this.queue.ownsLettersOf(this.ownerPlan) : movedFor === this.queue.subscription;
-  }
-
-  get isMoved(): boolean {
-    return readMovedLetterInfo(this.message) !== undefined;
+    if (movedFor !== undefined) return movedFor === this.queue.subscription ? 'own' : 'foreign';
+    const { ownerPlan } = this;
+    if (this.queue.ownsLettersOf(ownerPlan)) return 'own';
+    return ownerPlan === undefined ? 'spare' : 'leftover';
   }
 
   /** Like `handlerPlan`, but also finds a handler whose subscription was renamed. */
@@ -250,4 +258,9 @@ export class StoredLetter {
 
 export function consumesTopic({ spec }: HandlerPlan, topic: string): boolean {
   return subscribesTo(spec, topic) || spec.topics.some((source) => withoutPartition(source) === topic);
+}
+
+/** Whether a letter is listed, given the best copy that any subscription still holds. */
+export function isListed({ standing }: StoredLetter): boolean {
+  return standing === 'own' || standing === 'spare';
 }

@@ -7,7 +7,7 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import { BacklogCursor, type CursorDependencies, type EntryMessages } from './backlog-cursor.js';
 import type { DeadLetterQueue } from './queues.js';
-import { StoredLetter } from './stored-letter.js';
+import { StoredLetter, isListed } from './stored-letter.js';
 import type { DeadLetterSnapshot } from './types.js';
 
 /** A letter with the cursor of the subscription that accounts for it. */
@@ -134,17 +134,14 @@ function toBacklogEntry(copies: readonly EntryCopy[]): BacklogEntry {
   // A broker with batch index acknowledgement may deliver different parts of a batch to each subscription.
   const byBatchIndex = new Map<number, HeldLetter>();
   const hold = (message: ReceivedMessage, cursor: BacklogCursor): void => {
-    if (byBatchIndex.get(message.id.batchIndex)?.letter.belongsToQueue === true) return;
+    if (byBatchIndex.get(message.id.batchIndex)?.letter.standing === 'own') return;
     byBatchIndex.set(message.id.batchIndex, { letter: new StoredLetter(message, cursor.queue), cursor });
   };
   for (const { cursor, messages } of copies) for (const message of messages) hold(message, cursor);
-  const letters: HeldLetter[] = [];
-  const leftovers: HeldLetter[] = [];
-  for (const held of byBatchIndex.values()) {
-    const { belongsToQueue, isMoved, ownerPlan } = held.letter;
-    if (belongsToQueue || (!isMoved && ownerPlan === undefined)) letters.push(held);
-    // A moved letter was published for one subscription, and no change of the config makes it another's.
-    else if (!isMoved) leftovers.push(held);
-  }
-  return { letters, leftovers, copies };
+  const held = [...byBatchIndex.values()];
+  return {
+    letters: held.filter(({ letter }) => isListed(letter)),
+    leftovers: held.filter(({ letter }) => letter.standing === 'leftover'),
+    copies,
+  };
 }

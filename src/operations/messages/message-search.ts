@@ -94,7 +94,7 @@ export class MessageSearch {
   #addDeadLetter(message: ReceivedMessage, queue: DeadLetterQueue): void {
     const letter = new StoredLetter(message, queue);
     const handler = letter.ownerPlan?.name;
-    if (!letter.belongsToQueue || handler === undefined) return;
+    if (letter.standing !== 'own' || handler === undefined) return;
     this.#match(message, letter.origin, false)?.copies.set(`dead ${handler}`, {
       id: message.id,
       subscription: queue.subscription,

@@ -11,7 +11,7 @@ type Payload = Uint8Array | null;
 
 /** Returns the payload to decode. Returns a promise only if a hook does. */
 export type RestorePayload = (
-  record: DeliveryRecord,
+  record: Pick<DeliveryRecord, 'message' | 'originTopic' | 'attempt'>,
   run: { readonly signal: AbortSignal },
 ) => Payload | Promise<Payload>;
 

@@ -6,9 +6,11 @@ import { embedded } from 'pulsework/embedded';
 import { openTelemetry } from 'pulsework/otel';
 import { auditLog } from 'pulsework/plugins';
 import { expect, it, onTestFinished } from 'vitest';
+import type { GroupPage } from '../../../src/operations/dead-letters/browsing/types.js';
 import type { Overview } from '../../../src/operations/monitor/types.js';
 import { startFleet } from '../../stories/story.js';
 import { callApi } from '../../support/dashboard-api.js';
+import { DeadLetterWorld, listAll } from '../../support/fixtures/dead-letter-world.js';
 
 const PAY = { name: 'pay', source: 'orders', subscription: 'pay' };
 
@@ -34,6 +36,28 @@ it('the overview counts only the own letters of handlers that share a dead lette
     );
 
   await expect.poll(counts, { timeout: 30_000 }).toEqual({ charge: 5, mail: 1, ship: 0 });
+});
+
+it('the dashboard reports letters without a handler that only the command line can list', async () => {
+  const { broker } = embedded();
+  const world = new DeadLetterWorld(() => embedded({ broker }));
+  const deadLetterTopic = 'failed';
+  const audit = world.handler({ name: 'audit', subscription: 'audit', deadLetterTopic });
+  const charge = (options = {}) => world.handler({ deadLetterTopic, deadLetterSubscription: 'billing', ...options });
+  await (await world.fail([audit, charge()], 3)).close();
+  await world.letters([audit, charge()]).purge({ topic: deadLetterTopic, subscription: 'audit' });
+  const handlers = [audit, charge({ name: 'pay', subscription: 'billing-v2' })];
+  const plugin = dashboard({ port: 0 });
+  const logger = consoleLogger({ level: 'silent' });
+  const runtime = await Runtime.start({ transport: embedded({ broker }), handlers, plugins: [plugin], logger });
+  onTestFinished(async () => void (await runtime.close()));
+
+  expect(await listAll(world.letters(handlers))).toHaveLength(3);
+  await expect
+    .poll(async () => (await callApi<GroupPage>(plugin, 'dead-letters/groups')).body.status.problems, {
+      timeout: 30_000,
+    })
+    .toEqual([expect.stringContaining('belong to no handler')]);
 });
 
 it('the log names the original id of a message that failed on a retry topic', async () => {

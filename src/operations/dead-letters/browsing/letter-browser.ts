@@ -5,7 +5,7 @@ import { compareMessageIds } from '../../../core/message/message-id.js';
 import type { BrowsingTransport } from '../../../ports/backlog-browsing.js';
 import type { StartPlan } from '../../../runtime/plan/start-checks.js';
 import type { CursorDependencies } from '../backlog-cursor.js';
-import { TopicDirectory, findQueues, type DeadLetterQueue } from '../queues.js';
+import { TopicDirectory, findQueues, groupBy, type DeadLetterQueue } from '../queues.js';
 import { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterQuery } from '../types.js';
 import { readTopicFrom } from './letter-reader.js';
@@ -199,9 +199,22 @@ export class LetterBrowser {
       isComplete: this.#queues !== undefined && queues.every(({ hasCompletedFirstScan }) => hasCompletedFirstScan),
       isStale: queues.some(({ isStale, hasCompletedFirstScan }) => isStale && hasCompletedFirstScan),
       scan: scan && { ...scan },
-      problems: [own, ...queues.flatMap(describeQueueProblems)].filter((problem) => problem !== undefined),
+      problems: [own, ...queues.flatMap(describeQueueProblems), ...describeUnlistedSpares(queues)].filter(
+        (problem) => problem !== undefined,
+      ),
     };
   }
+}
+
+/** The command line lists a spare copy whose own copy is gone, but an index covers only one subscription. */
+function describeUnlistedSpares(indexers: readonly QueueIndexer[]): string[] {
+  return [...groupBy(indexers, ({ queue }) => queue.topic)].flatMap(([topic, shared]) => {
+    if (shared.some(({ hasCompletedFirstScan, isStale }) => isStale || !hasCompletedFirstScan)) return [];
+    const listed = shared.reduce((sum, { index }) => sum + (index.countByOwner.get(undefined) ?? 0), 0);
+    return shared.some(({ index }) => index.spareCount > listed)
+      ? `${topic} has letters that belong to no handler and are not listed here. Use "pulsework dead-letters list".`
+      : [];
+  });
 }
 
 function describeQueueProblems({

@@ -14,13 +14,17 @@ type GroupLabel = Pick<LetterGroup, 'id' | 'handler' | 'cause' | 'fingerprint' |
 export class LetterIndex {
   readonly rows: LetterRows = new LetterRows();
   ungroupedCount = 0;
+  /** The copies of letters without a handler. Only a scan of all subscriptions could tell which of them are listed. */
+  spareCount = 0;
   /** Letters of a handler that the application does not have are counted under undefined. */
   readonly countByOwner: Map<string | undefined, number> = new Map();
   readonly #grouper: LetterGrouper = new LetterGrouper();
   readonly #labelByGroup: Map<DeadLetterGroup, GroupLabel> = new Map();
 
   add(letter: StoredLetter): void {
-    if (!letter.belongsToQueue) return;
+    const { standing } = letter;
+    if (standing === 'spare') this.spareCount += 1;
+    if (standing !== 'own') return;
     const owner = letter.ownerPlan?.name;
     this.countByOwner.set(owner, (this.countByOwner.get(owner) ?? 0) + 1);
     const group = this.#grouper.add(letter);

@@ -1,0 +1,77 @@
+// Gives an edited payload the form that payload plugins expect, so that their `onReceive` restores what was typed.
+//
+// A property that told workers to skip the hooks would let any producer bypass them, and older workers would ignore it.
+import { ConfigurationError, isError, toError } from '../../core/base/errors.js';
+import type { EncodedMessage } from '../../core/message/message.js';
+import { DecodeFailure, decodePayload } from '../../runtime/base/payload.js';
+import { PluginHost } from '../../runtime/hooks/plugin-host.js';
+import type { Plugin } from '../../ports/plugin.js';
+import type { LocalHandlers } from './local-handlers.js';
+import type { Scan } from './scan.js';
+import type { StoredLetter } from './stored-letter.js';
+
+/** Returns the payload that the handler would decode, or the error of a hook. */
+type Restore = (message: EncodedMessage) => Promise<EncodedMessage['payload'] | Error>;
+
+/** Runs the hooks of plugins, which may store data. @throws ConfigurationError if the handler would not get the edit. */
+export async function packEdit(
+  letter: StoredLetter,
+  edited: EncodedMessage,
+  scan: Scan,
+  handlers: LocalHandlers,
+): Promise<EncodedMessage> {
+  const { handlerPlan, originTopic: topic = '', message: stored } = letter;
+  const plugins = [...((handlerPlan?.plugins ?? []) as readonly Plugin[]), ...scan.application.plugins].filter(
+    (plugin) => plugin.onReceive !== undefined,
+  );
+  if (handlerPlan === undefined || isSamePayload(stored.payload, edited.payload)) return edited;
+  const { logger, clock } = scan.application.options;
+  const host = new PluginHost([...new Set(plugins)], { logger, clock, closeLimitMs: 0 });
+  const hooks = host.payloadRestorerFor(handlerPlan.name);
+  if (hooks === undefined) return edited;
+  if (plugins.some((plugin) => plugin.onStart !== undefined)) await handlers.ensureStarted();
+  const restore: Restore = async (message) => {
+    try {
+      return await hooks({ message: { ...stored, ...message }, originTopic: topic, attempt: 1 }, scan);
+    } catch (error) {
+      return toError(error);
+    }
+  };
+
+  const [received, original] = [await restore(edited), await restore({ ...edited, payload: stored.payload })];
+  if (isSamePayload(received, edited.payload)) return edited;
+  // The operator has edited the stored form, such as an envelope or the reference of a claim check.
+  const isRestoredEdit = !isError(received) && !isSamePayload(received, original);
+  if (isRestoredEdit && (await isDecodable(letter, { ...edited, payload: received }))) return edited;
+
+  let packed = await withoutPluginMarks(edited, restore);
+  await host.wrapPublish(async ({ message }) => void (packed = message))({ topic, message: packed });
+  if (isSamePayload(await restore(packed), edited.payload)) return packed;
+  // Hooks that fail on the original too may work only in a worker.
+  if (isError(received) && isError(original)) return edited;
+  const names = plugins.map(({ name }) => JSON.stringify(name)).join(', ');
+  throw new ConfigurationError([
+    `the handler would not receive the edit, because a plugin (${names}) changes it in "onReceive" and has no matching "aroundPublish"; publish the corrected message from its producer, and purge the letter`,
+  ]);
+}
+
+async function isDecodable({ payloadReader }: StoredLetter, message: EncodedMessage): Promise<boolean> {
+  return payloadReader === undefined || !((await decodePayload(message, payloadReader)) instanceof DecodeFailure);
+}
+
+/** Drops the properties that describe the old payload to a plugin. A plugin may leave a small payload as it is. */
+async function withoutPluginMarks(edited: EncodedMessage, restore: Restore): Promise<EncodedMessage> {
+  const isLeftAlone = async (message: EncodedMessage): Promise<boolean> =>
+    isSamePayload(await restore(message), edited.payload);
+  let plain: EncodedMessage = { ...edited, properties: {} };
+  if (!(await isLeftAlone(plain))) return edited;
+  for (const [name, value] of Object.entries(edited.properties)) {
+    const extended = { ...plain, properties: { ...plain.properties, [name]: value } };
+    if (await isLeftAlone(extended)) plain = extended;
+  }
+  return plain;
+}
+
+function isSamePayload(a: unknown, b: unknown): boolean {
+  return a instanceof Uint8Array && b instanceof Uint8Array ? Buffer.compare(a, b) === 0 : a === b;
+}
