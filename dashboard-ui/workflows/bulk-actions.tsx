@@ -18,7 +18,7 @@ const TEXTS = {
     verb: 'Retry',
     none: 'Only failed and stuck workflows are retried, unless you choose the status cancelled or terminated.',
     effect:
-      'Failed and compensated steps run again, with new idempotency keys. Stuck workflows resume their compensations.',
+      'Failed and compensated steps run again, with new idempotency keys. Stuck workflows resume their failed step or compensation.',
     done: 'Retry requested for',
   },
   'retry-now': {
@@ -47,8 +47,7 @@ type Pending = WorkflowSelection & { readonly action: BulkAction };
 export function BulkActions({ selected, filters, onDone }: Props): VNode {
   const [pending, setPending] = useState<Pending>();
   const select = async (action: BulkAction): Promise<void> => {
-    const workflows = selected?.filter((row) => (action === 'retry' ? row.canRetry : row.endedMs === undefined));
-    if (workflows !== undefined) setPending({ action, workflows, hasMore: false });
+    if (selected !== undefined) setPending({ action, workflows: await previewRows(action, selected), hasMore: false });
     else setPending({ action, ...(await get<WorkflowSelection>('workflows/selection', { ...filters, action })) });
   };
   const noun = selected === undefined ? 'all matches' : `${formatCount(selected.length)} selected`;
@@ -66,6 +65,21 @@ export function BulkActions({ selected, filters, onDone }: Props): VNode {
       {pending && <Confirmation pending={pending} onDone={onDone} onClose={() => setPending(undefined)} />}
     </>
   );
+}
+
+/** Asks the server what the action would do with each row, as it does for the matches of a search. */
+async function previewRows(action: BulkAction, rows: readonly WorkflowRow[]): Promise<WorkflowSelection['workflows']> {
+  const eligible = rows.filter((row) => (action === 'retry' ? row.canRetry : row.endedMs === undefined));
+  if (action === 'cancel') return eligible;
+  const previews = await Promise.all(
+    eligible.map(async (row) => {
+      const { name, id, status } = row;
+      const [found] = (await get<WorkflowSelection>('workflows/selection', { action, name, id, status })).workflows;
+      // A row that has changed stays, so that the retry reports it.
+      return action === 'retry' ? { ...row, repeats: found?.repeats } : (found ?? []);
+    }),
+  );
+  return previews.flat();
 }
 
 function Confirmation({

@@ -8,6 +8,7 @@ import { Card, Facts, Loaded, Time } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { ParentWarning, StateBadge, WorkflowLink, kindText } from './labels.js';
+import { RepeatWarning } from './repair-controls.js';
 import type { Row } from './timeline-chart.js';
 
 interface Props {
@@ -96,6 +97,7 @@ function RetryFrom({
         replaces this timeline.
       </p>
       <ParentWarning parent={parent} />
+      <RepeatWarning name={name} id={id} from={row.at} />
     </Action>
   );
 }

@@ -10,7 +10,7 @@ import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { ATTRIBUTE, ParentWarning, StateBadge, TONES, WorkflowLink } from './labels.js';
 import { Timeline } from './timeline.js';
-import { PauseActions, RepeatWarning } from './repair-controls.js';
+import { ForkPoint, PauseActions, RepeatWarning } from './repair-controls.js';
 
 interface Props {
   readonly workflow: WorkflowView;
@@ -153,13 +153,10 @@ function RecordActions({ workflow: { name, id, status, createdMs, endedMs } }: P
     <>
       <Action label="Fork" confirm={{ title: `Fork ${id}` }} run={fork} done="Fork started">
         <p>A copy starts with the results that this workflow has recorded. This workflow does not change.</p>
-        <RepeatWarning name={name} id={id} />
         <Field label="New id">
           <input name="forkId" required autocomplete="off" />
         </Field>
-        <Field label="First step to run again" hint="Optional. The name or number of a step.">
-          <input name="from" autocomplete="off" />
-        </Field>
+        <ForkPoint name={name} id={id} />
       </Action>
       <button type="button" onClick={exportHistory}>
         Export

@@ -271,6 +271,42 @@ test('a retry of a selected parent and child changes only the parent, which runs
   await reaches('parent', 'p', 'completed');
 });
 
+test('each dialog that retries or forks names the finished work that it repeats', async (context) => {
+  const payroll = defineWorkflow({
+    name: 'payroll',
+    version: 1,
+    input: z.null(),
+    async run(flow) {
+      await flow.step('plan', () => 1);
+      const error: unknown = await flow.step('pay Ann', () => poison('closed')).catch((cause: unknown) => cause);
+      await flow.step('pay Bob', () => 1);
+      throw error;
+    },
+  });
+  const { board, workflows, reaches } = await openShop(context, { definitions: [payroll] });
+  await workflows.start('payroll', { id: 'may', input: null });
+  await reaches('payroll', 'may', 'failed');
+  const page = await browser.open(context, board, '/workflows');
+  const dialog = page.getByRole('dialog');
+  const expectWarning = async (button: string, repeats: string, from?: string): Promise<void> => {
+    await page.getByRole('button', { name: button, exact: true }).click();
+    if (from !== undefined) await dialog.getByLabel('First step to run again').fill(from);
+    await dialog.getByText(`may run again ${repeats}.`).waitFor();
+    await page.keyboard.press('Escape');
+    await dialog.waitFor({ state: 'detached' });
+  };
+  const [later, all] = ['(1): step "pay Bob"', '(2): step "plan", step "pay Bob"'];
+
+  await expectWarning('Retry all matches', later);
+  await page.getByLabel('Select this page').check();
+  await expectWarning('Retry 1 selected', later);
+  await page.getByRole('link', { name: 'may', exact: true }).click();
+  await expectWarning('Retry', later);
+  await expectWarning('Fork', all, 'plan');
+  await page.getByRole('option', { name: 'step plan' }).click();
+  await expectWarning('Retry from here', all);
+});
+
 test('an operator starts a workflow, forks it and deletes the fork', async (context) => {
   const { board, workflows } = await openShop(context);
   const page = await browser.open(context, board, '/workflows');

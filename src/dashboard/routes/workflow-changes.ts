@@ -81,7 +81,7 @@ function parseTargets({ params: { workflows } }: RouteRequest): WorkflowTarget[]
   return workflows.map((each: RouteRequest['params'] | null) => parseTarget(createParameterReaders(each ?? {})));
 }
 
-function parseResumePoint(request: RouteRequest): string | number | undefined {
+export function parseResumePoint(request: RouteRequest): string | number | undefined {
   const given = request.params['from'];
   const isName = typeof given === 'string' && !/^\d*$/.test(given);
   const from = isName ? given : request.optionalNumber('from');

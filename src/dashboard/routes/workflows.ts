@@ -15,7 +15,7 @@ import type { DashboardContext } from '../context.js';
 import { previewText } from '../value-preview.js';
 import { HttpError, postRoute, getRoute, type Route, type RouteRequest } from '../route.js';
 import { ReadCache } from '../read-cache.js';
-import { workflowChangeRoutes } from './workflow-changes.js';
+import { parseResumePoint, workflowChangeRoutes } from './workflow-changes.js';
 import {
   historyPreview,
   scheduleRow,
@@ -145,7 +145,8 @@ function repairRoutes(operations: WorkflowOperations, { traceUrl }: DashboardCon
     }),
     getRoute('workflows/repeats', async (request) => {
       const record = await requireWorkflowRecord(workflowHandleOf(operations, request));
-      const warning = await describeRepeats(operations.clientFor(record.name), record, { kind: 'fork' });
+      const action = { kind: 'fork', from: parseResumePoint(request) } as const;
+      const warning = await describeRepeats(operations.clientFor(record.name), record, action);
       return { warning: warning && previewText(warning, operations.redactRuleFor(record.name)) };
     }),
   ];
