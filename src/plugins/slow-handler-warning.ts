@@ -1,7 +1,6 @@
 // Warns about slow runs while they are in progress, so that hanging handlers are visible. All runs share one timer,
 // because a timer per run would dominate the cost.
 import { AsyncResource } from 'node:async_hooks';
-import { formatMessageId } from '../core/message/message-id.js';
 import { assertValidOptions, option, type OptionTable } from '../core/base/option-table.js';
 import type { Delivery } from '../core/handler/delivery.js';
 import type { Outcome } from '../core/outcome/outcome.js';
@@ -137,7 +136,7 @@ function logFieldsOf({ delivery, startedMs }: WatchedRun, now: number): LogField
   return {
     handler: delivery.handler,
     topic: delivery.topic,
-    messageId: formatMessageId(delivery.id),
+    messageId: delivery.originId,
     attempt: delivery.attempt,
     elapsedMs: now - startedMs,
   };
