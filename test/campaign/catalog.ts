@@ -31,6 +31,7 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     'batched-retries': async () =>
       (await import('./batched-retries/batched-retries-campaign.js')).batchedRetriesCampaign,
     'dead-letters': async () => (await import('./dead-letters/dead-letters-campaign.js')).deadLettersCampaign,
+    messages: async () => (await import('./messages/messages-campaign.js')).messagesCampaign,
     'letter-ledger': async () => (await import('./letter-ledger/letter-ledger-campaign.js')).letterLedgerCampaign,
     'exact-values': async () => (await import('./exact-values/exact-values-campaign.js')).exactValuesCampaign,
     dashboard: async () => (await import('./dashboard/dashboard-campaign.js')).dashboardCampaign,
