@@ -72,6 +72,11 @@ export class Inspection {
     return partitions;
   }
 
+  /** Fixes the moment that `isAcknowledged` describes for these partitions. Otherwise its first call does. */
+  async readAcknowledgements(partitions: readonly string[]): Promise<void> {
+    for (const partition of partitions) await this.#stateOf(partition);
+  }
+
   /** Undefined if that is not known. */
   async isAcknowledged(subscription: string, id: MessageId): Promise<boolean | undefined> {
     return (await this.#stateOf(id.topic))?.isAcknowledged(subscription, id);

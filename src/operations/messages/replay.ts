@@ -12,6 +12,7 @@ import type { PulseworkConfig } from '../config.js';
 import type { HandlerOperation } from '../dead-letters/handler-operation.js';
 import { LocalHandlers } from '../dead-letters/local-handlers.js';
 import type { Inspection } from './inspection.js';
+import { readOpenLetters, type OpenLetter, type OpenLetterLookup } from './open-letters.js';
 import { readRange, type TimeRange } from './topic-range.js';
 import type { ReplayOptions, ReplayProgress, ReplayResult } from './types.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -21,6 +22,10 @@ const MAX_PENDING_MESSAGES = 500;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 const UNFINISHED_RUN_SKIP_REASON =
   'start a workflow whose run is unfinished. Wait for its end or terminate it, and repeat the replay with the same replay id';
+const OPEN_LETTER_SKIP_REASONS: Readonly<Record<OpenLetter, string>> = {
+  retry: 'wait on a retry topic. To run them now, use "pulsework retries run"',
+  'dead-letter': 'have a dead letter. To run them, use "pulsework dead-letters redrive"',
+};
 
 export class Replay implements HandlerOperation {
   readonly clock: Clock;
@@ -76,9 +81,12 @@ export class Replay implements HandlerOperation {
       );
     const partitions = await inspection.partitionsOf(plan.spec);
     if (partitions.length === 0) inspection.noteShortfall(`${plan.name} has no topic with retained messages.`);
+    // A letter is published before its message is acknowledged, so this order misses no message that fails meanwhile.
+    await inspection.readAcknowledgements(partitions);
+    const openLetterOf = await readOpenLetters(inspection, plan, range.sinceMs);
     suppressionListeners.add(this.#onSuppressed);
     for (const partition of partitions)
-      await this.#replayPartition(partition, range).catch((error: unknown) => this.fail(error));
+      await this.#replayPartition(partition, range, openLetterOf).catch((error: unknown) => this.fail(error));
     while (this.#pending.size > 0) await this.#nextSettlement();
     suppressionListeners.delete(this.#onSuppressed);
     await this.#handlers.stop();
@@ -92,7 +100,7 @@ export class Replay implements HandlerOperation {
     return { ...this.#counts, ...inspection.findings, replayId: this.#replayId };
   }
 
-  async #replayPartition(partition: string, range: TimeRange): Promise<void> {
+  async #replayPartition(partition: string, range: TimeRange, openLetterOf: OpenLetterLookup): Promise<void> {
     const inspection = this.#inspection;
     const { key, onProgress } = this.#options;
     const { clock, signal } = this;
@@ -100,14 +108,15 @@ export class Replay implements HandlerOperation {
       inspection.noteShortfall('Part of the range is no longer retained.');
     for await (const message of readRange(partition, range, { transport: inspection.transport, clock, signal })) {
       this.#counts.scanned += 1;
-      if (key === undefined || key === keyAsString(message.key)) await this.#select(readSourceRedrive(message));
+      if (key === undefined || key === keyAsString(message.key))
+        await this.#select(readSourceRedrive(message), openLetterOf);
       onProgress?.({ ...this.#counts });
       while (this.#pending.size >= MAX_PENDING_MESSAGES || this.#pendingBytes >= MAX_PENDING_BYTES)
         await this.#nextSettlement();
     }
   }
 
-  async #select(message: ReceivedMessage): Promise<void> {
+  async #select(message: ReceivedMessage, openLetterOf: OpenLetterLookup): Promise<void> {
     const [plan] = this.activePlans;
     const schema = await this.#schemas.schemaOfMessage(message);
     if (message.unreadable !== undefined || schema === 'deleted') {
@@ -117,6 +126,11 @@ export class Replay implements HandlerOperation {
     const isAcknowledged = await this.#inspection.isAcknowledged(plan.spec.subscription, message.id);
     if (isAcknowledged === false || (message.deliverAtMs ?? 0) > this.clock.now()) {
       this.#skip('the workers have yet to handle');
+      return;
+    }
+    const openLetter = openLetterOf(originOf(message));
+    if (openLetter !== undefined) {
+      this.#skip(OPEN_LETTER_SKIP_REASONS[openLetter]);
       return;
     }
     this.#counts.selected += 1;

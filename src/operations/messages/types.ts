@@ -80,7 +80,7 @@ export interface ReplayProgress {
   readonly suppressed: number;
   /** Messages that the replay dead-lettered. */
   readonly failed: number;
-  /** Matching messages that are unreadable, are not acknowledged yet, or cannot start a run because one is unfinished. */
+  /** Matching messages that are unreadable, unfinished or dead-lettered, or whose workflow is still running. */
   readonly skipped: number;
 }
 

@@ -9,7 +9,7 @@ import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { handlerIdentityOf } from '../../runtime/status/handler-identity.js';
 import { sendCommand } from '../workers/worker-commands.js';
 import type { Inspection } from './inspection.js';
-import { readRange } from './topic-range.js';
+import { ALL_TIME, readRange, type TimeRange } from './topic-range.js';
 import type { RetriesOptions, RetriesResult, WaitingMessage } from './types.js';
 
 /** The broker may deliver such a letter while it is being replaced, and the handler would run twice. */
@@ -57,7 +57,7 @@ export async function runRetries(
   for (const plan of plansOf(inspection, options)) {
     if (inspection.signal.aborted) break;
     // A retry that fails again must not be advanced a second time.
-    const letters = waitingLetters(inspection, plan, id, inspection.clock.now());
+    const letters = waitingLetters(inspection, plan, id, { sinceMs: 0, untilMs: inspection.clock.now() });
     count(await advanceInWorkers(inspection, plan, id));
     await advanceLetters(inspection, plan, letters, count);
   }
@@ -65,16 +65,16 @@ export async function runRetries(
   return { total, ...inspection.findings };
 }
 
-async function* waitingLetters(
+export async function* waitingLetters(
   inspection: Inspection,
   { retry }: HandlerPlan,
   id: string | undefined,
-  untilMs: number = Infinity,
+  range: TimeRange = ALL_TIME,
 ): AsyncGenerator<[ReceivedMessage, RetryLetter]> {
   if (retry === undefined) return;
   const { subscription } = retry.spec;
   for (const partition of await inspection.partitionsOf(retry.spec))
-    for await (const message of readRange(partition, { sinceMs: 0, untilMs }, inspection)) {
+    for await (const message of readRange(partition, range, inspection)) {
       const { letter } = readRetryLetter(message);
       if ((letter.subscription ?? subscription) !== subscription || (id ?? letter.originId) !== letter.originId)
         continue;

@@ -1,0 +1,38 @@
+// Finds the messages that are acknowledged on their source, but whose work still waits in a retry or dead letter.
+import type { MessageOrigin } from '../../core/message/origin.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { findQueues } from '../dead-letters/queues.js';
+import { StoredLetter } from '../dead-letters/stored-letter.js';
+import type { Inspection } from './inspection.js';
+import { readRange } from './topic-range.js';
+import { waitingLetters } from './waiting-retries.js';
+
+export type OpenLetter = 'retry' | 'dead-letter';
+export type OpenLetterLookup = (origin: MessageOrigin) => OpenLetter | undefined;
+
+/** Reads retry letters first, so that a message is not missed if its last attempt fails meanwhile. */
+export async function readOpenLetters(
+  inspection: Inspection,
+  plan: HandlerPlan,
+  sinceMs: number,
+): Promise<OpenLetterLookup> {
+  const lettersByTopic = new Map<string | undefined, Map<string, OpenLetter>>();
+  const add = ({ originTopic, originId }: MessageOrigin, kind: OpenLetter): void => {
+    const letters = lettersByTopic.get(originTopic) ?? new Map<string, OpenLetter>();
+    lettersByTopic.set(originTopic, letters.set(originId, kind));
+  };
+  const range = { sinceMs, untilMs: Infinity };
+  for await (const [, letter] of waitingLetters(inspection, plan, undefined, range)) add(letter, 'retry');
+  for (const queue of await findQueues(inspection.start, { handler: plan.name }, inspection.directory))
+    for (const partition of await inspection.partitionsOf(queue.topic))
+      for await (const message of readRange(partition, range, inspection)) {
+        const letter = new StoredLetter(message, queue);
+        if (letter.standing !== 'own' || letter.ownerPlan !== plan) continue;
+        const isAcknowledged = await inspection.isAcknowledged(queue.subscription, message.id);
+        if (isAcknowledged === false) add(letter.origin, 'dead-letter');
+        // Skipping these would leave no way to replay a message whose letter is long gone.
+        if (isAcknowledged === undefined)
+          inspection.note(`Replayed messages may still have letters on ${queue.topic}, which a redrive runs again.`);
+      }
+  return ({ originTopic, originId }) => lettersByTopic.get(originTopic)?.get(originId);
+}
