@@ -203,8 +203,9 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       this.#countPoller.refreshIfDue();
       this.pausedTypes.expire(this.#activationScheduler.isBusy);
       const limited = this.names.filter((name) => this.newest(name)?.options.limits !== undefined);
+      const order = this.capabilities.listsNewestFirst === true ? 'newest' : 'oldest';
       // The scan reports an outage of the store.
-      this.trouble.checkQueues(limited, (what, call) => this.storeOnce(what, call)).catch(() => undefined);
+      this.trouble.checkQueues(limited, order, (what, call) => this.storeOnce(what, call)).catch(() => undefined);
     };
     return new ActivationScheduler({
       deps: this,

@@ -3,7 +3,7 @@ import { minutes } from '../../core/base/options.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import { OperationStalls, type OperationStallsOptions } from '../../ports/operation-stalls.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
 import { withoutCodec, type CallStore } from '../events/stored-records.js';
 import { describeCommand } from '../replay/command.js';
@@ -19,13 +19,15 @@ const REPORT_LIFETIME_MS = minutes(10);
 const MAX_REPORTS = 1_000;
 const QUEUE_CHECK_INTERVAL_MS = minutes(5);
 const CHECK_INTERVAL_MS = minutes(1);
-const QUEUE_SAMPLE_SIZE = 100;
+const QUEUE_PAGE_SIZE = 100;
+const QUEUE_PAGES_PER_CHECK = 10;
 
 export class TroubleMonitor {
   readonly #clock: Clock;
   readonly #stalls: OperationStalls<string>;
   readonly #expiryMsByReport: Map<string, number> = new Map();
   readonly #runningSteps: Map<StepCommand, { readonly key: WorkflowKey; readonly aliveMs: number }> = new Map();
+  readonly #queueSearchEndByName: Map<string, WorkflowFilter['after']> = new Map();
   readonly #nextCheck: Alarm;
   #nextQueueCheckMs: number;
 
@@ -80,21 +82,33 @@ export class TroubleMonitor {
   }
 
   /** Call with each scan. @param names the types that have limits. @throws store errors */
-  async checkQueues(names: readonly string[], callStore: CallStore): Promise<void> {
+  async checkQueues(names: readonly string[], order: WorkflowFilter['order'], callStore: CallStore): Promise<void> {
     if (this.#clock.elapsedMs() < this.#nextQueueCheckMs) return;
     this.#nextQueueCheckMs = this.#clock.elapsedMs() + QUEUE_CHECK_INTERVAL_MS;
-    const createdBeforeMs = this.#clock.now() - minutes(QUEUED_FOR_MINUTES);
-    for (const name of names) {
-      const records = await callStore('listing queued workflows', (store) => {
-        const order = store.capabilities?.listsNewestFirst === true ? 'newest' : 'oldest';
-        return withoutCodec(store).list({ name, status: 'running', createdBeforeMs, order, limit: QUEUE_SAMPLE_SIZE });
-      });
-      if (records.some(({ waits, runStartedMs }) => waits[0]?.limiter !== undefined && runStartedMs < createdBeforeMs))
+    for (const name of names)
+      if (await this.#hasLongQueue(name, order, callStore))
         this.#report(
           `queue ${name}`,
           `"${name}" workflows have waited for their limit for over ${QUEUED_FOR_MINUTES} minutes`,
         );
+  }
+
+  /** Running workflows of other keys may hide a queue, so a search that is cut short continues in the next check. */
+  async #hasLongQueue(name: string, order: WorkflowFilter['order'], callStore: CallStore): Promise<boolean> {
+    const createdBeforeMs = this.#clock.now() - minutes(QUEUED_FOR_MINUTES);
+    for (let page = 0; page < QUEUE_PAGES_PER_CHECK; page++) {
+      const after = this.#queueSearchEndByName.get(name);
+      const records = await callStore('listing queued workflows', (store) =>
+        withoutCodec(store).list({ name, status: 'running', createdBeforeMs, order, after, limit: QUEUE_PAGE_SIZE }),
+      );
+      if (records.some(({ waits, runStartedMs }) => waits[0]?.limiter !== undefined && runStartedMs < createdBeforeMs))
+        return true;
+      const last = records[QUEUE_PAGE_SIZE - 1];
+      this.#queueSearchEndByName.set(name, last && { name, id: last.id, createdMs: last.createdMs });
+      // A search that began in the middle has yet to see the first pages.
+      if (last === undefined && (after === undefined || page > 0)) break;
     }
+    return false;
   }
 
   close(): void {
