@@ -1,5 +1,5 @@
-// A class instance is stored with its own fields, so the copy that workflow code receives lacks the getters that its
-// type promises. This reports a read of such a getter.
+// An object is stored with its enumerable fields, so the copy that workflow code receives lacks the getters and the
+// other fields that its type promises. This reports a read of such a field.
 import { sha256 } from '../../system/sha256.js';
 
 /** The names of getters, by the `shapeOf` their object. */
@@ -7,14 +7,15 @@ type LostGetters = Readonly<Record<string, readonly string[]>>;
 
 const MAX_RECORDED_SHAPES = 20;
 
-/** The prototypes that report reads. A copy of a watched object must keep its prototype. */
-export const watchingPrototypes: WeakSet<object> = new WeakSet();
+type OnRead = (name: string) => void;
+
+const watchByObject = new WeakMap<object, { readonly names: readonly string[]; readonly onRead: OnRead }>();
 
 /** @param value must be storable, and so has no cycles */
 export function findLostGetters(value: unknown): LostGetters | undefined {
   let lost: Record<string, readonly string[]> | undefined;
   visitObjects(value, (object) => {
-    const names = getterNamesOf(Reflect.getPrototypeOf(object));
+    const names = [...hiddenNamesOf(object), ...getterNamesOf(Reflect.getPrototypeOf(object))];
     if (names.length === 0 || Object.keys((lost ??= {})).length >= MAX_RECORDED_SHAPES) return;
     const shape = shapeOf(object);
     lost[shape] = [...new Set([...(lost[shape] ?? []), ...names])];
@@ -22,20 +23,36 @@ export function findLostGetters(value: unknown): LostGetters | undefined {
   return lost;
 }
 
-/** The read still returns `undefined`. A prototype does the watching, because an own getter would show in `in` checks. */
-export function watchLostGetters(copy: unknown, lost: LostGetters, onRead: (name: string) => void): void {
+export function watchLostGetters(copy: unknown, lost: LostGetters, onRead: OnRead): void {
   visitObjects(copy, (object) => {
     const names = lost[shapeOf(object)];
-    if (names === undefined) return;
-    const prototype = new Proxy(Object.prototype, {
-      get(target, name, receiver): unknown {
-        if (typeof name === 'string' && names.includes(name)) onRead(name);
-        return Reflect.get(target, name, receiver);
+    if (names !== undefined) watch(object, names, onRead);
+  });
+}
+
+/** Makes the copy of a watched object report the same reads. */
+export function watchCopy(original: object, copy: object): void {
+  const found = watchByObject.get(original);
+  if (found !== undefined) watch(copy, found.names, found.onRead);
+}
+
+/** The read still returns `undefined`. The object keeps its prototype, which deep comparisons and `instanceof` check. */
+function watch(object: object, names: readonly string[], onRead: OnRead): void {
+  watchByObject.set(object, { names, onRead });
+  for (const name of names.filter((each) => !(each in object)))
+    Reflect.defineProperty(object, name, {
+      configurable: true,
+      get(): unknown {
+        // The code may have restored the class with `Object.setPrototypeOf`.
+        const prototype = Reflect.getPrototypeOf(object) ?? {};
+        if (!(name in prototype)) onRead(name);
+        return Reflect.get(prototype, name, object);
+      },
+      set(value: unknown): void {
+        Reflect.deleteProperty(object, name);
+        Reflect.set(object, name, value);
       },
     });
-    watchingPrototypes.add(prototype);
-    Reflect.setPrototypeOf(object, prototype);
-  });
 }
 
 function visitObjects(value: unknown, visit: (object: object) => void): void {
@@ -45,6 +62,10 @@ function visitObjects(value: unknown, visit: (object: object) => void): void {
     visit(value);
     for (const field of Object.values(value)) visitObjects(field, visit);
   }
+}
+
+function hiddenNamesOf(object: object): readonly string[] {
+  return Object.getOwnPropertyNames(object).filter((name) => !Object.prototype.propertyIsEnumerable.call(object, name));
 }
 
 function getterNamesOf(prototype: object | null): readonly string[] {

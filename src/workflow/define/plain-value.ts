@@ -2,7 +2,7 @@
 // the journal. A type that JSON lacks is stored as `{ "$pulsework": type, "value": ... }`.
 import { describeValue, isError, toError } from '../../core/base/errors.js';
 import { WorkflowError } from './workflow-errors.js';
-import { watchingPrototypes } from './lost-getters.js';
+import { watchCopy } from './lost-getters.js';
 
 const TYPE_TAG_KEY = '$pulsework';
 
@@ -62,8 +62,8 @@ export function deepCopyData<T>(value: T, above: readonly unknown[] = []): T {
   if (value instanceof Set) return new Set([...value].map(copy)) as T;
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value) as T;
   if (!isPlainObject(value)) return value;
-  const [fields, prototype] = [mapFields(value, copy), Reflect.getPrototypeOf(value)];
-  if (prototype !== null && watchingPrototypes.has(prototype)) Reflect.setPrototypeOf(fields, prototype);
+  const fields = mapFields(value, copy);
+  watchCopy(value, fields);
   return fields as T;
 }
 

@@ -20,13 +20,13 @@ it.each(['text', 'parts'] as const)('warns of reading "%s" after a replay only i
   const job = define(async (flow) => {
     const [answer] = await flow.step('ask', () => [new Answer()] as const);
     await flow.sleep('nap', hours(1));
-    return [answer[field], 'text' in answer];
+    return [answer[field], Object.keys(answer)];
   });
   const { logger, problems } = problemLog();
   await using test = await testWorkflow(job, { logger });
   await test.start(job, { id: 'a', input: null });
 
-  expect(await test.result(job, 'a')).toEqual([field === 'text' ? undefined : ['hello'], false]);
+  expect(await test.result(job, 'a')).toEqual([field === 'text' ? undefined : ['hello'], ['parts']]);
   expect(/read a getter.*step "ask".*field: 'text'/s.test(problems())).toBe(field === 'text');
 });
 
