@@ -1,0 +1,151 @@
+// A worker of release 1.1.0 leaves a run in journal format 5 as it is, and an upgraded worker then finishes the run.
+import * as core from 'pulsework';
+import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import { FakeClock } from 'pulsework/testing';
+import * as workflow from 'pulsework/workflow';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { hasCommit, releasedPackage, type Package } from '../../support/workflow/released-package.js';
+
+const { minutes, seconds } = core;
+const current = { ...core, ...workflow };
+const KEY = { name: 'job', id: 'a' };
+let released: Promise<Package> | undefined;
+
+interface Case {
+  /** Brings the run to format 5 within a minute. */
+  readonly run: (flow: workflow.FullFlow, isOld: boolean) => Promise<unknown>;
+  readonly options?: Pick<workflow.WorkflowOptions, 'patches'>;
+  readonly cancellations?: number;
+}
+
+const CASES: Record<string, Case> = {
+  'a cleanup step': {
+    run: (flow, isOld) => flow.step('clean up', () => 1, isOld ? {} : { onCancel: 'finish' }),
+  },
+  'a race loser that is awaited again': {
+    async run(flow) {
+      const wait = flow.sleep('long', seconds(20));
+      await flow.race({ wait, reminder: flow.sleep('short', seconds(1)) });
+      await wait;
+    },
+  },
+  'a second cancellation': {
+    cancellations: 2,
+    async run(flow) {
+      for (const name of ['first', 'second']) await flow.signal(name).catch(() => undefined);
+    },
+  },
+  'a declared patch': {
+    options: { patches: { current: ['check'] } },
+    async run(flow, isOld) {
+      if (!isOld && flow.patched('check')) await flow.step('check', () => 1);
+    },
+  },
+};
+
+async function startInFormat5({ run, options, cancellations = 0 }: Case) {
+  const old = await (released ??= releasedPackage('e8249abd'));
+  const clock = new FakeClock();
+  const broker = new EmbeddedBroker({ clock });
+  const store = workflow.memoryWorkflowStore();
+  await store.open();
+  const steps: unknown[] = [];
+  const runtimes: core.Runtime[] = [];
+  const stop = async () =>
+    void (await Promise.all([...runtimes.splice(0).map((each) => each.drain()), clock.advanceBy(1_000)]));
+  onTestFinished(stop);
+  const addWorker = async (release: typeof current) => {
+    const logger = core.consoleLogger({ level: 'silent' });
+    const runtime = await release.Runtime.start({ transport: embedded({ broker }), clock, handlers: [], logger });
+    runtimes.push(runtime);
+    const isOld = release === old;
+    const job = release.defineWorkflow({
+      name: 'job',
+      version: 1,
+      input: z.null(),
+      ...(isOld ? {} : options),
+      async run(flow: workflow.FullFlow) {
+        await flow.step('charge', () => steps.push('charge'));
+        await run(flow, isOld);
+        await flow.sleep('pack', minutes(2));
+        const address = await flow.signal('address');
+        await flow.step('ship', () => steps.push(`ship ${String(address)}`));
+      },
+    });
+    return release.Workflows.start({ runtime, store, definitions: [job] });
+  };
+  const workflows = await addWorker(current);
+  await workflows.start('job', { id: 'a', input: null });
+  for (let n = 0; n < cancellations; n++) await clock.advanceBy(seconds(1)).then(() => workflows.cancel('job', 'a'));
+  await clock.advanceBy(minutes(1));
+  const read = async () => (await store.read(KEY))!;
+  expect((await read()).journal).toContainEqual(expect.objectContaining({ format: 5 }));
+  return { old, clock, steps, stop, addWorker, read };
+}
+
+describe.skipIf(!hasCommit('e8249abd')).each(Object.entries(CASES))('a run with %s', (_, story) => {
+  it('keeps its journal, timer and signal through a rollback', async () => {
+    const { old, clock, steps, stop, addWorker, read } = await startInFormat5(story);
+    await stop();
+    const { journal } = await read();
+    await (await addWorker(old)).signal('job', 'a', 'address', 'home');
+    await clock.advanceBy(minutes(10));
+    expect(await read()).toMatchObject({ record: { status: 'blocked' }, journal });
+    expect(steps).toEqual(['charge']);
+    await stop();
+    await addWorker(current);
+    await clock.advanceBy(minutes(1));
+
+    expect([(await read()).record.status, steps]).toEqual(['completed', ['charge', 'ship home']]);
+  });
+
+  it('ends once while workers of both releases run', async () => {
+    const { old, clock, steps, stop, addWorker, read } = await startInFormat5(story);
+    await stop();
+    const oldWorkflows = await addWorker(old);
+    await addWorker(current);
+    await oldWorkflows.signal('job', 'a', 'address', 'home');
+    await clock.advanceBy(minutes(5));
+
+    expect([(await read()).record.status, steps]).toEqual(['completed', ['charge', 'ship home']]);
+  });
+
+  it('keeps a cancellation that arrives during a rollback', async () => {
+    const { old, clock, steps, stop, addWorker, read } = await startInFormat5(story);
+    await stop();
+    await (await addWorker(old)).cancel('job', 'a');
+    await clock.advanceBy(minutes(5));
+    await stop();
+    await addWorker(current);
+    await clock.advanceBy(minutes(1));
+
+    expect([(await read()).record.status, steps]).toEqual(['cancelled', ['charge']]);
+  });
+
+  it('ends once after release 1.1.0 has terminated and retried it', async () => {
+    const { old, clock, steps, stop, addWorker, read } = await startInFormat5(story);
+    await stop();
+    const oldWorkflows = await addWorker(old);
+    await oldWorkflows.terminate('job', 'a');
+    await clock.advanceBy(minutes(1));
+    expect((await read()).record.status).toBe('terminated');
+    await oldWorkflows.retry('job', 'a');
+    for (const name of ['first', 'second', 'address']) await oldWorkflows.signal('job', 'a', name, 'home');
+    await clock.advanceBy(minutes(5));
+    await stop();
+    const workflows = await addWorker(current);
+    await clock.advanceBy(minutes(5));
+    // The retry of release 1.1.0 ignores the format, so the old code has begun the path without the patch.
+    if (story.options?.patches !== undefined) {
+      expect([(await read()).record.status, steps]).toEqual(['blocked', ['charge']]);
+      await workflows.terminate('job', 'a');
+      await clock.advanceBy(minutes(1));
+      await workflows.retry('job', 'a');
+      await workflows.signal('job', 'a', 'address', 'home');
+      await clock.advanceBy(minutes(5));
+    }
+
+    expect([(await read()).record.status, steps]).toEqual(['completed', ['charge', 'ship home']]);
+  });
+});
