@@ -51,11 +51,11 @@ export class BatchCaller {
       member.state = 'called';
       run.begin(shared);
     }
-    void this.#run(callers, call).then(ended.resolve);
+    void this.#run(callers, call, shared).then(ended.resolve);
     return call;
   }
 
-  async #run(callers: readonly Caller[], call: BatchCall): Promise<void> {
+  async #run(callers: readonly Caller[], call: BatchCall, shared: BatchRun): Promise<void> {
     const { plan, invoker, logger } = this.#services;
     try {
       const argument = callers.map(({ delivery }) => delivery);
@@ -63,6 +63,7 @@ export class BatchCaller {
       const outcomes = outcomesOfBatch(result, callers.length, plan.name, logger);
       if (Array.isArray(result) && result.length <= callers.length && isReordered(callers, argument))
         this.#repeatDoubtful(callers, argument, result, call);
+      shared.mayHaveSummary = outcomes.some(hasOutput) && outcomes.some((one) => isHandled(one) && !hasOutput(one));
       for (const [i, { member, resolve }] of callers.entries()) {
         const outcome = outcomes[i];
         if (outcome === undefined || call.toRepeat.has(member)) continue;

@@ -39,6 +39,8 @@ export interface BatchMember {
   request: CallRequest | undefined;
   /** Resolves when its latest run has a result. */
   running: Promise<void>;
+  /** Resolves when its deferred idempotency record is stored or given up. */
+  recording: Promise<void> | undefined;
   result: RunResult;
   /** Whether the handler returned outgoing messages for it. A plugin or a timeout can still replace that outcome. */
   hasReturnedOutput: boolean;

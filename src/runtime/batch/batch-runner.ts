@@ -131,6 +131,7 @@ export class BatchRunner {
       attempt: undefined,
       request: undefined,
       running: NOT_RUNNING,
+      recording: undefined,
       result: 'postponed',
       hasReturnedOutput: false,
     };

@@ -36,6 +36,7 @@ export class BatchSender {
   /** The members of the current call that are not settled yet, in order. */
   #outputs: readonly Output[] = [];
   #retryWait: AbortController | undefined;
+  #isRejected = false;
   #isClosed = false;
 
   constructor(services: BatchServices, exits: MemberExits, onHeld: () => void) {
@@ -44,9 +45,10 @@ export class BatchSender {
     this.#onHeld = onHeld;
   }
 
-  /** Every member leaves through one of the exits. Never rejects. */
-  async send(members: readonly BatchMember[]): Promise<void> {
+  /** Every member leaves through one of the exits. Never rejects. @returns whether an output was rejected. */
+  async send(members: readonly BatchMember[]): Promise<boolean> {
     const { settler } = this.#services;
+    this.#isRejected = false;
     this.#outputs = members.map((member) => ({
       member,
       record: member.record,
@@ -61,6 +63,7 @@ export class BatchSender {
       for (const { member, record } of this.#take())
         this.#exits.finish(member, settler.retryAfterInternalError(record, error));
     }
+    return this.#isRejected;
   }
 
   /** Call after a disconnect, and when a shutdown stops receiving. */
@@ -176,6 +179,7 @@ export class BatchSender {
       this.#outputs.every(({ pendingSettlement }) => outgoingPublisher.isOutage(pendingSettlement, failure))
     )
       return { call: 'publishing', failure };
+    this.#isRejected = !isTooSlow;
     const outputs = this.#take();
     const [only] = outputs;
     if (only === undefined || outputs.length > 1) this.#exits.repeatInHalves(outputs.map(({ member }) => member));

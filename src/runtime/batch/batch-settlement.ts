@@ -6,6 +6,7 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 import { type Disposition, POSTPONED_DISPOSITION } from '../state/disposition.js';
 import { type BatchMember, type BatchServices, hasOutput, isHandled, putOff } from './batch-member.js';
 import { BatchSender } from './batch-sender.js';
+import { awaitOutputBeforeRecording } from './deferred-records.js';
 
 /** A settlement that may still wait for the broker. */
 type Settling = Disposition | SentAcknowledgement | Promise<Disposition>;
@@ -43,6 +44,15 @@ export class BatchSettlement {
       member.state = 'settling';
     }
     const waitsForOutput = members.some(({ result, hasReturnedOutput }) => hasReturnedOutput || hasOutput(result));
+    const endRecords = plan.idempotent && awaitOutputBeforeRecording(members);
+    if (!waitsForOutput) endRecords?.(false);
+    const isRejected = await this.#settleMembers(members, waitsForOutput);
+    endRecords?.(isRejected);
+  }
+
+  /** @returns whether an output was rejected. */
+  async #settleMembers(members: readonly BatchMember[], waitsForOutput: boolean): Promise<boolean> {
+    const { plan } = this.#services;
     const byKey = new Map<string | undefined, BatchMember[]>();
     for (const member of members) {
       const key = plan.ordering === 'none' ? undefined : member.queue;
@@ -52,11 +62,12 @@ export class BatchSettlement {
       [...byKey].map(([key, queue]) => this.#settleInOrder(queue, key !== undefined, waitsForOutput)),
     );
     const handled = waiting.flat().sort((a, b) => a.index - b.index);
-    if (handled.length === 0) return;
+    if (handled.length === 0) return false;
     const sending = new Set(handled);
     const hasLostOutput = members.some((member) => member.hasReturnedOutput && !sending.has(member));
-    if (hasLostOutput && handled.some(({ result }) => !hasOutput(result))) this.repeatInHalves(handled);
-    else await this.sender.send(handled);
+    if (!hasLostOutput || handled.every(({ result }) => hasOutput(result))) return this.sender.send(handled);
+    this.repeatInHalves(handled);
+    return false;
   }
 
   /** Returns the members to the scheduler, to run in smaller batches without using an attempt. */
@@ -138,6 +149,7 @@ export class BatchSettlement {
     // Without `ordering`, later messages may overtake a message that has failed.
     if (plan.ordering === 'none' ? disposition.kind === 'awaiting-redelivery' : disposition.kind !== 'settled')
       this.#stopQueueAt(member);
+    if (member.recording !== undefined) await member.recording;
     const recorded = member.attempt?.recordAttemptEnd?.(disposition);
     if (recorded !== undefined) await recorded;
     loop.complete(member.record, disposition);
@@ -147,6 +159,7 @@ export class BatchSettlement {
     const { plan, telemetry, loop } = this.#services;
     const { record, queue } = member;
     await member.running;
+    if (member.recording !== undefined) await member.recording;
     telemetry.dropped(record.observer);
     await member.attempt?.recordAttemptEnd?.(POSTPONED_DISPOSITION);
     if (plan.ordering === 'none' && queue !== undefined) this.#returning.push(record);

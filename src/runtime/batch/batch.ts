@@ -67,6 +67,9 @@ export class Batch {
     this.#partialCallAlarm.close();
     this.#giveWayAlarm.close();
     this.#giveWay();
+    // A deferred record must stop renewing its claim and retrying its store.
+    for (const { recording, request } of this.#members)
+      if (recording !== undefined) request?.run.postpone('the worker is stopping');
     this.#endWait?.();
   }
 

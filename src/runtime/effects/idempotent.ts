@@ -93,6 +93,9 @@ export interface IdempotentRunContext extends IdempotencyContext {
     readonly signal: AbortSignal;
     readonly interruption: Error | undefined;
     limit(counts: boolean): void;
+    /** Whether an output of the run's batch may stand for the runs without one. */
+    readonly mayHaveSummary?: boolean;
+    deferRecord?(endClaim: (isRecorded: boolean) => Promise<void>): void;
   };
   /** Applies the handler's error rules. Returns undefined if none matches. */
   readonly ruled: (error: Error) => Outcome | undefined;
@@ -240,6 +243,7 @@ export class Idempotency<P = unknown> {
     if (answer.kind === 'recorded') reportSuppressed(delivery);
     if (answer.kind !== 'claimed') return outcomeForDuplicate(answer);
     context.run.limit(true);
+    let isDeferred = false;
     try {
       // The run may have been interrupted while claiming the key.
       context.run.signal.throwIfAborted();
@@ -249,12 +253,13 @@ export class Idempotency<P = unknown> {
         await claim.release();
         return outcome;
       }
-      return await recordOutcome(claim, outcome, context);
+      isDeferred = deferRecordUntilSummary(claim, outcome, context);
+      return isDeferred ? outcome : await recordOutcome(claim, outcome, context);
     } catch (error) {
       await claim.release();
       throw error;
     } finally {
-      claim.stopRenewing();
+      if (!isDeferred) claim.stopRenewing();
     }
   }
 }
@@ -279,6 +284,22 @@ function outcomeForDuplicate(answer: Exclude<ClaimAnswer, { readonly kind: 'clai
   return defer(Math.max(1, answer.remainingMs), 'another run has claimed its idempotency key');
 }
 
+/** @returns false if the outcome does not depend on the output of another run. */
+function deferRecordUntilSummary(
+  claim: IdempotencyKeyLease,
+  outcome: FinalOutcome,
+  { run, redact }: IdempotentRunContext,
+): boolean {
+  const hasNoOutput = outcome.kind === 'skip' || (outcome.kind === 'success' && outcome.messages.length === 0);
+  if (!hasNoOutput || run.mayHaveSummary !== true) return false;
+  const recorded = toRecordedOutcome(outcome, [], redact);
+  run.deferRecord?.(async (isRecorded) => {
+    if (isRecorded) await claim.record(recorded).catch(() => claim.release());
+    else await claim.release();
+  });
+  return true;
+}
+
 /** Records and returns the outcome. If the claim was lost, the new owner's result applies. */
 async function recordOutcome(
   claim: IdempotencyKeyLease,
@@ -291,7 +312,8 @@ async function recordOutcome(
   } catch (error) {
     if (!isPermanentError(error)) throw error;
     await claim.release();
-    return publishRejectedOutcome(toError(error));
+    // Another input may have made a summary invalid. The batch splits when it cannot encode the output either.
+    return run.mayHaveSummary === true ? outcome : publishRejectedOutcome(toError(error));
   }
   const recorded = toRecordedOutcome(outcome, messages, redact);
   const done = outcome.kind === 'success' ? success(...messages) : outcome;

@@ -17,6 +17,8 @@ export interface BatchRun {
   readonly size: number;
   /** A batch handler may use the signal of any one delivery for the whole call. */
   hasReadSignal?: boolean;
+  /** Whether only some of the handled deliveries have an output, which may then stand for the others. */
+  mayHaveSummary?: boolean;
   /** Abandons the run and frees its slot. Returns false if its batch was already abandoned. */
   abandon(): boolean;
 }
@@ -30,6 +32,9 @@ export interface CallRequest {
   readonly reject: (error: unknown) => void;
 }
 
+/** Records the outcome of an idempotent run, or releases its key. Never rejects. */
+export type EndClaim = (isRecorded: boolean) => Promise<void>;
+
 export type RequestCall = (request: CallRequest) => void;
 
 export class HandlerRun {
@@ -39,6 +44,7 @@ export class HandlerRun {
   #interruptReason: Error | undefined;
   #phase: 'reading' | 'collecting' | 'running' | 'ended' = 'reading';
   #batch: BatchRun | undefined;
+  #deferredRecord: EndClaim | undefined;
   #isTimeoutActive = true;
   #hasReadSignal = false;
   #onTimeoutChange: ((isTimeoutActive: boolean) => void) | undefined;
@@ -78,6 +84,22 @@ export class HandlerRun {
   /** Number of deliveries in its latest handler call. */
   get batchSize(): number {
     return this.#batch?.size ?? 1;
+  }
+
+  /** See `BatchRun`. An interrupted run may already have left its batch. */
+  get mayHaveSummary(): boolean {
+    return this.#batch?.mayHaveSummary === true && this.#interruptReason === undefined;
+  }
+
+  /** Leaves the end of the run's idempotency claim to its batch. */
+  deferRecord(endClaim: EndClaim): void {
+    this.#deferredRecord = endClaim;
+  }
+
+  takeDeferredRecord(): EndClaim | undefined {
+    const endClaim = this.#deferredRecord;
+    this.#deferredRecord = undefined;
+    return endClaim;
   }
 
   /** Whether the timeouts apply. They do not while the run waits for its batch, a rate limit or a store. */

@@ -2,7 +2,16 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
-import { TransportError, defineHandler, minutes, success, topic, type Plugin } from '../../../src/index.js';
+import {
+  TransportError,
+  defineHandler,
+  idempotent,
+  memoryIdempotencyStore,
+  minutes,
+  success,
+  topic,
+  type Plugin,
+} from '../../../src/index.js';
 import { beforeEachSend } from '../../support/fakes/before-each-send.js';
 import { BatchWorld, type Orders } from '../../support/fixtures/batch-world.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
@@ -61,6 +70,40 @@ it.each([
 
   expect((await output()).join('+').split('+').toSorted()).toEqual(['a', 'b']);
   expect(await world.deadLetterPayloads()).toEqual(['bad']);
+});
+
+const once = () =>
+  idempotent<string>({ key: ({ payload }) => payload, store: memoryIdempotencyStore(), ttlMs: minutes(60) }) as never;
+
+it.each([
+  ['is invalid', 'bad', {}],
+  ['is invalid, in a transaction', 'bad', { transactional: true }],
+  ['is invalid, with two slots', 'bad', { concurrency: 2 }],
+  ['is rejected by the broker', 'huge', {}],
+])('an idempotent summary that %s loses no input', async (_, culprit, options) => {
+  const error = new TransportError('MESSAGE_TOO_LARGE', 'too large', { retriable: false });
+  const transport = beforeEachSend(embedded({ broker: world.broker }), (name, value) =>
+    name.endsWith('/out') && String(value).includes('huge') ? Promise.reject(error) : undefined,
+  );
+  await world.startBatches(summarise, { ...options, idempotent: once(), runtime: { transport } });
+  await world.publishAll(`a b ${culprit}`);
+
+  expect((await output()).join('+').split('+').toSorted()).toEqual(['a', 'b']);
+  expect(await world.deadLetterPayloads()).toEqual([culprit]);
+});
+
+it('an idempotent summary is not repeated after a restart during an outage, or for duplicates', async () => {
+  const options = { idempotent: once() };
+  const old = await world.startBatches(summarise, { ...options, runtime: failingWhen((value) => value === 'a+b+c') });
+  await world.publishAll('a b c d e f');
+  await world.clock.advanceBy(minutes(1));
+  await world.drain(old);
+  await world.startBatches(summarise, options);
+  await world.clock.advanceBy(minutes(1));
+  await world.publishAll('b c e f');
+
+  expect((await output()).toSorted()).toEqual(['a+b+c', 'd+e+f']);
+  expect(world.batches).toEqual(['a#1 b#1 c#1', 'd#1 e#1 f#1']);
 });
 
 it('the output resumes from its first failure, without another call', async () => {
