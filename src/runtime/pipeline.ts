@@ -321,6 +321,7 @@ function createInvoker(
     clock,
     logger,
     isCurrentDeliveryEnabled: currentDelivery,
+    compactedCursor: state.compactedCursor,
     timeouts:
       timeoutMs === undefined
         ? undefined

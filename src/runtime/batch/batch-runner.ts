@@ -2,6 +2,7 @@
 import { Alarm } from '../../core/base/timers.js';
 import { handledMessageIds } from '../base/forwarded-ids.js';
 import { BatchQueue } from '../schedule/batch-queue.js';
+import { sortByPosition } from '../schedule/position-order.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { POSTPONED_DISPOSITION } from '../state/disposition.js';
 import { BatchCaller } from './batch-caller.js';
@@ -91,7 +92,9 @@ export class BatchRunner {
 
   async #run(records: readonly DeliveryRecord[]): Promise<void> {
     const { plan, scheduler, loop } = this.#services;
-    const members = records.map((record, index) => this.#toMember(record, index));
+    // A retry joins the queue at its end, but must not follow a newer value of a compacted key.
+    const ordered = plan.spec.readCompacted === true && plan.ordering === 'none' ? sortByPosition(records) : records;
+    const members = ordered.map((record, index) => this.#toMember(record, index));
     const batch: Batch = new Batch(members, this.#services, this.#caller, () => {
       // A single slot keeps the output in input order, so it stays taken until that is stored.
       if (plan.concurrency > 1 && this.#batchesWithSlot.delete(batch)) loop.wake();

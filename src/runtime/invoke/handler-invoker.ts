@@ -5,7 +5,8 @@ import { toError } from '../../core/base/errors.js';
 import type { BatchHandlerFunction } from '../../core/handler/batch-handler.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { HandlerFunction } from '../../core/handler/handler-definition.js';
-import { defer, retry, undecodableOutcome, type Outcome } from '../../core/outcome/outcome.js';
+import { deliverAtMsOf } from '../../core/message/deliver-at.js';
+import { defer, retry, skip, undecodableOutcome, type Outcome } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { withCurrentDelivery } from '../../system/current-delivery.js';
@@ -15,6 +16,7 @@ import type { Idempotency, IdempotencyContext } from '../effects/idempotent.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { CompactedCursor } from '../receive/compacted-cursor.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { RunResult } from '../state/disposition.js';
 import type { AckTimeouts } from './ack-timeouts.js';
@@ -44,6 +46,8 @@ export interface HandlerInvokerOptions {
   readonly ackTimeouts: AckTimeouts | undefined;
   /** Undefined if a timeout limits the runs, or for an internal handler. */
   readonly stuckSlotDetector: StuckSlotDetector | undefined;
+  /** Undefined without `readCompacted`. */
+  readonly compactedCursor: CompactedCursor | undefined;
   /** Whether `currentDelivery()` works inside handlers. */
   readonly isCurrentDeliveryEnabled: boolean;
   readonly clock: Clock;
@@ -64,7 +68,7 @@ export class HandlerInvoker {
   #lastRunStartedMs: number | undefined;
 
   constructor(options: HandlerInvokerOptions) {
-    const { plan, plugins, telemetry, timeouts, ackTimeouts } = options;
+    const { plan, plugins, telemetry, timeouts, ackTimeouts, compactedCursor } = options;
     const guard = plan.idempotent ?? plan.effects;
     this.#options = options;
     this.outcomeRules = new OutcomeRules(plan);
@@ -83,6 +87,7 @@ export class HandlerInvoker {
     let step: InvocationStage = this.#withOutcomeRules(call);
     if (timeouts !== undefined) step = withTimeout(step, timeouts);
     if (ackTimeouts !== undefined) step = withTimeout(step, ackTimeouts);
+    if (compactedCursor !== undefined && plan.ordering === 'none') step = withoutOvertakenValues(step, compactedCursor);
     if (plan.batch !== undefined) step = withBatchTiming(withBatchSplitOnTimeout(step, plan.policy), options);
 
     this.invoke = (record, requestCall) => {
@@ -218,6 +223,21 @@ function withTimeout(step: InvocationStage, timeouts: RunTimeouts | AckTimeouts)
   return (record, run) => {
     const result = step(record, run);
     return isPromise(result) ? timeouts.applyTimeout(record, run, result) : result;
+  };
+}
+
+/** A retry must not undo a newer value. Compaction may remove the older one at any time, so it is skipped here too. */
+function withoutOvertakenValues(step: InvocationStage, cursor: CompactedCursor): InvocationStage {
+  return (record, run) => {
+    const { message } = record;
+    // A delayed message is meant to run after later ones.
+    if (cursor.isOvertaken(message) && deliverAtMsOf(message) <= 0) return skip('a newer value of its key was applied');
+    const ended = (result: RunResult): RunResult => {
+      if (typeof result !== 'string' && result.kind === 'success') cursor.onHandled(message);
+      return result;
+    };
+    const result = step(record, run);
+    return isPromise(result) ? result.then(ended) : ended(result);
   };
 }
 

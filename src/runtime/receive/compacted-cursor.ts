@@ -12,6 +12,8 @@ import type { DeliveryRecord } from '../state/delivery-record.js';
 interface TopicProgress {
   /** For each unsettled message, oldest first, the message that arrived before it. */
   readonly predecessorByUnsettledId: Map<string, MessageId | undefined>;
+  /** For each key, its newest handled message that the cursor has not passed. */
+  readonly handledByKey: Map<string, MessageId>;
   newest: MessageId;
   confirmed: MessageId | undefined;
 }
@@ -35,7 +37,12 @@ export class CompactedCursor implements Pick<Subscription, 'acknowledge'> {
     } else if (progress === undefined || progress.predecessorByUnsettledId.size === 0) {
       // The first message, or a replay from an earlier position.
       const predecessorByUnsettledId = new Map([[formatMessageId(id), undefined]]);
-      this.#progressByTopic.set(id.topic, { predecessorByUnsettledId, newest: id, confirmed: undefined });
+      this.#progressByTopic.set(id.topic, {
+        predecessorByUnsettledId,
+        handledByKey: new Map(),
+        newest: id,
+        confirmed: undefined,
+      });
     }
   }
 
@@ -65,6 +72,22 @@ export class CompactedCursor implements Pick<Subscription, 'acknowledge'> {
     );
   }
 
+  /** Call when a handler without `ordering` has applied the message. */
+  onHandled(message: ReceivedMessage): void {
+    const key = effectiveOrderingKey(message);
+    if (key === undefined || !this.waitsFor(message.id) || this.isOvertaken(message)) return;
+    const handledByKey = this.#progressByTopic.get(message.id.topic)?.handledByKey;
+    handledByKey?.delete(key);
+    handledByKey?.set(key, message.id);
+  }
+
+  /** Whether a newer value of the key was applied while the message waited. */
+  isOvertaken(message: ReceivedMessage): boolean {
+    const key = effectiveOrderingKey(message);
+    const handled = key === undefined ? undefined : this.#progressByTopic.get(message.id.topic)?.handledByKey.get(key);
+    return handled !== undefined && compareMessageIds(message.id, handled) < 0;
+  }
+
   /** @param survivors with `ordering: 'key'`, the topic's deliveries that are still in progress. */
   connectionLost(topic: string, survivors: readonly DeliveryRecord[] = []): void {
     this.#progressByTopic.delete(topic);
@@ -92,6 +115,10 @@ export class CompactedCursor implements Pick<Subscription, 'acknowledge'> {
     for (const id of settled) unsettled.delete(formatMessageId(id));
     const [target] = unsettled.size === 0 ? [newest] : unsettled.values();
     if (target === undefined || target === progress.confirmed) return;
+    for (const [key, id] of progress.handledByKey) {
+      if (compareMessageIds(id, target) > 0) break;
+      progress.handledByKey.delete(key);
+    }
     await this.#subscription.acknowledgeCumulative(target);
     progress.confirmed = target;
   }

@@ -15,3 +15,9 @@ export function insertByPosition(queue: DeliveryRecord[], record: DeliveryRecord
   if (at === queue.length) queue.push(record);
   else queue.splice(at, 0, record);
 }
+
+export function sortByPosition(records: readonly DeliveryRecord[]): DeliveryRecord[] {
+  const sorted: DeliveryRecord[] = [];
+  for (const record of records) insertByPosition(sorted, record);
+  return sorted;
+}

@@ -195,3 +195,51 @@ it.for([
 
   expect(applied).toEqual(expected);
 });
+
+it.for([
+  ['one at a time', undefined, 0],
+  ['in one batch', { maxWaitMs: 100 }, 0],
+  ['in a batch that the retry joins', { maxWaitMs: 800 }, 1_500],
+] as const)('a retried old value is not applied last: %s', async ([, batch, newAfterMs]) => {
+  const apply = ({ payload, attempt }: Delivery) => {
+    if (payload === 'old' && attempt === 1) return retryAfter(seconds(1));
+    applied.push(payload);
+    return success();
+  };
+  const common = {
+    name: 'h',
+    source: 'in',
+    subscription: 's',
+    type: 'exclusive',
+    consumer: { readCompacted: true },
+  } as const;
+  const handler =
+    batch === undefined
+      ? defineHandler({ ...common, handle: apply })
+      : defineHandler({ ...common, batch, handle: (deliveries) => deliveries.map(apply) });
+  await world.start({ handlers: [handler] });
+  await world.publish('in', 'old', { key: 'k' });
+  if (newAfterMs > 0) await world.clock.advanceBy(newAfterMs);
+  for (const value of ['new', 'newest', 'other'])
+    await world.publish('in', value, { key: value === 'other' ? 'o' : 'k' });
+  await world.clock.advanceBy(minutes(1));
+
+  expect(applied).toEqual([...(newAfterMs > 0 ? ['old'] : []), 'new', 'newest', 'other']);
+  expect(world.backlog('in', 's')).toBe(0);
+});
+
+it('an old value is retried if no newer value of its key has succeeded', async () => {
+  const handle = ({ payload, attempt }: Delivery) => {
+    if (payload !== 'other' && attempt === 1) return retryAfter(seconds(1));
+    applied.push(payload);
+    return success();
+  };
+  const consumer = { readCompacted: true };
+  await world.start({
+    handlers: [defineHandler({ name: 'h', source: 'in', subscription: 's', type: 'exclusive', consumer, handle })],
+  });
+  for (const value of ['old', 'new', 'other']) await world.publish('in', value, { key: value === 'other' ? 'o' : 'k' });
+  await world.clock.advanceBy(minutes(1));
+
+  expect(applied).toEqual(['other', 'old', 'new']);
+});
