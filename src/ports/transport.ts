@@ -187,7 +187,7 @@ export interface Subscription {
   acknowledgeCumulative(id: MessageId, options?: InTransaction): Promise<void>;
   /**
    * The entry of a topic or partition up to which everything is acknowledged, if the broker says. Without this method,
-   * transactional handlers always acknowledge individually.
+   * a crash can change the order of a transactional handler's partition.
    */
   markDeletePosition?(topic: string): Promise<Pick<MessageId, 'ledgerId' | 'entryId'> | undefined>;
   /**

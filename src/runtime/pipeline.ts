@@ -23,6 +23,8 @@ import type { ResolvedRuntimeOptions } from './plan/runtime-options.js';
 import type { Publishers } from './publish/publishers.js';
 import { CompactedCursor } from './receive/compacted-cursor.js';
 import { JoinedSubscription } from './receive/joined-subscription.js';
+import { TakeoverGate } from './receive/takeover-gate.js';
+import { isScalableTopic } from '../core/message/topic-name.js';
 import { Receiver } from './receive/receiver.js';
 import { DeliveryPause } from './schedule/delivery-pause.js';
 import type { DependencyOutages } from './schedule/dependency-outages.js';
@@ -85,6 +87,8 @@ interface PipelineSharedState {
   readonly orderedNegativeAcks: OrderedNegativeAcks | undefined;
   /** Undefined without `readCompacted`. */
   readonly compactedCursor: CompactedCursor | undefined;
+  /** Undefined unless a transactional handler has `ordering: partition`. */
+  readonly takeoverGate: TakeoverGate | undefined;
   /** Undefined without `ordering`, or if the transport cannot confirm its connections. */
   readonly freezeGuard: FreezeGuard | undefined;
   readonly slots: ConcurrencySlots;
@@ -109,7 +113,7 @@ export function createPipeline(
   const { telemetry, publishers, onFatal } = context;
   const { attemptStore: store } = context.options;
   if (subscription instanceof JoinedSubscription) subscription.onReceiveFailed = (error) => stalls.receiveFailed(error);
-  const source = withWriterSchemas(subscription, plan, publishers.registry);
+  const source = withWriterSchemas(state.takeoverGate ?? subscription, plan, publishers.registry);
   const receiver = new Receiver({
     plan,
     source,
@@ -260,6 +264,18 @@ function createSharedState(
     registry,
     orderedNegativeAcks,
     compactedCursor: isCompacted ? new CompactedCursor(subscription) : undefined,
+    takeoverGate:
+      plan.transactional !== undefined && plan.ordering === 'partition' && !plan.spec.topics.some(isScalableTopic)
+        ? new TakeoverGate({
+            handler: plan.name,
+            transactionTimeoutMs: plan.transactional.timeoutMs,
+            subscription,
+            connections,
+            calls,
+            clock,
+            logger,
+          })
+        : undefined,
     freezeGuard,
     pauses,
     outage,
@@ -381,7 +397,6 @@ function createSettler(state: PipelineSharedState, context: RunnerContext, { lim
         plan,
         transactional: plan.transactional,
         connections: state.connections,
-        hasCumulativeAcks: transport.capabilities.has('cumulative-ack'),
         logger,
         runner: new TransactionRunner(transport, calls),
         subscription,

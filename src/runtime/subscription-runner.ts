@@ -143,10 +143,10 @@ export class SubscriptionRunner {
 
   async #closePipeline(): Promise<void> {
     const { scheduler, stalls, invoker, settler, deliveryPause, registry, orderedNegativeAcks } = this.#pipeline;
-    const { outage, freezeGuard, limiter } = this.#pipeline;
+    const { outage, freezeGuard, takeoverGate, limiter } = this.#pipeline;
     for (const part of [scheduler, stalls, invoker, settler, deliveryPause, registry, orderedNegativeAcks])
       part?.close();
-    for (const part of [outage, freezeGuard, limiter, this.#pipeline.loop.batches]) part?.close();
+    for (const part of [outage, freezeGuard, takeoverGate, limiter, this.#pipeline.loop.batches]) part?.close();
     const { calls, subscription, logger } = this.#pipeline;
     const closing = `closing subscription ${this.plan.spec.subscription}`;
     await calls.run(closing, () => subscription.close()).finally(() => logger.close());

@@ -30,7 +30,7 @@ export function checkOrdering(
   checkOrderedNegativeAck(options, transport, check);
 }
 
-/** Only a cumulative acknowledgement keeps order through a crash, and it cannot cover a single key. */
+/** The next worker can see that the start of a partition is withheld, but not that the start of a key is. */
 export function warnAboutTransactionalKeyOrder(plan: HandlerPlan, logger: Logger): void {
   if (plan.transactional === undefined || plan.definition.options.ordering !== 'key') return;
   const alternative = plan.spec.type === 'key-shared' ? '' : ', or "ordering: partition"';

@@ -28,7 +28,6 @@ import {
 import { withProducerBatching } from './group-batching.js';
 import { TransactionBatcher, type TransactionGroupMember } from './transaction-batcher.js';
 import type { Logger } from '../../ports/logger.js';
-import { PrefixAcknowledger } from './prefix-acknowledger.js';
 import type { TopicConnections } from '../state/topic-connections.js';
 
 /** The result of one try. `call` names the call that failed. */
@@ -53,8 +52,6 @@ const ACK_CALL_DESCRIPTION = 'acknowledging';
 /** A failed publish names its message, so a group is only halved. Other failures need a search for the culprit. */
 const SUBGROUPS_AFTER_PUBLISH_FAILURE = 2;
 const SUBGROUPS_AFTER_ACK_FAILURE = 8;
-/** The broker redelivers a message that a crashed worker has acknowledged cumulatively, but rejects it until the timeout. */
-const CONFLICT_RETRY_DELAY_MS = 1_000;
 /** A handler has a backlog if this many inputs in a row are older than `BACKLOG_AGE_MS`. */
 const BACKLOG_INPUT_COUNT = 200;
 const BACKLOG_AGE_MS = 5_000;
@@ -64,11 +61,9 @@ export interface TransactionalSettlementOptions {
   readonly transactional: ResolvedTransactionalOptions;
   readonly runner: TransactionRunner;
   readonly subscription: Subscription;
-  readonly registry: Pick<DeliveryRegistry, 'requestRedelivery' | 'wasJustAcknowledged'>;
+  readonly registry: Pick<DeliveryRegistry, 'requestRedelivery'>;
   readonly logger: Logger;
   readonly connections: TopicConnections;
-  /** Whether the transport can acknowledge cumulatively. */
-  readonly hasCumulativeAcks: boolean;
   readonly orderedNegativeAcks: Pick<OrderedNegativeAcks, 'acknowledging'> | undefined;
   readonly outgoingPublisher: Pick<OutgoingMessagePublisher, 'publishIn'>;
   readonly calls: TimedCalls;
@@ -101,15 +96,11 @@ export class TransactionalSettlement {
   readonly #isScalable: boolean;
   /** Undefined if each input or batch has its own transaction. */
   readonly #groups: TransactionBatcher<TransactionMember> | undefined;
-  /** Undefined without `ordering: partition`. */
-  readonly #prefixes: PrefixAcknowledger | undefined;
   #oldInputCount = 0;
 
   constructor(options: TransactionalSettlementOptions) {
     this.#options = options;
     this.#isScalable = options.plan.spec.topics.some(isScalableTopic);
-    const keepsPartitionOrder = options.plan.ordering === 'partition' && !this.#isScalable && options.hasCumulativeAcks;
-    this.#prefixes = keepsPartitionOrder ? new PrefixAcknowledger(options) : undefined;
     this.#groups =
       options.transactional.group && options.plan.batch === undefined
         ? new TransactionBatcher<TransactionMember>(options.plan.concurrency, (first, take) =>
@@ -275,10 +266,8 @@ export class TransactionalSettlement {
     const observers = members.map(({ pendingSettlement }) => telemetry.startAcknowledge(pendingSettlement.observer));
     for (const id of ids) orderedNegativeAcks?.acknowledging(id);
     try {
-      await calls.run(
-        ACK_CALL_DESCRIPTION,
-        () => this.#prefixes?.acknowledge(copies, transaction) ?? subscription.acknowledge(ids, { transaction }),
-      );
+      this.#checkStillOwnsPartition(copies);
+      await calls.run(ACK_CALL_DESCRIPTION, () => subscription.acknowledge(ids, { transaction }));
       for (const observer of observers) telemetry.done(observer);
       return { members, ackedMessages: copies, failure: undefined };
     } catch (error) {
@@ -286,6 +275,16 @@ export class TransactionalSettlement {
       for (const observer of observers) telemetry.failed(observer, failure);
       return { members, ackedMessages: copies, failure };
     }
+  }
+
+  /** The next worker may be running these messages, and a conflict would hold its partition until a timeout. */
+  #checkStillOwnsPartition(messages: readonly ArrivedMessage[]): void {
+    const { plan, connections } = this.#options;
+    if (plan.ordering !== 'partition' || this.#isScalable) return;
+    if (!messages.every((message) => connections.isConnected(message)))
+      throw new TransportError('CONNECTION_LOST', 'the partition may have moved to another worker', {
+        retriable: true,
+      });
   }
 
   /** Commits, or aborts if an acknowledgement failed. The transaction stays in `pending` until it has ended. */
@@ -349,8 +348,7 @@ export class TransactionalSettlement {
     const isRedeliveredByBroker = isAborted && isHeldByTransaction && supportsIndividualRedelivery(plan.spec.type);
     const isConflict = isTransactionConflict(why.error);
     record.expectRedelivery(isRedelivered);
-    if (!isRedelivered && !isRedeliveredByBroker)
-      registry.requestRedelivery(record, isConflict && this.#prefixes !== undefined ? CONFLICT_RETRY_DELAY_MS : 0);
+    if (!isRedelivered && !isRedeliveredByBroker) registry.requestRedelivery(record);
     return { kind: 'awaiting-redelivery', isAborted: isAborted && !isConflict, ...why };
   }
 

@@ -288,14 +288,9 @@ export class DeliveryRegistry {
    * Requests redelivery on the current connection and keeps the record. A reconnect alone does not redeliver a message
    * that was pending in a transaction.
    */
-  requestRedelivery(record: DeliveryRecord, delayMs = 0): void {
+  requestRedelivery(record: DeliveryRecord): void {
     record.redeliveryScheduled();
-    this.#nackTracker.add(record.message.id, this.#clock.now() + delayMs);
-  }
-
-  /** Whether the whole entry was acknowledged a moment ago, on the current connection. */
-  wasJustAcknowledged(id: MessageId): boolean {
-    return this.#duplicateFilter.isDuplicate(id);
+    this.#nackTracker.add(record.message.id, this.#clock.now());
   }
 
   /** Schedules a nack for a message that arrived early. The redelivery is not an attempt (Y-22). */
