@@ -181,6 +181,7 @@ export class SubscriptionRunner {
     // A batch leaves slots free, so the replay would arrive while it runs.
     if (plan.ordering === 'none' && plan.concurrency === 1)
       compactedCursor?.replayAfter(registry.runningDeliveriesOf(topic));
+    this.#pipeline.takeoverGate?.connectionLost(topic);
     scheduler.connectionLost(topic);
     this.#pipeline.loop.batches?.connectionLost(topic);
   }

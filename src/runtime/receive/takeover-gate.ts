@@ -17,6 +17,8 @@ const REWIND_INTERVAL_MS = 1_000;
 const ABORT_MARGIN_MS = 5_000;
 /** Other partitions arrive through the same calls, so receiving is slowed down instead of stopped. */
 const PAUSE_AFTER_DROP_MS = 1;
+const OVERDUE_WARNING =
+  'an earlier message of the partition is unacknowledged but was not delivered; continuing without it';
 
 export interface TakeoverGateOptions {
   readonly handler: string;
@@ -28,10 +30,9 @@ export interface TakeoverGateOptions {
   readonly logger: Logger;
 }
 
-/** One partition on one connection. */
+/** One partition, from its first message until this worker loses it. */
 interface Takeover {
-  readonly connection: number;
-  /** By then, a transaction from before this connection has ended. A gap that remains has another cause. */
+  /** By then, a transaction from before the takeover has ended. A gap that remains has another cause. */
   readonly deadlineMs: number;
   readonly rewindAlarm: Alarm;
   lastDropped: ReceivedMessage | undefined;
@@ -55,7 +56,7 @@ export class TakeoverGate implements Pick<Subscription, 'receive'> {
       const message = await subscription.receive(signal);
       // The receiver drops the messages of a lost connection.
       if (message === undefined || connections.isFromLostConnection(message)) return message;
-      const takeover = this.#takeoverOf(message);
+      const takeover = this.#takeoverOf(message.id.topic);
       if (takeover.isOpen) return message;
       if (await this.#mayStartWith(message.id, takeover)) {
         takeover.isOpen = true;
@@ -70,18 +71,22 @@ export class TakeoverGate implements Pick<Subscription, 'receive'> {
     }
   }
 
+  /** A standby can become active again on the same connection, so its number does not show every takeover. */
+  connectionLost(topic: string): void {
+    this.#takeoverByTopic.get(topic)?.rewindAlarm.close();
+    this.#takeoverByTopic.delete(topic);
+  }
+
   close(): void {
     this.#isClosed = true;
     for (const { rewindAlarm } of this.#takeoverByTopic.values()) rewindAlarm.close();
   }
 
-  #takeoverOf({ id: { topic }, connection }: ReceivedMessage): Takeover {
+  #takeoverOf(topic: string): Takeover {
     const { clock, transactionTimeoutMs } = this.#options;
     const known = this.#takeoverByTopic.get(topic);
-    if (known?.connection === connection) return known;
-    known?.rewindAlarm.close();
+    if (known !== undefined) return known;
     const takeover: Takeover = {
-      connection,
       deadlineMs: clock.elapsedMs() + transactionTimeoutMs + ABORT_MARGIN_MS,
       rewindAlarm: new Alarm(clock, () => this.#rewind(takeover)),
       lastDropped: undefined,
@@ -99,13 +104,7 @@ export class TakeoverGate implements Pick<Subscription, 'receive'> {
     // Only a rewind returns the dropped messages.
     if (lastDropped !== undefined && compareMessageIds(id, lastDropped.id) > 0) return false;
     if (isOverdue) {
-      logger.warn(
-        'an earlier message of the partition is unacknowledged but was not delivered; continuing without it',
-        {
-          handler,
-          topic: id.topic,
-        },
-      );
+      logger.warn(OVERDUE_WARNING, { handler, topic: id.topic });
       return true;
     }
     return calls

@@ -34,7 +34,7 @@ async function finished<T>(work: Promise<T>): Promise<T> {
 }
 
 /** Becomes the active consumer, and acknowledges the first message that it gets in a transaction. */
-async function acknowledgeFirst(timeoutMs: number) {
+async function acknowledgeFirst(timeoutMs: number, onceActive?: () => Promise<void>) {
   const transport = embedded({ broker: world.broker });
   const subscription = await transport.subscribe({
     topics: ['persistent://public/default/in'],
@@ -42,10 +42,12 @@ async function acknowledgeFirst(timeoutMs: number) {
     type: 'failover',
     initialPosition: 'earliest',
     prefetch: 10,
+    consumerName: 'other',
     transactionalAcks: true,
   });
+  if (onceActive !== undefined) await world.clock.advanceBy(seconds(2)).then(onceActive);
   const message = (await finished(subscription.receive(new AbortController().signal)))!;
-  const transaction = await finished(transport.newTransaction!({ timeoutMs }));
+  const transaction = await finished(transport.newTransaction({ timeoutMs }));
   await finished(subscription.acknowledge([message.id], { transaction }));
   await finished(subscription.close());
   return { payload: payloadOf(message), transaction };
@@ -62,7 +64,7 @@ async function outputAfter(ms: number): Promise<unknown[]> {
 
 it('the next consumer cannot commit an input that this worker is about to commit', async () => {
   const transport = embedded({ broker: world.broker });
-  const begin = transport.newTransaction!.bind(transport);
+  const begin = transport.newTransaction.bind(transport);
   transport.newTransaction = async (options) => {
     const transaction = await begin(options);
     const commit = transaction.commit.bind(transaction);
@@ -104,4 +106,13 @@ it('the wait for a withheld input has a limit, and the input is not lost', async
   await startWorker();
 
   expect(await outputAfter(minutes(2))).toEqual([1, 2, 0]);
+});
+
+it('a worker that gets its partition back on the same connection holds it again', async () => {
+  await startWorker();
+  await world.publish('in', 'first');
+  expect(await outputAfter(seconds(2))).toEqual(['first']);
+  await acknowledgeFirst(seconds(10), publishInputs);
+
+  expect(await outputAfter(seconds(20))).toEqual(['first', 0, 1, 2]);
 });
