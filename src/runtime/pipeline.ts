@@ -26,6 +26,7 @@ import { JoinedSubscription } from './receive/joined-subscription.js';
 import { TakeoverGate } from './receive/takeover-gate.js';
 import { isScalableTopic } from '../core/message/topic-name.js';
 import { Receiver } from './receive/receiver.js';
+import { probeCommit } from './settle/commit-probe.js';
 import { DeliveryPause } from './schedule/delivery-pause.js';
 import type { DependencyOutages } from './schedule/dependency-outages.js';
 import { FreezeGuard } from './schedule/freeze-guard.js';
@@ -111,7 +112,7 @@ export function createPipeline(
   const { calls, clock, logger, stalls, wake, connections, registry, orderedNegativeAcks } = state;
   const { slots, pauses, outage, stalledDeliveries, gate, deliveryPause } = state;
   const { telemetry, publishers, onFatal } = context;
-  const { attemptStore: store } = context.options;
+  const { attemptStore: store, transport } = context.options;
   if (subscription instanceof JoinedSubscription) subscription.onReceiveFailed = (error) => stalls.receiveFailed(error);
   const source = withWriterSchemas(state.takeoverGate ?? subscription, plan, publishers.registry);
   const receiver = new Receiver({
@@ -143,6 +144,8 @@ export function createPipeline(
     clock,
     logger,
     wake,
+    isCommitted: ({ message }) =>
+      probeCommit({ ...state, runner: new TransactionRunner(transport, calls) }, message.id),
   });
   const invoker = createInvoker(state, context);
   const settler = createSettler(state, context, scheduler);

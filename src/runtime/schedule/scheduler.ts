@@ -47,6 +47,8 @@ export interface SchedulerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly wake: () => void;
+  /** See `probeCommit`. */
+  readonly isCommitted: (record: DeliveryRecord) => Promise<boolean | undefined>;
 }
 
 type SchedulerHealth = Pick<
@@ -477,22 +479,42 @@ export class Scheduler {
     record.delayUntil(clock.now() + (plan.transactional?.timeoutMs ?? 0) + REDELIVERY_TIMEOUT_MS);
   }
 
-  /** Only the broker's silence shows that an unknown transaction has committed, or that another worker took the message. */
+  /** The wait alone never lets a later message of the key start, because the redelivery may only be late. */
   #onRedeliveryOverdue(record: DeliveryRecord): void {
-    const { registry, connections, pauses, clock } = this.#options;
+    const { connections, pauses } = this.#options;
     const isAborted = this.#abortedRecords.has(record);
-    const isOrdered = this.#keyQueues !== undefined || isAborted;
-    if (isOrdered && (pauses.stopsHandlerRuns || pauses.has('outage') || pauses.has('broad-failure'))) {
-      this.#beginRedeliveryWait(record, isAborted);
-      this.#delayedDeliveries.add(record);
-    } else if (isAborted && connections.isConnected(record.message)) this.#requeue(record);
-    else {
-      // The broker holds back a key that has moved until this worker has returned its later messages too.
-      const rest = (isAborted ? this.#keyQueues?.takeQueuedBehind(record) : undefined) ?? [];
-      for (const returned of [record, ...rest]) registry.scheduleNack(returned, clock.now());
-      for (const returned of rest) this.#forget(returned);
-      this.#advanceKeyQueue(record);
-    }
+    const isOrdered = isAborted || this.#keyQueues?.keyOf(record) !== undefined;
+    if (isOrdered && (pauses.stopsHandlerRuns || pauses.has('outage') || pauses.has('broad-failure')))
+      this.#extendRedeliveryWait(record, isAborted);
+    else if (isOrdered && !isAborted) void this.#advanceIfCommitted(record);
+    else if (isAborted && connections.isConnected(record.message)) this.#requeue(record);
+    // The broker holds back a key that has moved until this worker has returned its later messages too.
+    else this.#returnToBroker(record, this.#keyQueues?.takeQueuedBehind(record));
+  }
+
+  async #advanceIfCommitted(record: DeliveryRecord): Promise<void> {
+    this.#extendRedeliveryWait(record, false);
+    const { dueMs } = record;
+    const isCommitted = await this.#options.isCommitted(record);
+    const isSameWait = this.#delayedDeliveries.has(record) && record.dueMs === dueMs;
+    if (isCommitted === undefined || !isSameWait) return;
+    this.#delayedDeliveries.remove(record);
+    if (isCommitted) this.#returnToBroker(record);
+    else this.#extendRedeliveryWait(record, true);
+    this.#options.wake();
+  }
+
+  #extendRedeliveryWait(record: DeliveryRecord, isAborted: boolean): void {
+    this.#beginRedeliveryWait(record, isAborted);
+    this.#delayedDeliveries.add(record);
+  }
+
+  /** The broker ignores the nack of a committed message. */
+  #returnToBroker(head: DeliveryRecord, rest: readonly DeliveryRecord[] = []): void {
+    const { registry, clock } = this.#options;
+    for (const returned of [head, ...rest]) registry.scheduleNack(returned, clock.now());
+    for (const returned of rest) this.#forget(returned);
+    this.#advanceKeyQueue(head);
   }
 
   #requeue(record: DeliveryRecord): void {

@@ -117,6 +117,7 @@ export class ScriptedTransactions {
 
   #subscription(inner: Subscription, type: string): Subscription {
     const isSingle = type === 'exclusive' || type === 'failover';
+    const committed = new Set<string>();
     const isPending = (id: MessageId): boolean => [...this.#open].some(({ pending }) => pending.has(textOf(id)));
     return overrideSubscription(inner, {
       acknowledge: (ids, where) => {
@@ -124,10 +125,13 @@ export class ScriptedTransactions {
         return this.#play('acknowledge', `${nameOf(within)}acknowledge ${ids.map(textOf).join()}`, async () => {
           if (within === undefined) return inner.acknowledge(ids);
           within.checkOpen();
-          if (ids.some(isPending))
+          if (ids.some((id) => isPending(id) || committed.has(textOf(id))))
             throw new TransportError('TRANSACTION_CONFLICT', 'in another one', { retriable: false });
           for (const id of ids) within.pending.add(textOf(id));
-          within.work.push(() => inner.acknowledge(ids));
+          within.work.push(() => {
+            for (const id of ids) committed.add(textOf(id));
+            return inner.acknowledge(ids);
+          });
           // Exclusive and Failover have to be asked (T-17).
           if (!isSingle) within.undo.push(() => inner.redeliver(ids));
         });
