@@ -23,7 +23,16 @@ const OPTIONS = [
 ] as const;
 const FAULTS = ['poison', 'undecodable', 'pause', 'unload', 'deploy', 'crash', 'outputOutage', 'abort'] as const;
 /** Without `ordering`, later messages may overtake in these cases. */
-const WITH_ORDERING = ['retry', 'throw', 'defer', 'dependencyDown', 'fairness', 'breaker', 'scaleUp'] as const;
+const WITH_ORDERING = [
+  'retry',
+  'throw',
+  'defer',
+  'dependencyDown',
+  'fairness',
+  'breaker',
+  'scaleUp',
+  'unknownCommit',
+] as const;
 const SHAPES = ['batch', 'transactional', 'group', 'concurrent', 'manyPerKey'] as const;
 const MODES = [
   { type: 'failover', ordering: 'none' },
@@ -91,9 +100,6 @@ export class Scenario {
   /** The documented limits: the open transaction or the idempotency claim of a crashed worker holds back its input. */
   get mayReorder(): boolean {
     const { ordering } = this.mode;
-    // On Key_Shared, a key can move to another worker while a transaction that later aborts holds its message.
-    const movesKeys = this.mode.type === 'key-shared' && (this.has('scaleUp') || this.has('deploy'));
-    if (movesKeys && this.has('transactional') && (this.has('abort') || this.has('unload'))) return true;
     const hidesInput = this.has('transactional') && (ordering !== 'partition' || this.has('batchedInput'));
     return this.has('crash') && (hidesInput || (this.has('idempotent') && ordering === 'none'));
   }

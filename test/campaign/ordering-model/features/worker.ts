@@ -26,6 +26,7 @@ import { sleep } from '../../../../src/core/base/waits.js';
 import { AttemptMemory, memoryAttemptStore, type FakeClock } from '../../../../src/testing.js';
 import { overrideSubscription } from '../../../../src/testing/faults/override-subscription.js';
 import { transportWith } from '../../../support/fakes/transport-with.js';
+import type { MovedKeys } from './moved-keys.js';
 import type { Feature, Scenario } from './scenario.js';
 
 /** The state that outlives a worker. */
@@ -35,6 +36,7 @@ export interface Surroundings {
   readonly broker: EmbeddedBroker;
   readonly keys: IdempotencyStore;
   readonly handled: number[];
+  readonly movedKeys: MovedKeys;
   readonly violations: string[];
   readonly counts: Map<string, number>;
   note(event: string): void;
@@ -201,7 +203,7 @@ export class Worker {
   }
 
   #transport(): Transport {
-    const { broker, scenario, counts } = this.world;
+    const { broker, scenario, counts, movedKeys } = this.world;
     const inner = embedded({ broker });
     return transportWith(inner, {
       publisher: async (...args) => {
@@ -217,12 +219,18 @@ export class Worker {
         const subscription = await inner.subscribe(spec);
         this.#subscriptions.push(subscription);
         return overrideSubscription(subscription, {
+          receive: async (signal) => {
+            const message = await subscription.receive(signal);
+            if (message !== undefined) movedKeys.onReceived(this, message);
+            return message;
+          },
           acknowledge: async (ids, where) => {
             const unloads = counts.get('unload');
             this.world.note(
               `acknowledge ${ids.map(({ entryId, batchIndex }) => `${entryId}:${batchIndex}`).join(' ')}`,
             );
             await subscription.acknowledge(ids, where);
+            if (where?.transaction !== undefined) movedKeys.onHeld(this, ids, where.transaction);
             await this.#inLine('network', 'broker', () =>
               counts.get('unload') === unloads ? undefined : Promise.reject(lost()),
             );
@@ -235,11 +243,18 @@ export class Worker {
         const commit = transaction.commit.bind(transaction);
         transaction.commit = async () => {
           await this.#delay('network');
-          const aborts = scenario.strikes('abort', this.#count('commit'));
+          const count = this.#count('commit');
+          const aborts = scenario.strikes('abort', count);
           this.world.note(aborts ? 'abort' : 'commit');
-          if (!aborts) return commit();
-          await transaction.abort();
-          throw new TransportError('TRANSACTION_ABORTED', 'the transaction timed out', { retriable: false });
+          await (aborts ? transaction.abort() : commit());
+          if (!aborts) movedKeys.onCommitted(transaction);
+          if (scenario.has('unknownCommit') && scenario.draw(`unknown ${count}`) < (aborts ? 0.5 : 0.1)) {
+            this.world.note('result unknown');
+            Object.defineProperty(transaction, 'state', { value: 'open' });
+            throw new TransportError('TRANSACTION_OUTCOME_UNKNOWN', 'no answer', { retriable: false });
+          }
+          if (aborts)
+            throw new TransportError('TRANSACTION_ABORTED', 'the transaction timed out', { retriable: false });
         };
         return transaction;
       },
