@@ -21,7 +21,7 @@ import { RunTimeouts } from './invoke/run-timeouts.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
 import type { ResolvedRuntimeOptions } from './plan/runtime-options.js';
 import type { Publishers } from './publish/publishers.js';
-import { CompactedCursor } from './receive/compacted-cursor.js';
+import { CompactedCursor } from './state/compacted-cursor.js';
 import { JoinedSubscription } from './receive/joined-subscription.js';
 import { TakeoverGate } from './receive/takeover-gate.js';
 import { isScalableTopic } from '../core/message/topic-name.js';

@@ -16,7 +16,7 @@ import type { Idempotency, IdempotencyContext } from '../effects/idempotent.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import type { CompactedCursor } from '../receive/compacted-cursor.js';
+import type { CompactedCursor } from '../state/compacted-cursor.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { RunResult } from '../state/disposition.js';
 import type { AckTimeouts } from './ack-timeouts.js';

@@ -21,7 +21,7 @@ import {
 } from '../state/non-persistent-messages.js';
 import type { OrderedNegativeAcks } from '../state/ordered-negative-acks.js';
 import type { TopicConnections } from '../state/topic-connections.js';
-import type { CompactedCursor } from './compacted-cursor.js';
+import type { CompactedCursor } from '../state/compacted-cursor.js';
 import { ForeignLetterFilter } from './foreign-letter-filter.js';
 import { MixedKeyBatchDetector } from './mixed-key-batch-detector.js';
 import { retryReceive } from './receive-retry.js';

@@ -1,7 +1,7 @@
 // A compacted subscription is acknowledged cumulatively, and never past an unsettled message.
 import { expect, it } from 'vitest';
 import type { MessageId } from '../../../../src/index.js';
-import { CompactedCursor } from '../../../../src/runtime/receive/compacted-cursor.js';
+import { CompactedCursor } from '../../../../src/runtime/state/compacted-cursor.js';
 
 const id = (entryId: number): MessageId => ({
   topic: 't',

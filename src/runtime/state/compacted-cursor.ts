@@ -6,7 +6,7 @@ import { compareMessageIds, formatMessageId, type MessageId } from '../../core/m
 import { effectiveOrderingKey } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Subscription } from '../../ports/transport.js';
-import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { DeliveryRecord } from './delivery-record.js';
 
 /** The progress on one connection. Exclusive and Failover deliver each topic in order. */
 interface TopicProgress {
