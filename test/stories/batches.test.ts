@@ -184,6 +184,6 @@ describe('a publish hook whose store is away for five minutes', () => {
     await fleet.advanceBy(minutes(1));
 
     expect(await outbox.refused()).toEqual([]);
-    expect(byAccount(fleet.published(results).map(({ payload }) => payload))).toEqual(byAccount(CHANGES));
+    expect(byAccount(fleet.published(results).map(({ payload }) => String(payload)))).toEqual(byAccount(CHANGES));
   });
 });
