@@ -68,8 +68,7 @@ interface Reply {
 
 class HttpHealthEndpoint implements HealthEndpoint {
   readonly name = 'health-endpoint';
-  readonly #port: number;
-  readonly #host: string;
+  readonly options: HealthEndpointOptions;
   readonly #renderMetrics: HealthEndpointOptions['metrics'];
   #server: Server | undefined;
   #runtime: RuntimeControl | undefined;
@@ -80,8 +79,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
   #lastRejectionLogAtMs = -Infinity;
 
   constructor({ port, host, metrics }: HealthEndpointOptions) {
-    this.#port = port;
-    this.#host = host ?? '127.0.0.1';
+    this.options = { port, host };
     this.#renderMetrics = metrics;
   }
 
@@ -141,7 +139,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
   }
 
   #listen(server: Server): Promise<void> {
-    const [host, port] = [this.#host, this.#port];
+    const { host = '127.0.0.1', port } = this.options;
     return new Promise((resolve, reject) => {
       const failed = (error: NodeJS.ErrnoException): void => {
         const why = error.code === 'EADDRINUSE' ? 'the port is already in use' : error.message;

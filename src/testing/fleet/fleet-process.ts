@@ -133,6 +133,7 @@ export class SimulatedProcess {
     return {
       ...plan.config,
       resolve,
+      plugins: plan.config.plugins?.filter((plugin) => !listensOnFixedPort(plugin)),
       status: given.status,
       logger: this.#createLogger(given.logger),
       attemptStore: given.attemptStore && memoryAttemptStore({ memory: this.#disk }),
@@ -168,4 +169,9 @@ export class SimulatedProcess {
       signal?.addEventListener('abort', abort, { once: true });
     });
   }
+}
+
+/** All processes of a fleet are on one machine, where only one of them could open that port. */
+function listensOnFixedPort({ name, options }: Plugin & { readonly options?: { readonly port?: number } }): boolean {
+  return (name === 'dashboard' || name === 'health-endpoint') && options !== undefined && options.port !== 0;
 }

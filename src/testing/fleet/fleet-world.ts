@@ -16,6 +16,7 @@ import { ClockDriver } from '../runtime/clock-driver.js';
 import { RecordingBrokerStore } from '../runtime/recording-broker-store.js';
 import { settle, type TestKitDependencies } from '../runtime/test-kit.js';
 import { TestTopicReader } from '../runtime/test-topic-reader.js';
+import { formatWarning, isSymptom } from '../workflow/unfinished-workflow.js';
 
 /** A warning or error that a process of a test fleet logged. */
 export interface FleetLogLine {
@@ -36,7 +37,11 @@ export class FleetWorld implements TestKitDependencies {
   });
   readonly workflowStore: WorkflowStore;
   readonly database: SimulatedDatabase;
-  readonly driver: ClockDriver = new ClockDriver(this.clock, () => settle(this));
+  readonly driver: ClockDriver = new ClockDriver(
+    this.clock,
+    () => settle(this),
+    () => this.#findLastWarning(),
+  );
   readonly reports: SettlementReport[] = [];
   readonly logs: FleetLogLine[] = [];
   /** The handlers of every release so far, newest first. */
@@ -82,5 +87,10 @@ export class FleetWorld implements TestKitDependencies {
     const faults = this.broker.inject({ failPublish: { stored: false } });
     this.#endBrokerOutage = () => faults.end();
     this.broker.restart();
+  }
+
+  #findLastWarning(): string | undefined {
+    const line = this.logs.findLast(({ fields }) => !isSymptom(fields));
+    return line && formatWarning(line.message, line.fields);
   }
 }

@@ -11,12 +11,15 @@ const MAX_WAIT_MS = days(1);
 export class ClockDriver {
   readonly #clock: FakeClock;
   readonly #settle: () => Promise<void>;
+  readonly #findLastWarning: (() => string | undefined) | undefined;
   /** Concurrent calls share each step, so that they take no more virtual time than one call. */
   #step: Promise<unknown> | undefined;
 
-  constructor(clock: FakeClock, settle: () => Promise<void>) {
+  /** @param findLastWarning explains a call that timed out. */
+  constructor(clock: FakeClock, settle: () => Promise<void>, findLastWarning?: () => string | undefined) {
     this.#clock = clock;
     this.#settle = settle;
+    this.#findLastWarning = findLastWarning;
   }
 
   /**
@@ -35,9 +38,11 @@ export class ClockDriver {
       await (this.#step ??= this.#clock.advanceToNextTimer().finally(() => (this.#step = undefined)));
     limit.cancel();
     if (state.isDone) return work;
+    const warning = this.#findLastWarning?.();
+    const warned = warning === undefined ? '' : `; the last warning was: ${warning}`;
     throw new PulseworkError(
       'CALL_TIMED_OUT',
-      `${what} did not end within a day of virtual time; check what it waits for, or call advanceBy() first`,
+      `${what} did not end within a day of virtual time; check what it waits for, or call advanceBy() first${warned}`,
     );
   }
 

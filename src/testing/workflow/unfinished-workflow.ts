@@ -30,11 +30,11 @@ export class LastWarningRecorder {
 }
 
 /** Skipped time causes summaries of stalls, and stalls that only say that a workflow waits. They would hide the cause. */
-function isSymptom({ kind, stalls }: LogFields = {}): boolean {
+export function isSymptom({ kind, stalls }: LogFields = {}): boolean {
   return kind === 'workflow' || stalls !== undefined;
 }
 
-function formatWarning(message: string, fields: LogFields = {}): string {
+export function formatWarning(message: string, fields: LogFields = {}): string {
   const { reason, error } = fields;
   const why = reason ?? (isError(error) ? error.message : undefined);
   return typeof why === 'string' ? `${message} (${why})` : message;

@@ -1,8 +1,10 @@
 import { Container } from 'inversify';
-import { RuntimeRef, days, defineHandler, minutes, poison, seconds, success, topic } from 'pulsework';
+import { RuntimeRef, days, defineHandler, hours, minutes, poison, seconds, success, topic } from 'pulsework';
+import { dashboard } from 'pulsework/dashboard';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { inversifyResolver } from 'pulsework/inversify';
 import { DeadLetters } from 'pulsework/operations';
+import { healthEndpoint } from 'pulsework/plugins';
 import { memoryOutbox, testFleet, testRuntime, type FleetProcess } from 'pulsework/testing';
 import { defineWorkflow } from 'pulsework/workflow';
 import { describe, expect, it, vi } from 'vitest';
@@ -170,6 +172,33 @@ describe('testFleet', () => {
     for (const id of ['a', 'b']) await fleet.publish(orders, id);
     await fleet.settled();
     expect(fleet.outcomes().map(({ outcome }) => outcome)).toEqual(['success', 'success']);
+  });
+
+  it('leaves out the plugins that listen on a fixed port', async () => {
+    const [board, probes] = [dashboard({ readOnly: true }), healthEndpoint({ port: 8080 })];
+    const fleet = await startFleet({ handlers: [], plugins: [board, probes] });
+    await fleet.restart();
+    expect([board.url, probes.address]).toEqual([undefined, undefined]);
+  });
+
+  it('reads a topic by its full name although the config renames topics', async () => {
+    const handlers = [defineHandler({ ...billing, handle: () => poison('a bug') })];
+    const fleet = await startFleet({ handlers, topics: (name) => `${name}-staging` });
+    await fleet.publish(orders, 'a');
+    await fleet.settled();
+    expect(fleet.published('persistent://public/default/orders-staging-billing-DLQ')).toMatchObject([{ payload: 'a' }]);
+  });
+
+  it.each([
+    ['renames a step', 1, /last warning was: workflow is blocked.*"pack"/],
+    ['drops its version', 2, /last warning was: .*its version is not registered/],
+  ])('explains why a workflow has no result after a release that %s', async (_, version, explanation) => {
+    const shipping = (step: string, own: number) =>
+      defineWorkflow({ name: 'ship', version: own, input: z.null(), run: (flow) => flow.sleep(step, hours(23.5)) });
+    const fleet = await startFleet(running(shipping('pack', 1)), { workers: 1 });
+    await fleet.workflows.start('ship', { id: 'a', input: null });
+    await fleet.deploy(running(shipping('wrap', version)));
+    await expect(fleet.workflows.handle('ship', 'a').result()).rejects.toThrow(explanation);
   });
 
   it('fails a call that never ends, and rejects invalid arguments', async () => {
