@@ -39,8 +39,8 @@ export const collectInto =
   };
 
 /** The config of a service that collects the payloads of a topic. */
-export const reader = (source: Topic<never>, list: unknown[]) => ({
-  handlers: [defineHandler({ name: 'read', subscription: 'reader', source, handle: collectInto(list) })],
+export const reader = (source: Topic<never>, list: unknown[], options: HandlerOptions = {}) => ({
+  handlers: [defineHandler({ name: 'read', subscription: 'reader', source, ...options, handle: collectInto(list) })],
 });
 
 export const distinct = (items: readonly string[]) => [...new Set(items)].sort();
