@@ -1,7 +1,9 @@
 // The recipes of docs/guides/dead-letters.md on three workers.
-import { defineHandler, minutes, poison, type HandlerOptions } from 'pulsework';
-import { expect, it } from 'vitest';
-import { HANDLER_EVENTS } from './events.js';
+import { days, defineHandler, hours, minutes, poison, topic, type HandlerOptions } from 'pulsework';
+import { DeadLetters } from 'pulsework/operations';
+import { type TestFleet } from 'pulsework/testing';
+import { describe, expect, it } from 'vitest';
+import { HANDLER_EVENTS, stayDown } from './events.js';
 import { ORDERS, billing, collectInto, distinct, orders, placeOrders, reader, withLetters } from './shop.js';
 import { startFleet } from './story.js';
 
@@ -74,4 +76,101 @@ it.each(HANDLER_EVENTS)('no letter is lost while the broker rejects dead letters
   faults.end();
   await fleet.advanceBy(minutes(10));
   expect(distinct(fleet.deadLetters(orders).map(({ payload }) => String(payload)))).toEqual(ORDERS);
+});
+
+it.each(HANDLER_EVENTS)('a fallback topic receives the letters of a terminated topic through %s', async (_, event) => {
+  const saved: string[] = [];
+  const fleet = await startFleet(billing(reject, { onDeadLetterRefused: { fallbackTopic: 'lost-orders' } }));
+  await fleet.startService(reader(topic<string>('lost-orders'), saved));
+  await placeOrders(fleet, ['first']);
+  fleet.broker.terminate('orders-billing-DLQ');
+  await placeOrders(fleet);
+  await event(fleet);
+  await fleet.advanceBy(minutes(10));
+  expect(distinct(saved)).toEqual(ORDERS);
+});
+
+describe('letters from Java and Python consumers', () => {
+  const SELECTION = { topic: 'orders-billing-DLQ', subscription: 'billing' };
+
+  /** Writes the letters as the dead letter policy of a Java consumer does. */
+  async function failInJava(fleet: TestFleet) {
+    fleet.broker.createSubscription(SELECTION.topic, SELECTION.subscription);
+    for (const [index, id] of ORDERS.entries()) {
+      const properties = { REAL_TOPIC: 'persistent://public/default/orders', ORIGIN_MESSAGE_ID: `7:${index}:-1` };
+      await fleet.publish(SELECTION.topic, id, { key: id, properties: { ...properties, RECONSUMETIMES: '17' } });
+    }
+  }
+  const redriveWithoutConfig = (fleet: TestFleet) =>
+    fleet.operate((_, transport) => new DeadLetters({ transport }).redrive({ ...SELECTION, via: 'retry-topic' }));
+
+  it('a redrive keeps the letters until the retry topic exists, and then sends each once with new attempts', async () => {
+    const audited: string[] = [];
+    const fleet = await startFleet(reader(orders, audited));
+    await failInJava(fleet);
+    expect(await redriveWithoutConfig(fleet)).toMatchObject({ completed: 0, skipped: 9 });
+    fleet.broker.createSubscription('orders-billing-RETRY', 'billing');
+    await redriveWithoutConfig(fleet);
+    await redriveWithoutConfig(fleet);
+    const copies = fleet.published('orders-billing-RETRY');
+    expect(copies.map(({ key, payload }) => [key, payload])).toEqual(ORDERS.map((id) => [id, id]));
+    expect(copies.map(({ properties }) => Number(properties['RECONSUMETIMES'] ?? 0))).toEqual(ORDERS.map(() => 0));
+    expect(audited).toEqual([]);
+  });
+
+  it.each([false, true])(
+    'a handler that replaces the Java consumer charges its letters once, with retryTopic: %s',
+    async (retryTopic) => {
+      const charged: string[] = [];
+      const fleet = await startFleet(billing(collectInto(charged), { retryTopic }));
+      await failInJava(fleet);
+      await withLetters(fleet, (letters) => letters.redrive());
+      await fleet.restart();
+      await withLetters(fleet, (letters) => letters.redrive());
+      expect(charged.toSorted()).toEqual(ORDERS);
+    },
+  );
+});
+
+describe('keep dead letters from expiring', () => {
+  it('letters wait through a month without workers', async () => {
+    const charged: string[] = [];
+    const fleet = await startFleet(billing(reject));
+    await placeOrders(fleet);
+    await stayDown(fleet, days(30));
+    await fleet.deploy(billing(collectInto(charged)));
+    await withLetters(fleet, (letters) => letters.redrive());
+    expect(charged.toSorted()).toEqual(ORDERS);
+  });
+
+  it('a redrive finds the letters from before and during a rollout that renames deadLetterSubscription', async () => {
+    const charged: string[] = [];
+    const renamed = { deadLetterSubscription: 'support' };
+    const fleet = await startFleet(billing(reject));
+    await placeOrders(fleet, ORDERS.slice(0, 3));
+    await fleet.deploy(billing(reject, renamed), { workers: 1 });
+    await placeOrders(fleet, ORDERS.slice(3));
+    await fleet.deploy(billing(collectInto(charged), renamed));
+    await withLetters(fleet, (letters) => letters.redrive());
+    expect(charged.toSorted()).toEqual(ORDERS);
+  });
+
+  it('an import restores the letters that a TTL removed, and does not repeat the others', async () => {
+    const charged: string[] = [];
+    const lines: Buffer[] = [];
+    const fleet = await startFleet(billing(reject));
+    await placeOrders(fleet, ORDERS.slice(0, 4));
+    await fleet.advanceBy(days(1));
+    await placeOrders(fleet, ORDERS.slice(4));
+    await withLetters(fleet, async (letters) => {
+      for await (const line of letters.export()) lines.push(Buffer.from(line));
+    });
+    fleet.broker.expireMessages('orders-billing-DLQ', 'billing', hours(12));
+    await fleet.deploy(billing(collectInto(charged)));
+    await withLetters(fleet, async (letters) => {
+      expect(await letters.import({ input: lines })).toMatchObject({ imported: 4, existing: 5 });
+      await letters.redrive();
+    });
+    expect(charged.toSorted()).toEqual(ORDERS);
+  });
 });

@@ -1,13 +1,13 @@
 // The recipes of docs/guides/observability.md on three workers.
 import { trace } from '@opentelemetry/api';
-import { minutes, retryAfter, success } from 'pulsework';
+import { hours, minutes, retryAfter, success } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { defineWorkflow, startOn } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { OtelSdk } from '../support/fixtures/otel-sdk.js';
 import { HANDLER_EVENTS } from './events.js';
-import { billing, placeOrders, receipts } from './shop.js';
+import { ORDERS, billing, placeOrders, receipts } from './shop.js';
 import { running, startFleet } from './story.js';
 
 it.each(HANDLER_EVENTS)(
@@ -41,3 +41,29 @@ it.each(HANDLER_EVENTS)(
     expect(traces).toEqual([expect.any(String), traces[0], traces[0]]);
   },
 );
+
+it('every worker reports the whole backlog, with partitions and waiting retries, as the fleet scales', async () => {
+  const sdkByWorker = new Map<string, OtelSdk>();
+  const fleet = await startFleet(({ name }) => {
+    const sdk = new OtelSdk();
+    sdkByWorker.set(name, sdk);
+    return {
+      ...billing(({ attempt }) => (attempt === 1 ? retryAfter(hours(1)) : success()), { retryTopic: true }),
+      partitions: { orders: 4 },
+      telemetry: openTelemetry({ meterProvider: sdk.meterProvider }),
+    };
+  });
+  async function scrape() {
+    const sdks = fleet.workers.map(({ name }) => sdkByWorker.get(name)!);
+    for (const sdk of sdks) await fleet.run(sdk.points());
+    await fleet.advanceBy(minutes(1));
+    const scrapes = await fleet.run(Promise.all(sdks.map((sdk) => sdk.points())));
+    return scrapes.map((points) => points.get('pulsework.subscription.backlog')?.[0]?.value);
+  }
+  await placeOrders(fleet);
+  await fleet.scale(4);
+  expect(await scrape()).toEqual([1, 2, 3, 4].map(() => ORDERS.length));
+  await fleet.scale(1);
+  await fleet.advanceBy(hours(1));
+  expect(await scrape()).toEqual([0]);
+});

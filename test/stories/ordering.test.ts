@@ -99,6 +99,23 @@ it('a blocked key stays blocked through a restart, and continues without a gap w
   expect(booked).toEqual(forEachAccount([1, 2, 3]));
 });
 
+it('a timed-out handler that ignores its signal finishes before the next message of its key, also as workers join', async () => {
+  const booked: Record<string, number[]> = {};
+  const fleet = await startLedger(
+    async ({ key = '', payload }) => {
+      if (payload === 1) await new Promise<void>((resolve) => fleet.clock.setTimer(minutes(5), resolve));
+      (booked[key] ??= []).push(payload);
+      return success();
+    },
+    { timeoutMs: seconds(10), redelivery: { maxDeliveries: 1 } },
+  );
+  await book(fleet, [1, 2, 3]);
+  await fleet.scale(5);
+  await fleet.advanceBy(minutes(10));
+
+  expect(booked).toEqual(forEachAccount([1, 2, 3]));
+});
+
 describe('add to a balance once', () => {
   it.each<(typeof HANDOVERS)[number]>([
     ...HANDOVERS,

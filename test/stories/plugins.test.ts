@@ -1,12 +1,13 @@
 // The recipes of docs/guides/plugins.md on three workers.
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { minutes, retry, seconds, type Plugin } from 'pulsework';
+import { minutes, retry, seconds, success, type Plugin } from 'pulsework';
+import { rateLimit } from 'pulsework/plugins';
 import { defineWorkflow, startOn } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { EVENTS } from './events.js';
-import { ORDERS, billing, collectInto, orders, receipts, withLetters } from './shop.js';
-import { running, startFleet } from './story.js';
+import { EVENTS, HANDLER_EVENTS } from './events.js';
+import { ORDERS, billing, collectInto, distinct, orders, placeOrders, receipts, withLetters } from './shop.js';
+import { ids, running, startFleet } from './story.js';
 
 it('change payloads: readers that get the plugin first lose nothing, also through a retry topic and a redrive', async () => {
   const unzip: Plugin = {
@@ -67,4 +68,28 @@ it.each(EVENTS)('the tenant reaches a child workflow, its message and the status
   await fleet.advanceBy(minutes(5));
   expect(fleet.published(receipts)).toMatchObject([{ properties: { tenant: 'acme' } }]);
   expect(ended).toEqual(['mail acme', 'order acme']);
+});
+
+it.each(HANDLER_EVENTS)('a rate limit uses no attempt and keeps its pace through %s', async (_, event) => {
+  const charged: string[] = [];
+  const timesByProcess: number[][] = [];
+  const fleet = await startFleet(({ clock }) => {
+    const times: number[] = [];
+    timesByProcess.push(times);
+    const charge = billing(
+      ({ payload }) => {
+        times.push(clock.now());
+        charged.push(payload);
+        return success();
+      },
+      { timeoutMs: seconds(2), redelivery: { maxDeliveries: 1 } },
+    );
+    return { ...charge, plugins: [rateLimit({ perSecond: 1, burst: 1, handlers: ['charge'] })] };
+  });
+  await placeOrders(fleet, ids('order', 60));
+  await event(fleet);
+  await fleet.advanceBy(minutes(3));
+  expect([distinct(charged), fleet.deadLetters(orders)]).toEqual([ids('order', 60), []]);
+  const gaps = timesByProcess.flatMap((times) => times.slice(1).map((atMs, index) => atMs - times[index]!));
+  expect(Math.min(...gaps)).toBeGreaterThanOrEqual(seconds(1));
 });

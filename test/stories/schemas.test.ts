@@ -1,10 +1,10 @@
 // The recipes of docs/guides/schemas.md on three workers.
 import { defineHandler, minutes, retryAfter, seconds, success, topic } from 'pulsework';
-import { avroCodec } from 'pulsework/avro';
-import { jsonSchemaCodec } from 'pulsework/schemas';
+import { avroCodec, avroFormat } from 'pulsework/avro';
+import { autoCodec, jsonSchemaCodec } from 'pulsework/schemas';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { ORDERS, reader } from './shop.js';
+import { ORDERS, collectInto, reader } from './shop.js';
 import { startFleet } from './story.js';
 
 describe.each([
@@ -54,4 +54,27 @@ describe.each([
     await fleet.deploy(reader(second, read));
     expect(read).toEqual([{ id: 'a', currency: 'EUR' }]);
   });
+});
+
+it('old workers and an autoCodec reader accept an enum value that a producer adds during their restart', async () => {
+  const [read, archived]: [unknown[], unknown[]] = [[], []];
+  const version = (status: z.ZodType<string>) => {
+    const payload = z.object({ status });
+    return topic('orders', { payload, codec: avroCodec(payload, { name: 'com.acme.Order' }) });
+  };
+  const known = version(z.enum(['UNKNOWN', 'PAID']).catch('UNKNOWN'));
+  const extended = version(z.enum(['UNKNOWN', 'PAID', 'REFUNDED']).catch('UNKNOWN'));
+  const fleet = await startFleet(reader(known, read));
+  const source = topic('orders', { codec: autoCodec(avroFormat) });
+  await fleet.startService({
+    handlers: [defineHandler({ name: 'archive', subscription: 'archive', source, handle: collectInto(archived) })],
+  });
+  await fleet.publish(known, { status: 'PAID' });
+  await fleet.restart({ workers: 1 });
+  await fleet.publish(extended, { status: 'REFUNDED' });
+  await fleet.restart();
+  await fleet.publish(extended, { status: 'PAID' });
+  await fleet.advanceBy(seconds(1));
+  expect(read).toEqual(['PAID', 'UNKNOWN', 'PAID'].map((status) => ({ status })));
+  expect(archived).toEqual(['PAID', 'REFUNDED', 'PAID'].map((status) => ({ status })));
 });
