@@ -4,7 +4,7 @@ import { Query, Signal, Update, Workflow, defineWorkflow, type FlowOf } from 'pu
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { EVENTS } from './events.js';
-import { results, startOrders } from './shop.js';
+import { ORDERS, results, startOrders } from './shop.js';
 import { running, startFleet } from './story.js';
 
 @Workflow('cart', { version: 1, input: z.null() })
@@ -86,4 +86,31 @@ it('a retry and a fork after the fix ship without charging again, and a deleted 
   await fleet.workflows.delete('order', 'b');
   await startOrders(fleet, 'order', ['b']);
   expect(charged).toEqual(['a', 'b', 'b']);
+});
+
+it('a deploy that adds a search attribute makes waiting workflows searchable once they continue', async () => {
+  const release = (setsRisk: boolean) =>
+    running(
+      defineWorkflow({
+        name: 'order',
+        version: 1,
+        input: z.string(),
+        async run(flow, id) {
+          await flow.step('score', () => id);
+          if (setsRisk) flow.setAttributes({ risk: id < 'order-004' ? 'high' : 'low' });
+          await flow.signal('paid');
+          await flow.signal('delivered');
+          return id;
+        },
+      }),
+    );
+  const fleet = await startFleet(release(false));
+  await startOrders(fleet, 'order');
+  await fleet.deploy(release(true));
+  for (const id of ORDERS) await fleet.workflows.signal('order', id, 'paid', null);
+  await fleet.deploy(release(false));
+  for (const id of ORDERS) await fleet.workflows.signal('order', id, 'delivered', null);
+  expect(await results(fleet, 'order')).toEqual(ORDERS);
+  const risky = await fleet.workflows.list({ name: 'order', attributes: { risk: 'high' } });
+  expect(risky.map(({ id }) => id).sort()).toEqual(ORDERS.slice(0, 3));
 });

@@ -1,8 +1,12 @@
 // The recipes of docs/guides/workflow-operations.md on three workers.
+import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { hours, minutes, poison, seconds } from 'pulsework';
+import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import type { TestFleet } from 'pulsework/testing';
-import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
-import { describe, expect, it } from 'vitest';
+import { defineWorkflow, memoryWorkflowStore, signalOn, startOn } from 'pulsework/workflow';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { performBulkAction, selectWorkflows, type BulkAction } from '../../src/operations/workflows/bulk-actions.js';
 import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
@@ -130,4 +134,69 @@ describe('retry or cancel many workflows', () => {
     const cancelled = await fleet.workflows.list({ name: 'order', status: 'cancelled' });
     expect(cancelled.map(({ id }) => id).sort()).toEqual(ORDERS);
   });
+});
+
+it('after the four steps of a restore, every order is charged and shipped under its earlier key', async () => {
+  const effectByKey = new Map<string, string>();
+  const checkout = defineWorkflow({
+    name: 'checkout',
+    version: 1,
+    input: z.string(),
+    triggers: [startOn(orders, { id: ({ payload }) => payload })],
+    async run(flow, id) {
+      await flow.step('charge', ({ idempotencyKey }) => void effectByKey.set(idempotencyKey, `charge ${id}`));
+      await flow.signal('packed');
+      await flow.step('ship', ({ idempotencyKey }) => void effectByKey.set(idempotencyKey, `ship ${id}`));
+      return id;
+    },
+  });
+  const dir = mkdtempSync(join(tmpdir(), 'pulsework-story-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  let database = memoryWorkflowStore();
+  const workflowStore = new Proxy(database, {
+    get(_, name) {
+      const member: unknown = Reflect.get(database, name);
+      return typeof member === 'function' ? (member.bind(database) as unknown) : member;
+    },
+  });
+  const fleet = await startFleet(running(checkout), { workflowStore, workers: 1 });
+  const stop = () => fleet.scale(0).then(() => database.close());
+  async function startOnFolder(name: string) {
+    mkdirSync(join(dir, name), { recursive: true });
+    database = sqliteWorkflowStore({ path: join(dir, name, 'workflows.db'), clock: fleet.clock });
+    await database.open();
+    await fleet.scale(3);
+  }
+  async function packAll() {
+    for (const id of ORDERS) await fleet.workflows.signal('checkout', id, 'packed', null);
+    expect(await results(fleet, 'checkout')).toEqual(ORDERS);
+  }
+  await stop();
+  await startOnFolder('live');
+  await placeOrders(fleet, ORDERS.slice(0, 4));
+  await stop();
+  cpSync(join(dir, 'live'), join(dir, 'backup'), { recursive: true });
+  await startOnFolder('live');
+  await placeOrders(fleet, ORDERS.slice(4));
+  await packAll();
+
+  await stop();
+  await fleet.operate(async (_, transport) => {
+    const cursor = await transport.subscribe({
+      topics: [fleet.broker.fullName('orders')],
+      subscription: 'pulsework-workflow-checkout',
+      type: 'key-shared',
+      initialPosition: 'earliest',
+      prefetch: 1,
+      consumerName: 'operator',
+    });
+    await cursor.seek('earliest');
+    await cursor.close();
+  });
+  await startOnFolder('backup');
+  await fleet.advanceBy(seconds(10));
+  await packAll();
+  expect([...effectByKey.values()].sort()).toEqual(
+    ['charge', 'ship'].flatMap((step) => ORDERS.map((id) => `${step} ${id}`)),
+  );
 });

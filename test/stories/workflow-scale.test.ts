@@ -1,12 +1,12 @@
 // The recipes of docs/guides/workflow-scale.md on three workers.
-import { seconds } from 'pulsework';
-import type { FleetProcess } from 'pulsework/testing';
-import { defineWorkflow } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import { minutes, seconds } from 'pulsework';
+import type { FleetProcess, TestFleet } from 'pulsework/testing';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { SHORT_EVENTS } from './events.js';
+import { SHORT_EVENTS, crashAll } from './events.js';
 import { results, startOrders } from './shop.js';
-import { ids, running, startFleet } from './story.js';
+import { ids, outage, running, startFleet } from './story.js';
 
 const CUSTOMERS = ids('customer', 30);
 
@@ -63,4 +63,56 @@ it('a map that is cancelled before a restart voids exactly the invoices that it 
   expect(voided.toSorted()).toEqual(invoiced());
   // Five invoices were sent before the cancellation, and four were running.
   expect(voided).toHaveLength(9);
+});
+
+describe('keep the history small', () => {
+  const PAGES = Array.from({ length: 12 }, (_, index) => index + 1);
+  /** The history is large after eight pages. */
+  const rows = 'x'.repeat(2 ** 21);
+
+  async function startImport(asksAtFirst: boolean) {
+    const pageByKey = new Map<string, number>();
+    const firstPages = new Set<number>();
+    const release =
+      (asks: boolean) =>
+      ({ sleep }: FleetProcess) => {
+        async function importAll(flow: ExtendedFlow, firstPage: number): Promise<number> {
+          for (let page = firstPage; ; page++) {
+            const { hasMore } = await flow.step('import', async ({ idempotencyKey }) => {
+              await sleep(seconds(20));
+              pageByKey.set(idempotencyKey, page);
+              firstPages.add(firstPage);
+              return { rows, hasMore: page < PAGES.length };
+            });
+            if (!hasMore) return page;
+            if (asks && flow.shouldContinue()) return flow.continueAsNew(page + 1);
+          }
+        }
+        return running(defineWorkflow({ name: 'import', version: 1, input: z.number(), run: importAll }));
+      };
+    const fleet = await startFleet(release(asksAtFirst));
+    await fleet.workflows.start('import', { id: 'catalog', input: 1 });
+    async function expectEachPageOnceInTwoRuns() {
+      expect(await results(fleet, 'import', ['catalog'])).toEqual([PAGES.length]);
+      expect([[...pageByKey.values()], firstPages.size]).toEqual([PAGES, 2]);
+    }
+    return { fleet, release, expectEachPageOnceInTwoRuns };
+  }
+
+  it.each([
+    ['a crash of all workers', crashAll],
+    ['a database outage', (fleet: TestFleet) => outage(fleet, fleet.isolateDatabase())],
+  ])('an import continues as new once, although %s interrupts the page that fills its history', async (_, event) => {
+    const { fleet, expectEachPageOnceInTwoRuns } = await startImport(true);
+    await fleet.advanceBy(seconds(150));
+    await event(fleet);
+    await expectEachPageOnceInTwoRuns();
+  });
+
+  it('a deploy can add shouldContinue() to an import whose history is already large', async () => {
+    const { fleet, release, expectEachPageOnceInTwoRuns } = await startImport(false);
+    await fleet.advanceBy(minutes(3));
+    await fleet.deploy(release(true), { pauseMs: 0 });
+    await expectEachPageOnceInTwoRuns();
+  });
 });

@@ -1,9 +1,9 @@
 // The recipes of docs/guides/workflows.md on three workers.
-import { hours, minutes, poison, seconds } from 'pulsework';
+import { days, hours, minutes, poison, seconds } from 'pulsework';
 import { defineWorkflow, remoteStep, signalOn, startOn, stepResult, workflowEvents } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { EVENTS } from './events.js';
+import { EVENTS, SHORT_EVENTS } from './events.js';
 import { ORDERS, billing, orders, results, startOrders, statuses } from './shop.js';
 import { running, startFleet } from './story.js';
 
@@ -152,4 +152,31 @@ it('a stuck saga refunds once when it is resumed twice after the fix', async () 
     await Promise.all([1, 2].map((number) => fleet.worker(number).workflows.resume('order', id)));
   await fleet.advanceBy(minutes(1));
   expect([refunded.toSorted(), await statuses(fleet, 'order')]).toEqual([ORDERS, ['failed']]);
+});
+
+it.each(SHORT_EVENTS)('a decision that arrives during the reminder is kept through %s', async (_, event) => {
+  const reminders = new Set<string>();
+  const fleet = await startFleet(({ sleep }) =>
+    running(
+      defineWorkflow({
+        name: 'approval',
+        version: 1,
+        input: z.string(),
+        async run(flow) {
+          const decision = flow.signal('decision');
+          const { winner } = await flow.race({ decision, late: flow.sleep('remind', days(1)) });
+          if (winner === 'late')
+            await flow.step('remind', () => sleep(seconds(40)).then(() => void reminders.add(flow.id)));
+          return decision;
+        },
+      }),
+    ),
+  );
+  await startOrders(fleet, 'approval');
+  await fleet.advanceBy(hours(23));
+  for (const id of ORDERS.slice(0, 3)) await fleet.workflows.signal('approval', id, 'decision', id);
+  await fleet.advanceBy(hours(1));
+  for (const id of ORDERS.slice(3)) await fleet.workflows.signal('approval', id, 'decision', id);
+  await event(fleet);
+  expect([await results(fleet, 'approval'), [...reminders].sort()]).toEqual([ORDERS, ORDERS.slice(3)]);
 });
