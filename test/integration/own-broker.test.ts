@@ -6,6 +6,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { afterAll, describe, expect } from 'vitest';
 import { defineHandler, success } from '../../src/index.js';
+import { startApplication } from '../../src/operations.js';
+import { ORDERS, billing, collectInto, distinct, orders } from '../stories/shop.js';
+import { closedAfterTest } from '../support/closed-after-test.js';
+import { problemLog } from '../support/problem-log.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { runOutage } from '../campaign/outage/outage-run.js';
 import {
@@ -15,6 +19,7 @@ import {
   tlsAuthentication,
   tokenAuthentication,
   tokenFileAuthentication,
+  wire,
   type Authentication,
   type TlsOptions,
   type WireOptions,
@@ -204,6 +209,31 @@ describe('authentication', PATIENT, () => {
       expect(await exchange(client, `rotated-${index}`)).toBe(`rotated-${index}`);
       await client.close();
     }
+  });
+
+  test('three workers report a token that expired before its rotation, and continue without a restart', async ({
+    broker,
+  }) => {
+    const charged: string[] = [];
+    const tokenFile = join(broker.folder, 'worker.token');
+    const config = { ...billing(collectInto(charged)), logger: problemLog().logger };
+    const start = async (authentication: Authentication, handlers = config.handlers) => {
+      const transport = wire({ serviceUrl: security.tlsUrl, tls: { ca }, authentication, reconnectMaxMs: 500 });
+      return closedAfterTest((await startApplication({ ...config, handlers }, transport)).runtime);
+    };
+    const shop = await start(tokenAuthentication(security.token(ADMIN)), []);
+    const place = (placed: string[]) => Promise.all(placed.map((id) => shop.publisher(orders).publish(id)));
+    await place(ORDERS.slice(0, 4));
+    writeFileSync(tokenFile, security.token(ADMIN, nowSeconds() + 20));
+    const workers = await Promise.all([1, 2, 3].map(() => start(tokenFileAuthentication(tokenFile))));
+    const states = () => workers.map((runtime) => runtime.health()[0]?.state);
+
+    await expect.poll(states, { timeout: 120_000 }).toEqual(['degraded', 'degraded', 'degraded']);
+    await place(ORDERS.slice(4));
+    writeFileSync(tokenFile, security.token(ADMIN));
+
+    await expect.poll(states).toEqual(['running', 'running', 'running']);
+    await expect.poll(() => distinct(charged)).toEqual(ORDERS);
   });
 
   test('a client stays connected when its OAuth2 tokens expire', async ({ broker }) => {

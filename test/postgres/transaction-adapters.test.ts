@@ -1,79 +1,10 @@
 // `outbox.add` in the transactions of real query libraries.
-import { sql } from 'drizzle-orm';
-import { drizzle } from 'drizzle-orm/node-postgres';
-import { drizzle as drizzleOnPostgresJs } from 'drizzle-orm/postgres-js';
-import knex from 'knex';
-import { CamelCasePlugin, Kysely, PostgresDialect } from 'kysely';
-import postgresJs from 'postgres';
 import { bytesCodec, topic } from 'pulsework';
-import {
-  fromDrizzle,
-  fromKnex,
-  fromKysely,
-  fromPostgresJs,
-  fromPrisma,
-  postgresOutbox,
-  type PostgresQuerier,
-} from 'pulsework/postgres';
+import { postgresOutbox } from 'pulsework/postgres';
 import { expect } from 'vitest';
 import { decodeOutboxRow } from '../../src/core/records/outbox-record.js';
-import { newPrismaClient } from '../support/fixtures/prisma-client.js';
-import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
-
-interface Library {
-  transaction(act: (tx: PostgresQuerier, unwrapped: unknown) => Promise<void>): Promise<unknown>;
-  withoutTransaction(): PostgresQuerier;
-  close?(): Promise<void>;
-}
-
-const LIBRARIES: Record<string, (place: PostgresPlace) => Library | Promise<Library>> = {
-  Prisma: async ({ url }) => {
-    const db = await newPrismaClient(url);
-    return {
-      transaction: (act) => db.$transaction((tx) => act(fromPrisma(tx), tx), { maxWait: 60_000, timeout: 60_000 }),
-      withoutTransaction: () => fromPrisma(db),
-      close: () => db.$disconnect(),
-    };
-  },
-  'Drizzle on pg': ({ pool }) => {
-    const db = drizzle(pool);
-    return {
-      transaction: (act) => db.transaction((tx) => act(fromDrizzle(tx, sql), tx)),
-      withoutTransaction: () => fromDrizzle(db, sql),
-    };
-  },
-  'Drizzle on postgres.js': ({ url }) => {
-    const db = drizzleOnPostgresJs(url);
-    return {
-      transaction: (act) => db.transaction((tx) => act(fromDrizzle(tx, sql), tx)),
-      withoutTransaction: () => fromDrizzle(db, sql),
-      close: () => db.$client.end(),
-    };
-  },
-  Kysely: ({ pool }) => {
-    const db = new Kysely({ dialect: new PostgresDialect({ pool }), plugins: [new CamelCasePlugin()] });
-    return {
-      transaction: (act) => db.transaction().execute((tx) => act(fromKysely(tx), tx)),
-      withoutTransaction: () => fromKysely(db),
-    };
-  },
-  Knex: ({ url }) => {
-    const db = knex({ client: 'pg', connection: url });
-    return {
-      transaction: (act) => db.transaction((tx) => act(fromKnex(tx), tx)),
-      withoutTransaction: () => fromKnex(db),
-      close: () => db.destroy(),
-    };
-  },
-  'postgres.js': ({ url }) => {
-    const db = postgresJs(url);
-    return {
-      transaction: (act) => db.begin((tx) => act(fromPostgresJs(tx), tx)),
-      withoutTransaction: () => fromPostgresJs(db),
-      close: () => db.end(),
-    };
-  },
-};
+import { QUERY_LIBRARIES } from '../support/fixtures/query-libraries.js';
+import { test } from '../support/servers/postgres/postgres-test.js';
 
 const files = topic('files', { codec: bytesCodec });
 const COMMITTED = [
@@ -81,7 +12,7 @@ const COMMITTED = [
   { payload: Buffer.alloc(0), key: undefined },
 ];
 
-test.for(Object.entries(LIBRARIES))(
+test.for(Object.entries(QUERY_LIBRARIES))(
   'outbox messages added in a %s transaction are stored on commit and discarded on rollback',
   async ([, open], { postgres }) => {
     const schema = `${postgres.schema} $1?`;
