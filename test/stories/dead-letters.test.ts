@@ -1,7 +1,7 @@
 // The recipes of docs/guides/dead-letters.md on three workers.
 import { days, defineHandler, hours, minutes, poison, topic, type HandlerOptions } from 'pulsework';
 import { DeadLetters } from 'pulsework/operations';
-import { type TestFleet } from 'pulsework/testing';
+import type { TestFleet } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';
 import { HANDLER_EVENTS, stayDown } from './events.js';
 import { ORDERS, billing, collectInto, distinct, orders, placeOrders, reader, withLetters } from './shop.js';
@@ -173,4 +173,16 @@ describe('keep dead letters from expiring', () => {
     });
     expect(charged.toSorted()).toEqual(ORDERS);
   });
+});
+
+it("a rollout that switches to deadLetter: 'skip' keeps the earlier letters for a redrive", async () => {
+  const charged: string[] = [];
+  const fleet = await startFleet(billing(reject));
+  await placeOrders(fleet, ORDERS.slice(0, 4));
+  await fleet.deploy(billing(reject, { deadLetter: 'skip' }));
+  await placeOrders(fleet, ORDERS.slice(4));
+  await fleet.deploy(billing(collectInto(charged), { deadLetter: 'skip' }));
+  await withLetters(fleet, (letters) => letters.redrive());
+  await fleet.advanceBy(minutes(1));
+  expect(charged.toSorted()).toEqual(ORDERS.slice(0, 4));
 });

@@ -1,6 +1,6 @@
 // The recipes of docs/guides/plugins.md on three workers.
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { minutes, retry, seconds, success, type Plugin } from 'pulsework';
+import { defineHandler, minutes, retry, seconds, success, type Plugin } from 'pulsework';
 import { rateLimit } from 'pulsework/plugins';
 import { defineWorkflow, startOn } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
@@ -92,4 +92,29 @@ it.each(HANDLER_EVENTS)('a rate limit uses no attempt and keeps its pace through
   expect([distinct(charged), fleet.deadLetters(orders)]).toEqual([ids('order', 60), []]);
   const gaps = timesByProcess.flatMap((times) => times.slice(1).map((atMs, index) => atMs - times[index]!));
   expect(Math.min(...gaps)).toBeGreaterThanOrEqual(seconds(1));
+});
+
+it('a plugin that a rollout attaches to two handlers starts and closes once in each worker', async () => {
+  const calls: string[] = [];
+  const release = (isAttached: boolean) => () => {
+    const audit: Plugin = {
+      name: 'audit',
+      onStart: () => void calls.push('start'),
+      onSettled: ({ handler }) => void calls.push(handler),
+      onClose: () => void calls.push('close'),
+    };
+    return {
+      handlers: ['charge', 'ship', 'archive'].map((name) => {
+        const plugins = isAttached && name !== 'archive' ? [audit] : [];
+        return defineHandler({ name, subscription: name, source: orders, plugins, handle: () => success() });
+      }),
+    };
+  };
+  const before = release(false);
+  const fleet = await startFleet(before);
+  await fleet.deploy(release(true));
+  await placeOrders(fleet, ['a']);
+  await fleet.deploy(before);
+  await placeOrders(fleet, ['b']);
+  expect(calls.toSorted().join(' ')).toBe('charge close close close ship start start start');
 });

@@ -1,5 +1,5 @@
 // The recipes of docs/guides/retries.md on three workers.
-import { defer, fixedBackoff, hours, minutes, on, poison, seconds, success } from 'pulsework';
+import { defer, fixedBackoff, hours, minutes, on, poison, retryAfter, seconds, success } from 'pulsework';
 import { memoryAttemptStore } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import { HANDLER_EVENTS } from './events.js';
@@ -119,4 +119,17 @@ it('attempt stores find the order that crashes every worker, and blame no other 
   }
   expect(fleet.deadLetters(orders)).toMatchObject([{ payload: 'huge', cause: 'process-died' }]);
   expect(distinct(charged)).toEqual(ORDERS);
+});
+
+it.each(HANDLER_EVENTS)('workers that paused at maxHeld finish the backlog after %s', async (_, event) => {
+  const charged: string[] = [];
+  const bank = { isUp: false };
+  const fleet = await startFleet(
+    billing((delivery) => (bank.isUp ? collectInto(charged)(delivery) : retryAfter(minutes(10))), { maxHeld: 5 }),
+  );
+  await placeOrders(fleet, ids('order', 60));
+  await event(fleet);
+  bank.isUp = true;
+  await fleet.advanceBy(minutes(11));
+  expect(charged.toSorted()).toEqual(ids('order', 60));
 });

@@ -1,10 +1,10 @@
 // The recipes of docs/guides/workflow-client.md on three workers.
-import { poison, seconds } from 'pulsework';
-import { Query, Signal, Update, Workflow, defineWorkflow, type FlowOf } from 'pulsework/workflow';
+import { minutes, poison, seconds, success } from 'pulsework';
+import { Query, Signal, Update, Workflow, WorkflowsRef, defineWorkflow, type FlowOf } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { EVENTS } from './events.js';
-import { ORDERS, results, startOrders } from './shop.js';
+import { EVENTS, SHORT_EVENTS } from './events.js';
+import { ORDERS, billing, placeOrders, results, startOrders } from './shop.js';
 import { running, startFleet } from './story.js';
 
 @Workflow('cart', { version: 1, input: z.null() })
@@ -113,4 +113,32 @@ it('a deploy that adds a search attribute makes waiting workflows searchable onc
   expect(await results(fleet, 'order')).toEqual(ORDERS);
   const risky = await fleet.workflows.list({ name: 'order', attributes: { risk: 'high' } });
   expect(risky.map(({ id }) => id).sort()).toEqual(ORDERS.slice(0, 3));
+});
+
+it.each(SHORT_EVENTS)('a handler that repeats signalWithStart after %s adds each line once', async (_, event) => {
+  const sent: unknown[] = [];
+  const digest = defineWorkflow({
+    name: 'digest',
+    version: 1,
+    input: z.null(),
+    idReuse: 'after-end',
+    async run(flow) {
+      const line = await flow.signal('add');
+      await flow.step('send', () => sent.push(line));
+    },
+  });
+  const fleet = await startFleet(({ sleep }) => {
+    const workflows = new WorkflowsRef();
+    const notify = billing(async ({ payload }) => {
+      const request = { id: payload, input: null, signal: 'add', payload, eventId: payload };
+      await (await workflows.get()).signalWithStart(digest, request);
+      await sleep(seconds(5));
+      return success();
+    });
+    return { ...running(digest), ...notify, references: [workflows] };
+  });
+  await placeOrders(fleet);
+  await event(fleet);
+  await fleet.advanceBy(minutes(10));
+  expect(sent.toSorted()).toEqual(ORDERS);
 });

@@ -200,3 +200,19 @@ it('after the four steps of a restore, every order is charged and shipped under 
     ['charge', 'ship'].flatMap((step) => ORDERS.map((id) => `${step} ${id}`)),
   );
 });
+
+it('invalid events and those of a newer release hold up no other order through a restart', async () => {
+  const events = 'pulsework-workflow-order';
+  const order = defineWorkflow({ name: 'order', version: 1, input: z.string(), run: (_, id) => Promise.resolve(id) });
+  const fleet = await startFleet(running(order));
+  await fleet.publish(events, { v: 1, id: 'invalid', kind: 'start', input: 7 }, { key: 'invalid' });
+  await fleet.publish(events, { v: 99, id: 'newer', kind: 'start', input: 'newer' }, { key: 'newer' });
+  await fleet.restart();
+  for (const id of ORDERS) await fleet.publish(events, { v: 1, id, kind: 'start', input: id }, { key: id });
+  await fleet.advanceBy(hours(1));
+  expect(await results(fleet, 'order')).toEqual(ORDERS);
+  expect(fleet.deadLetters(events).map(({ key }) => key)).toEqual(['invalid']);
+  await fleet.restart();
+  await fleet.advanceBy(hours(24));
+  expect(fleet.deadLetters(events).map(({ key }) => key)).toEqual(['invalid', 'newer']);
+});

@@ -73,3 +73,13 @@ it('a paused schedule stays paused when restarted workers set it again', async (
   await fleet.advanceBy(hours(1));
   expect(began).toEqual([3]);
 });
+
+it.each(SHORT_EVENTS)('a deleted schedule stays deleted, and a manual tick runs once, through %s', async (_, event) => {
+  const { fleet, began } = await hourlyReport({ overlap: 'queue' }, seconds(20));
+  await fleet.workflows.schedules.trigger('report', 'hourly');
+  await fleet.advanceBy(seconds(1));
+  await fleet.workflows.schedules.delete('report', 'hourly');
+  await event(fleet);
+  await fleet.advanceBy(minutes(70));
+  expect([began, await fleet.workflows.list({ name: 'report' })]).toMatchObject([[0], [{ status: 'completed' }]]);
+});

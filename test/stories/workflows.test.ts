@@ -1,6 +1,14 @@
 // The recipes of docs/guides/workflows.md on three workers.
-import { days, hours, minutes, poison, seconds } from 'pulsework';
-import { defineWorkflow, remoteStep, signalOn, startOn, stepResult, workflowEvents } from 'pulsework/workflow';
+import { days, defineHandler, hours, minutes, poison, seconds, topic } from 'pulsework';
+import {
+  defineWorkflow,
+  remoteStep,
+  signalOn,
+  startOn,
+  stepFailure,
+  stepResult,
+  workflowEvents,
+} from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { EVENTS, SHORT_EVENTS } from './events.js';
@@ -179,4 +187,72 @@ it.each(SHORT_EVENTS)('a decision that arrives during the reminder is kept throu
   for (const id of ORDERS.slice(3)) await fleet.workflows.signal('approval', id, 'decision', id);
   await event(fleet);
   expect([await results(fleet, 'approval'), [...reminders].sort()]).toEqual([ORDERS, ORDERS.slice(3)]);
+});
+
+it.each(SHORT_EVENTS)(
+  'a cancelled order refunds its remote charge, and a declined one nothing, through %s',
+  async (_, event) => {
+    const ledger = new Map<string | undefined, string>();
+    const refunds = topic<string>('refunds');
+    const order = defineWorkflow({
+      ...ORDER,
+      async run(flow, input) {
+        const compensate = { topic: refunds, input: (paymentId: string) => paymentId };
+        await flow.step('charge', { topic: orders, input, result: z.string() }, { timeoutMs: minutes(30), compensate });
+        await flow.signal('packed');
+      },
+    });
+    const fleet = await startFleet(running(order));
+    await fleet.startService(({ sleep }) => ({
+      handlers: [orders, refunds].map((source) =>
+        defineHandler({
+          name: source.name,
+          subscription: 'payments',
+          source,
+          publishes: [workflowEvents('order')],
+          async handle(delivery) {
+            await sleep(seconds(5));
+            if (delivery.payload === 'declined') return stepFailure(delivery, 'card declined', { retry: false });
+            ledger.set(remoteStep(delivery)?.idempotencyKey, `${source.name} ${delivery.payload}`);
+            return stepResult(delivery, delivery.payload);
+          },
+        }),
+      ),
+    }));
+    await startOrders(fleet, 'order', ['paid', 'declined']);
+    await fleet.workflows.cancel('order', 'paid');
+    await event(fleet);
+    await fleet.advanceBy(minutes(10));
+    expect([...ledger.values()]).toEqual(['orders paid', 'refunds paid']);
+    expect(await statuses(fleet, 'order')).toEqual(['cancelled', 'failed']);
+  },
+);
+
+it.each(EVENTS)('the deadline of a scope cancels its child and escalates the order, through %s', async (_, event) => {
+  const done: string[] = [];
+  const review = defineWorkflow({
+    ...ORDER,
+    name: 'review',
+    async run(flow) {
+      await flow.step('assign', () => null, { compensate: () => done.push('unassign') });
+      await flow.signal('verdict');
+    },
+  });
+  const order = defineWorkflow({
+    ...ORDER,
+    async run(flow, id) {
+      const options = { timeoutMs: seconds(3), graceMs: minutes(1) };
+      const code = await flow
+        .scope('review', () => flow.child(review, id), options)
+        .catch((error: { code: string }) => error.code);
+      await flow.step('escalate', () => done.push('escalate'));
+      return code;
+    },
+  });
+  const fleet = await startFleet(running(order, review));
+  await startOrders(fleet, 'order', ['a']);
+  await event(fleet);
+  expect(await results(fleet, 'order', ['a'])).toEqual(['WORKFLOW_TIMED_OUT']);
+  await fleet.advanceBy(minutes(2));
+  expect([done.toSorted(), await statuses(fleet, 'review')]).toEqual([['escalate', 'unassign'], ['cancelled']]);
 });
