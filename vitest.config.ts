@@ -34,6 +34,8 @@ const LONG = [
   'test/dashboard/{dead-letter-routes,worker-commands}.test.ts',
   'test/scenario/dev-server/publishes.test.ts',
   'test/unit/plugins/health-endpoint.test.ts',
+  // These use sockets or files, or run many virtual hours.
+  'test/stories/{connecting,dashboard,embedded-broker,scalable-topics,testing}.test.ts',
   // These run a whole scenario for each fault.
   'test/{unit,scenario}/**/*crashes.test.ts',
   'test/unit/plugins/check-plugin.test.ts',

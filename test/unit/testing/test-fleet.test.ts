@@ -1,5 +1,5 @@
 import { Container } from 'inversify';
-import { RuntimeRef, days, defineHandler, hours, minutes, poison, seconds, success, topic } from 'pulsework';
+import { RuntimeRef, days, defineHandler, minutes, poison, seconds, success, topic } from 'pulsework';
 import { dashboard } from 'pulsework/dashboard';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { inversifyResolver } from 'pulsework/inversify';
@@ -187,18 +187,6 @@ describe('testFleet', () => {
     await fleet.publish(orders, 'a');
     await fleet.settled();
     expect(fleet.published('persistent://public/default/orders-staging-billing-DLQ')).toMatchObject([{ payload: 'a' }]);
-  });
-
-  it.each([
-    ['renames a step', 1, /last warning was: workflow is blocked.*"pack"/],
-    ['drops its version', 2, /last warning was: .*its version is not registered/],
-  ])('explains why a workflow has no result after a release that %s', async (_, version, explanation) => {
-    const shipping = (step: string, own: number) =>
-      defineWorkflow({ name: 'ship', version: own, input: z.null(), run: (flow) => flow.sleep(step, hours(23.5)) });
-    const fleet = await startFleet(running(shipping('pack', 1)), { workers: 1 });
-    await fleet.workflows.start('ship', { id: 'a', input: null });
-    await fleet.deploy(running(shipping('wrap', version)));
-    await expect(fleet.workflows.handle('ship', 'a').result()).rejects.toThrow(explanation);
   });
 
   it('fails a call that never ends, and rejects invalid arguments', async () => {
