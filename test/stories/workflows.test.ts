@@ -244,7 +244,7 @@ it.each(EVENTS)('the deadline of a scope cancels its child and escalates the ord
       const options = { timeoutMs: seconds(3), graceMs: minutes(1) };
       const code = await flow
         .scope('review', () => flow.child(review, id), options)
-        .catch((error: { code: string }) => error.code);
+        .catch((error: unknown) => (error as { code: string }).code);
       await flow.step('escalate', () => done.push('escalate'));
       return code;
     },
