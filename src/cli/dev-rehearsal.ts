@@ -16,7 +16,7 @@ export async function rehearseLocalRuns({ host, out }: Cli, config: PulseworkCon
   const { findings, stored } = await rehearseWorkflows(config, {
     declared: new WorkflowHandlers(config.workflows, config.workflowCodec).declaredWorkflows,
     runtime: { clock: systemClock, environment: systemEnvironment, callTimeoutMs },
-    ownerOf: () => 'nobody',
+    ownerOf: () => 'this application',
     supervision: host.parent && reportReplaysTo(host.parent),
   });
   await stored?.reader.close();

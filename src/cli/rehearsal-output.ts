@@ -13,11 +13,12 @@ export function showRehearsalProgress(out: Output, { subject, done, total }: Reh
 }
 
 export function printFindings(out: Output, findings: readonly RehearsalFinding[]): void {
-  for (const { status, check, message, count = 0, examples = [], fix } of findings) {
+  for (const { status, check, message, count = 0, examples = [], fix, acceptName } of findings) {
     out.printLine(`${status.padEnd(INDENT.length)}${check}: ${message}`);
     const more = count > examples.length ? ` and ${(count - examples.length).toLocaleString('en-US')} more` : '';
     if (examples.length > 0) out.printLine(`${INDENT}ids: ${examples.join(', ')}${more}`);
     if (fix !== undefined) out.printLine(`${INDENT}fix: ${fix}`);
+    if (acceptName !== undefined) out.printLine(`${INDENT}if this is intended: --accept ${acceptName}`);
   }
 }
 

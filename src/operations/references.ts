@@ -21,6 +21,12 @@ export async function bindRuntimeAndWorkflowsRefs(config: PulseworkConfig, targe
   for (const reference of await findRefInstances(config, WorkflowsRef)) reference.connect({ ...state, get: workflows });
 }
 
+/** Lets the resolvers inject the references, but connects them to no application. */
+export async function bindUnconnectedRefs(config: PulseworkConfig): Promise<void> {
+  await findRefInstances(config, RuntimeRef);
+  await findRefInstances(config, WorkflowsRef);
+}
+
 async function findRefInstances<R extends object>(
   { references = [], resolve, workflows }: PulseworkConfig,
   referenceClass: new () => R,

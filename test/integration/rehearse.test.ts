@@ -71,3 +71,29 @@ test('a rehearsal reports messages, schemas and handlers, and changes nothing', 
   await expect.poll(stateOfBroker).toEqual(before);
   await expect(startApplication(strict, connect())).rejects.toThrow(/receipts/);
 });
+
+test('the status of the workers is enough to check a pattern handler', async ({ pulsar }) => {
+  const namespace = `public/rehearse-${randomUUID()}`;
+  await pulsar.admin.createNamespace(namespace);
+  await pulsar.admin.call('PUT', `/persistent/${namespace}/orders-eu`);
+  const connect = () => {
+    const transport = wire({ serviceUrl: pulsar.serviceUrl, operationTimeoutMs: 60_000 });
+    onTestFinished(() => transport.close());
+    return transport;
+  };
+  const source = { pattern: /orders-.+/ };
+  const release = (payload: z.ZodType, subscription = 'billing'): PulseworkConfig => ({
+    namespace,
+    status: true,
+    handlers: [defineHandler({ name: 'charge', source, payload, subscription, handle: () => success() })],
+  });
+  const { runtime } = await startApplication(release(Order), connect());
+  onTestFinished(async () => void (await runtime.close()));
+  await runtime.publisher(topic('orders-eu')).publish({ id: 'a' });
+  const verdictOf = async (config: PulseworkConfig) =>
+    (await rehearse(config, connect())).findings.map(({ status, message }) => `${status}: ${message}`).join('\n');
+
+  await expect.poll(() => verdictOf(release(Order))).toMatch(/^warning: backlogs need the admin API.*$/);
+  expect(await verdictOf(release(Strict))).toMatch(/^error: .*1 of 1 recent.*currency/);
+  expect(await verdictOf(release(Order, 'billing-v2'))).toMatch(/^error: .*"billing-v2" is new.*\nerror: .*"billing"/);
+});

@@ -23,7 +23,7 @@ import {
 } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { dashboard } from 'pulsework/dashboard';
-import { DeadLetters } from 'pulsework/operations';
+import { DeadLetters, rehearse } from 'pulsework/operations';
 import { sqliteOutbox } from 'pulsework/sqlite';
 import { WireClient, tokenAuthentication, wire, type WireOptions } from 'pulsework/wire';
 import { Workflows, defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
@@ -138,6 +138,19 @@ function recorder(name: string) {
 /** Polls slowly, because the broker makes an HTTP request for each segment to answer. */
 async function expectNoBacklog(context: TestContext, scalable: ScalableTopic, subscription: string): Promise<void> {
   await context.expect.poll(() => scalable.backlog(subscription), { interval: 500, timeout: SLOW_BROKER_MS }).toBe(0);
+}
+
+/** A rehearsal reads every topic of its namespace, so it gets one without the other tests' topics. */
+async function rehearsalPlace({ onTestFinished }: TestContext) {
+  const namespace = `public/rehearse-${randomUUID()}`;
+  await admin().call('PUT', `/namespaces/${namespace}`);
+  async function verdictOf(handler: HandlerDefinition, since?: Date) {
+    const transport = wire({ serviceUrl, adminUrl });
+    onTestFinished(() => transport.close());
+    const { findings } = await rehearse({ namespace, handlers: [handler] }, transport, { since });
+    return findings.map(({ status, message }) => `${status}: ${message}`);
+  }
+  return { namespace, scalable: new ScalableTopic(admin, `${namespace}/payments`), verdictOf };
 }
 
 const eachKeyHas = (numbers: readonly number[]) => Object.fromEntries(KEYS.map((key) => [key, numbers]));
@@ -451,6 +464,38 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
 
     await context.expect.poll(() => runtime.health()[0]?.reason).toContain(`name it ${scalable.name}`);
     await expect(start(context, [handler])).rejects.toThrow(`name it ${scalable.name}`);
+  });
+
+  test('a rehearsal decodes the backlog, or fails if it is older than the recent messages', async (context) => {
+    const { scalable, verdictOf } = await rehearsalPlace(context);
+    const { name } = await scalable.create(2);
+    const handlerOf = (payload: z.ZodType) =>
+      defineHandler({
+        name: 'h',
+        source: topic(name, { payload }),
+        subscription: 's',
+        handle: () => retryAfter(hours(1)),
+      });
+    const { runtime } = await start(context, [handlerOf(z.number())]);
+    for (const key of KEYS) await runtime.publisher(topic(name)).publish(1, { key });
+    const expectVerdict = (payload: z.ZodType, since?: Date) =>
+      context.expect.poll(() => verdictOf(handlerOf(payload), since), { timeout: SLOW_BROKER_MS });
+
+    await expectVerdict(z.number()).toEqual([]);
+    await expectVerdict(z.string()).toEqual([expect.stringMatching(/^error: .*8 of 8 recent/)]);
+    await expectVerdict(z.string(), new Date()).toEqual([expect.stringMatching(/^unchecked: .*backlog of 8/)]);
+  });
+
+  test('a rehearsal passes the change to the new name of a migrated topic', async (context) => {
+    const { namespace, scalable, verdictOf } = await rehearsalPlace(context);
+    await admin().createTopic(classicName(scalable));
+    const handlerOn = (source: string) =>
+      defineHandler({ name: 'h', source, subscription: 's', handle: () => success() });
+    const { runtime } = await start(context, [handlerOn(classicName(scalable))], { namespace, status: true });
+    await runtime.publisher(topic(classicName(scalable))).publish(1);
+    await scalable.migrate();
+
+    await context.expect.poll(() => verdictOf(handlerOn(scalable.name)), { timeout: SLOW_BROKER_MS }).toEqual([]);
   });
 
   test('delivers delayed, retried and redriven Avro messages after a segment split', async (context) => {

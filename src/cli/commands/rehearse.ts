@@ -18,6 +18,7 @@ interface RehearseFlags {
   readonly url?: string;
   readonly sample?: number;
   readonly since?: Date;
+  readonly accept?: readonly string[];
   readonly supervised?: boolean;
 }
 
@@ -42,6 +43,11 @@ export function addRehearseCommand(program: Command, cli: Cli): void {
       parsePositiveInteger,
     )
     .option('--since <time>', 'where the recent messages begin, as an age or a time (default: 24h)', parsePointInTime)
+    .option(
+      '--accept <name>',
+      'turn the findings that offer this name into warnings; can be repeated',
+      (name: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), name],
+    )
     .addOption(new Option('--supervised').hideHelp())
     .action(async (flags: RehearseFlags) => {
       const { parent } = cli.host;
@@ -54,10 +60,11 @@ export function addRehearseCommand(program: Command, cli: Cli): void {
 }
 
 async function rehearseInChildren({ host, out, interruptSignal }: Cli, flags: RehearseFlags): Promise<Rehearsal> {
-  const { config, namespace, url, sample, since } = flags;
+  const { config, namespace, url, sample, since, accept = [] } = flags;
   const args = Object.entries({ config, namespace, url, sample, since: since?.toISOString() }).flatMap(
     ([name, value]) => (value === undefined ? [] : `--${name}=${value}`),
   );
+  args.push(...accept.map((name) => `--accept=${name}`));
   for (let resumeFrom: ScanState | undefined; ;) {
     // What the application prints must not mix with the report.
     const child = host.fork(['rehearse', '--supervised', ...args], {}, 'stderr');
@@ -79,13 +86,17 @@ async function rehearseInChildren({ host, out, interruptSignal }: Cli, flags: Re
   }
 }
 
-async function rehearseForParent(cli: Cli, parent: ParentProcess, { sample, since }: RehearseFlags): Promise<void> {
+async function rehearseForParent(
+  cli: Cli,
+  parent: ParentProcess,
+  { sample, since, accept }: RehearseFlags,
+): Promise<void> {
   const send = (message: ChildMessage): Promise<void> => parent.send(message);
   limitHeapGrowth(HEAP_GROWTH_PERCENT);
   try {
     const { resumeFrom } = (await parent.receive()) as { readonly resumeFrom?: ScanState };
     const { rehearseSupervised } = await import('../../operations/rehearse/rehearse.js');
-    const options = { sample, since, onProgress: (progress: RehearsalProgress) => void send({ progress }) };
+    const options = { sample, since, accept, onProgress: (progress: RehearsalProgress) => void send({ progress }) };
     const [config, transport] = [await cli.loadApplication(), await cli.transport()];
     await send({
       rehearsal: await rehearseSupervised(config, transport, options, reportReplaysTo(parent, resumeFrom)),

@@ -3,7 +3,7 @@ import { isUnreadableData } from '../../core/records/workflow-codec.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { findVersion } from '../../workflow/define/runnable-workflow.js';
 import { validateEvent } from '../../workflow/intake/event-validation.js';
-import { TRIGGER_RECORD_PREFIX } from '../../workflow/intake/trigger-forwarding.js';
+import { TRIGGER_RECORD_PREFIX, type TriggerState } from '../../workflow/intake/trigger-forwarding.js';
 import {
   SCHEDULE_RECORD_PREFIX,
   applyCommand,
@@ -24,6 +24,8 @@ export interface ControllerVerdict {
   readonly name: string;
   readonly version: number;
   readonly isSchedule: boolean;
+  /** The handlers of the triggers with which the version was first deployed. */
+  readonly triggerHandlers?: readonly string[] | undefined;
   readonly kind?: ControllerProblemKind | undefined;
   readonly cause?: string | undefined;
 }
@@ -37,7 +39,16 @@ export async function judgeController(
   if (!record.name.startsWith(TRIGGER_RECORD_PREFIX)) return undefined;
   const [name, { version }] = [record.name.slice(TRIGGER_RECORD_PREFIX.length), record];
   const versions = stored.versions(name);
-  if (versions.length === 0 || findVersion(versions, version) !== undefined) return undefined;
+  if (versions.length === 0) return undefined;
+  if (findVersion(versions, version) !== undefined) {
+    const decoded = await stored
+      .store('reading triggers', (store) => store.get(record))
+      .catch((error: unknown) => {
+        if (!isUnreadableData(error)) throw error;
+      });
+    const { fingerprints = {} } = (decoded?.input ?? {}) as Partial<TriggerState>;
+    return { name, version, isSchedule: false, triggerHandlers: Object.keys(fingerprints) };
+  }
   const copies = (await stored.reader.read(record))?.inbox.length ?? 0;
   return copies === 0 ? undefined : { name, version, isSchedule: false, kind: 'triggers-lack-version' };
 }

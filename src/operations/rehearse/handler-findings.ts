@@ -1,9 +1,12 @@
 // Compares the handlers of the new release with the subscriptions and the running workers.
 import { defaultIdempotencyScope } from '../../runtime/effects/idempotency-key.js';
+import { deadLetterTopics } from '../../runtime/plan/destination-warnings.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import { idempotencyScopeOf } from '../../runtime/status/handler-identity.js';
+import { classicName, idempotencyScopeOf } from '../../runtime/status/handler-identity.js';
+import { CONTROL_SUBSCRIPTION } from '../../runtime/status/status-messages.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import type { Inspection } from '../messages/inspection.js';
+import { acceptNameOf } from './acceptance.js';
 import { readsSource, retryTopicsOf, type LiveSubscription, type LiveSubscriptions } from './live-subscriptions.js';
 import { counted } from './tally.js';
 import type { RehearsalFinding } from './types.js';
@@ -26,11 +29,16 @@ export async function handlerFindings(
   for (const [plan, topics] of live.sourcesByPlan)
     for (const topic of topics) {
       const own = findSubscription(live, plan, topic);
-      const found =
-        own === undefined ? await newSubscriptionFinding(plan, topic, live, countRetained) : scopeFinding(plan, own);
-      if (found !== undefined && !findings.some(({ message }) => message === found.message)) findings.push(found);
+      const ofTopic =
+        own === undefined ? [await newSubscriptionFinding(plan, topic, live, countRetained)] : scopeFindings(plan, own);
+      for (const found of ofTopic)
+        if (found !== undefined && !findings.some(({ message }) => message === found.message)) findings.push(found);
     }
-  return [...findings, ...abandoned.map((each) => abandonedFinding(each, live, inspection))];
+  return [
+    ...findings,
+    ...abandoned.map((each) => abandonedFinding(each, live, inspection)),
+    ...idleBacklogFindings(live, inspection),
+  ];
 }
 
 export function findSubscription(
@@ -38,7 +46,8 @@ export function findSubscription(
   { spec }: HandlerPlan,
   topic: string,
 ): LiveSubscription | undefined {
-  return all.find((each) => each.topic === topic && each.subscription === spec.subscription);
+  const named = all.filter(({ subscription }) => subscription === spec.subscription);
+  return named.find((each) => each.topic === topic) ?? named.find((each) => each.topic === classicName(topic));
 }
 
 /** A worker consumes the event topic of each of its workflow types. */
@@ -49,11 +58,21 @@ export function ownerOfWorkflowType(
 ): TypeOwner {
   if (live === undefined) return 'unknown';
   const topic = start.fullName(eventTopicName(name));
-  const { consumers = [] } =
-    live.all.find((each) => each.topic === topic && each.subscription === EVENT_SUBSCRIPTION) ?? {};
-  if (consumers.length === 0) return live.hasStatistics ? 'nobody' : 'unknown';
-  if (live.ownWorkers.size === 0) return 'unknown';
-  return consumers.every(({ worker }) => live.ownWorkers.has(worker)) ? 'this application' : 'another application';
+  const events = live.all.find((each) => each.topic === topic && each.subscription === EVENT_SUBSCRIPTION);
+  const { consumers = [] } = events ?? {};
+  if (live.ownWorkers.size > 0) {
+    if (consumers.length === 0) return 'nobody';
+    return consumers.every(({ worker }) => live.ownWorkers.has(worker)) ? 'this application' : 'another application';
+  }
+  if (!live.hasStatistics) return 'unknown';
+  // No worker of this namespace has ever run the type.
+  if (events === undefined) return 'nobody';
+  // A first deploy looks like a release that renames everything.
+  return consumers.length > 0 && wasDeployed(live) ? 'another application' : 'unknown';
+}
+
+function wasDeployed(live: LiveSubscriptions): boolean {
+  return [...live.sourcesByPlan].some(([plan, topics]) => topics.some((topic) => findSubscription(live, plan, topic)));
 }
 
 function coverageFindings({
@@ -71,7 +90,8 @@ function coverageFindings({
     const message = 'could not check the subscriptions: there is no admin API, and no worker reports its status';
     findings.push({ check, status: 'unchecked', message, fix: ADMIN_URL_FIX });
   } else if (ownWorkers.size === 0) {
-    const message = 'found no running worker of this application, so removed and renamed handlers are not known';
+    const message =
+      'found no running worker of this application, so removed and renamed handlers, triggers and idempotency scopes are not known';
     findings.push({
       check,
       status: 'warning',
@@ -86,17 +106,48 @@ function coverageFindings({
   return findings;
 }
 
-function isAbandoned(
-  { topic, subscription, consumers }: LiveSubscription,
+export function isAbandoned(
+  subscription: LiveSubscription,
   { ownWorkers }: LiveSubscriptions,
   inspection: Inspection,
 ): boolean {
+  const { consumers } = subscription;
   if (consumers.length === 0 || !consumers.every(({ worker }) => ownWorkers.has(worker))) return false;
-  return !inspection.start.plans.some(
+  return !isConsumedByRelease(subscription, inspection);
+}
+
+function isConsumedByRelease({ topic, subscription }: LiveSubscription, inspection: Inspection): boolean {
+  return inspection.start.plans.some(
     (plan) =>
       plan.spec.subscription === subscription &&
       (readsSource(plan, topic) || retryTopicsOf(plan, inspection).includes(topic)),
   );
+}
+
+/** While the workers are stopped, any subscription without a consumer may belong to a handler that the release lacks. */
+function idleBacklogFindings(live: LiveSubscriptions, inspection: Inspection): RehearsalFinding[] {
+  if (live.ownWorkers.size > 0) return [];
+  const { plans } = inspection.start;
+  const deadLetters = new Set([...live.sourcesByPlan].flatMap(([plan, topics]) => [...deadLetterTopics(plan, topics)]));
+  const isFirstDeploy = !wasDeployed(live);
+  return live.all.flatMap((each): RehearsalFinding[] => {
+    const { topic, subscription, backlog = 0, consumers } = each;
+    if (backlog === 0 || consumers.length > 0 || isConsumedByRelease(each, inspection)) return [];
+    if (subscription === CONTROL_SUBSCRIPTION || topic.endsWith('-DLQ') || deadLetters.has(topic)) return [];
+    // The scan of the store shows whether a workflow is still needed.
+    if (subscription === EVENT_SUBSCRIPTION) return [];
+    if (isFirstDeploy && !plans.some((plan) => readsSource(plan, topic))) return [];
+    return [
+      {
+        check,
+        status: 'unchecked',
+        message: `subscription "${subscription}" on ${topic} has a backlog of ${backlog.toLocaleString('en-US')} that this release would not consume, and no running worker shows whether it belongs to this application`,
+        count: backlog,
+        fix: 'keep its handler, or rehearse while the workers run',
+        acceptName: acceptNameOf(subscription, topic),
+      },
+    ];
+  });
 }
 
 function abandonedFinding(
@@ -105,7 +156,8 @@ function abandonedFinding(
   { start }: Inspection,
 ): RehearsalFinding {
   const subject = `subscription "${subscription}" on ${topic}`;
-  const handler = consumers[0]?.handler ?? '';
+  const handler = consumers[0]?.handler ?? consumers[0]?.worker;
+  const acceptName = acceptNameOf(subscription, topic);
   const successor = start.plans.find(
     (plan) => readsSource(plan, topic) && findSubscription(live, plan, topic)?.consumers[0] === undefined,
   );
@@ -117,6 +169,7 @@ function abandonedFinding(
       message,
       count: backlog,
       fix: `keep the name "${subscription}", or remove "${handler}" in a release of its own`,
+      acceptName,
     };
   }
   if (backlog === 0) {
@@ -136,6 +189,7 @@ function abandonedFinding(
     message,
     count: backlog,
     fix: `keep a handler on it until it is empty; "${handler}" consumes it now`,
+    acceptName,
   };
 }
 
@@ -160,21 +214,28 @@ async function newSubscriptionFinding(
   };
 }
 
-function scopeFinding(plan: HandlerPlan, { subscription, consumers }: LiveSubscription): RehearsalFinding | undefined {
+function scopeFindings(plan: HandlerPlan, { subscription, consumers }: LiveSubscription): RehearsalFinding[] {
   const scope = idempotencyScopeOf(plan);
-  const renamed = consumers.find(({ handler }) => handler !== plan.name);
+  const renamed = consumers.find(({ handler = plan.name }) => handler !== plan.name);
   const defaultScope = defaultIdempotencyScope(subscription, plan.name);
   // Without a worker's status, only a new name shows that the default scope changes.
-  const changed = consumers.find(({ handler, idempotencyScope: reported }) =>
+  const changed = consumers.find(({ handler = plan.name, idempotencyScope: reported }) =>
     reported === undefined ? scope === defaultScope && handler !== plan.name : reported !== '' && reported !== scope,
   );
   if (scope !== undefined && changed !== undefined) {
-    const before = changed.idempotencyScope ?? defaultIdempotencyScope(subscription, changed.handler);
-    const change = changed.handler === plan.name ? `"${plan.name}"` : `renaming "${changed.handler}" to "${plan.name}"`;
+    const { handler = plan.name, idempotencyScope: before = defaultIdempotencyScope(subscription, handler) } = changed;
+    const change = handler === plan.name ? `"${plan.name}"` : `renaming "${handler}" to "${plan.name}"`;
     const message = `${change} changes its idempotency scope from "${before}" to "${scope}", so duplicates of finished messages would run again`;
-    return { check, status: 'error', message, fix: `set scope: '${before}' in "idempotent" or "effects"` };
+    return [{ check, status: 'error', message, fix: `set scope: '${before}' in "idempotent" or "effects"` }];
   }
-  if (renamed === undefined) return undefined;
-  const message = `renaming "${renamed.handler}" to "${plan.name}" changes the ids of its outgoing messages`;
-  return { check, status: 'warning', message, fix: 'keep the name if a consumer deduplicates by these ids' };
+  const findings: RehearsalFinding[] = [];
+  if (scope !== undefined && consumers.length > 0 && consumers.every((each) => each.idempotencyScope === undefined)) {
+    const message = `could not compare the idempotency scope of "${plan.name}", which is "${scope}", because no worker reports its own`;
+    findings.push({ check, status: 'warning', message, fix: 'check that "scope" is unchanged, and set "status"' });
+  }
+  if (renamed !== undefined) {
+    const message = `renaming "${renamed.handler}" to "${plan.name}" changes the ids of its outgoing messages`;
+    findings.push({ check, status: 'warning', message, fix: 'keep the name if a consumer deduplicates by these ids' });
+  }
+  return findings;
 }

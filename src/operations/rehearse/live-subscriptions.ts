@@ -1,8 +1,10 @@
 // Finds out which subscriptions exist and which workers consume them, from the broker's statistics and the workers' status.
 import { isNonPersistentTopic, withoutPartition } from '../../core/message/topic-name.js';
-import { subscribesTo } from '../../core/message/topic-pattern.js';
+import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { canReadFormerRetryTopics, formerRetryTopics } from '../../runtime/plan/former-retry-topics.js';
+import { classicName } from '../../runtime/status/handler-identity.js';
+import type { HandlerIdentity, TriggerSignal } from '../../runtime/status/report-types.js';
 import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
 import { namespaceOf } from '../doctor/topic-uses.js';
 import type { Inspection } from '../messages/inspection.js';
@@ -17,11 +19,14 @@ const MAX_OTHER_TOPICS = 2_000;
 const CONSUMER_NAME_PATTERN = /^(.+)@([^@]*:\d+-\w+)/;
 
 export interface LiveConsumer {
-  readonly handler: string;
+  /** Undefined if only the broker names the consumer, and the name is not a default one. */
+  readonly handler: string | undefined;
   /** Identifies the process. A consumer of another client is its own worker. */
   readonly worker: string;
   /** Empty without `idempotent` and `effects`. Undefined unless the worker's status says. */
   readonly idempotencyScope?: string | undefined;
+  /** For the handler of a workflow's triggers. Undefined unless the worker's status says. */
+  readonly signals?: readonly TriggerSignal[] | undefined;
 }
 
 export interface LiveSubscription {
@@ -57,16 +62,18 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
     byKey.set(key, entry);
     return entry;
   };
-  const reported = (await readWorkers(inspection)).flatMap(({ report, isMissing }) =>
-    isMissing ? [] : report.handlers.map((handler) => ({ ...handler, worker: report.id })),
-  );
-  for (const { handler, subscription, sources = [], consumerName = '', worker, idempotencyScope } of reported)
-    for (const topic of sources.filter((source) => /^[\w-]+:\/\//.test(source)))
-      entryOf(topic, subscription).consumers.push({
-        handler,
-        worker: CONSUMER_NAME_PATTERN.exec(consumerName)?.[2] ?? worker,
-        idempotencyScope,
-      });
+  const reportedNames = new Map<LiveConsumer, string>();
+  for (const { report, isMissing } of await readWorkers(inspection)) {
+    const names = report.handlers.map(({ consumerName = '' }) => CONSUMER_NAME_PATTERN.exec(consumerName)?.[2]);
+    const worker = names.find((name) => name !== undefined) ?? report.id;
+    for (const reported of isMissing ? [] : report.handlers) {
+      const { handler, subscription, consumerName = '', idempotencyScope, signals } = reported;
+      const consumer = { handler, worker, idempotencyScope, signals };
+      reportedNames.set(consumer, consumerName);
+      for (const topic of await reportedTopics(reported, inspection))
+        entryOf(topic, subscription).consumers.push(consumer);
+    }
+  }
 
   const readStats = createStatsReader(transport, signal);
   const named = new Set([...[...sourcesByPlan.values()].flat(), ...[...byKey.values()].map(({ topic }) => topic)]);
@@ -81,7 +88,9 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
           const entry = entryOf(topic, name);
           entry.backlog = (entry.backlog ?? 0) + msgBacklog;
           for (const { consumerName } of consumers) {
-            const [, handler = consumerName, worker = consumerName] = CONSUMER_NAME_PATTERN.exec(consumerName) ?? [];
+            const [, handler, worker = consumerName] = CONSUMER_NAME_PATTERN.exec(consumerName) ?? [];
+            if (handler === undefined && entry.consumers.some((each) => reportedNames.get(each) === consumerName))
+              continue;
             if (!entry.consumers.some((each) => each.worker === worker)) entry.consumers.push({ handler, worker });
           }
         }
@@ -96,6 +105,18 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
     unreadTopicCount: Math.max(0, others.length - MAX_OTHER_TOPICS),
     sourcesByPlan,
   };
+}
+
+/** A report has the text of a pattern in place of its topics. */
+async function reportedTopics(
+  { subscription, sources = [] }: HandlerIdentity,
+  { directory }: Inspection,
+): Promise<readonly string[]> {
+  const [, source, flags] = /^\/(.*)\/(\w*)$/s.exec(sources[0] ?? '') ?? [];
+  if (source === undefined) return sources;
+  const pattern = topicPattern(new RegExp(source, flags), subscription, undefined);
+  if (typeof pattern === 'string') return [];
+  return [...(await directory.list(pattern.namespace))].filter((topic) => pattern.matches(topic));
 }
 
 /** Without their partitions. A reader would create a missing topic. */
@@ -115,7 +136,10 @@ export function retryTopicsOf(plan: HandlerPlan, { transport }: Inspection): rea
 }
 
 export function readsSource({ spec }: HandlerPlan, topic: string): boolean {
-  return subscribesTo(spec, topic) || spec.topics.some((source) => withoutPartition(source) === topic);
+  return (
+    subscribesTo(spec, topic) ||
+    spec.topics.some((source) => classicName(withoutPartition(source)) === classicName(topic))
+  );
 }
 
 /**
@@ -123,7 +147,9 @@ export function readsSource({ spec }: HandlerPlan, topic: string): boolean {
  * subscription may have been renamed, and a handler's name decides.
  */
 function findOwnWorkers(all: readonly LiveSubscription[], { start: { plans } }: Inspection): ReadonlySet<string> {
-  const workersWhere = (matches: (plan: HandlerPlan, live: LiveSubscription, handler: string) => boolean): string[] =>
+  const workersWhere = (
+    matches: (plan: HandlerPlan, live: LiveSubscription, handler: string | undefined) => boolean,
+  ): string[] =>
     all.flatMap((live) =>
       live.consumers.flatMap(({ worker, handler }) =>
         plans.some((plan) => matches(plan, live, handler)) ? worker : [],

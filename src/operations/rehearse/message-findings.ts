@@ -6,8 +6,10 @@ import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { ForeignLetterFilter } from '../../runtime/receive/foreign-letter-filter.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { EVENT_SUBSCRIPTION } from '../../workflow/events/event-message.js';
+import { normalizeReason } from '../dead-letters/fingerprint.js';
 import type { Inspection } from '../messages/inspection.js';
 import { readRange } from '../messages/topic-range.js';
+import { acceptNameOf } from './acceptance.js';
 import { findSubscription } from './handler-findings.js';
 import { existingTopics, retryTopicsOf, type LiveSubscriptions } from './live-subscriptions.js';
 import { SILENT_LOGGER, createMessageJudge, type IntakeCheck, type MessageProblem } from './message-judge.js';
@@ -40,9 +42,9 @@ export async function checkMessages(
   for (const [plan, sources] of live.sourcesByPlan)
     for (const topic of [...sources, ...(await existingTopics(retryTopicsOf(plan, inspection), inspection))])
       try {
-        const { sample, groups } = await checkTopic(plan, topic, !sources.includes(topic), deps);
-        topics.push(sample);
-        findings.push(...groups.map((group) => findingOf(group, sample, plan)));
+        const checked = await checkTopic(plan, topic, !sources.includes(topic), deps);
+        topics.push(checked.sample);
+        findings.push(...checked.findings);
       } catch (error) {
         findings.push(failedCheck('messages', `the messages of ${topic}`, error, plan.redact));
       }
@@ -70,13 +72,14 @@ async function checkTopic(
   topic: string,
   isRetryTopic: boolean,
   deps: MessageCheck,
-): Promise<{ readonly sample: TopicSample; readonly groups: readonly Group<MessageSubject>[] }> {
+): Promise<{ readonly sample: TopicSample; readonly findings: readonly RehearsalFinding[] }> {
   const { inspection, onProgress } = deps;
   const judge = createMessageJudge(plan, inspection, deps.intakeChecks.get(plan.name));
   const foreignLetters = new ForeignLetterFilter(plan, SILENT_LOGGER);
   const tally: Tally<MessageSubject> = {};
   const counts = { waiting: 0, recent: 0 };
-  let deadLettered: ReadonlySet<string> | undefined;
+  let deadLettered: ReadonlyMap<string, string> | undefined;
+  const alsoRejected = new Set<string>();
   const request = planSample(plan, topic, isRetryTopic, deps);
   const hasMoreWaiting = await sampleTopic(request, inspection, async (received, isWaiting) => {
     const message: ArrivedMessage = readSourceRedrive(
@@ -88,7 +91,10 @@ async function checkTopic(
     const problem = await judge(message);
     if (problem === undefined) return;
     // The running release has failed on such a message too, so the deploy changes nothing.
-    if (!isWaiting && (deadLettered ??= await readDeadLetteredIds(plan, topic, deps)).has(originIdOf(message))) return;
+    const reason = isWaiting
+      ? undefined
+      : (deadLettered ??= await readDeadLetters(plan, topic, deps)).get(originIdOf(message));
+    if (reason !== undefined) return void alsoRejected.add(reason);
     addToTally(
       tally,
       { kind: problem.kind, isWaiting },
@@ -96,28 +102,56 @@ async function checkTopic(
       plan.redact,
     );
   });
-  return { sample: { handler: plan.name, topic, ...counts, hasMoreWaiting }, groups: Object.values(tally) };
+  const groups = Object.values(tally);
+  // The letters may be those of a release that was rolled back. The running one has then accepted such messages since.
+  for (const { subject, cause } of groups) if (!subject.isWaiting) alsoRejected.delete(normalizeReason(cause));
+  const sample = { handler: plan.name, topic, ...counts, hasMoreWaiting };
+  const findings = groups.map((group) =>
+    findingOf(group, sample, plan, alsoRejected.has(normalizeReason(group.cause))),
+  );
+  return { sample, findings: [...findings, ...unreadBacklogFindings(sample, plan, deps)] };
 }
 
-async function readDeadLetteredIds(
+/** On a scalable topic, the waiting messages are decoded only if they are among the recent ones. */
+function unreadBacklogFindings(
+  { topic, waiting, hasMoreWaiting, recent }: TopicSample,
+  plan: HandlerPlan,
+  { live, sample }: MessageCheck,
+): RehearsalFinding[] {
+  const { backlog = 0 } = findSubscription(live, plan, topic) ?? {};
+  if (!hasMoreWaiting || waiting > 0 || recent >= Math.min(backlog, sample)) return [];
+  return [
+    {
+      check: 'messages',
+      status: 'unchecked',
+      message: `could not tell which messages of ${topic} wait for "${plan.name}"; it has a backlog of ${backlog.toLocaleString('en-US')}, but only ${counted(recent, 'recent message')}`,
+      fix: 'pass a --since that reaches the oldest waiting message',
+      acceptName: acceptNameOf(plan.spec.subscription, topic),
+    },
+  ];
+}
+
+/** Returns the normalized reason of each letter, by the id of its message. */
+async function readDeadLetters(
   plan: HandlerPlan,
   source: string,
   { inspection, sinceMs }: MessageCheck,
-): Promise<ReadonlySet<string>> {
-  const ids = new Set<string>();
+): Promise<ReadonlyMap<string, string>> {
+  const reasons = new Map<string, string>();
   for (const partition of await inspection.partitionsOf(plan.deadLetterTopic(source)))
     for await (const letter of readRange(partition, { sinceMs, untilMs: Infinity }, inspection)) {
-      if (ids.size >= MAX_DEAD_LETTERS_READ) return ids;
+      if (reasons.size >= MAX_DEAD_LETTERS_READ) return reasons;
       const { originId, originTopic = source } = readOrigin(letter);
-      if (originTopic === source) ids.add(originId);
+      if (originTopic === source) reasons.set(originId, normalizeReason(letter.properties['pulsework-reason'] ?? ''));
     }
-  return ids;
+  return reasons;
 }
 
 function findingOf(
   { subject: { kind, isWaiting }, cause, count, examples }: Group<MessageSubject>,
   { handler, topic, waiting, recent }: TopicSample,
-  { deadLetter }: HandlerPlan,
+  { deadLetter, spec }: HandlerPlan,
+  isAlsoRejected: boolean,
 ): RehearsalFinding {
   const total = isWaiting ? waiting : recent;
   const percent = (100 * count) / total;
@@ -127,10 +161,13 @@ function findingOf(
     const fix = 'a rehearsal starts no plugin, so let onReceive work without onStart';
     return { ...base, status: 'unchecked', message: `could not decode ${share} for "${handler}": ${cause}`, fix };
   }
+  const harm = `"${handler}" would ${deadLetter === 'publish' ? 'dead-letter' : 'reject'} ${share}`;
+  if (isAlsoRejected) return { ...base, status: 'warning', message: `${harm}, like the running release: ${cause}` };
   return {
     ...base,
     status: 'error',
-    message: `"${handler}" would ${deadLetter === 'publish' ? 'dead-letter' : 'reject'} ${share}: ${cause}`,
+    message: `${harm}: ${cause}`,
+    acceptName: acceptNameOf(spec.subscription, topic),
     fix: isWaiting
       ? 'accept the old form too, for example with a default, until these messages are handled'
       : 'accept the old form too, or change the producers first; pass --since if they have changed already',

@@ -14,7 +14,7 @@ const MAX_EXAMPLES = 5;
 const MAX_TURN = 200;
 
 export type PatchUse = { readonly name: string } & (
-  | { readonly use: 'patched' | 'unpatched' }
+  | { readonly use: 'patched' | 'unpatched' | 'retired' }
   /** For a retired patch: the turn in which the run took it, or the last turn that a run without it has finished. */
   | { readonly use: 'recorded' | 'unrecorded'; readonly turn: number }
 );
@@ -30,6 +30,10 @@ export interface PatchUsage {
   readonly unpatched: Runs;
   /** The earliest turn in which a run took the patch while it was a condition. */
   recordedTurn?: number;
+  /** Set if some finished runs took the patch, and younger ones did not reach it. */
+  isInBranch?: true;
+  /** Set if a worker has run a release in which the patch is retired. */
+  wasRetired?: true;
   /** The runs that are older than every run with the patch, by their last finished turn. */
   readonly unrecordedByTurn: Record<number, Runs>;
 }
@@ -47,10 +51,15 @@ export function patchUsesOf({ workflow, patches }: Execution, { record, journal 
   const ofRetired = retired.flatMap((name): PatchUse[] => {
     if (!recorded.has(name))
       return [{ name, use: 'unrecorded', turn: lastFinishedTurn(journal, record.status === 'blocked') }];
-    const entry = entriesOfKind(journal, 'patch').find((each) => each.name === name && each.declared !== 'retired');
-    return entry === undefined ? [] : [{ name, use: 'recorded', turn: entry.turn }];
+    const turn = turnOfPatch(journal, name);
+    return [turn === undefined ? { name, use: 'retired' } : { name, use: 'recorded', turn }];
   });
   return [...asked, ...ofRetired];
+}
+
+/** Returns the turn in which a run took the patch while it was a condition. */
+export function turnOfPatch(journal: WorkflowSnapshot['journal'], name: string): number | undefined {
+  return entriesOfKind(journal, 'patch').find((each) => each.name === name && each.declared !== 'retired')?.turn;
 }
 
 /** The runs must be added oldest first. */
@@ -63,6 +72,7 @@ export function addPatchUse(usages: PatchUsage[], use: PatchUse, id: () => strin
     if (runs.count++ < MAX_EXAMPLES) runs.examples.push(id());
   };
   if (use.use === 'patched') usage.patched += 1;
+  if (use.use === 'retired') usage.wasRetired = true;
   if (use.use === 'unpatched') addTo(usage.unpatched);
   if (use.use === 'recorded') usage.recordedTurn = Math.min(use.turn, usage.recordedTurn ?? MAX_TURN);
   // A younger run may lack the patch because it took another branch.
@@ -93,11 +103,11 @@ export function patchFindings(usage: PatchUsage, workflow: string): RehearsalFin
   );
   const count = past.reduce((sum, runs) => sum + runs.count, 0);
   if (count === 0) return [];
-  const isCertain = recordedTurn !== undefined;
+  const isCertain = recordedTurn !== undefined && usage.isInBranch !== true;
   return [
     {
       check,
-      status: isCertain ? 'error' : 'warning',
+      status: isCertain ? 'error' : (usage.isInBranch ?? usage.wasRetired) ? 'warning' : 'unchecked',
       message: `${patch} is retired, but ${counted(count, 'run')} ${isCertain ? 'passed' : 'may have passed'} it unpatched and would switch to the patched code`,
       count,
       examples: past.flatMap(({ examples }) => examples).slice(0, MAX_EXAMPLES),

@@ -2,6 +2,8 @@
 import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { PulseworkConfig } from '../config.js';
+import { bindUnconnectedRefs } from '../references.js';
+import { locateRetiredPatches } from './finished-runs.js';
 import { openStoredWorkflows, type StoredWorkflows } from './stored-workflows.js';
 import { failedCheck } from './tally.js';
 import type { RehearsalFinding } from './types.js';
@@ -14,7 +16,7 @@ export interface WorkflowRehearsalOptions extends Pick<ScanOptions, 'signal' | '
   readonly ownerOf: (name: string) => TypeOwner;
 }
 
-export interface WorkflowRehearsal extends Pick<ScanState, 'runs' | 'schedules'> {
+export interface WorkflowRehearsal extends Pick<ScanState, 'runs' | 'schedules' | 'versions'> {
   readonly findings: readonly RehearsalFinding[];
   /** Undefined if the store has no tables or did not open. The caller closes its reader. */
   readonly stored: StoredWorkflows | undefined;
@@ -22,10 +24,11 @@ export interface WorkflowRehearsal extends Pick<ScanState, 'runs' | 'schedules'>
 
 /** A failure of the store becomes a finding. */
 export async function rehearseWorkflows(
-  { workflows: given, workflowCodec, resolve }: PulseworkConfig,
+  config: PulseworkConfig,
   { declared, runtime, ownerOf, ...options }: WorkflowRehearsalOptions,
 ): Promise<WorkflowRehearsal> {
-  if (given === undefined) return { findings: [], runs: 0, schedules: 0, stored: undefined };
+  const { workflows: given, workflowCodec, resolve } = config;
+  if (given === undefined) return { findings: [], runs: 0, schedules: 0, versions: [], stored: undefined };
   const { clock, environment, callTimeoutMs } = runtime;
   const workflows = { ...given, resolve: given.resolve ?? resolve };
   const { store } = workflows;
@@ -37,9 +40,11 @@ export async function rehearseWorkflows(
     stored = await openStoredWorkflows(store, declared, { clock, callTimeoutMs, workflowCodec });
     if (stored === undefined) findings.push(missingTablesFinding(store.name, names.map(ownerOf)));
     else {
+      await bindUnconnectedRefs(config);
       const scan = new WorkflowScan(stored, { ...options, clock, environment, callTimeoutMs, workflows, names });
       ({ state } = scan);
       await scan.run();
+      for (const usage of state.versions) await locateRetiredPatches(usage, stored);
     }
   } catch (error) {
     findings.push(failedCheck('workflows', `all workflows in store "${store.name}"`, error, workflows.redact));
@@ -54,8 +59,8 @@ export async function rehearseWorkflows(
       fix: 'use sqliteWorkflowStore() or postgresWorkflowStore()',
     });
   }
-  const { runs, schedules } = state;
-  return { findings: [...workflowFindings(state, declared, ownerOf), ...findings], runs, schedules, stored };
+  const { runs, schedules, versions } = state;
+  return { findings: [...workflowFindings(state, declared, ownerOf), ...findings], runs, schedules, versions, stored };
 }
 
 /** Running workers would have created the tables. */

@@ -9,6 +9,7 @@ import { defineConfig, runtimeOptionsOf, type PulseworkConfig } from '../config.
 import { dateOption } from '../dead-letters/query.js';
 import { Inspection } from '../messages/inspection.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
+import { withAcceptance } from './acceptance.js';
 import { handlerFindings, ownerOfWorkflowType } from './handler-findings.js';
 import { readLiveSubscriptions, type LiveSubscriptions } from './live-subscriptions.js';
 import { checkMessages, type MessageCheck } from './message-findings.js';
@@ -17,6 +18,7 @@ import { countRetained } from './message-sample.js';
 import { checkSchemas } from './registry-findings.js';
 import { rehearseWorkflows } from './rehearse-workflows.js';
 import { failedCheck } from './tally.js';
+import { triggerFindings } from './trigger-findings.js';
 import type { Rehearsal, RehearsalFinding, RehearseOptions } from './types.js';
 import type { ReplaySupervision } from './workflow-scan.js';
 
@@ -28,6 +30,10 @@ const CONNECTION_CODES: readonly string[] = ['CONNECTION_LOST', 'AUTHENTICATION_
 const REHEARSE_OPTIONS = {
   sample: option.positiveInteger(),
   since: dateOption,
+  accept: option.satisfying(
+    'an array of strings',
+    (value) => Array.isArray(value) && value.every((each) => typeof each === 'string'),
+  ),
   signal: option.checkedSeparately(),
   onProgress: option.function(),
 } satisfies OptionTable<RehearseOptions>;
@@ -55,7 +61,7 @@ export async function rehearseSupervised(
   supervision: ReplaySupervision | undefined,
 ): Promise<Rehearsal> {
   assertValidOptions('rehearse', REHEARSE_OPTIONS, options);
-  const { sample = DEFAULT_SAMPLE, since, signal, onProgress } = options;
+  const { sample = DEFAULT_SAMPLE, since, accept = [], signal, onProgress } = options;
   const application = runtimeOptionsOf(defineConfig(config), transport);
   const { declaredWorkflows: declared, allHandlers } = new WorkflowHandlers(config.workflows, config.workflowCodec);
   const start = planStart({ ...application, handlers: [...application.handlers, ...allHandlers] });
@@ -68,7 +74,7 @@ export async function rehearseSupervised(
   const live = await readLiveSubscriptions(inspection).catch(
     (error: unknown) => void findings.push(brokerFailure(error)),
   );
-  const { stored, runs, schedules, ...workflows } = await rehearseWorkflows(config, {
+  const { stored, runs, schedules, versions, ...workflows } = await rehearseWorkflows(config, {
     ...{ declared, signal, onProgress, supervision },
     runtime: start.options,
     ownerOf: (name) => ownerOfWorkflowType(name, live, inspection),
@@ -78,6 +84,7 @@ export async function rehearseSupervised(
   try {
     signal?.throwIfAborted();
     if (live !== undefined) {
+      findings.push(...triggerFindings(live, inspection, declared, versions));
       const intakeChecks = stored === undefined ? new Map() : createIntakeChecks(declared, stored);
       const sinceMs = since?.getTime() ?? inspection.clock.now() - DEFAULT_RECENT_MS;
       checked = {
@@ -89,7 +96,8 @@ export async function rehearseSupervised(
     await stored?.reader.close();
   }
   signal?.throwIfAborted();
-  return { ok: !findings.some(failsRehearsal), findings: sortFindings(findings), checked };
+  const reported = sortFindings(findings.map((finding) => withAcceptance(finding, accept)));
+  return { ok: !reported.some(failsRehearsal), findings: reported, checked };
 }
 
 export function failsRehearsal({ status }: RehearsalFinding): boolean {

@@ -6,6 +6,11 @@ export interface RehearseOptions {
   readonly sample?: number | undefined;
   /** Acknowledged messages count as recent from this time on. @default 24 hours ago */
   readonly since?: Date | undefined;
+  /**
+   * Turns the findings with these `acceptName`s into warnings. A subscription's name stands for all its topics.
+   * @default none
+   */
+  readonly accept?: readonly string[] | undefined;
   /** Stops the rehearsal, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
   /** Called after each group of runs or messages. */
@@ -32,6 +37,8 @@ export interface RehearsalFinding {
   /** The ids of up to five of them. */
   readonly examples?: readonly string[] | undefined;
   readonly fix?: string | undefined;
+  /** The name to list in the `accept` option if the outcome is intended. */
+  readonly acceptName?: string | undefined;
 }
 
 /** The result of `rehearse`. */

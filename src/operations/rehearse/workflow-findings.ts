@@ -5,7 +5,7 @@ import { counted, type Group } from './tally.js';
 import type { RehearsalFinding } from './types.js';
 import type { RunSubject, ScanState } from './workflow-scan.js';
 
-/** Who runs a workflow type that the new release lacks. */
+/** Who runs a workflow type that the new release lacks. With `nobody`, the deploy stops no worker that runs it. */
 export type TypeOwner = 'another application' | 'this application' | 'nobody' | 'unknown';
 
 interface Words {
@@ -170,10 +170,11 @@ function findingOf(
   const owner = ownerOf(subject.name);
   if (owner === 'another application') return undefined;
   if (owner === 'this application') return finding;
-  const shared = `${message}, unless another application runs it`;
-  return { ...finding, status: owner === 'nobody' ? 'error' : 'unchecked', message: shared };
+  const shared = { ...finding, message: `${message}, unless another application runs it` };
+  if (owner === 'nobody') return { ...shared, status: 'warning' };
+  return { ...shared, status: 'unchecked', acceptName: subject.name };
 }
 
-function describeWorkflow({ name, version }: Pick<RunSubject, 'name' | 'version'>): string {
+export function describeWorkflow({ name, version }: Pick<RunSubject, 'name' | 'version'>): string {
   return version === 0 ? `workflow ${JSON.stringify(name)}` : `${JSON.stringify(name)} version ${version}`;
 }

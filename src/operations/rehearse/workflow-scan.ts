@@ -27,6 +27,8 @@ const MAX_SHARED_JOURNAL_BYTES = 128 * 1_024;
 const REPLAY_TIMEOUT_MS = minutes(2);
 /** Each costs a timeout, and all runs of a version may have the same loop. */
 const MAX_ENDLESS_RUNS_PER_VERSION = 2;
+/** In case the names are generated. */
+const MAX_SIGNALS_PER_VERSION = 100;
 
 export interface RunSubject {
   readonly kind: RunProblemKind | ControllerProblemKind | 'unknown-type';
@@ -42,6 +44,10 @@ export interface VersionUsage {
   schedules: number;
   endlessRuns: number;
   readonly patches: PatchUsage[];
+  /** The number of runs that wait for each signal. */
+  readonly waitingBySignal: Record<string, number>;
+  /** Only versions after the first store these. */
+  triggerHandlers?: readonly string[] | undefined;
 }
 
 /** Plain data, so that another process can continue the scan. */
@@ -209,6 +215,7 @@ export class WorkflowScan {
     state.runs += 1;
     usage.runs += 1;
     if (verdict === NEVER_ENDS) usage.endlessRuns += 1;
+    countSignalWaits(usage, record);
     const problems = new Map(verdict.problems.map((each) => [`${each.kind} ${each.cause}`, each]));
     for (const { kind, cause } of problems.values())
       addToTally(state.groups, { kind, name, version }, { id, cause }, redact);
@@ -220,9 +227,11 @@ export class WorkflowScan {
     const verdict = await judgeController(record, this.#stored);
     advancePast(state, record);
     if (verdict === undefined) return;
-    const { name, version, isSchedule, kind, cause } = verdict;
+    const { name, version, isSchedule, kind, cause, triggerHandlers } = verdict;
+    if (triggerHandlers !== undefined) usageOf(state, verdict).triggerHandlers = triggerHandlers;
     if (isSchedule && this.#options.names.includes(name)) state.schedules += 1;
-    if (findVersion(this.#stored.versions(name), version) !== undefined) usageOf(state, verdict).schedules += 1;
+    if (isSchedule && findVersion(this.#stored.versions(name), version) !== undefined)
+      usageOf(state, verdict).schedules += 1;
     if (kind !== undefined)
       addToTally(state.groups, { kind, name, version }, { id: record.id, cause }, this.#options.workflows.redact);
   }
@@ -240,9 +249,17 @@ function advancePast(state: ScanState, { createdMs, name, id }: WorkflowRecord):
   state.suspects = Math.max(0, state.suspects - 1);
 }
 
+function countSignalWaits({ waitingBySignal: counts }: VersionUsage, { waits }: WorkflowRecord): void {
+  for (const { command, name, isCondition } of waits) {
+    if (command !== 'signal' || isCondition === true) continue;
+    if (Object.hasOwn(counts, name)) counts[name] = (counts[name] ?? 0) + 1;
+    else if (Object.keys(counts).length < MAX_SIGNALS_PER_VERSION) counts[name] = 1;
+  }
+}
+
 function usageOf({ versions }: ScanState, { name, version }: Pick<VersionUsage, 'name' | 'version'>): VersionUsage {
   let usage = versions.find((each) => each.name === name && each.version === version);
   if (usage === undefined)
-    versions.push((usage = { name, version, runs: 0, schedules: 0, endlessRuns: 0, patches: [] }));
+    versions.push((usage = { name, version, runs: 0, schedules: 0, endlessRuns: 0, patches: [], waitingBySignal: {} }));
   return usage;
 }

@@ -16,7 +16,7 @@ import {
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { listBlockedKeys, listWaitingRetries } from './handler-controls.js';
 import { LatencyHistogram } from './latency-histogram.js';
-import { handlerIdentityOf, idempotencyScopeOf } from './handler-identity.js';
+import { handlerIdentityOf, idempotencyScopeOf, triggerSignalsByHandler } from './handler-identity.js';
 import type { ObservedRunner } from './observed-runner.js';
 import type { HandlerReport, LatencySummary, RecentFailure } from './report-types.js';
 import { formatKeyForDisplay, redactAndTruncate } from './display-text.js';
@@ -136,6 +136,7 @@ export class HandlerActivity implements RunListener {
       ...handlerIdentityOf(plan),
       consumerName: plan.spec.consumerName,
       idempotencyScope: idempotencyScopeOf(plan) ?? '',
+      signals: triggerSignalsByHandler.get(plan.definition),
       health: {
         ...{ state, pausedBy, dependenciesDown, running, blocked, oldestRunMs },
         reason: shown(reason),

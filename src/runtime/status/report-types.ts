@@ -65,6 +65,8 @@ export interface HandlerReport extends HandlerIdentity {
   readonly consumerName?: string | undefined;
   /** The scope of `idempotent` or `effects`, or empty without them. Pulsework 1.1 does not send it. */
   readonly idempotencyScope?: string | undefined;
+  /** For the handler of a workflow's triggers. @internal */
+  readonly signals?: readonly TriggerSignal[] | undefined;
   readonly health: ReportedHealth;
   /** Since the worker started. */
   readonly totals: OutcomeCounts;
@@ -128,3 +130,10 @@ export type CommandAction =
   | { readonly action: 'release' | 'skip'; readonly keys: BlockedKeySelection };
 
 export type OperatorCommand = HandlerIdentity & CommandAction & { readonly id: string; readonly atMs: number };
+
+/** A signal that a trigger of one workflow version sends. */
+export interface TriggerSignal {
+  readonly workflow: string;
+  readonly version: number;
+  readonly signal: string;
+}

@@ -60,6 +60,7 @@ const isHandlerReport = objectGuard({
   ...HANDLER_IDENTITY_FIELDS,
   consumerName: optional(isString),
   idempotencyScope: optional(isString),
+  signals: optional(listOf(objectGuard({ workflow: isString, version: isNumber, signal: isString }))),
   health: objectGuard({
     state: isString,
     reason: optional(isString),

@@ -36,7 +36,7 @@ export interface TriggerControllerDependencies extends IntakeDependencies {
   deadLettersOf(handler: string): DeadLetterPublisher | undefined;
 }
 
-interface TriggerState {
+export interface TriggerState {
   /** A hash of the triggers, by the name of their handler. */
   readonly fingerprints: Readonly<Record<string, string>>;
   /** Any other wake time means that copies may be waiting. */

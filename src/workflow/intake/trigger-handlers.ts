@@ -6,6 +6,7 @@ import { defineHandler, type HandlerDefinition } from '../../core/handler/handle
 import { dependencyDown, poison, retry, skip, success, defer, type Outcome } from '../../core/outcome/outcome.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
+import { triggerSignalsByHandler } from '../../runtime/status/handler-identity.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { eventTopicName } from '../events/event-message.js';
 import { isStoreDown, type IntakeDependencies } from './event-intake.js';
@@ -37,7 +38,7 @@ export function createTriggerHandlers(
     const { topic, subscription = eventTopicName(name), initialPosition } = shared.first;
     const signalLag = group.some(({ kind }) => kind === 'signal') ? lag : undefined;
     signalLag?.handlers.add(shared.name);
-    return defineHandler({
+    const definition = defineHandler({
       name: shared.name,
       source: topic,
       subscription,
@@ -52,6 +53,13 @@ export function createTriggerHandlers(
         return outcome;
       },
     });
+    const signals = shared.versions.flatMap(({ workflow: { options }, triggers }) =>
+      triggers.flatMap((each) =>
+        each.kind === 'signal' ? { workflow: name, version: options.version, signal: each.signal } : [],
+      ),
+    );
+    triggerSignalsByHandler.set(definition, signals);
+    return definition;
   });
 }
 

@@ -50,7 +50,7 @@ export function triggerSubscriptionsOf(versions: readonly DeclaredWorkflow[]): r
   }));
 }
 
-function handlerNameOf(
+export function handlerNameOf(
   { name }: DeclaredWorkflow,
   { subscription = eventTopicName(name), topic }: WorkflowTrigger,
 ): string {

@@ -99,6 +99,16 @@ it('rehearse checks the other runs if one loops, one exits the process and one i
   ]);
 });
 
+it('rehearse offers --accept for a workflow that another application may run', async () => {
+  const { save, rehearse } = await createProject(['a']);
+  save(configText('scan').replace("name: 'ship'", "name: 'invoice'"));
+  const offered = await rehearse();
+  expect(offered).toMatchObject({ code: 1, stdout: expect.stringContaining('if this is intended: --accept ship\n') });
+  expect(await rehearse(['--accept', 'ship', '--accept', 'other'])).toMatchObject({
+    stdout: expect.stringMatching(/^warning +versions: workflow "ship" .*\(accepted\)$/m),
+  });
+});
+
 it('rehearse creates no store, and exits with 2 for an invalid config', async () => {
   const { path, save, rehearse } = await createProject([]);
   save(configText('scan'));

@@ -1,0 +1,60 @@
+// Rehearsals of decorated classes, with and without a container.
+import 'reflect-metadata';
+import { Inject, Injectable } from '@nestjs/common';
+import { Container, inject } from 'inversify';
+import { RuntimeRef, days, idempotent, memoryIdempotencyStore, success, topic } from 'pulsework';
+import { Handler, Subscribe } from 'pulsework/decorators';
+import { inversifyResolver } from 'pulsework/inversify';
+import { rehearse, type PulseworkConfig } from 'pulsework/operations';
+import { testFleet } from 'pulsework/testing';
+import { Workflow, WorkflowsRef, type FlowOf } from 'pulsework/workflow';
+import { expect, onTestFinished, test } from 'vitest';
+import { z } from 'zod';
+import { running } from '../../stories/story.js';
+
+const store = memoryIdempotencyStore();
+
+function classes(name: string, step: string) {
+  @Injectable()
+  @Handler({ name, subscription: 'billing' })
+  class Billing {
+    constructor(@Inject(RuntimeRef) @inject(RuntimeRef) readonly runtime: RuntimeRef) {}
+
+    @Subscribe(topic('orders'), { idempotent: idempotent({ key: () => 'a', store, ttlMs: days(1) }) })
+    charge() {
+      return success();
+    }
+  }
+
+  @Injectable()
+  @Workflow('ship', { version: 1, input: z.unknown() })
+  class Ship {
+    constructor(@Inject(WorkflowsRef) @inject(WorkflowsRef) readonly workflows: WorkflowsRef) {}
+
+    async run(flow: FlowOf<Ship>) {
+      await flow.step(step, async () => void (await this.workflows.get()));
+      await flow.signal('paid');
+    }
+  }
+  return { handlers: [Billing], ...running(Ship) };
+}
+
+test.each<[string, () => PulseworkConfig['resolve']]>([
+  ['Inversify', () => inversifyResolver(new Container())],
+  ['a resolver that injects nothing, as for NestJS', () => (Class) => new Class()],
+])('classes are rehearsed with %s', async (_, resolver) => {
+  const fleet = await testFleet(() => ({ ...classes('Billing', 'scan'), resolve: inversifyResolver(new Container()) }));
+  onTestFinished(() => fleet.close());
+  await fleet.workflows.start('ship', { id: 'a', input: {} });
+  await fleet.settled();
+  const failuresOf = async (name: string, step: string) => {
+    const { findings } = await fleet.operate(rehearse, { ...classes(name, step), resolve: resolver() });
+    return findings.filter(({ status }) => status !== 'warning').map(({ message }) => message);
+  };
+
+  expect(await failuresOf('Billing', 'scan')).toEqual([]);
+  expect(await failuresOf('Payments', 'extract')).toEqual([
+    expect.stringContaining('1 run of "ship" version 1 would block'),
+    expect.stringContaining('renaming "Billing.charge" to "Payments.charge" changes its idempotency scope'),
+  ]);
+});
