@@ -27,10 +27,12 @@ export class PromiseNode {
   /** Once the function behind this promise has returned another promise: the subscription to that promise. */
   adoptedPromise: PromiseNode | undefined;
   /** Reading a stack is slow, so it stays unread until a decision needs it. */
-  createdBy: CapturedStack | PromiseOrigin = 'other';
+  createdBy: CapturedStack | PromiseOrigin | (() => PromiseOrigin) = 'other';
 
   get origin(): PromiseOrigin {
-    return typeof this.createdBy === 'string' ? this.createdBy : (this.createdBy = readOrigin(this.createdBy));
+    const { createdBy } = this;
+    if (typeof createdBy === 'string') return createdBy;
+    return (this.createdBy = typeof createdBy === 'function' ? createdBy() : readOrigin(createdBy));
   }
 
   /** The promise that this subscription settles, if an executor or a combinator created both. */

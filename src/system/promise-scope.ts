@@ -7,7 +7,7 @@ import type { PromiseScope } from '../ports/nondeterminism-detector.js';
 import { afterMicrotasks } from './after-microtasks.js';
 import { observeLibraryPromise } from './library-promises.js';
 import { PromiseGraph, PromiseNode, hasLostRace } from './promise-graph.js';
-import { COMBINATORS, captureOrigin } from './promise-origin.js';
+import { COMBINATORS, captureOrigin, type PromiseOrigin } from './promise-origin.js';
 
 /** The global `Promise` may belong to a library. */
 const NATIVE_PROMISE_PROTOTYPE = Reflect.getPrototypeOf((async () => undefined)()) as Promise<unknown>;
@@ -54,6 +54,12 @@ export class SystemPromiseScope implements PromiseScope {
   context: unknown;
   onRejection: ((reason: unknown) => void) | undefined;
   readonly #rejectionsByNode = new Map<PromiseNode, { readonly reason: unknown; readonly subscribers: number }>();
+  readonly guessOrigin: (() => PromiseOrigin) | undefined;
+
+  /** @param guessOrigin replaces the slow capture of stacks. Once it has been called, the scope's answers may be wrong. */
+  constructor(guessOrigin?: () => PromiseOrigin) {
+    this.guessOrigin = guessOrigin;
+  }
 
   run(code: () => void): void {
     installPromiseHooks();
@@ -181,10 +187,11 @@ function installPromiseHooks(): void {
 
 function onPromiseInit(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
   if (currentScope === undefined) return;
-  const { graph } = currentScope;
+  const { graph, guessOrigin } = currentScope;
   const node = currentScope.track(promise);
   const isChained = parent !== undefined;
-  if (!isChained || graph.mayEncloseSubscription) node.createdBy = captureOrigin(isChained, onPromiseInit);
+  if (!isChained || graph.mayEncloseSubscription)
+    node.createdBy = guessOrigin ?? captureOrigin(isChained, onPromiseInit);
   node.parentPromise = TrackedPromise.nodeOf(parent);
   if (isChained) graph.onChainedPromiseCreated(node, node.parentPromise ? [node.parentPromise] : []);
   else graph.onRootPromiseCreated(node);

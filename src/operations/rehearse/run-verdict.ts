@@ -4,6 +4,7 @@ import type { WorkflowSnapshot, WorkflowVersion } from '../../ports/workflow-sto
 import { normalizeResolver } from '../../runtime/plan/handler-classes.js';
 import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
+import { SystemPromiseScope } from '../../system/promise-scope.js';
 import type { ActivationDependencies } from '../../workflow/base/activation-dependencies.js';
 import { findMissingRelease } from '../../workflow/base/handover.js';
 import { historyLimitsFor } from '../../workflow/base/history-limits.js';
@@ -80,13 +81,27 @@ export function createRunJudge(
         }),
       )),
   };
+  // Few replays depend on what created a promise. A workflow that does is replayed again, and from then on with stacks.
+  const needsOrigins = new Set<RunnableWorkflow>();
+  const judgeQuickly = async (workflow: RunnableWorkflow, snapshot: WorkflowSnapshot): Promise<RunVerdict> => {
+    if (!needsOrigins.has(workflow)) {
+      const promiseScope = (): SystemPromiseScope =>
+        new SystemPromiseScope(() => {
+          needsOrigins.add(workflow);
+          return 'other';
+        });
+      const verdict = await judgeRun(workflow, snapshot, { ...deps, promiseScope });
+      if (!needsOrigins.has(workflow)) return verdict;
+    }
+    return judgeRun(workflow, snapshot, deps);
+  };
   return {
     close: guard === undefined ? () => undefined : systemGlobalGuard.install(),
     async judge(snapshot) {
       // A termination needs no definition.
       if (snapshot.inbox.some(({ kind }) => kind === 'terminate')) return { problems: [] };
       const workflow = await workflowFor(snapshot.record);
-      return workflow === undefined ? { problems: [{ kind: 'lacks-version' }] } : judgeRun(workflow, snapshot, deps);
+      return workflow === undefined ? { problems: [{ kind: 'lacks-version' }] } : judgeQuickly(workflow, snapshot);
     },
   };
 }

@@ -188,8 +188,10 @@ export class WorkflowScan {
     if (usageOf(this.state, record).endlessRuns >= MAX_ENDLESS_RUNS_PER_VERSION) return BEHIND_ENDLESS_RUNS;
     let snapshot = small;
     try {
-      const maxJournalBytes = historyLimitsFor(this.#options.environment.heapLimitBytes()).maxLoadedBytes;
-      snapshot ??= await this.#stored.store('reading a workflow', (store) => store.read(record, { maxJournalBytes }));
+      snapshot ??= await this.#stored.store('reading a workflow', (store) => {
+        const { maxLoadedBytes } = historyLimitsFor(this.#options.environment.heapLimitBytes());
+        return store.read(record, { maxJournalBytes: maxLoadedBytes });
+      });
     } catch (thrown) {
       const { message: cause } = toError(thrown);
       if (isHistoryTooLarge({ message: cause })) return { problems: [{ kind: 'too-large', cause }] };
