@@ -6,7 +6,7 @@ import { createWireContext } from '../../src/transports/wire/cluster/wire-contex
 import { resolveWireOptions } from '../../src/transports/wire/network/wire-options.js';
 import { WireClient, wire, type WireConsumer, type WireConsumerOptions } from '../../src/wire.js';
 import { runExactlyOnce } from '../campaign/exactly-once/exactly-once-run.js';
-import { Runtime, defineHandler, hours, retryAfter, success, topic } from '../../src/index.js';
+import { Runtime, TransportError, defineHandler, hours, retryAfter, success, topic } from '../../src/index.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { runProgram } from '../support/process/run-node.js';
 import { SILENT } from '../support/pulsar-client/message-kit.js';
@@ -417,4 +417,51 @@ describe('a transactional handler with partition ordering', PATIENT, () => {
 
     expect(texts(await receive(world.results, 1, 60_000))).toEqual(['0']);
   });
+});
+
+test('a key continues, without a second run, after a commit with an unknown result', PATIENT, async ({ broker }) => {
+  await using world = await connected(broker);
+  const [source, out] = [topic<number>('unknown-result'), topic<number>('unknown-result-out')];
+  const results = await world.read(out.name);
+  await (await world.read(source.name, { type: 'exclusive' })).close();
+  // The broker tracks a single message in its cursor, and a part of a producer batch elsewhere.
+  const single = await world.client.publisher(source.name, { batching: false });
+  for (const text of ['0', '1']) await single.publish({ ...message(text), key: 'single' });
+  const batching = await world.client.publisher(source.name, { batching: { maxMessages: 2, maxDelayMs: 1_000 } });
+  const batched = await Promise.all(['2', '3'].map((text) => batching.publish({ ...message(text), key: 'batched' })));
+  expect(batched.map(({ batchIndex }) => batchIndex)).toEqual([0, 1]);
+
+  const transport = wire({ serviceUrl: broker.serviceUrl });
+  const begin = transport.newTransaction.bind(transport);
+  let commits = 0;
+  transport.newTransaction = async (options) => {
+    const transaction = await begin(options);
+    const commit = transaction.commit.bind(transaction);
+    transaction.commit = async () => {
+      const isHidden = ++commits <= 2;
+      await commit();
+      if (!isHidden) return;
+      Object.defineProperty(transaction, 'state', { value: 'open' });
+      throw new TransportError('TRANSACTION_OUTCOME_UNKNOWN', 'no answer', { retriable: false });
+    };
+    return transaction;
+  };
+  const calls: number[] = [];
+  const handler = defineHandler({
+    name: 'forward',
+    source,
+    subscription: 's',
+    type: 'key-shared',
+    ordering: 'key',
+    transactional: true,
+    handle({ payload }) {
+      calls.push(payload);
+      return success(out.message(payload));
+    },
+  });
+  closedAfterTest(await Runtime.start({ transport, handlers: [handler], logger: SILENT }));
+
+  expect(texts(await receive(results, 4, 120_000)).toSorted()).toEqual(['0', '1', '2', '3']);
+  await nothing(results);
+  expect(calls.toSorted((a, b) => a - b)).toEqual([0, 1, 2, 3]);
 });
