@@ -9,12 +9,16 @@ export class MovedKeys {
   readonly #receipts: { worker: object; message: ReceivedMessage }[] = [];
   #holds: { worker: object; id: MessageId; transaction: Transaction; firstReceipt: number }[] = [];
 
+  get receiptCount(): number {
+    return this.#receipts.length;
+  }
+
   onReceived(worker: object, message: ReceivedMessage): void {
     this.#receipts.push({ worker, message });
   }
 
-  onHeld(worker: object, ids: readonly MessageId[], transaction: Transaction): void {
-    for (const id of ids) this.#holds.push({ worker, id, transaction, firstReceipt: this.#receipts.length });
+  onHeld(worker: object, ids: readonly MessageId[], transaction: Transaction, firstReceipt: number): void {
+    for (const id of ids) this.#holds.push({ worker, id, transaction, firstReceipt });
   }
 
   onCommitted(transaction: Transaction): void {

@@ -151,6 +151,8 @@ export class Worker {
   }
 
   async #handle(deliveries: readonly Delivery<number>[], forward: (n: number) => Outcome): Promise<Outcome[]> {
+    // The timers of a crashed worker still fire here, which those of a dead process cannot.
+    if (this.#hasCrashed) await new Promise(() => undefined);
     const { scenario, violations, handled } = this.world;
     const inputs = deliveries.map(({ payload }) => payload);
     const queues = inputs.map((n) => scenario.queueOf(n));
@@ -229,8 +231,10 @@ export class Worker {
             this.world.note(
               `acknowledge ${ids.map(({ entryId, batchIndex }) => `${entryId}:${batchIndex}`).join(' ')}`,
             );
+            // The broker can dispatch to another worker before this call returns.
+            const firstReceipt = movedKeys.receiptCount;
             await subscription.acknowledge(ids, where);
-            if (where?.transaction !== undefined) movedKeys.onHeld(this, ids, where.transaction);
+            if (where?.transaction !== undefined) movedKeys.onHeld(this, ids, where.transaction, firstReceipt);
             await this.#inLine('network', 'broker', () =>
               counts.get('unload') === unloads ? undefined : Promise.reject(lost()),
             );
