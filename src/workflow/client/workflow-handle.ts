@@ -1,8 +1,9 @@
 // The handle used to control and inspect one workflow.
 import { hasEnded, type JournalEntry, type WorkflowStatus } from '../../core/records/workflow-journal.js';
-import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
+import { PulseworkError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { seconds } from '../../core/base/options.js';
+import { errorCodeOfEnd } from '../../core/outcome/stop-reason.js';
 import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type {
@@ -215,14 +216,9 @@ async function resultOfEndedWorkflow(
     const message = `workflow ${describeKey(record)}: its result no longer matches the schema: ${checked.problem}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: { name, id } });
   }
-  const codes: Readonly<Partial<Record<WorkflowStatus, ErrorCode>>> = {
-    cancelled: 'WORKFLOW_CANCELLED',
-    terminated: 'WORKFLOW_TERMINATED',
-  };
-  const code = codes[status] ?? 'WORKFLOW_FAILED';
   const about = { workflow: { name, id }, cause: fromJournalError(error) };
   throw new WorkflowError(
-    code,
+    errorCodeOfEnd(status),
     `workflow ${describeKey(record)} ${describeEndStatus(status)}: ${error.message}`,
     about,
   );

@@ -1,6 +1,7 @@
 // Builds the write that ends a workflow or starts its next run.
 import { toError } from '../../../core/base/errors.js';
 import { minutes } from '../../../core/base/options.js';
+import { errorCodeOfEnd } from '../../../core/outcome/stop-reason.js';
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
@@ -34,10 +35,9 @@ export function buildEndWithoutRunningCode(
   atMs: number,
   timeoutMs?: number,
 ): WorkflowEndWrite {
-  const code = status === 'terminated' ? 'WORKFLOW_TERMINATED' : 'WORKFLOW_CANCELLED';
   const cause =
     timeoutMs === undefined
-      ? { code, message: `the workflow was ${status}` }
+      ? { code: errorCodeOfEnd(status), message: `the workflow was ${status}` }
       : timedOutError('the workflow', timeoutMs);
   const error = { name: 'WorkflowError', code: cause.code, message: cause.message };
   const outgoing = rows.buildParentResultRows(record, { error });
