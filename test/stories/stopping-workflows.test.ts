@@ -135,6 +135,39 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
     expect(await stateOf(fleet)).toMatchObject({ status: 'completed', result: 2 });
   });
 
+  it.each(['compensation', 'handler', 'remote step'])('runs again after a timeout in a %s', async (kind) => {
+    let attempts = 0;
+    const timeoutIn = (place: string) => (kind === place ? { timeoutMs: seconds(10) } : {});
+    const fleet = await startFleet((process) => {
+      async function work(context: { readonly signal: AbortSignal }) {
+        const attempt = ++attempts;
+        const signal = manner === 'heeds' ? context.signal : undefined;
+        await process.sleep(attempt === 1 ? seconds(15) : 1, signal).catch(() => 0);
+        return attempt;
+      }
+      const job = define(async (flow) => {
+        if (kind !== 'compensation')
+          return flow.step('book', { topic: requests, input: null }, timeoutIn('remote step'));
+        await flow.step('book', () => 1, { compensate: { run: (_, context) => work(context), ...timeoutIn(kind) } });
+        throw flow.failure('sold out');
+      });
+      const handler = defineHandler({
+        name: 'seats',
+        subscription: 'seats',
+        source: requests,
+        ...timeoutIn('handler'),
+        publishes: [workflowEvents('job')],
+        handle: async (delivery) => stepResult(delivery, await work(delivery)),
+      });
+      return { ...running(job), handlers: [handler] };
+    });
+    await fleet.workflows.start('job', { id: 'a', input: null });
+    await fleet.advanceBy(minutes(2));
+
+    const end = kind === 'compensation' ? { status: 'failed' } : { status: 'completed', result: 2 };
+    expect([await stateOf(fleet), attempts]).toMatchObject([end, 2]);
+  });
+
   it('writes every message of a batch after a shutdown', async () => {
     const rows = topic<number>('rows');
     const written = new Set<number>();
