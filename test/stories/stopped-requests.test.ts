@@ -10,22 +10,23 @@ describe('an order whose payment service is down', () => {
 
   async function shop({ listsTopic = true } = {}) {
     const [charged, refunded, audited] = [new Set<unknown>(), [] as unknown[], [] as string[]];
-    const order = defineWorkflow({
-      name: 'order',
-      version: 1,
-      input: z.null(),
-      run: (flow: FullFlow) =>
-        flow.step(
-          'charge',
-          { topic: charges, input: flow.id },
-          {
-            timeoutMs: minutes(3),
-            redelivery: { maxDeliveries: 5 },
-            compensate: { topic: refunds, input: (key) => key },
-          },
-        ),
-    });
-    const fleet = await startFleet(running(order));
+    const order = (timeoutMs: number) =>
+      defineWorkflow({
+        name: 'order',
+        version: 1,
+        input: z.null(),
+        run: (flow: FullFlow) =>
+          flow.step(
+            'charge',
+            { topic: charges, input: flow.id },
+            {
+              timeoutMs,
+              redelivery: { maxDeliveries: 5 },
+              compensate: { topic: refunds, input: (key) => key },
+            },
+          ),
+      });
+    const fleet = await startFleet(running(order(minutes(3))));
     const service = await fleet.startService(() => ({
       handlers: [
         defineHandler({
@@ -55,7 +56,7 @@ describe('an order whose payment service is down', () => {
       ],
     }));
     const start = (id: string) => fleet.workflows.start('order', { id, input: null });
-    return { fleet, service, start, charged, refunded, audited };
+    return { fleet, service, order, start, charged, refunded, audited };
   }
 
   it.each([
@@ -74,6 +75,52 @@ describe('an order whose payment service is down', () => {
     await fleet.advanceBy(minutes(1));
 
     expect([(await order.describe())?.status, charged.size, refunded]).toEqual(['cancelled', count, [...charged]]);
+  });
+
+  it.each(['cancelled', 'failed'])('ends %s and refunded after a deploy has shortened its timeout', async (status) => {
+    const { fleet, service, order, start, charged, refunded } = await shop();
+    await service.stop();
+    await start('a');
+    await fleet.advanceBy(seconds(1));
+    if (status === 'cancelled') await fleet.workflows.cancel('order', 'a');
+    await fleet.deploy(running(order(seconds(10))));
+    await fleet.advanceBy(minutes(15));
+    await service.restart();
+    await fleet.advanceBy(minutes(1));
+
+    const state = await fleet.workflows.describe('order', 'a');
+    expect([state?.status, charged.size, refunded]).toEqual([status, 1, [...charged]]);
+  });
+
+  it('says why its cancellation waits, and until when', async () => {
+    const { fleet, service, start } = await shop();
+    await service.stop();
+    const order = await start('a');
+    await fleet.advanceBy(seconds(1));
+    await order.cancel();
+    await fleet.advanceBy(minutes(10));
+
+    expect(fleet.logs.filter(({ message }) => message.includes('waits for a late reply'))).toMatchObject([
+      { fields: { step: 'step "charge"', untilMs: (await order.describe())?.waits[0]?.untilMs } },
+    ]);
+  });
+
+  it.each([
+    ['terminated', 1],
+    ['completed', 2],
+  ])('is terminated, ends %s and reports the charge that nothing refunds', async (status, charges) => {
+    const { fleet, service, start, charged } = await shop();
+    await service.stop();
+    const order = await start('a');
+    await fleet.advanceBy(seconds(1));
+    await order.terminate();
+    if (status === 'completed') await fleet.workflows.retry('order', 'a');
+    await fleet.advanceBy(minutes(1));
+    await service.restart();
+    await fleet.advanceBy(minutes(1));
+
+    const warnings = fleet.logs.filter(({ message }) => message.includes('ignores a late result'));
+    expect([(await order.describe())?.status, charged.size, warnings.length]).toEqual([status, charges, 1]);
   });
 
   it('is skipped after its expiry by a handler without "publishes" that has replied before', async () => {

@@ -91,6 +91,8 @@ export type JournalEntry =
       readonly attempt: number;
       readonly atMs: number;
       readonly sent?: true | undefined;
+      /** When the request of a remote step with a compensation expires. A deploy may change the step's timeout. */
+      readonly expiresMs?: number | undefined;
     }
   /** An attempt failed and will be retried. If `spent`, it counts towards `maxDeliveries`. */
   | {

@@ -58,6 +58,8 @@ export class StepCommand extends Command {
   #attempts = 0;
   #lastFailureMs = 0;
   #failuresBeforeAttempt = 0;
+  /** When the last of the unanswered requests expires. */
+  #requestsExpireMs = 0;
 
   constructor(at: number, name: string, work: StepWork, context: CommandContext) {
     super(at, name, context);
@@ -155,13 +157,18 @@ export class StepCommand extends Command {
     return this.step.remote !== undefined && this.compensate !== undefined && this.context.has('stopsRemoteSteps');
   }
 
+  get #isUnanswered(): boolean {
+    return this.attempt.kind === 'backing-off' && this.attempt.isUnanswered;
+  }
+
   get #mayNeedUndo(): boolean {
     return this.compensate !== undefined || this.step.rerunsOnCancel === true;
   }
 
-  onAttemptStarted({ attempt, atMs, sent }: Extract<JournalEntry, { kind: 'attempt' }>): void {
+  onAttemptStarted({ attempt, atMs, sent, expiresMs = 0 }: Extract<JournalEntry, { kind: 'attempt' }>): void {
     const { remote, timeoutMs } = this.step;
     const interruptions = 'interruptions' in this.attempt ? this.attempt.interruptions + 1 : 0;
+    this.#requestsExpireMs = Math.max(expiresMs, this.#isUnanswered ? this.#requestsExpireMs : 0);
     this.#attempts = attempt;
     this.#failuresBeforeAttempt = this.failures;
     this.startedMs = atMs;
@@ -206,7 +213,7 @@ export class StepCommand extends Command {
   onOverdue(timedOutMs: number): void {
     const { timeoutMs = 0 } = this.step;
     const lifetimeMs = this.requestLifetimeMs(this.#failuresBeforeAttempt) ?? 2 * timeoutMs;
-    this.attempt = { kind: 'overdue', dueMs: timedOutMs - timeoutMs + lifetimeMs };
+    this.attempt = { kind: 'overdue', dueMs: Math.max(timedOutMs - timeoutMs + lifetimeMs, this.#requestsExpireMs) };
     this.isTimeoutExtended = false;
   }
 
@@ -217,7 +224,7 @@ export class StepCommand extends Command {
 
   /** Call when no further attempt may start. @returns whether the step now waits for the reply to its last attempt */
   expectLateReply(): boolean {
-    if (this.attempt.kind !== 'backing-off' || !this.attempt.isUnanswered || !this.compensatesLateReply) return false;
+    if (!this.#isUnanswered || !this.compensatesLateReply) return false;
     this.onOverdue(this.#lastFailureMs);
     return true;
   }

@@ -6,7 +6,7 @@ import type { WorkflowKey } from '../../../ports/workflow-store.js';
 import { isHistoryTooLarge } from '../../base/history-limits.js';
 import { isOperationFailure } from '../../define/workflow-errors.js';
 import { describeCommand, type Command } from '../../replay/command.js';
-import type { StepCommand } from '../../replay/commands/step.js';
+import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { describeTurn } from '../../replay/kept-turns.js';
 import { IGNORED_PATCH_WARNING } from '../../replay/patches.js';
@@ -203,6 +203,15 @@ export class ActivationLog {
     const { timeoutMs, graceMs } = entry;
     if (graceMs === undefined) this.#write('warn', 'workflow timed out and is cancelled', { timeoutMs });
     else this.#write('warn', 'workflow timed out, and its grace period is over', { timeoutMs, graceMs });
+  }
+
+  /** Call after the entry is applied. */
+  warnIfAwaitingLateReply(entry: JournalEntry | undefined, { commands }: Execution): void {
+    const command = entry?.kind === 'attempt-failed' ? commands[entry.at] : undefined;
+    if (!isStep(command) || command.attempt.kind !== 'overdue') return;
+    const what =
+      'workflow waits for a late reply to compensate: the request of a remote step can run until it expires; start its service to end the wait';
+    this.#write('warn', what, { step: describeCommand(command), untilMs: command.dueMs });
   }
 
   logLateReply(command: Command): void {

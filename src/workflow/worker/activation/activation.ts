@@ -563,6 +563,7 @@ export class Activation {
     const execution = this.#execution;
     if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
     if (execution.problem !== undefined) return;
+    this.#log.warnIfAwaitingLateReply(entry, execution);
     this.#deps.patchPresence.learnFrom(execution);
     const { settler, unrecordedCommands } = execution;
     if (settler.stepsToAbort.length > 0)

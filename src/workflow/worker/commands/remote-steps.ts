@@ -51,19 +51,16 @@ export async function buildRemoteStepAttempt(
   // A repeated request keeps its attempt number and message id, so that the handler can deduplicate it.
   const attempt = command.isSent ? command.attempts : command.attempts + 1;
   const about = { name, id, run, at, step, attempt, idempotencyKey: idempotencyKeyOf(execution, at) };
+  // A request that is sent again has expired once, perhaps only by the handler's clock.
+  const expiresAfterMs = command.isSent ? undefined : command.requestLifetimeMs();
+  const expiry = expiresAfterMs !== undefined && command.compensatesLateReply && { expiresMs: atMs + expiresAfterMs };
   try {
     const payload = input();
-    const address: StepAddress = {
-      v: 1,
-      replyTo: rows.replyTopicOf(name),
-      ...about,
-      // A request that is sent again has expired once, perhaps only by the handler's clock.
-      expiresAfterMs: command.isSent ? undefined : command.requestLifetimeMs(),
-    };
+    const address: StepAddress = { v: 1, replyTo: rows.replyTopicOf(name), ...about, expiresAfterMs };
     const properties = { ...message?.properties, [STEP_ADDRESS_PROPERTY]: JSON.stringify(address) };
     const options = { key: id, ...message, properties };
     const row = await rows.buildMessageRow({ topic, payload, options }, messageIdOf(execution, `${at}/${attempt}`));
-    return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing: [row] };
+    return { entry: { kind: 'attempt', at, attempt, atMs, sent: true, ...expiry }, outgoing: [row] };
   } catch (error) {
     return { entry: permanentFailureEntry(command, error, atMs), outgoing: [] };
   }
@@ -82,7 +79,7 @@ export async function effectOfReply(
   const command = execution.commands[done.at];
   if (!isStep(command) || command.step.remote === undefined) return {};
   if (done.isExpired === true) return awaitsRequest(done, command, execution) ? { expiredStep: command } : {};
-  if (!acceptsReply(done, execution)) return {};
+  if (!acceptsReply(done, execution)) return isRepeatedByRetry(done, command, execution) ? { lateStep: command } : {};
   if (command.state === 'open') return { entry: await replyEntry(done, command, execution, environment) };
   return done.error === undefined && !command.hasResult ? { lateStep: command } : {};
 }
@@ -121,6 +118,12 @@ function lateResultOf(
 function awaitsRequest(done: StepDonePayload, command: StepCommand, execution: Execution): boolean {
   const isWaiting = command.state === 'open' && command.attempt.kind === 'sent' && !command.isCancelled;
   return isWaiting && done.attempt === command.attempts && isAnswerFor(execution.record, done);
+}
+
+/** A retry sends its request with a new idempotency key, so the success of an earlier run is a second effect. */
+function isRepeatedByRetry(done: StepDonePayload, command: StepCommand, { record }: Execution): boolean {
+  const isRetry = record.retriedMs === record.runStartedMs;
+  return isRetry && done.error === undefined && command.attempts > 0 && !isAnswerFor(record, done);
 }
 
 function acceptsReply({ run, at, onlyFor }: StepDonePayload, execution: Execution): boolean {
