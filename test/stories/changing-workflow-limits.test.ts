@@ -132,3 +132,99 @@ it('after the rollback of a patch, an export that took the patch gives up its sl
 
   expect([...active]).toEqual(['old-001']);
 });
+
+it.each<[string, WorkflowLimits<string>]>([
+  ['concurrency', { concurrency: 3 }],
+  ['perKey', { perKey: { ...perKey, concurrency: 3 } }],
+])('a %s limit that only version 2 has counts the exports of version 1', async (_, limits) => {
+  const { active, finished, exporter } = exportService();
+  const fleet = await startFleet(running(exporter(1)));
+  await start(fleet, 'old', 2, 'acme');
+  await fleet.advanceBy(minutes(5));
+  await fleet.deploy(running(exporter(1), exporter(2, limits)));
+  await start(fleet, 'new', 2, 'acme');
+  const oldClient = await fleet.connectClient([exporter(1)]);
+  await oldClient.start('export', { id: 'late', input: 'acme' });
+  await fleet.advanceBy(minutes(1));
+  expect([...active].toSorted()).toEqual(['new-001', ...ids('old', 2)]);
+  await fleet.advanceBy(minutes(56));
+  expect([...active].toSorted()).toEqual(['late', ...ids('new', 2)]);
+  await fleet.advanceBy(hours(1));
+
+  expect(finished).toHaveLength(5);
+});
+
+it.each([
+  ['the same version', 1, 0],
+  ['the same version, ahead of a new export', 1, 1],
+  ['version 2', 2, 0],
+  ['version 2, ahead of a new export', 2, 1],
+])('the queued exports of a tenant wait for its running one under a new perKey in %s', async (_, version, added) => {
+  const { active, finished, exporter } = exportService();
+  const before = exporter(1, { concurrency: 2 });
+  const fleet = await startFleet(running(before));
+  await start(fleet, 'other', 1);
+  await fleet.advanceBy(minutes(30));
+  await start(fleet, 'old', 3, 'acme');
+  await fleet.deploy(running(...(version === 1 ? [] : [before]), exporter(version, { concurrency: 2, perKey })));
+  await start(fleet, 'new', added, 'acme');
+  await fleet.advanceBy(minutes(35));
+  const order = [...ids('old', 3), ...ids('new', added)];
+  for (const id of order) {
+    expect([...active]).toEqual([id]);
+    await fleet.advanceBy(hours(1));
+  }
+
+  expect(finished).toEqual(['other-001', ...order]);
+});
+
+it('an export of version 1 is not blocked by a key function that cannot read its input', async () => {
+  const { finished, exporter } = exportService();
+  const second = defineWorkflow({
+    name: 'export',
+    version: 2,
+    input: z.object({ tenant: z.string() }),
+    limits: { concurrency: 1, perKey: { key: ({ tenant }) => tenant, concurrency: 1 } },
+    run: async () => {},
+  });
+  const fleet = await startFleet(running(exporter(1), second));
+  const oldClient = await fleet.connectClient([exporter(1)]);
+  for (const id of ids('old', 2)) await oldClient.start('export', { id, input: 'acme' });
+  await fleet.advanceBy(minutes(65));
+  expect(finished).toEqual(ids('old', 1));
+  await fleet.advanceBy(hours(1));
+
+  expect(finished).toEqual(ids('old', 2));
+});
+
+it('an export that has begun does not queue behind the others when a limit is added', async () => {
+  const { finished, exporter } = exportService();
+  const fleet = await startFleet(running(exporter(1)));
+  await start(fleet, 'early', 1);
+  await fleet.advanceBy(minutes(30));
+  await start(fleet, 'late', 3);
+  await fleet.deploy(running(exporter(1, { concurrency: 2 })));
+  await fleet.advanceBy(minutes(31));
+
+  expect(finished).toEqual(['early-001']);
+});
+
+it.each<[string, number, WorkflowLimits<string> | undefined, WorkflowLimits<string>]>([
+  ['concurrency', 1, undefined, { concurrency: 3 }],
+  ['perKey', 1, undefined, { perKey: { ...perKey, concurrency: 3 } }],
+  ['concurrency of version 2', 2, undefined, { concurrency: 3 }],
+  ['perKey of version 2', 2, { rate }, { rate, perKey: { ...perKey, concurrency: 3 } }],
+])('a %s that is switched off and on again counts the exports that began meanwhile', async (_, version, off, on) => {
+  const { active, finished, exporter } = exportService();
+  const limited = running(...(version === 1 ? [] : [exporter(1, off)]), exporter(version, on));
+  const fleet = await startFleet(limited);
+  await start(fleet, 'first', 1, 'acme');
+  await fleet.deploy(running(exporter(1, off)));
+  await start(fleet, 'unlimited', 2, 'acme');
+  await fleet.deploy(limited);
+  await start(fleet, 'new', 3, 'acme');
+  expect([...active].toSorted()).toEqual(['first-001', ...ids('unlimited', 2)]);
+  await fleet.advanceBy(minutes(130));
+
+  expect(finished).toHaveLength(6);
+});

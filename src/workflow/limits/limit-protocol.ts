@@ -3,6 +3,7 @@
 // inbox: it survives `continueAsNew` and ends with the workflow.
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { isLimited } from '../define/limit-options.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { replayDivergedError } from '../define/workflow-errors.js';
@@ -46,7 +47,17 @@ export interface CountedLimits {
   readonly version: number;
   readonly type: boolean;
   readonly perKey: boolean;
+  /** A worker without the key function has looked for the workflows that were created from this time on. */
+  readonly keysUnknownFromMs?: number | undefined;
 }
+
+/** The definition of a run's version, and the newest one on this worker. */
+export interface RunDefinitions {
+  readonly own: RunnableWorkflow | undefined;
+  readonly newest: RunnableWorkflow | undefined;
+}
+
+export type LimitScope = 'type' | 'perKey';
 
 export function compareByStartOrder(one: PermitRequest, other: PermitRequest): number {
   return one.startedMs - other.startedMs || one.startRank - other.startRank;
@@ -73,36 +84,52 @@ export function roundOf(events: readonly PermitGrant[]): number | undefined {
 
 /** Whether the workflow's code has run. False while it waits for a permit. */
 export function hasBegun({ waits }: WorkflowRecord): boolean {
-  return waits.length > 0 && waits[0]?.limiter === undefined;
+  return waits[0] !== undefined && waits[0].limiter === undefined && waits[0].handover === undefined;
+}
+
+export function definitionsOf(
+  record: WorkflowRecord,
+  deps: Pick<ActivationDependencies, 'workflowFor' | 'newest'>,
+): RunDefinitions {
+  return { own: deps.workflowFor(record), newest: deps.newest(record.name) };
 }
 
 /** Returns the request for the next missing permit, why the workflow is blocked, or undefined if it may run. */
 export async function nextPermitRequest(
-  workflow: RunnableWorkflow,
+  definitions: RunDefinitions,
   record: WorkflowRecord,
   events: readonly PermitGrant[],
 ): Promise<PermitRequest | Error | undefined> {
-  const { limits = {} } = workflow.options;
   const grants = heldPermits(events);
   // Never ask for a key while holding the permit of the type: the key's holder may be waiting for that permit.
-  if (limits.perKey !== undefined && grants.length === 0)
-    return buildPermitRequest(workflow, record, 'perKey', roundOf(events));
-  const needsPermit = isLimited(limits) && !grants.some(({ limiter }) => limiter === WORKFLOW_TYPE_LIMITER_ID);
-  return needsPermit ? buildPermitRequest(workflow, record, 'type', roundOf(events)) : undefined;
+  const forKey = grants.length === 0 ? await buildPermitRequest(definitions, record, 'perKey', events) : undefined;
+  const needsPermit =
+    [definitions.own, definitions.newest].some((workflow) => isLimited(workflow?.options.limits ?? {})) &&
+    !grants.some(({ limiter }) => limiter === WORKFLOW_TYPE_LIMITER_ID);
+  return forKey ?? (needsPermit ? buildPermitRequest(definitions, record, 'type', events) : undefined);
 }
 
+/** A version without `perKey` uses the key function of the newest one. Returns undefined if the run has no key. */
 export async function buildPermitRequest(
-  workflow: RunnableWorkflow,
+  { own, newest }: RunDefinitions,
   record: WorkflowRecord,
-  scope: 'type' | 'perKey',
-  round?: number,
-): Promise<PermitRequest | Error> {
+  scope: LimitScope,
+  events: readonly PermitGrant[] = [],
+): Promise<PermitRequest | Error | undefined> {
+  const workflow =
+    scope === 'type' ? newest : [own, own && newest].find((each) => each?.options.limits?.perKey !== undefined);
+  if (workflow === undefined) return undefined;
   const key = scope === 'type' ? '' : await computeLimitKey(workflow, record);
-  if (typeof key !== 'string') return key;
+  // A key function need not understand the input of another version.
+  if (typeof key !== 'string') return workflow === own ? key : undefined;
   const limiter = scope === 'type' ? WORKFLOW_TYPE_LIMITER_ID : limiterIdForKey(key);
   const { id, runStartedMs: startedMs, startRank = 0 } = record;
   const declared = declaredLimitOf(workflow, limiter);
-  return { id, ticket: permitRunIdOf(record), startedMs, startRank, limiter, key, declared, round };
+  return { id, ticket: permitRunIdOf(record), startedMs, startRank, limiter, key, declared, round: roundOf(events) };
+}
+
+export function isRequest(answer: PermitRequest | Error | undefined): answer is PermitRequest {
+  return answer !== undefined && !(answer instanceof Error);
 }
 
 export function sendPermitRequest(

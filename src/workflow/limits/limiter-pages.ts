@@ -3,7 +3,7 @@ import type { WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js'
 import { createRecordIfAbsent } from '../events/controller-record.js';
 import { withoutCodec } from '../events/stored-records.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import type { PermitWaiter } from './limiter-state.js';
+import type { Permit, PermitWaiter } from './limiter-state.js';
 
 export const WAITER_PAGE_RECORD_NAME = 'pulsework/limiter-page';
 /** About 15 MB for each worker. */
@@ -60,9 +60,10 @@ export class LimiterPages {
   }
 
   /** @returns the id of the new page */
-  async create(given: readonly PermitWaiter[]): Promise<string> {
+  async create(given: readonly (PermitWaiter & Pick<Permit, 'begunMs'>)[]): Promise<string> {
     const nowMs = this.#deps.clock.now();
-    const entries = given.map(({ id, ticket }) => ({ id, ticket }));
+    // Release 1.1.0 copies a holder's `begunMs` to the permit that it grants again, which then uses none of the rate.
+    const entries = given.map(({ id, ticket, begunMs }) => ({ id, ticket, ...(begunMs !== undefined && { begunMs }) }));
     const key = { name: WAITER_PAGE_RECORD_NAME, id: `${nowMs}-${this.#deps.newSeed()}:${entries.length}` };
     await this.#deps.store('storing queued workflows', (store) =>
       createRecordIfAbsent(store, key, entries, nowMs, waiterPagesOf(this.#workflow).attributes),

@@ -90,6 +90,8 @@ export interface LimiterState {
   countedMs?: number | undefined;
   /** The result of the latest search for workflows that no worker can run. */
   stranded?: { readonly checkedMs: number; readonly versions: readonly number[] } | undefined;
+  /** A permit has been revoked. Release 1.1.0 counts a second grant to such a workflow, but cannot deliver it. */
+  hasRevoked?: true | undefined;
   /** When a turn of an older release was last noticed. */
   olderReleaseMs?: number | undefined;
   /** The passing of time alone frees no permit. */
@@ -100,6 +102,11 @@ export interface LimiterState {
 
 export function newLimiterState(nowMs: number): LimiterState {
   return { permits: [], queues: [], ending: [], usedPages: [], auditedMs: nowMs };
+}
+
+/** Whether the latest turn, by release 1.1.0, may have left a workflow without the permit that it granted. */
+export function mayHaveUndeliveredPermits({ isIdle, hasRevoked }: LimiterState): boolean {
+  return isIdle !== undefined && hasRevoked === true;
 }
 
 export function findActivePermit({ permits }: LimiterState, id: string): Permit | undefined {

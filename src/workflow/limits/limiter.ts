@@ -13,8 +13,10 @@ import type { IntakeDependencies } from '../intake/event-intake.js';
 import {
   LIMITER_RECORD_PREFIX,
   WORKFLOW_TYPE_LIMITER_ID,
+  buildPermitRequest,
   createPermitGrantEvent,
   declaredLimitOf,
+  definitionsOf,
   hasBegun,
   heldPermits,
   permitRunIdOf,
@@ -31,6 +33,7 @@ import {
   compactState,
   countFreePermits,
   listRateLimitUsage,
+  mayHaveUndeliveredPermits,
   type LimiterCommand,
   type LimiterState,
   type Permit,
@@ -47,8 +50,11 @@ const PERMIT_AUDIT_INTERVAL_MS = minutes(10);
 const PERMIT_BATCH_SIZE = 50;
 /** An older release counts as part of the fleet for this long after its turn. Each of its turns unpacks all holders. */
 const OLDER_RELEASE_MEMORY_MS = minutes(10);
-/** Holders outlast `concurrency` by this much, because the workers may disagree about it during a deploy. */
-const HOLDER_MEMORY_MS = hours(24);
+/**
+ * Holders outlast `concurrency` by this much, because the workers may disagree about it during a deploy. By then the
+ * `arrivals` controller has had a turn, and will count them again if the limit returns.
+ */
+const HOLDER_MEMORY_MS = hours(26);
 
 type Dependencies = ActivationDependencies & Pick<IntakeDependencies, 'dispatch'>;
 
@@ -89,6 +95,7 @@ class LimiterTurn {
     const postponed = commands.splice(MAX_COMMANDS_PER_TURN);
     const granted = this.#permitsWithStatus('granted');
     this.#parked = inbox.filter(isParked);
+    const mustAudit = mayHaveUndeliveredPermits(state);
     if (state.isIdle !== undefined) this.#takeOverFromOlderRelease();
     await this.#pagedHolders.load();
     await this.#applyCommands(commands);
@@ -99,7 +106,8 @@ class LimiterTurn {
     await forEachInBatches(state.usedPages.splice(0), (id) => this.#pages.discard(id));
     await this.#reclaimPermits();
     // Without an audit, a leaked permit would also keep an unused limiter from being deleted.
-    if ((this.#hasWaiters || commands.length === 0) && this.#nowMs >= this.#nextAuditMs) await this.#audit();
+    if (mustAudit || ((this.#hasWaiters || commands.length === 0) && this.#nowMs >= this.#nextAuditMs))
+      await this.#audit();
     if (this.#hasWaiters && this.#nowMs >= this.#nextStrandedCheckMs) await this.#lendStrandedPermits();
     for (const queue of state.queues) await this.#grantPermits(queue);
     await this.#shrinkState();
@@ -149,7 +157,7 @@ class LimiterTurn {
     const keys = new Set(requests.map(({ key }) => key));
     const hasChanged = concurrency !== this.#limit.concurrency;
     this.#parked = restoreKeys(this.#state, this.#parked, ({ key }) => hasChanged || keys.has(key));
-    if (this.#limit.concurrency !== undefined || requests.some(({ isRunning }) => isRunning))
+    if ((concurrency ?? this.#limit.concurrency) !== undefined || requests.some(({ isRunning }) => isRunning))
       this.#state.countedMs = this.#nowMs;
     for (const command of commands) {
       const permit = this.#findPermit(command.id);
@@ -208,7 +216,7 @@ class LimiterTurn {
 
   async #sendPermit(permit: Permit, record: WorkflowRecord, events: readonly PermitEvent[] | undefined): Promise<void> {
     const key = { name: record.name, id: record.id };
-    if (this.#mustAskAgain(record, events) && (await this.#runs.revokeTypePermit(record))) {
+    if ((await this.#mustAskAgain(record, events)) && (await this.#revokePermit(record))) {
       permit.status = 'returned';
       this.#deps.dispatch(key, false);
       return;
@@ -223,11 +231,16 @@ class LimiterTurn {
   }
 
   /** No worker has the waiter's version, or the waiter was queued before a deploy added `perKey`. */
-  #mustAskAgain(record: WorkflowRecord, events: readonly PermitEvent[] | undefined): boolean {
+  async #mustAskAgain(record: WorkflowRecord, events: readonly PermitEvent[] | undefined): Promise<boolean> {
     if (!this.#mayRevoke || events === undefined || roundOf(events) !== undefined || hasBegun(record)) return false;
-    const workflow = this.#deps.workflowFor(record);
-    if (workflow === undefined) return this.#state.stranded?.versions.includes(record.version) === true;
-    return workflow.options.limits?.perKey !== undefined && events.length === 0;
+    const definitions = definitionsOf(record, this.#deps);
+    if (definitions.own === undefined) return this.#state.stranded?.versions.includes(record.version) === true;
+    return events.length === 0 && (await buildPermitRequest(definitions, record, 'perKey')) !== undefined;
+  }
+
+  #revokePermit(record: WorkflowRecord): Promise<boolean> {
+    this.#state.hasRevoked = true;
+    return this.#runs.revokeTypePermit(record);
   }
 
   async #lendStrandedPermits(): Promise<void> {
@@ -236,8 +249,7 @@ class LimiterTurn {
     if (sample.length === 0) return;
     await forEachInBatches(this.#listHolders(), async ({ id }) => {
       const record = await this.#runs.findUnfinished(id);
-      if (record === undefined || !this.#runs.isStranded(record) || !(await this.#runs.revokeTypePermit(record)))
-        return;
+      if (record === undefined || !this.#runs.isStranded(record) || !(await this.#revokePermit(record))) return;
       this.#returnPermit(id);
       const about = { workflow: record.name, id, version: record.version };
       this.#deps.logger.warn(
@@ -302,11 +314,16 @@ class LimiterTurn {
     state.queues = state.queues.filter((queue) => !isEmpty(queue));
   }
 
-  /** Takes the permit back unless its workflow still has it. */
+  /** Takes the permit back unless its workflow still has it. A workflow that waits for the permit receives it again. */
   async #reclaimIfStale({ id }: PermitWaiter): Promise<void> {
-    const events = (await this.#runs.findUnfinished(id)) === undefined ? [] : await this.#runs.readPermitEvents(id);
+    const record = await this.#runs.findUnfinished(id);
+    const events = record === undefined ? [] : await this.#runs.readPermitEvents(id);
     // If the inbox is unreadable, a worker that has the key may be running the workflow.
-    if (events !== undefined && this.#heldPermitIn(events) === undefined) this.#returnPermit(id);
+    if (events === undefined || this.#heldPermitIn(events) !== undefined) return;
+    const permit = this.#findPermit(id);
+    if (permit === undefined) return;
+    const isAwaited = record?.waits[0]?.limiter === this.#key.id && permitRunIdOf(record) === permit.ticket;
+    permit.status = isAwaited && roundOf(events) !== undefined ? 'granted' : 'returned';
   }
 
   #heldPermitIn(events: readonly PermitEvent[] = []): PermitEvent | undefined {

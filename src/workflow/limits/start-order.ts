@@ -3,18 +3,23 @@
 // After a deploy has added `concurrency`, the running workflows go first.
 import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { MAX_COMMANDS_PER_TURN, type Controller } from '../events/controller-record.js';
+import type { PermitGrant } from '../events/inbox-item.js';
 import {
   START_ORDER_RECORD_PREFIX,
   WORKFLOW_TYPE_LIMITER_ID,
   buildPermitRequest,
   compareByStartOrder,
+  definitionsOf,
   hasBegun,
   heldPermits,
+  isRequest,
   limiterKey,
   nextPermitRequest,
+  roundOf,
   sendInOrder,
   sendPermitRequest,
   type CountedLimits,
+  type LimitScope,
   type StartOrderState,
   type PermitRequest,
 } from './limit-protocol.js';
@@ -22,6 +27,7 @@ import { LimitedRuns } from './limited-runs.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
 const PAGE_SIZE = 100;
+const SCOPES: readonly LimitScope[] = ['perKey', 'type'];
 
 export function createStartOrderController(
   { name }: WorkflowKey,
@@ -34,13 +40,22 @@ export function createStartOrderController(
     const counted = limitsToCount(workflow, state.counted, requests, deps);
     // An older release has run this controller if it is not new and lacks the field.
     const before = state.counted ?? (state.queuedBeforeMs === 0 ? undefined : counted);
-    for (const scope of ['perKey', 'type'] as const)
-      if (counted[scope] && before?.[scope] !== true) await countRunningWorkflows(workflow, scope, deps);
+    const scopes = SCOPES.filter((scope) => counted[scope]);
+    const hasKeyFunction = deps.newest(workflow)?.options.limits?.perKey !== undefined;
+    for (const scope of scopes) {
+      const fromMs = uncountedFromMs(before, scope);
+      if (fromMs !== undefined && (scope === 'type' || hasKeyFunction))
+        await countEarlierWorkflows(workflow, scope, fromMs, deps);
+    }
     const untilMs = requests.reduce((latest, { startedMs }) => Math.max(latest, startedMs + 1), state.queuedBeforeMs);
-    const earlier = await findMissingPermitRequests(workflow, state.queuedBeforeMs, untilMs, requests, deps);
-    await forwardRequests(workflow, [...earlier, ...requests].toSorted(compareByStartOrder), deps);
+    const period = { createdFromMs: state.queuedBeforeMs, createdBeforeMs: untilMs };
+    const earlier = await findMissingPermitRequests(workflow, period, scopes, requests, deps);
+    await forwardRequests(workflow, earlier.running, deps);
+    await forwardRequests(workflow, [...earlier.waiting, ...requests].toSorted(compareByStartOrder), deps);
+    const keysUnknownFromMs =
+      counted.perKey && !hasKeyFunction ? (uncountedFromMs(before, 'perKey') ?? state.queuedBeforeMs) : undefined;
     return {
-      state: { queuedBeforeMs: untilMs, counted },
+      state: { queuedBeforeMs: untilMs, counted: { ...counted, keysUnknownFromMs } },
       keptCommands,
       nextRunAt: keptCommands.length > 0 ? 'now' : undefined,
     };
@@ -97,48 +112,77 @@ function limitsToCount(
   };
 }
 
-/** Gives a permit to each unfinished workflow that is already past the limiters of this scope. */
-async function countRunningWorkflows(
+/** Returns undefined if the limiters of this scope know every workflow that has been looked for. */
+function uncountedFromMs(counted: CountedLimits | undefined, scope: LimitScope): number | undefined {
+  if (counted?.[scope] !== true) return 0;
+  return scope === 'perKey' ? counted.keysUnknownFromMs : undefined;
+}
+
+/** Gives a permit to each workflow that is past the limiters of this scope. Those that wait for the type then queue for their keys. */
+async function countEarlierWorkflows(
   name: string,
-  scope: 'type' | 'perKey',
+  scope: LimitScope,
+  createdFromMs: number,
   deps: ActivationDependencies,
 ): Promise<void> {
   const runs = new LimitedRuns(name, deps);
-  const requestOf = async (record: WorkflowRecord): Promise<readonly PermitRequest[]> => {
-    const workflow = deps.workflowFor(record);
-    if (workflow?.options.limits === undefined) return [];
-    // An older version may lack the key function.
-    const definition = workflow.options.limits.perKey === undefined ? deps.newest(name) : workflow;
-    const request = await buildPermitRequest(definition ?? workflow, record, scope);
-    if (request instanceof Error) return [];
-    const hasPermit = async (): Promise<boolean> =>
-      heldPermits((await runs.readPermitEvents(record.id)) ?? []).some(({ limiter }) => limiter === request.limiter);
-    return hasBegun(record) || (await hasPermit()) ? [{ ...request, isRunning: true }] : [];
+  const permitsOf = async ({ id }: WorkflowRecord): Promise<readonly PermitGrant[]> =>
+    heldPermits((await runs.readPermitEvents(id)) ?? []);
+  const forwardEach = async (
+    status: WorkflowRecord['status'],
+    select: (record: WorkflowRecord, request: PermitRequest) => Promise<readonly PermitRequest[]>,
+  ): Promise<void> => {
+    const requestsOf = async (record: WorkflowRecord): Promise<readonly PermitRequest[]> => {
+      const request = await buildPermitRequest(definitionsOf(record, deps), record, scope);
+      return isRequest(request) ? select(record, request) : [];
+    };
+    const filter = { name, status, createdFromMs, createdBeforeMs: deps.clock.now() + 1 };
+    for await (const page of listWorkflows(filter, deps))
+      await forwardRequests(name, (await Promise.all(page.map(requestsOf))).flat().toSorted(compareByStartOrder), deps);
   };
   for (const status of ['running', 'blocked', 'stuck'] as const)
-    for await (const page of listWorkflows({ name, status, createdBeforeMs: deps.clock.now() + 1 }, deps))
-      await forwardRequests(name, (await Promise.all(page.map(requestOf))).flat(), deps);
+    await forwardEach(status, async (record, request) => {
+      const isPast = ({ limiter }: PermitGrant): boolean =>
+        [request.limiter, WORKFLOW_TYPE_LIMITER_ID].includes(limiter);
+      return hasBegun(record) || (await permitsOf(record)).some(isPast) ? [{ ...request, isRunning: true }] : [];
+    });
+  if (scope === 'perKey')
+    await forwardEach('running', async (record, request) => {
+      const limiter = record.waits[0]?.limiter;
+      if (limiter === undefined) return [];
+      // A waiter that has just been sent back to its key must not fall behind the later ones.
+      const events = (await runs.readPermitEvents(record.id)) ?? [];
+      const isNewToKey = limiter === WORKFLOW_TYPE_LIMITER_ID || roundOf(events) !== undefined;
+      return isNewToKey && heldPermits(events).length === 0 ? [request] : [];
+    });
 }
 
-/** Builds the requests of the workflows that started in this period and that no worker has run yet. */
+/**
+ * Builds the requests of the workflows that started in this period and have not asked. No worker has run those that are
+ * `waiting`. Those that are `running` began on a worker without the limit.
+ */
 async function findMissingPermitRequests(
   name: string,
-  createdFromMs: number,
-  createdBeforeMs: number,
+  period: { readonly createdFromMs: number; readonly createdBeforeMs: number },
+  countedScopes: readonly LimitScope[],
   received: readonly PermitRequest[],
   deps: ActivationDependencies,
-): Promise<readonly PermitRequest[]> {
-  const missing: PermitRequest[] = [];
-  if (createdFromMs === createdBeforeMs) return missing;
+): Promise<Readonly<Record<'running' | 'waiting', readonly PermitRequest[]>>> {
+  const missing = { running: [] as PermitRequest[], waiting: [] as PermitRequest[] };
+  if (period.createdFromMs === period.createdBeforeMs) return missing;
   const known = new Set(received.map(({ id }) => id));
-  for await (const page of listWorkflows({ name, status: 'running', createdFromMs, createdBeforeMs }, deps))
-    for (const record of page) {
-      const workflow = deps.workflowFor(record);
+  for await (const page of listWorkflows({ name, status: 'running', ...period }, deps))
+    for (const record of page.filter(({ id }) => !known.has(id))) {
+      const definitions = definitionsOf(record, deps);
+      // The first turn has just counted all running workflows.
+      for (const scope of hasBegun(record) && period.createdFromMs > 0 ? countedScopes : []) {
+        const request = await buildPermitRequest(definitions, record, scope);
+        if (isRequest(request)) missing.running.push({ ...request, isRunning: true });
+      }
       // A workflow that already waits for a limiter may have asked after this turn began.
       const isNew = record.createdMs === record.runStartedMs && record.waits.every(({ limiter }) => limiter);
-      if (workflow === undefined || !isNew || known.has(record.id)) continue;
-      const request = await nextPermitRequest(workflow, record, []);
-      if (request !== undefined && !(request instanceof Error)) missing.push(request);
+      const request = isNew && definitions.own ? await nextPermitRequest(definitions, record, []) : undefined;
+      if (isRequest(request)) missing.waiting.push(request);
     }
   return missing;
 }

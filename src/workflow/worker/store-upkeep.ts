@@ -1,6 +1,7 @@
 // A worker's hourly pass over the records of its own workflow types. Other services may share the store.
 import { toError } from '../../core/base/errors.js';
 import { days, hours } from '../../core/base/options.js';
+import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
 import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
 import { findVersion } from '../define/runnable-workflow.js';
@@ -11,6 +12,8 @@ import {
   TRIGGER_IDLE_TURN_MS,
 } from '../intake/trigger-forwarding.js';
 import { controllerIdleLimitMs } from './controller-activation.js';
+import { WORKFLOW_TYPE_LIMITER_ID, limiterKey } from '../limits/limit-protocol.js';
+import { mayHaveUndeliveredPermits, type LimiterState } from '../limits/limiter-state.js';
 import { WAITER_PAGE_RECORD_NAME, waiterPagesOf } from '../limits/limiter-pages.js';
 import { listStoredRecords, removeRecord, withoutCodec, type CallStore } from '../events/stored-records.js';
 import { controllerNamesOf, queryNameOf, recordNamesOf } from '../client/record-names.js';
@@ -51,6 +54,7 @@ export class StoreUpkeep {
         await registerTriggers(workflow, this.#deps);
       await this.#purgeFinished(nowMs);
       for (const name of names) {
+        await this.#wakeLimiterAfterOlderRelease(name);
         await this.#wakeIdleControllers(name, nowMs);
         await this.#removeAbandonedRecords(name, nowMs);
         await this.#removeTriggersOfGoneVersions(name, nowMs);
@@ -114,6 +118,13 @@ export class StoreUpkeep {
       for await (const page of listStoredRecords(this.#callStore, { name, status }))
         if (page.some((record) => record.version === version)) return true;
     return false;
+  }
+
+  async #wakeLimiterAfterOlderRelease(workflow: string): Promise<void> {
+    if (this.#deps.versions(workflow).every(({ options }) => options.limits === undefined)) return;
+    const key = limiterKey(workflow, WORKFLOW_TYPE_LIMITER_ID);
+    const record = await this.#callStore('reading a record', (store) => store.get(key).catch(ignoreUnreadableData));
+    if (record !== undefined && mayHaveUndeliveredPermits(record.input as LimiterState)) this.#deps.wake(key, false);
   }
 
   /** A turn deletes an unused controller, and encodes the state of any other with the current key. */

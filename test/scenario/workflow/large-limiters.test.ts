@@ -28,7 +28,7 @@ function createSite(limits: workflow.WorkflowLimits<number>) {
     void (await Promise.all([...runtimes.splice(kept).map((each) => each.drain()), clock.advanceBy(1_000)]));
   onTestFinished(() => stop());
   /** @param kept how many of the oldest workers keep running */
-  const deploy = async (release: typeof current, kept = 0) => {
+  const deploy = async (release: typeof current, kept = 0, versions = [1]) => {
     await stop(kept);
     const runtime = await release.Runtime.start({
       transport: embedded({ broker }),
@@ -37,18 +37,21 @@ function createSite(limits: workflow.WorkflowLimits<number>) {
       logger: core.consoleLogger({ level: 'silent' }),
     });
     runtimes.push(runtime);
-    const job = release.defineWorkflow({
-      name: 'job',
-      version: 1,
-      input: z.number(),
-      limits,
-      async run(flow, n) {
-        await flow.step('open', () => void active.add(n));
-        await flow.signal('go');
-        await flow.step('close', () => active.delete(n));
-      },
-    });
-    const workflows = await release.Workflows.start({ runtime, store, definitions: [job] });
+    const definitions = versions.map((version) =>
+      release.defineWorkflow({
+        name: 'job',
+        version,
+        input: z.number(),
+        limits,
+        async run(flow, n) {
+          await flow.step('open', () => void active.add(n));
+          await flow.signal('go');
+          await flow.step('close', () => active.delete(n));
+        },
+      }),
+    );
+    const job = definitions.at(-1)!;
+    const workflows = await release.Workflows.start({ runtime, store, definitions });
     const forEach = (act: (n: number) => Promise<unknown>) => async (numbers: readonly number[]) => {
       await Promise.all(numbers.map(act));
       await clock.advanceBy(6_000);
@@ -86,6 +89,42 @@ it.for([
     }
   },
 );
+
+it('after a rollback to 1.1.0, the holders do not count towards the rate again', async ({ skip }) => {
+  skip(!hasCommit('e8249abd'), 'this clone lacks the commit of release 1.1.0');
+  const old = await (released ??= releasedPackage('e8249abd'));
+  const site = createSite({ concurrency: 100, rate: { limit: 10, perMs: core.minutes(1) } });
+  await (await site.deploy(current)).start(range(60));
+  await site.clock.advanceBy(core.minutes(8));
+  await (await site.deploy(old)).start([60]);
+
+  expect(site.active).toEqual(new Set(range(61)));
+});
+
+it('a workflow that lent its slot resumes although a limiter of 1.1.0 answered its new request', async ({ skip }) => {
+  skip(!hasCommit('e8249abd'), 'this clone lacks the commit of release 1.1.0');
+  const old = await (released ??= releasedPackage('e8249abd'));
+  const site = createSite({ concurrency: 1 });
+  await (await site.deploy(current, 0, [1, 2])).start([0]);
+  await (await site.deploy(current)).start([1]);
+  const signal = { kind: 'signal', name: 'go', eventId: 'test/go' } as const;
+  await site.store.append({ name: 'job', id: '0' }, signal, { nowMs: site.clock.now(), keepMs: 0 });
+  await site.clock.advanceBy(core.minutes(3));
+  await site.deploy(current, 0, [1, 2]);
+  await site.clock.advanceBy(core.minutes(1));
+  expect(site.active).toEqual(new Set([0, 1]));
+  await site.deploy(old);
+  await site.store.append(
+    { name: 'job', id: '1' },
+    { kind: 'terminate', eventId: 'test/end' },
+    { nowMs: site.clock.now(), keepMs: 0 },
+  );
+  await site.clock.advanceBy(core.minutes(1));
+  await site.deploy(current, 0, [1, 2]);
+  await site.clock.advanceBy(core.minutes(1));
+
+  expect(site.active).not.toContain(0);
+});
 
 it('workers of both releases share a limit exactly', async ({ skip }) => {
   skip(!hasCommit('e8249abd'), 'this clone lacks the commit of release 1.1.0');

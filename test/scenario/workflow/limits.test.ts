@@ -131,19 +131,19 @@ const nextVersion = (definition: ReturnType<typeof job>): ReturnType<typeof job>
   options: { ...definition.options, version: 2 },
 });
 
-it.each([
-  [{ concurrency: 1 }, 'a b'],
-  [undefined, 'a b c'],
-])('the newest limit counts a workflow only if its own version declares limits: %j', async (limits, expected) => {
-  const old = job(limits, { waits: true });
-  await using test = await testWorkflow(old);
-  await startAll(test, 'a');
-  await test.restart([old, nextVersion(job({ concurrency: 2 }, { waits: true }))]);
-  await startAll(test, 'b c d');
-  await test.advanceBy(minutes(11));
+it.each([{ concurrency: 1 }, undefined])(
+  'the newest limit counts a workflow whose own limits are %j',
+  async (limits) => {
+    const old = job(limits, { waits: true });
+    await using test = await testWorkflow(old);
+    await startAll(test, 'a');
+    await test.restart([old, nextVersion(job({ concurrency: 2 }, { waits: true }))]);
+    await startAll(test, 'b c d');
+    await test.advanceBy(minutes(11));
 
-  expect(begun(test)).toBe(expected);
-});
+    expect(begun(test)).toBe('a b');
+  },
+);
 
 it('an unfinished workflow counts towards limits that were added to its version', async () => {
   await using test = await testWorkflow(job(undefined, { waits: true }));

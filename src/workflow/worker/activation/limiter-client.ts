@@ -3,10 +3,11 @@ import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-
 import type { WorkflowRecord, WorkflowStore } from '../../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { sendCommand } from '../../events/controller-commands.js';
-import { itemsOfKind, type InboxItem } from '../../events/inbox-item.js';
+import { itemsOfKind, type InboxItem, type PermitGrant } from '../../events/inbox-item.js';
 import {
   START_ORDER_RECORD_PREFIX,
   WORKFLOW_TYPE_LIMITER_ID,
+  hasBegun,
   heldPermits,
   roundOf,
   limiterKey,
@@ -19,7 +20,7 @@ import {
 } from '../../limits/limit-protocol.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 
-type Dependencies = Pick<ActivationDependencies, 'clock' | 'wake'>;
+type Dependencies = Pick<ActivationDependencies, 'clock' | 'wake' | 'newest'>;
 
 interface RetryingStore {
   withRetries<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
@@ -43,7 +44,8 @@ export class LimiterClient {
   ): LimiterClient | undefined {
     const limiters = itemsOfKind(inbox, 'permit').map(({ limiter }) => limiter);
     if (record.waits[0]?.limiter !== undefined) limiters.push(record.waits[0].limiter);
-    if (limiters.length === 0 && workflow?.options.limits === undefined) return undefined;
+    const limits = workflow && (workflow.options.limits ?? deps.newest(record.name)?.options.limits);
+    if (limiters.length === 0 && limits === undefined) return undefined;
     return new LimiterClient(record, limiters, lease, deps);
   }
 
@@ -62,9 +64,14 @@ export class LimiterClient {
     inbox: readonly InboxItem[],
   ): Promise<WorkflowWait | Error | undefined> {
     const grants = itemsOfKind(inbox, 'permit');
-    const request = await nextPermitRequest(workflow, this.#record, grants);
+    const definitions = { own: workflow, newest: this.#deps.newest(workflow.name) };
+    const request = await nextPermitRequest(definitions, this.#record, grants);
     if (request instanceof Error) return request;
-    if (request !== undefined) return this.#enqueuePermitRequest(request, grants.length === 0);
+    if (request !== undefined) {
+      if (request.round !== undefined || !hasBegun(this.#record)) return this.#enqueuePermitRequest(request, grants);
+      // The workflow began before the limit existed, so it counts but does not wait.
+      await this.#sendRequest({ ...request, isRunning: true });
+    }
     for (const { limiter, isTimed } of heldPermits(grants)) {
       if (!isTimed || !this.#wasWaitingForPermit) continue;
       await this.#sendToLimiter(limiter, 'begun', roundOf(grants));
@@ -95,26 +102,40 @@ export class LimiterClient {
     for (const limiter of this.#limiterIds) this.#wakeLimiter(limiter);
   }
 
-  async #enqueuePermitRequest(request: PermitRequest, isFirst: boolean): Promise<WorkflowWait> {
-    const { limiter, key, ticket, id } = request;
+  async #enqueuePermitRequest(request: PermitRequest, grants: readonly PermitGrant[]): Promise<WorkflowWait> {
+    const { limiter, key, round } = request;
     const name =
       limiter === WORKFLOW_TYPE_LIMITER_ID
         ? 'the limit of the workflow type'
         : `the limit of key ${JSON.stringify(key)}`;
     const wait = { command: 'signal', name, limiter } as const;
     this.#wasWaitingForPermit = true;
-    if (this.#limiterIds.has(limiter) && request.round === undefined) return wait;
-    this.#limiterIds.add(limiter);
-    const nowMs = this.#deps.clock.now();
-    const arrivals = { name: START_ORDER_RECORD_PREFIX + this.#record.name, id: 'arrivals' };
-    await this.#lease.withRetries('updating a workflow limiter', async (store) => {
-      if (!isFirst) return sendPermitRequest(store, this.#record.name, request, nowMs);
-      const state: StartOrderState = { queuedBeforeMs: 0 };
-      await sendCommand(store, arrivals, { eventId: `${ticket}/${id}`, command: request, nowMs }, { state });
-    });
-    if (isFirst) this.#deps.wake(arrivals, false);
-    else this.#wakeLimiter(limiter);
+    if (this.#limiterIds.has(limiter) && round === undefined) return wait;
+    // A deploy may have added the limit of the key, and the `arrivals` controller then counts the earlier workflows.
+    if (grants.length === 0 || limiter !== WORKFLOW_TYPE_LIMITER_ID) await this.#sendInStartOrder(request);
+    else await this.#sendRequest(request);
     return wait;
+  }
+
+  async #sendInStartOrder(request: PermitRequest): Promise<void> {
+    const { limiter, round = '', ticket, id } = request;
+    this.#limiterIds.add(limiter);
+    const arrivals = { name: START_ORDER_RECORD_PREFIX + this.#record.name, id: 'arrivals' };
+    const event = { eventId: `${limiter}/${round}/${ticket}/${id}`, command: request, nowMs: this.#deps.clock.now() };
+    const state: StartOrderState = { queuedBeforeMs: 0 };
+    await this.#lease.withRetries('updating a workflow limiter', (store) =>
+      sendCommand(store, arrivals, event, { state }),
+    );
+    this.#deps.wake(arrivals, false);
+  }
+
+  async #sendRequest(request: PermitRequest): Promise<void> {
+    this.#limiterIds.add(request.limiter);
+    const nowMs = this.#deps.clock.now();
+    await this.#lease.withRetries('updating a workflow limiter', (store) =>
+      sendPermitRequest(store, this.#record.name, request, nowMs),
+    );
+    this.#wakeLimiter(request.limiter);
   }
 
   #sendToLimiter(limiter: string, kind: 'begun' | 'ending', round?: number): Promise<void> {
