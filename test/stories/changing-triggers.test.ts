@@ -98,3 +98,74 @@ test('a message starts one run although the new version gives it another id', as
   await payAll(fleet);
   expect(await results(fleet)).toHaveLength(ORDERS.length);
 });
+
+const euros = topic('payments', { payload: z.object({ order: z.string(), currency: z.enum(['EUR']) }) });
+const anyCurrency = topic('payments', { payload: z.object({ order: z.string(), currency: z.enum(['EUR', 'USD']) }) });
+const paidIn = (source: typeof euros | typeof anyCurrency, signal: string) =>
+  signalOn(source, { signal, id: ({ payload }) => payload.order, payload: ({ payload }) => payload.currency });
+const inEuros = order(1, { triggers: [paidIn(euros, 'paid')] }, hours(24));
+const inAnyCurrency = defineWorkflow({
+  name: 'order',
+  version: 2,
+  input: z.unknown(),
+  triggers: [paidIn(anyCurrency, 'paid')],
+  run: (flow) => flow.signal('paid'),
+});
+
+async function payIn(fleet: TestFleet, currency: string) {
+  const unchecked = topic('payments', { payload: z.unknown() });
+  for (const id of ORDERS) await fleet.publish(unchecked, { order: id, currency }, { key: id });
+  await fleet.advanceBy(seconds(30));
+}
+
+test('old workers leave a payment that only the new topic schema accepts to the new worker', async () => {
+  const fleet = await startFleet(running(inEuros));
+  for (const id of ORDERS.slice(0, 6)) await fleet.workflows.start('order', { id, input: null });
+  await fleet.deploy(running(inEuros, inAnyCurrency), { workers: 1 });
+  for (const id of ORDERS.slice(6)) await fleet.worker(1).workflows.start('order', { id, input: null });
+  await payIn(fleet, 'USD');
+  expect(fleet.deadLetters('payments')).toEqual([]);
+  expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD'));
+  await payIn(fleet, 'no currency');
+  expect(fleet.deadLetters('payments')).toHaveLength(ORDERS.length);
+});
+
+test('a payment that only the new topic schema accepts waits through a rollback', async () => {
+  const fleet = await startFleet(running(inEuros, inAnyCurrency));
+  for (const id of ORDERS) await fleet.workflows.start('order', { id, input: null });
+  await fleet.deploy(running(inEuros));
+  await payIn(fleet, 'USD');
+  await fleet.deploy(running(inEuros, inAnyCurrency));
+  await fleet.advanceBy(seconds(30));
+  expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD'));
+});
+
+test('a payment that old workers cannot read is dead-lettered if the new version never returns', async () => {
+  const fleet = await startFleet(running(inEuros, inAnyCurrency), { workers: 1 });
+  await fleet.deploy(running(inEuros));
+  await payIn(fleet, 'USD');
+  await fleet.advanceBy(hours(4));
+  expect(fleet.deadLetters('payments')).toHaveLength(ORDERS.length);
+});
+
+test('a long rollback keeps a limited amount of payments in the store, and loses none', async () => {
+  const workflowStore = Object.assign(memoryWorkflowStore(), { name: 'shared' });
+  const both = running(first, order(2, { triggers: [paidAs('settled')] }));
+  const fleet = await startFleet(both, { workflowStore, workers: 1 });
+  const [stranded, handled] = [ids('new', 10), ids('old', 40)];
+  for (const id of stranded) await fleet.workflows.start('order', { id, input: null });
+  await fleet.deploy(running(first));
+  for (const id of handled) await fleet.workflows.start('order', { id, input: null });
+  const properties = { receipt: 'x'.repeat(2 ** 19) };
+  for (const id of [...stranded.slice(0, 5), ...handled, ...stranded.slice(5)]) {
+    await fleet.publish(payments, id, { key: id, properties });
+    await fleet.advanceBy(seconds(10));
+  }
+  const copies = await workflowStore.inbox({ name: 'pulsework/triggers/order', id: '2' }, 0);
+  expect(JSON.stringify(copies).length).toBeLessThan(34 * 2 ** 20);
+  expect(fleet.deadLetters('payments')).toHaveLength(5);
+  await fleet.deploy(both);
+  await withLetters(fleet, (letters) => letters.redrive());
+  await fleet.advanceBy(seconds(30));
+  expect((await results(fleet)).map(String).toSorted()).toEqual([...stranded, ...handled]);
+});

@@ -11,6 +11,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import { withCurrentDelivery } from '../../system/current-delivery.js';
 import { DecodeFailure, isPromiseLike } from '../base/payload.js';
+import { undecodableFallbacks, type UndecodableFallback } from '../base/undecodable-fallbacks.js';
 import type { Effects } from '../effects/effects.js';
 import type { Idempotency, IdempotencyContext } from '../effects/idempotent.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
@@ -82,7 +83,7 @@ export class HandlerInvoker {
     if (options.isCurrentDeliveryEnabled) handle = withDeliveryContext(handle);
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
     handle = withStepRequestChecks(handle, plan, options.clock, options.logger);
-    let call: HandlerCall = withDecoding(handle, decoder);
+    let call: HandlerCall = withDecoding(handle, decoder, undecodableFallbacks.get(plan.handle));
     if (telemetry.observesRuns && plan.batch === undefined) call = withTracing(call, options);
     let step: InvocationStage = this.#withOutcomeRules(call);
     if (timeouts !== undefined) step = withTimeout(step, timeouts);
@@ -197,9 +198,18 @@ function withDeliveryContext(handle: HandleDelivery): HandleDelivery {
   return (delivery) => withCurrentDelivery(delivery, () => handle(delivery));
 }
 
-function withDecoding(handle: HandleDelivery, decoder: PayloadDecoder): HandlerCall {
+function withDecoding(
+  handle: HandleDelivery,
+  decoder: PayloadDecoder,
+  fallback: UndecodableFallback | undefined,
+): HandlerCall {
   const decoded = (record: DeliveryRecord, run: HandlerRun, payload: unknown): unknown => {
-    if (payload instanceof DecodeFailure) return undecodableOutcome(payload.error);
+    if (payload instanceof DecodeFailure) {
+      const rejection = undecodableOutcome(payload.error);
+      // The client could not read such a message, so no other schema can.
+      if (fallback === undefined || record.message.unreadable !== undefined) return rejection;
+      return fallback(decoder.createDelivery(record, undefined, run), rejection);
+    }
     // The run was interrupted during decoding, so the handler must not start.
     if (run.interruption !== undefined) throw run.interruption;
     run.begin();

@@ -4,6 +4,7 @@
 import { toError } from '../../core/base/errors.js';
 import { hours, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
+import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { DeadLetterPublisher } from '../../runtime/settle/dead-letter-publisher.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
@@ -14,14 +15,17 @@ import type { Controller } from '../events/controller-record.js';
 import type { EventMessage } from '../events/event-message.js';
 import { shortHash } from '../replay/run-values.js';
 import type { IntakeDependencies } from './event-intake.js';
+import type { ForwardingBacklogs } from './forwarding-backlog.js';
 import { messageIdentityOf, applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import {
   triggerSubscriptionsOf,
   withPayload,
   eventsByVersion,
   decodeForTrigger,
+  selectEvents,
   versionOfRun,
   type TriggerSubscription,
+  type VersionEvents,
 } from './trigger-versions.js';
 
 /** Followed by the workflow name. The id is the version. */
@@ -35,6 +39,8 @@ export interface TriggerControllerDependencies extends IntakeDependencies {
   /** Undefined if this worker does not run the handler. */
   deadLettersOf(handler: string): DeadLetterPublisher | undefined;
 }
+
+export type DeadLetterDependencies = Pick<TriggerControllerDependencies, 'storeOnce' | 'logger' | 'deadLettersOf'>;
 
 export interface TriggerState {
   /** A hash of the triggers, by the name of their handler. */
@@ -51,6 +57,8 @@ interface MessageCopy {
   readonly publishedMs: number;
   /** The ids that the forwarding worker starts with its own version. */
   readonly startedIds: readonly string[];
+  /** The forwarding worker could not read the message, and has applied it to no run. */
+  readonly isUnread?: true | undefined;
 }
 
 interface CopiedMessage {
@@ -61,6 +69,10 @@ interface CopiedMessage {
 export interface ForwardingPlan {
   /** The newer versions whose triggers this process lacks. */
   readonly targets: readonly number[];
+  /** The newest of the newer versions, whose topic schema may accept more messages. */
+  readonly newest: number | undefined;
+  /** The newer versions that have no worker, and no room for another copy. */
+  readonly full: ReadonlySet<number>;
   /** The keys of the messages whose copies wait for a version of this process. */
   readonly waitingKeys: ReadonlySet<string | undefined>;
 }
@@ -105,38 +117,45 @@ function fingerprintOf({ versions: [newest] }: TriggerSubscription): string {
 export async function planForwarding(
   name: string,
   subscription: TriggerSubscription,
+  backlogs: ForwardingBacklogs,
   deps: IntakeDependencies,
 ): Promise<ForwardingPlan> {
   const filter = { name: TRIGGER_RECORD_PREFIX + name, limit: MAX_LISTED_VERSIONS };
   const versions = deps.versions(name);
   const targets: number[] = [];
+  const full = new Set<number>();
+  let newest: number | undefined;
   const waitingKeys = new Set<string | undefined>();
   const records = await deps.store('reading triggers', (store) => store.list(filter));
   // Older workers must know a version's triggers before this worker starts a run with it.
   for (const workflow of versions.filter(isRunnable).filter(hasTriggerRecord))
     if (!records.some(({ version }) => version === workflow.options.version)) await registerTriggers(workflow, deps);
-  for (const { version, input, wakeMs } of records) {
+  for (const record of records) {
+    const { version, input, wakeMs } = record;
     // A record that this process cannot decode has neither field.
     const { fingerprints, idleUntilMs } = input as Partial<TriggerState>;
     const fingerprint = fingerprints?.[subscription.name];
     if (fingerprint === undefined) continue;
-    if (versions.every(({ options }) => options.version < version) && fingerprint !== fingerprintOf(subscription))
-      targets.push(version);
+    if (versions.every(({ options }) => options.version < version)) {
+      newest = Math.max(newest ?? 0, version);
+      if (fingerprint !== fingerprintOf(subscription)) targets.push(version);
+      if (wakeMs !== idleUntilMs && (await backlogs.isFull(record, deps))) full.add(version);
+    }
     if (wakeMs === idleUntilMs || findVersion(versions.filter(isRunnable), version) === undefined) continue;
     const key = triggerRecordKey(name, version);
     const copies = await deps.store('reading workflow events', (store) => store.inbox(key, 0));
     for (const { payload } of copies) waitingKeys.add((payload as MessageCopy).key);
     if (copies.length > 0) deps.wake(key, false);
   }
-  return { targets, waitingKeys };
+  return { targets, newest, full, waitingKeys };
 }
 
-/** @throws store errors */
+/** @param ownEvents undefined if this worker cannot read the message. @throws store errors */
 export async function forwardMessage(
   key: WorkflowKey,
   message: Delivery,
   encoded: ArrivedMessage,
-  ownEvents: readonly EventMessage[],
+  ownEvents: readonly EventMessage[] | undefined,
   deps: IntakeDependencies,
 ): Promise<void> {
   const { signal: _signal, ...delivery } = withPayload(message, undefined);
@@ -146,7 +165,8 @@ export async function forwardMessage(
     handler: message.handler,
     key: message.key,
     publishedMs: Math.max(message.publishTimeMs, encoded.deliverAtMs ?? 0),
-    startedIds: ownEvents.flatMap(({ kind, id }) => (kind === 'start' ? id : [])),
+    startedIds: ownEvents?.flatMap(({ kind, id }) => (kind === 'start' ? id : [])) ?? [],
+    ...(ownEvents === undefined && { isUnread: true }),
   };
   const eventId = `${message.handler}/${messageIdentityOf(message)}/${message.publishTimeMs}`;
   await deps.store('storing a trigger message', (store) =>
@@ -190,11 +210,22 @@ export function createTriggerController(
   };
 }
 
+/** Dead-letters the copies that no worker has read. @returns whether all may be deleted. @throws store errors */
+export async function deadLetterUnreadCopies(key: WorkflowKey, deps: DeadLetterDependencies): Promise<boolean> {
+  const copies = await deps.storeOnce('reading workflow events', (store) =>
+    store.inbox(key, 0).catch(ignoreUnreadableData),
+  );
+  const error = new Error(`an older version cannot read the message, and version ${key.id} has no worker`);
+  for (const copy of copies?.map(({ payload }) => payload as MessageCopy) ?? [])
+    if (copy.isUnread === true && !(await deadLetterCopy(copy, error, deps))) return false;
+  return copies !== undefined;
+}
+
 /** @returns whether the copy may be deleted */
 async function deadLetterCopy(
   { handler, message }: MessageCopy,
   error: Error,
-  deps: TriggerControllerDependencies,
+  deps: DeadLetterDependencies,
 ): Promise<boolean> {
   const { delivery, encoded } = fromStoredValue(message) as CopiedMessage;
   const letters = deps.deadLettersOf(handler);
@@ -215,26 +246,40 @@ async function applyCopy(
   } = workflow;
   const { delivery, encoded } = fromStoredValue(copy.message) as CopiedMessage;
   const message = { ...delivery, signal: new AbortController().signal };
-  const subscription = triggerSubscriptionsOf([workflow]).find((each) => each.name === copy.handler);
-  if (subscription === undefined) return undefined;
-  let events: readonly EventMessage[];
+  const served = copy.isUnread ? deps.versions(name).filter(({ options }) => options.version <= version) : [workflow];
+  const subscription = triggerSubscriptionsOf(served).find((each) => each.name === copy.handler);
+  if (subscription === undefined) return copy.isUnread && new Error(`version ${version} no longer has this trigger`);
+  let versions: readonly VersionEvents[];
   try {
-    const [own] = await eventsByVersion(
-      subscription,
-      withPayload(message, await decodeForTrigger(subscription.first, encoded)),
-      () => encoded,
-    );
-    events = applyCreationHooks(name, own?.events ?? [], message, deps);
+    const decoded = withPayload(message, await decodeForTrigger(subscription.first, encoded));
+    versions = (await eventsByVersion(subscription, decoded, () => encoded)).map((each) => ({
+      ...each,
+      events: applyCreationHooks(name, each.events, message, deps),
+    }));
   } catch (error) {
     return toError(error);
   }
+  const selected = copy.isUnread
+    ? await selectEvents(name, versions, [], deps)
+    : await selectEventsOfVersion(workflow, versions[0]?.events ?? [], copy, deps);
+  const events = selected.map((event) => (event.kind === 'start' ? { ...event, version } : event));
+  return storeTriggerEvents(name, events, message, deps);
+}
+
+/** The forwarding worker has served the runs of its own versions. */
+async function selectEventsOfVersion(
+  { name, options: { version } }: DeclaredWorkflow,
+  events: readonly EventMessage[],
+  copy: MessageCopy,
+  deps: IntakeDependencies,
+): Promise<readonly EventMessage[]> {
   const selected: EventMessage[] = [];
   for (const event of events) {
     const runVersion = await versionOfRun({ name, id: event.id }, deps);
     // This version may give another id to the run that the forwarding worker has started.
     const isHandled = event.kind === 'start' ? copy.startedIds.length > 0 : copy.startedIds.includes(event.id);
     const applies = runVersion === undefined ? !isHandled : runVersion === version;
-    if (applies) selected.push(event.kind === 'start' ? { ...event, version } : event);
+    if (applies) selected.push(event);
   }
-  return storeTriggerEvents(name, selected, message, deps);
+  return selected;
 }

@@ -4,12 +4,15 @@ import { toError } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
 import { dependencyDown, poison, retry, skip, success, defer, type Outcome } from '../../core/outcome/outcome.js';
+import { undecodableFallbacks } from '../../runtime/base/undecodable-fallbacks.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { triggerSignalsByHandler } from '../../runtime/status/handler-identity.js';
-import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { eventTopicName } from '../events/event-message.js';
+import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
+import { eventTopicName, type EventMessage } from '../events/event-message.js';
+import { withoutCodec } from '../events/stored-records.js';
 import { isStoreDown, type IntakeDependencies } from './event-intake.js';
+import { ForwardingBacklogs } from './forwarding-backlog.js';
 import { applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import { planForwarding, forwardMessage, triggerRecordKey, type ForwardingPlan } from './trigger-forwarding.js';
 import type { TriggerLagTracker } from './trigger-lag-tracker.js';
@@ -34,7 +37,8 @@ export function createTriggerHandlers(
 ): HandlerDefinition[] {
   return triggerSubscriptionsOf(versions).map((shared) => {
     const group = shared.versions.flatMap(({ triggers }) => triggers);
-    const readPlan = shareReads(() => planForwarding(name, shared, deps()));
+    const backlogs = new ForwardingBacklogs();
+    const readPlan = shareReads(() => planForwarding(name, shared, backlogs, deps()));
     const { topic, subscription = eventTopicName(name), initialPosition } = shared.first;
     const signalLag = group.some(({ kind }) => kind === 'signal') ? lag : undefined;
     signalLag?.handlers.add(shared.name);
@@ -52,6 +56,11 @@ export function createTriggerHandlers(
         signalLag?.onMessageHandled(message, outcome, ids);
         return outcome;
       },
+    });
+    undecodableFallbacks.set(definition.handle, async (message, rejection) => {
+      const outcome = await forwardUnread(name, readPlan, message, rejection, deps());
+      signalLag?.onMessageHandled(message, outcome, []);
+      return outcome;
     });
     const signals = shared.versions.flatMap(({ workflow: { options }, triggers }) =>
       triggers.flatMap((each) =>
@@ -86,28 +95,75 @@ async function handle(
   { message, ids }: { readonly message: Delivery; readonly ids: string[] },
   deps: IntakeDependencies,
 ): Promise<Outcome> {
-  const encoded = (): ArrivedMessage => HandlerDelivery.recordAndRunOf(message).record.message;
+  const encoded = (): ArrivedMessage => encodedOf(message);
   let versions: readonly VersionEvents[];
   try {
     versions = await eventsByVersion(subscription, message, encoded);
   } catch (error) {
     // The functions depend only on the message, so a retry would fail again.
-    return poison(toError(error));
+    return forwardUnread(name, readPlan, message, poison(toError(error)), deps);
   }
   ids.push(...versions.flatMap(({ events }) => events.map(({ id }) => id)));
   versions = versions.map((each) => ({ ...each, events: applyCreationHooks(name, each.events, message, deps) }));
   try {
-    const { targets, waitingKeys } = await readPlan();
+    const { targets, full, waitingKeys } = await readPlan();
     if (message.key !== undefined && waitingKeys.has(message.key))
       return defer(FORWARDED_KEY_RETRY_MS, 'an older worker has forwarded an earlier message with this key');
     const events = await selectEvents(name, versions, targets, deps);
     const reason = await storeTriggerEvents(name, events, message, deps);
     if (reason !== undefined) return poison(reason);
-    for (const version of targets)
+    for (const version of targets.filter((each) => !full.has(each)))
       await forwardMessage(triggerRecordKey(name, version), message, encoded(), events, deps);
+    const missed = targets.find((version) => full.has(version));
+    if (missed !== undefined && !(await reachesOwnRun(name, events, deps)))
+      return poison(
+        new Error(
+          `the message may be meant for version ${missed} of workflow "${name}", which has no worker; deploy that version, then redrive the message`,
+        ),
+      );
     return events.length + targets.length === 0 ? skip('no trigger returned a workflow id') : success();
   } catch (error) {
-    if (!(await isStoreDown(error, deps))) return retry(toError(error));
-    return dependencyDown(`workflow store ${deps.storeName}`, { reason: toError(error) });
+    return outcomeOfStoreError(error, deps);
   }
+}
+
+/** Leaves a message that this worker cannot read to a newer version. @param rejection applies if there is none */
+async function forwardUnread(
+  name: string,
+  readPlan: () => Promise<ForwardingPlan>,
+  message: Delivery,
+  rejection: Outcome,
+  deps: IntakeDependencies,
+): Promise<Outcome> {
+  try {
+    const { newest, full } = await readPlan();
+    if (newest === undefined || full.has(newest)) return rejection;
+    await forwardMessage(triggerRecordKey(name, newest), message, encodedOf(message), undefined, deps);
+    const fields = { workflow: name, version: newest, topic: message.topic, messageId: message.originId };
+    deps.logger.warn('this worker cannot read a trigger message, and has left it to a newer version', fields);
+    return success();
+  } catch (error) {
+    return outcomeOfStoreError(error, deps);
+  }
+}
+
+async function reachesOwnRun(
+  name: string,
+  events: readonly EventMessage[],
+  deps: IntakeDependencies,
+): Promise<boolean> {
+  for (const { id } of events) {
+    const record = await deps.store('reading a workflow', (store) => withoutCodec(store).get({ name, id }));
+    if (record !== undefined && findVersion(deps.versions(name), record.version) !== undefined) return true;
+  }
+  return false;
+}
+
+function encodedOf(message: Delivery): ArrivedMessage {
+  return HandlerDelivery.recordAndRunOf(message).record.message;
+}
+
+async function outcomeOfStoreError(error: unknown, deps: IntakeDependencies): Promise<Outcome> {
+  if (!(await isStoreDown(error, deps))) return retry(toError(error));
+  return dependencyDown(`workflow store ${deps.storeName}`, { reason: toError(error) });
 }

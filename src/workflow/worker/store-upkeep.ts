@@ -6,10 +6,12 @@ import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal
 import type { WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
 import { findVersion } from '../define/runnable-workflow.js';
 import {
+  deadLetterUnreadCopies,
   hasTriggerRecord,
   registerTriggers,
   TRIGGER_RECORD_PREFIX,
   TRIGGER_IDLE_TURN_MS,
+  type DeadLetterDependencies,
 } from '../intake/trigger-forwarding.js';
 import { controllerIdleLimitMs } from './controller-activation.js';
 import { WORKFLOW_TYPE_LIMITER_ID, limiterKey } from '../limits/limit-protocol.js';
@@ -28,9 +30,10 @@ const ABANDONED_RECORD_AGE_MS = days(1);
 type Dependencies = Pick<
   ActivationDependencies,
   'storeOnce' | 'clock' | 'logger' | 'names' | 'wake' | 'turn' | 'versions'
-> & {
-  readonly retentionMs: number;
-};
+> &
+  DeadLetterDependencies & {
+    readonly retentionMs: number;
+  };
 
 export class StoreUpkeep {
   readonly #deps: Dependencies;
@@ -95,7 +98,8 @@ export class StoreUpkeep {
         if (
           isOwn ||
           runStartedMs > nowMs - 2 * TRIGGER_IDLE_TURN_MS ||
-          (await this.#hasUnfinishedRun(workflow, version))
+          (await this.#hasUnfinishedRun(workflow, version)) ||
+          !(await deadLetterUnreadCopies({ name, id }, this.#deps))
         )
           continue;
         const { length: count } = await this.#callStore('reading workflow events', (store) =>
