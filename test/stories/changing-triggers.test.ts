@@ -169,3 +169,29 @@ test('a long rollback keeps a limited amount of payments in the store, and loses
   await fleet.advanceBy(seconds(30));
   expect((await results(fleet)).map(String).toSorted()).toEqual([...stranded, ...handled]);
 });
+
+const toCustomer = signalOn(payments, { signal: 'settled', id: ({ properties }) => properties.customer });
+const toCustomerAsPaid = { ...toCustomer, signal: 'paid' };
+
+test.each([
+  ['both versions have', [paidAs('paid'), toCustomerAsPaid]],
+  ['only the new version has', [paidAs('paid')]],
+])('in a long rollback, a payment for an old run also reaches a new run by a trigger that %s', async (_, triggers) => {
+  const workflowStore = Object.assign(memoryWorkflowStore(), { name: 'shared' });
+  const before = order(1, { triggers });
+  const both = running(before, order(2, { triggers: [paidAs('settled'), toCustomer] }));
+  const fleet = await startFleet(both, { workflowStore, workers: 1 });
+  await fleet.workflows.start('order', { id: 'customer', input: null });
+  await fleet.deploy(running(before));
+  await fleet.workflows.start('order', { id: 'old', input: null });
+  const properties = { receipt: 'x'.repeat(2 ** 20) };
+  for (const id of ids('other', 17)) await fleet.publish(payments, id, { key: id, properties });
+  await fleet.advanceBy(minutes(2));
+  await fleet.publish(payments, 'old', { key: 'old', properties: { customer: 'customer' } });
+  await fleet.advanceBy(seconds(30));
+  expect(fleet.deadLetters('payments')).toHaveLength(1);
+  await fleet.deploy(both);
+  await withLetters(fleet, (letters) => letters.redrive());
+  await fleet.advanceBy(seconds(30));
+  expect(await results(fleet)).toEqual(['old', 'old']);
+});

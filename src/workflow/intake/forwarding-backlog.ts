@@ -42,7 +42,7 @@ export class ForwardingBacklogs {
       backlog.oldestMs <= overdueBeforeMs && (backlog.copies >= MAX_COPIES || backlog.bytes >= MAX_BYTES);
     if (!backlog.isFull) return false;
     deps.logger.warn(
-      "no more trigger messages are kept for a version without a worker; those that this worker's runs do not receive are dead-lettered, so redrive them once that version is deployed",
+      'no more trigger messages are kept for a version without a worker; those that may be meant for it are dead-lettered, so redrive them once that version is deployed',
       { record: name, version, count: backlog.copies },
     );
     return true;

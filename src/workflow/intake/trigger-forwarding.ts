@@ -45,6 +45,8 @@ export type DeadLetterDependencies = Pick<TriggerControllerDependencies, 'storeO
 export interface TriggerState {
   /** A hash of the triggers, by the name of their handler. */
   readonly fingerprints: Readonly<Record<string, string>>;
+  /** A hash of the `id` function of each trigger, by the name of its handler. */
+  readonly idFunctions: Readonly<Record<string, readonly string[]>>;
   /** Any other wake time means that copies may be waiting. */
   readonly idleUntilMs?: number | undefined;
 }
@@ -73,6 +75,8 @@ export interface ForwardingPlan {
   readonly newest: number | undefined;
   /** The newer versions that have no worker, and no room for another copy. */
   readonly full: ReadonlySet<number>;
+  /** The newer versions that may find other workflow ids in a message than this process does. */
+  readonly withOtherIds: ReadonlySet<number>;
   /** The keys of the messages whose copies wait for a version of this process. */
   readonly waitingKeys: ReadonlySet<string | undefined>;
 }
@@ -99,11 +103,15 @@ export async function registerTriggers(
 }
 
 function stateOf(workflow: DeclaredWorkflow): TriggerState {
+  const subscriptions = triggerSubscriptionsOf([workflow]);
   return {
-    fingerprints: Object.fromEntries(
-      triggerSubscriptionsOf([workflow]).map((each) => [each.name, fingerprintOf(each)]),
-    ),
+    fingerprints: Object.fromEntries(subscriptions.map((each) => [each.name, fingerprintOf(each)])),
+    idFunctions: Object.fromEntries(subscriptions.map((each) => [each.name, idFunctionsOf(each)])),
   };
+}
+
+function idFunctionsOf({ versions: [newest] }: TriggerSubscription): readonly string[] {
+  return newest?.triggers.map(({ id }) => shortHash(String(id))) ?? [];
 }
 
 /** Covers the options of the newest version's triggers, including the source text of their functions. */
@@ -124,6 +132,7 @@ export async function planForwarding(
   const versions = deps.versions(name);
   const targets: number[] = [];
   const full = new Set<number>();
+  const withOtherIds = new Set<number>();
   let newest: number | undefined;
   const waitingKeys = new Set<string | undefined>();
   const records = await deps.store('reading triggers', (store) => store.list(filter));
@@ -132,14 +141,16 @@ export async function planForwarding(
     if (!records.some(({ version }) => version === workflow.options.version)) await registerTriggers(workflow, deps);
   for (const record of records) {
     const { version, input, wakeMs } = record;
-    // A record that this process cannot decode has neither field.
-    const { fingerprints, idleUntilMs } = input as Partial<TriggerState>;
+    // A record that this process cannot decode has none of these fields.
+    const { fingerprints, idFunctions, idleUntilMs } = input as Partial<TriggerState>;
     const fingerprint = fingerprints?.[subscription.name];
     if (fingerprint === undefined) continue;
     if (versions.every(({ options }) => options.version < version)) {
       newest = Math.max(newest ?? 0, version);
       if (fingerprint !== fingerprintOf(subscription)) targets.push(version);
       if (wakeMs !== idleUntilMs && (await backlogs.isFull(record, deps))) full.add(version);
+      if (!idFunctions?.[subscription.name]?.every((hash) => idFunctionsOf(subscription).includes(hash)))
+        withOtherIds.add(version);
     }
     if (wakeMs === idleUntilMs || findVersion(versions.filter(isRunnable), version) === undefined) continue;
     const key = triggerRecordKey(name, version);
@@ -147,7 +158,7 @@ export async function planForwarding(
     for (const { payload } of copies) waitingKeys.add((payload as MessageCopy).key);
     if (copies.length > 0) deps.wake(key, false);
   }
-  return { targets, newest, full, waitingKeys };
+  return { targets, newest, full, withOtherIds, waitingKeys };
 }
 
 /** @param ownEvents undefined if this worker cannot read the message. @throws store errors */

@@ -9,7 +9,7 @@ import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { triggerSignalsByHandler } from '../../runtime/status/handler-identity.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { eventTopicName, type EventMessage } from '../events/event-message.js';
+import { eventTopicName } from '../events/event-message.js';
 import { withoutCodec } from '../events/stored-records.js';
 import { isStoreDown, type IntakeDependencies } from './event-intake.js';
 import { ForwardingBacklogs } from './forwarding-backlog.js';
@@ -106,7 +106,7 @@ async function handle(
   ids.push(...versions.flatMap(({ events }) => events.map(({ id }) => id)));
   versions = versions.map((each) => ({ ...each, events: applyCreationHooks(name, each.events, message, deps) }));
   try {
-    const { targets, full, waitingKeys } = await readPlan();
+    const { targets, full, withOtherIds, waitingKeys } = await readPlan();
     if (message.key !== undefined && waitingKeys.has(message.key))
       return defer(FORWARDED_KEY_RETRY_MS, 'an older worker has forwarded an earlier message with this key');
     const events = await selectEvents(name, versions, targets, deps);
@@ -114,13 +114,13 @@ async function handle(
     if (reason !== undefined) return poison(reason);
     for (const version of targets.filter((each) => !full.has(each)))
       await forwardMessage(triggerRecordKey(name, version), message, encoded(), events, deps);
-    const missed = targets.find((version) => full.has(version));
-    if (missed !== undefined && !(await reachesOwnRun(name, events, deps)))
-      return poison(
-        new Error(
-          `the message may be meant for version ${missed} of workflow "${name}", which has no worker; deploy that version, then redrive the message`,
-        ),
-      );
+    for (const missed of targets.filter((each) => full.has(each)))
+      if (withOtherIds.has(missed) || !(await areOwnRuns(name, ids, deps)))
+        return poison(
+          new Error(
+            `the message may be meant for version ${missed} of workflow "${name}", which has no worker; deploy that version, then redrive the message`,
+          ),
+        );
     return events.length + targets.length === 0 ? skip('no trigger returned a workflow id') : success();
   } catch (error) {
     return outcomeOfStoreError(error, deps);
@@ -147,16 +147,12 @@ async function forwardUnread(
   }
 }
 
-async function reachesOwnRun(
-  name: string,
-  events: readonly EventMessage[],
-  deps: IntakeDependencies,
-): Promise<boolean> {
-  for (const { id } of events) {
+async function areOwnRuns(name: string, ids: readonly string[], deps: IntakeDependencies): Promise<boolean> {
+  for (const id of new Set(ids)) {
     const record = await deps.store('reading a workflow', (store) => withoutCodec(store).get({ name, id }));
-    if (record !== undefined && findVersion(deps.versions(name), record.version) !== undefined) return true;
+    if (record === undefined || findVersion(deps.versions(name), record.version) === undefined) return false;
   }
-  return false;
+  return true;
 }
 
 function encodedOf(message: Delivery): ArrivedMessage {
