@@ -170,7 +170,7 @@ test('a long rollback keeps a limited amount of payments in the store, and loses
   expect((await results(fleet)).map(String).toSorted()).toEqual([...stranded, ...handled]);
 });
 
-const toCustomer = signalOn(payments, { signal: 'settled', id: ({ properties }) => properties.customer });
+const toCustomer = signalOn(payments, { signal: 'settled', id: ({ properties }) => properties['customer'] });
 const toCustomerAsPaid = { ...toCustomer, signal: 'paid' };
 
 test.each([
@@ -194,4 +194,50 @@ test.each([
   await withLetters(fleet, (letters) => letters.redrive());
   await fleet.advanceBy(seconds(30));
   expect(await results(fleet)).toEqual(['old', 'old']);
+});
+
+const ledger = (version: number, source: typeof euros | typeof anyCurrency) =>
+  defineWorkflow({
+    name: 'order',
+    version,
+    input: z.unknown(),
+    triggers: [paidIn(source, 'paid')],
+    run: async (flow) => [await flow.signal('paid'), await flow.signal('paid', { timeoutMs: minutes(5) })].join(),
+  });
+
+async function payInTurn(fleet: TestFleet, currencies: readonly string[], orders = ORDERS) {
+  for (const id of orders)
+    for (const currency of currencies) await fleet.publish(anyCurrency, { order: id, currency } as never, { key: id });
+}
+
+test('a payment that an old worker can read does not overtake one that it has forwarded', async () => {
+  const fleet = await startFleet(running(ledger(1, euros)));
+  for (const id of ORDERS) await fleet.workflows.start('order', { id, input: null });
+  await fleet.deploy(running(ledger(1, euros), ledger(2, anyCurrency)), { workers: 1 });
+  await payInTurn(fleet, ['USD', 'EUR']);
+  await fleet.advanceBy(seconds(30));
+  expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD,EUR'));
+});
+
+test('after a rollback, a forwarded payment holds up the later ones with its key for only a minute', async () => {
+  const fleet = await startFleet(running(ledger(1, euros), ledger(2, anyCurrency)), { workers: 1 });
+  await fleet.deploy(running(ledger(1, euros)));
+  await fleet.workflows.start('order', { id: 'a', input: null });
+  await payInTurn(fleet, ['USD', 'EUR', 'USD', 'EUR'], ['a']);
+  await fleet.advanceBy(seconds(75));
+  expect(await results(fleet)).toEqual(['EUR,EUR']);
+});
+
+test('without a new version, old workers dead-letter what only the new topic schema accepts, until a redrive', async () => {
+  const workflowStore = Object.assign(memoryWorkflowStore(), { name: 'shared' });
+  const fleet = await startFleet(running(inEuros), { workflowStore });
+  for (const id of ORDERS) await fleet.workflows.start('order', { id, input: null });
+  const widened = running(order(1, { triggers: [paidIn(anyCurrency, 'paid')] }));
+  await fleet.deploy(widened, { workers: 1 });
+  await payIn(fleet, 'USD');
+  expect(fleet.deadLetters('payments')).not.toEqual([]);
+  await fleet.deploy(widened);
+  await withLetters(fleet, (letters) => letters.redrive());
+  await fleet.advanceBy(seconds(30));
+  expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD'));
 });

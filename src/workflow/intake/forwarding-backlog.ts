@@ -1,6 +1,8 @@
-// Bounds the forwarded trigger messages that wait for a version without a worker, as after a rollback.
+// Follows the forwarded trigger messages that wait for a newer version. That version may have no worker, as after a
+// rollback, so their number is bounded.
 import { minutes } from '../../core/base/options.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { withoutCodec } from '../events/stored-records.js';
 import type { IntakeDependencies } from './event-intake.js';
 
@@ -10,9 +12,22 @@ const MAX_BYTES = 32 * 2 ** 20;
 /** Copies that wait for this long probably have no worker. */
 const OVERDUE_THRESHOLD_MS = minutes(1);
 
+export interface CopySummary {
+  readonly key: string | undefined;
+  /** The forwarding worker could not read the message, and has applied it to no run. */
+  readonly isUnread?: true | undefined;
+}
+
+export interface BacklogStatus {
+  readonly isFull: boolean;
+  /** Later messages with these keys must wait. Empty once the copies are overdue, so that a rollback stops no key. */
+  readonly unreadKeys: Iterable<string | undefined>;
+}
+
 interface Backlog {
   /** Changes with each turn of the controller, which empties its inbox. */
-  readonly runStartedMs: number;
+  readonly run: number;
+  readonly unreadKeys: Set<string | undefined>;
   oldestMs: number;
   seq: number;
   copies: number;
@@ -24,27 +39,37 @@ export class ForwardingBacklogs {
   readonly #backlogsByVersion: Map<number, Backlog> = new Map();
 
   /** Reads only the copies that have arrived since the previous call. Calls must not overlap. @throws store errors */
-  async isFull({ name, id, version, runStartedMs }: WorkflowRecord, deps: IntakeDependencies): Promise<boolean> {
-    const overdueBeforeMs = deps.clock.now() - OVERDUE_THRESHOLD_MS;
-    if (runStartedMs > overdueBeforeMs) return false;
+  async statusOf(record: WorkflowRecord, deps: IntakeDependencies): Promise<BacklogStatus> {
+    const { name, version, run, runStartedMs } = record;
     const known = this.#backlogsByVersion.get(version);
-    const backlog =
-      known?.runStartedMs === runStartedMs ? known : { runStartedMs, oldestMs: Infinity, seq: 0, copies: 0, bytes: 0 };
+    const backlog: Backlog =
+      known?.run === run ? known : { run, unreadKeys: new Set(), oldestMs: Infinity, seq: 0, copies: 0, bytes: 0 };
     this.#backlogsByVersion.set(version, backlog);
-    if (backlog.isFull === true) return true;
-    const key: WorkflowKey = { name, id };
-    const added = await deps.store('reading workflow events', (store) => withoutCodec(store).inbox(key, backlog.seq));
-    backlog.seq = added.at(-1)?.seq ?? backlog.seq;
-    backlog.oldestMs = Math.min(backlog.oldestMs, added[0]?.atMs ?? Infinity);
-    backlog.copies += added.length;
-    backlog.bytes += added.reduce((sum, event) => sum + JSON.stringify(event).length, 0);
-    backlog.isFull =
-      backlog.oldestMs <= overdueBeforeMs && (backlog.copies >= MAX_COPIES || backlog.bytes >= MAX_BYTES);
-    if (!backlog.isFull) return false;
-    deps.logger.warn(
-      'no more trigger messages are kept for a version without a worker; those that may be meant for it are dead-lettered, so redrive them once that version is deployed',
-      { record: name, version, count: backlog.copies },
-    );
-    return true;
+    if (backlog.isFull === true) return { isFull: true, unreadKeys: [] };
+    await readNewCopies(record, backlog, deps);
+    if (Math.max(backlog.oldestMs, runStartedMs) > deps.clock.now() - OVERDUE_THRESHOLD_MS)
+      return { isFull: false, unreadKeys: backlog.unreadKeys };
+    backlog.isFull = backlog.copies >= MAX_COPIES || backlog.bytes >= MAX_BYTES;
+    if (backlog.isFull)
+      deps.logger.warn(
+        'no more trigger messages are kept for a version without a worker; those that may be meant for it are dead-lettered, so redrive them once that version is deployed',
+        { record: name, version, count: backlog.copies },
+      );
+    return { isFull: backlog.isFull, unreadKeys: [] };
   }
+}
+
+async function readNewCopies({ name, id }: WorkflowRecord, backlog: Backlog, deps: IntakeDependencies): Promise<void> {
+  const added = await deps.store(
+    'reading workflow events',
+    async (store) =>
+      (await store.inbox({ name, id }, backlog.seq).catch(ignoreUnreadableData)) ??
+      withoutCodec(store).inbox({ name, id }, backlog.seq),
+  );
+  backlog.seq = added.at(-1)?.seq ?? backlog.seq;
+  backlog.oldestMs = Math.min(backlog.oldestMs, added[0]?.atMs ?? Infinity);
+  backlog.copies += added.length;
+  backlog.bytes += added.reduce((sum, event) => sum + JSON.stringify(event).length, 0);
+  for (const { key, isUnread } of added.map(({ payload }) => payload as CopySummary))
+    if (isUnread === true) backlog.unreadKeys.add(key);
 }

@@ -15,7 +15,7 @@ import type { Controller } from '../events/controller-record.js';
 import type { EventMessage } from '../events/event-message.js';
 import { shortHash } from '../replay/run-values.js';
 import type { IntakeDependencies } from './event-intake.js';
-import type { ForwardingBacklogs } from './forwarding-backlog.js';
+import type { CopySummary, ForwardingBacklogs } from './forwarding-backlog.js';
 import { messageIdentityOf, applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import {
   triggerSubscriptionsOf,
@@ -51,16 +51,13 @@ export interface TriggerState {
   readonly idleUntilMs?: number | undefined;
 }
 
-interface MessageCopy {
+interface MessageCopy extends CopySummary {
   /** The stored form of a `CopiedMessage`. */
   readonly message: unknown;
   readonly handler: string;
-  readonly key: string | undefined;
   readonly publishedMs: number;
   /** The ids that the forwarding worker starts with its own version. */
   readonly startedIds: readonly string[];
-  /** The forwarding worker could not read the message, and has applied it to no run. */
-  readonly isUnread?: true | undefined;
 }
 
 interface CopiedMessage {
@@ -77,7 +74,7 @@ export interface ForwardingPlan {
   readonly full: ReadonlySet<number>;
   /** The newer versions that may find other workflow ids in a message than this process does. */
   readonly withOtherIds: ReadonlySet<number>;
-  /** The keys of the messages whose copies wait for a version of this process. */
+  /** The keys of the messages whose copies have yet to reach the runs of this process's versions. */
   readonly waitingKeys: ReadonlySet<string | undefined>;
 }
 
@@ -148,7 +145,9 @@ export async function planForwarding(
     if (versions.every(({ options }) => options.version < version)) {
       newest = Math.max(newest ?? 0, version);
       if (fingerprint !== fingerprintOf(subscription)) targets.push(version);
-      if (wakeMs !== idleUntilMs && (await backlogs.isFull(record, deps))) full.add(version);
+      const backlog = wakeMs === idleUntilMs ? undefined : await backlogs.statusOf(record, deps);
+      if (backlog?.isFull === true) full.add(version);
+      for (const key of backlog?.unreadKeys ?? []) waitingKeys.add(key);
       if (!idFunctions?.[subscription.name]?.every((hash) => idFunctionsOf(subscription).includes(hash)))
         withOtherIds.add(version);
     }
