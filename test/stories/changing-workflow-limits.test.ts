@@ -2,7 +2,7 @@
 import { hours, minutes, seconds } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, type WorkflowLimits } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { ids, running, startFleet } from './story.js';
 
@@ -227,4 +227,65 @@ it.each<[string, number, WorkflowLimits<string> | undefined, WorkflowLimits<stri
   await fleet.advanceBy(minutes(130));
 
   expect(finished).toHaveLength(6);
+});
+
+const ADDED_LIMITS: [string, number, WorkflowLimits<string>][] = [
+  ['concurrency', 1, { concurrency: 2 }],
+  ['perKey', 1, { perKey: { ...perKey, concurrency: 2 } }],
+  ['concurrency of version 2', 2, { concurrency: 2 }],
+  ['perKey of version 2', 2, { perKey: { ...perKey, concurrency: 2 } }],
+];
+
+it.each(ADDED_LIMITS.slice(1))(
+  'the queue of a new %s waits for the exports that old workers began late in the rollout',
+  async (_, version, limits) => {
+    const { active, finished, exporter } = exportService();
+    const fleet = await startFleet(running(exporter(1)));
+    const limited = running(...(version === 1 ? [] : [exporter(1)]), exporter(version, limits));
+    await fleet.deploy(limited, { workers: 1 });
+    for (const id of ids('new', 4)) await fleet.worker(1).workflows.start('export', { id, input: 'acme' });
+    await fleet.advanceBy(minutes(8));
+    for (const id of ids('late', 2)) await fleet.worker(2).workflows.start('export', { id, input: 'acme' });
+    await fleet.settled();
+    await fleet.deploy(limited);
+    expect([...active].toSorted()).toEqual([...ids('late', 2), ...ids('new', 2)]);
+    await fleet.advanceBy(minutes(55));
+    expect([...active].toSorted()).toEqual(ids('late', 2));
+    await fleet.advanceBy(minutes(130));
+
+    expect(finished).toHaveLength(6);
+  },
+);
+
+describe.each(ADDED_LIMITS)('a new %s', (_, version, limits) => {
+  it.each(['rolled out', 'stopped halfway', 'rolled back'])('finishes each export once when %s', async (course) => {
+    const { active, finished, exporter } = exportService();
+    const before = running(exporter(1));
+    const after = running(...(version === 1 ? [] : [exporter(1)]), exporter(version, limits));
+    const fleet = await startFleet(before);
+    await start(fleet, 'old', 2, 'acme');
+    await fleet.deploy(after, { workers: 1 });
+    for (const id of ids('new', 3)) await fleet.worker(1).workflows.start('export', { id, input: 'acme' });
+    await fleet.advanceBy(minutes(5));
+    // Without a new version, old workers apply their own limits.
+    if (version === 2) expect([...active].toSorted()).toEqual(ids('old', 2));
+    if (course !== 'stopped halfway') await fleet.deploy(course === 'rolled out' ? after : before);
+    await fleet.advanceBy(hours(1));
+    if (course === 'rolled back' && version === 2) await fleet.deploy(after, { workers: 1 });
+    await fleet.advanceBy(minutes(125));
+
+    expect(finished.toSorted()).toEqual([...ids('new', 3), ...ids('old', 2)]);
+  });
+});
+
+it('exports that began before a rate was added use none of it', async () => {
+  const { active, finished, exporter } = exportService();
+  const fleet = await startFleet(running(exporter(1)));
+  await start(fleet, 'old', 5);
+  await fleet.deploy(running(exporter(1, { rate: { limit: 1, perMs: hours(1) } })));
+  await fleet.advanceBy(minutes(61));
+  await start(fleet, 'new', 2);
+
+  expect(finished).toHaveLength(5);
+  expect([...active]).toEqual(['new-001']);
 });

@@ -59,6 +59,10 @@ export interface RunDefinitions {
 
 export type LimitScope = 'type' | 'perKey';
 
+export function startOrderKey(workflow: string): WorkflowKey {
+  return { name: START_ORDER_RECORD_PREFIX + workflow, id: 'arrivals' };
+}
+
 export function compareByStartOrder(one: PermitRequest, other: PermitRequest): number {
   return one.startedMs - other.startedMs || one.startRank - other.startRank;
 }

@@ -1,6 +1,7 @@
 // The controller that passes the requests of new workflows to their first limiter, in the order of their starts.
 // Workers pick up workflows in any order, so a request also queues the earlier workflows that have not asked yet.
-// After a deploy has added `concurrency`, the running workflows go first.
+// After a deploy has added `concurrency`, the running workflows go first. A turn without requests counts those that a
+// worker without the limit has begun since the latest request.
 import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { MAX_COMMANDS_PER_TURN, type Controller } from '../events/controller-record.js';
 import type { PermitGrant } from '../events/inbox-item.js';
@@ -50,6 +51,14 @@ export function createStartOrderController(
     const untilMs = requests.reduce((latest, { startedMs }) => Math.max(latest, startedMs + 1), state.queuedBeforeMs);
     const period = { createdFromMs: state.queuedBeforeMs, createdBeforeMs: untilMs };
     const earlier = await findMissingPermitRequests(workflow, period, scopes, requests, deps);
+    if (requests.length === 0) {
+      const later = { createdFromMs: untilMs, createdBeforeMs: deps.clock.now() + 1 };
+      await forwardRequests(
+        workflow,
+        (await findMissingPermitRequests(workflow, later, scopes, [], deps)).running,
+        deps,
+      );
+    }
     await forwardRequests(workflow, earlier.running, deps);
     await forwardRequests(workflow, [...earlier.waiting, ...requests].toSorted(compareByStartOrder), deps);
     const keysUnknownFromMs =

@@ -14,7 +14,7 @@ import {
   type DeadLetterDependencies,
 } from '../intake/trigger-forwarding.js';
 import { controllerIdleLimitMs } from './controller-activation.js';
-import { WORKFLOW_TYPE_LIMITER_ID, limiterKey } from '../limits/limit-protocol.js';
+import { WORKFLOW_TYPE_LIMITER_ID, limiterKey, startOrderKey, type StartOrderState } from '../limits/limit-protocol.js';
 import { mayHaveUndeliveredPermits, type LimiterState } from '../limits/limiter-state.js';
 import { WAITER_PAGE_RECORD_NAME, waiterPagesOf } from '../limits/limiter-pages.js';
 import { listStoredRecords, removeRecord, withoutCodec, type CallStore } from '../events/stored-records.js';
@@ -57,7 +57,7 @@ export class StoreUpkeep {
         await registerTriggers(workflow, this.#deps);
       await this.#purgeFinished(nowMs);
       for (const name of names) {
-        await this.#wakeLimiterAfterOlderRelease(name);
+        await this.#wakeLimitsAfterDeploy(name);
         await this.#wakeIdleControllers(name, nowMs);
         await this.#removeAbandonedRecords(name, nowMs);
         await this.#removeTriggersOfGoneVersions(name, nowMs);
@@ -124,11 +124,22 @@ export class StoreUpkeep {
     return false;
   }
 
-  async #wakeLimiterAfterOlderRelease(workflow: string): Promise<void> {
-    if (this.#deps.versions(workflow).every(({ options }) => options.limits === undefined)) return;
-    const key = limiterKey(workflow, WORKFLOW_TYPE_LIMITER_ID);
+  /** The workers of an earlier deploy may have left a permit undelivered, or begun workflows that no limit counts. */
+  async #wakeLimitsAfterDeploy(name: string): Promise<void> {
+    if (this.#deps.versions(name).every(({ options }) => options.limits === undefined)) return;
+    const limiter = limiterKey(name, WORKFLOW_TYPE_LIMITER_ID);
+    const permits = await this.#readState<LimiterState>(limiter);
+    if (permits !== undefined && mayHaveUndeliveredPermits(permits)) this.#deps.wake(limiter, false);
+    const arrivals = await this.#readState<StartOrderState>(startOrderKey(name));
+    if (arrivals === undefined) return;
+    const filter = { name, status: 'running', createdFromMs: arrivals.queuedBeforeMs, limit: 1 } as const;
+    const unseen = await this.#callStore('listing workflows', (store) => store.list(filter));
+    if (unseen.length > 0) this.#deps.wake(startOrderKey(name), false);
+  }
+
+  async #readState<State>(key: WorkflowKey): Promise<State | undefined> {
     const record = await this.#callStore('reading a record', (store) => store.get(key).catch(ignoreUnreadableData));
-    if (record !== undefined && mayHaveUndeliveredPermits(record.input as LimiterState)) this.#deps.wake(key, false);
+    return record?.input as State | undefined;
   }
 
   /** A turn deletes an unused controller, and encodes the state of any other with the current key. */

@@ -5,7 +5,6 @@ import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { sendCommand } from '../../events/controller-commands.js';
 import { itemsOfKind, type InboxItem, type PermitGrant } from '../../events/inbox-item.js';
 import {
-  START_ORDER_RECORD_PREFIX,
   WORKFLOW_TYPE_LIMITER_ID,
   hasBegun,
   heldPermits,
@@ -14,6 +13,7 @@ import {
   nextPermitRequest,
   sendPermitRequest,
   sendToLimiter,
+  startOrderKey,
   permitRunIdOf,
   type StartOrderState,
   type PermitRequest,
@@ -120,7 +120,7 @@ export class LimiterClient {
   async #sendInStartOrder(request: PermitRequest): Promise<void> {
     const { limiter, round = '', ticket, id } = request;
     this.#limiterIds.add(limiter);
-    const arrivals = { name: START_ORDER_RECORD_PREFIX + this.#record.name, id: 'arrivals' };
+    const arrivals = startOrderKey(this.#record.name);
     const event = { eventId: `${limiter}/${round}/${ticket}/${id}`, command: request, nowMs: this.#deps.clock.now() };
     const state: StartOrderState = { queuedBeforeMs: 0 };
     await this.#lease.withRetries('updating a workflow limiter', (store) =>
