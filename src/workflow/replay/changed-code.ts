@@ -11,19 +11,17 @@ import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { findAddedFields, watchAbsentFields, type AddedField } from './added-fields.js';
 import { Execution, type ExecutionDependencies } from './execution.js';
+import { warnOnce } from './field-warnings.js';
 import { findInputEntry, parseOnce } from './parsed-values.js';
 import { lastFinishedTurn } from './turns.js';
 import { isContainer, withValueAt } from './value-paths.js';
 
 /** Bounds the replays of a run that stays blocked. */
 const MAX_PATCH_TRIALS = 32;
-/** Per definition. */
-const MAX_WARNINGS = 100;
 const ABSENT_FIELD_WARNING =
   'workflow input lacks a field that its schema now fills in: the run may already depend on its absence, so it stays undefined; read the field only where it is needed, or give it a fallback in the code';
 const CHANGED_CONSTANT_WARNING =
   'workflow receives a recorded copy of a constant that has changed, so "===" and Map keys no longer match it; compare one of its fields instead';
-const warningsByWorkflow = new WeakMap<RunnableWorkflow, Set<string>>();
 
 export interface ReplayedRun {
   readonly execution: Execution;
@@ -49,7 +47,8 @@ export async function adaptToChangedCode(
   const run = { workflow: execution.workflow, record: execution.record, journal, deps, nowMs };
   const plain = { execution, amendments: [] };
   if (run.journal.length === 0 || !plain.execution.has('recordsDecisions')) return plain;
-  for (const field of plain.execution.values.changedConstants) warnOnce(run, CHANGED_CONSTANT_WARNING, field);
+  for (const field of plain.execution.values.changedConstants)
+    warnOnce(run, deps.logger, CHANGED_CONSTANT_WARNING, field);
   const patched = (await findForgottenPatches(run, plain)) ?? plain;
   return hasEnded(run.record.status) ? patched : fillAddedFields(run, patched);
 }
@@ -100,7 +99,7 @@ async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<Replaye
 
   const unnoticed = await findUnnoticedFields(run, replayed, added);
   const absentFields = added.filter((field) => !unnoticed.has(field)).map(({ path }) => path.join('.'));
-  for (const field of absentFields) warnOnce(run, ABSENT_FIELD_WARNING, field);
+  for (const field of absentFields) warnOnce(run, run.deps.logger, ABSENT_FIELD_WARNING, field);
   if (unnoticed.size === 0) return { ...replayed, absentFields };
   const value = [...unnoticed].reduce<unknown>(
     (filled, field) => withValueAt(filled, field.path, field.value),
@@ -128,11 +127,4 @@ async function findUnnoticedFields(
   const hasSeenWholePast =
     (trial.problem === undefined || trial.turn > finishedTurn) && trial.resultsFromEarlierRun?.isActive !== true;
   return hasSeenWholePast ? unnoticed : new Set();
-}
-
-function warnOnce({ workflow, record, deps }: Run, message: string, field: string): void {
-  const warned = warningsByWorkflow.get(workflow) ?? new Set<string>();
-  if (warned.has(message + field) || warned.size >= MAX_WARNINGS) return;
-  warningsByWorkflow.set(workflow, warned.add(message + field));
-  deps.logger?.warn(message, { workflow: record.name, id: record.id, field });
 }

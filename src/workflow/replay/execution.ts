@@ -90,7 +90,7 @@ export class Execution {
   readonly scopes: CancellationScopes;
   readonly signalHandlers: SignalHandlers = new SignalHandlers();
   readonly updates: Updates;
-  readonly values: ReceivedValues = new ReceivedValues(this);
+  readonly values: ReceivedValues = new ReceivedValues(this, () => this.#deps.logger);
   readonly attributes: SearchAttributes;
   /** Set in a retry or fork. */
   origin: RunOrigin | undefined;

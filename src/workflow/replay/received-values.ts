@@ -11,13 +11,19 @@ import {
   type ParsedValue,
   type UpdateRequest,
 } from '../../core/records/workflow-journal.js';
+import type { Logger } from '../../ports/logger.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type ValidationResult } from '../define/runnable-workflow.js';
 import { orAccepted, inputAcceptanceOf } from './accepted-values.js';
 import type { Command } from './command.js';
+import { warnOnce } from './field-warnings.js';
 import type { JournalFormat } from './journal-format.js';
 import { findInputEntry, parseKept, parseOnce, readParsed, type ParseResult } from './parsed-values.js';
+import { findRecordedSecrets } from './recorded-secrets.js';
+
+const RECORDED_SECRET_WARNING =
+  'workflow history records a field that a schema adds and that may hold a secret; if it does, rotate the secret, pass a name through the schema and look the service up inside a step';
 
 type ValueHolder = Extract<JournalEntry, { kind: 'completed' }> | HandledSignal | UpdateRequest;
 
@@ -43,11 +49,13 @@ export class ReceivedValues {
   /** The paths of the constants that the code has received as copies. */
   readonly changedConstants: string[] = [];
   readonly #host: ValueHost;
+  readonly #logger: () => Logger | undefined;
   /** `isImplied` if the commands of the first turn are enough to show that the input was accepted as it is. */
   #unrecordedInput: { readonly parsed?: ParsedValue; readonly isImplied: boolean } | undefined;
 
-  constructor(host: ValueHost) {
+  constructor(host: ValueHost, logger: () => Logger | undefined) {
     this.#host = host;
+    this.#logger = logger;
   }
 
   /** Older formats run the schemas on every replay. */
@@ -85,12 +93,13 @@ export class ReceivedValues {
     const hasRun = journal.some((entry) => isCommandEntry(entry) || entry.kind === 'ended');
     const isParsed = hasRun || (recorded !== undefined && recorded.parsed?.isUnrecorded !== true);
     if (isParsed) {
-      const input = await readParsed(schema, stored, recorded?.parsed, (path) => this.changedConstants.push(path));
+      const input = await this.#readRecorded(schema, stored, recorded?.parsed);
       return 'value' in input && this.observeInput ? { value: this.observeInput(input.value) } : input;
     }
     const checked = orAccepted(await parseKept(schema, stored, recorded?.parsed), inputAcceptanceOf(this.#host.record));
     if ('problem' in checked) return checked;
     this.#unrecordedInput = { ...checked, isImplied: checked.parsed === undefined && recorded === undefined };
+    this.#warnOfSecrets(stored, checked.parsed);
     return readParsed(schema, stored, checked.parsed);
   }
 
@@ -103,10 +112,23 @@ export class ReceivedValues {
 
   read(holder: ValueHolder): Promise<ValidationResult> {
     const schema = this.#schemaOf(holder);
-    if (this.#isRecorded)
-      return readParsed(schema, holder.value, holder.parsed, (path) => this.changedConstants.push(path));
+    if (this.#isRecorded) return this.#readRecorded(schema, holder.value, holder.parsed);
     const isChild = holder.kind === 'completed' && this.#host.commands[holder.at]?.kind === 'child';
     return validateStoredValue(isChild ? undefined : schema, holder.value);
+  }
+
+  #readRecorded(
+    schema: StandardSchemaV1 | undefined,
+    stored: unknown,
+    parsed: ParsedValue | undefined,
+  ): Promise<ValidationResult> {
+    this.#warnOfSecrets(stored, parsed);
+    return readParsed(schema, stored, parsed, (path) => this.changedConstants.push(path));
+  }
+
+  #warnOfSecrets(stored: unknown, parsed: ParsedValue | undefined): void {
+    for (const field of parsed === undefined ? [] : findRecordedSecrets(parsed, stored))
+      warnOnce(this.#host, this.#logger(), RECORDED_SECRET_WARNING, field);
   }
 
   #schemaOf(holder: ValueHolder): StandardSchemaV1 | undefined {

@@ -8,6 +8,10 @@ export function isContainer(value: unknown): value is Readonly<Record<string, un
   return Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
+export function isWithin(path: ValuePath, outer: ValuePath): boolean {
+  return outer.every((name, index) => path[index] === name);
+}
+
 export function valueAt(value: unknown, path: ValuePath): unknown {
   return path.reduce((part, name): unknown => Reflect.get(Object(part) as object, name), value);
 }

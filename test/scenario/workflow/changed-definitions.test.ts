@@ -135,6 +135,68 @@ test('the credentials in a plain object stay out of the history, and can be rota
   expect(await resultOf(fleet, 'b')).toEqual([false, 30, 'rotated']);
 });
 
+const charge = () => 1;
+const plainGateway = { apiKey: 'test-key', charge };
+const classGateway = new (class {
+  header = 'test-key';
+})();
+const lookUp = (service: () => unknown) => z.object({ via: z.string().transform(service) });
+
+async function runWithSchema(input: z.ZodType, via: unknown = 'card') {
+  const definition = defineWorkflow({ ...job, input, run: (flow) => flow.signal('done') });
+  const fleet = await startFleet(running(definition), { workers: 1 });
+  for (const id of ['a', 'b']) await fleet.workflows.start('job', { id, input: { via } });
+  await fleet.settled();
+  const warnings = fleet.logs.filter(({ message }) => message.includes('may hold a secret'));
+  await fleet.restart();
+  await fleet.workflows.signal('job', 'a', 'done', 'finished');
+  expect(await resultOf(fleet)).toBe('finished');
+  return { history: JSON.stringify(await fleet.workflows.history('job', 'a')), warnings };
+}
+
+test.each([
+  ['beside its name', z.object({ via: z.string() }).transform((input) => ({ ...input, gateway: plainGateway }))],
+  ['instead of the whole input', z.object({ via: z.string() }).transform(() => plainGateway)],
+  ['inside a new object', lookUp(() => ({ gateway: plainGateway }))],
+  ['as a class instance inside a new object', lookUp(() => ({ gateway: classGateway }))],
+])('the key of a service that a schema returns %s stays out of the history', async (_, input) => {
+  const { history, warnings } = await runWithSchema(input);
+  expect(history).not.toContain('test-key');
+  expect(warnings).toEqual([]);
+});
+
+const shared = (service: object) => lookUp(() => service);
+
+test.each([
+  ['a service with a key under another name', shared({ merchant: 'test-key', charge }), 'via.merchant'],
+  ['a service that the schema creates', lookUp(() => ({ ...plainGateway })), 'via.apiKey'],
+  ['settings with a key', shared({ key: 'test-key', region: 'eu' }), 'via.key'],
+  ['settings with a password in a URL', shared({ url: 'postgres://app:test-key@127.0.0.1/shop' }), 'via.url'],
+  ['a default', z.object({ auth: z.object({ id: z.string() }).default({ id: 'test-key' }) }), 'auth.id'],
+])('a worker warns once when the history records %s', async (_, input, field) => {
+  const { history, warnings } = await runWithSchema(input);
+  expect(history).toContain('test-key');
+  expect(warnings).toMatchObject([{ level: 'warn', fields: { workflow: 'job', field } }]);
+  expect(JSON.stringify(warnings)).not.toContain('test-key');
+});
+
+test.each([
+  ['a constant', shared({ key: 'card', label: 'Credit card', fee: 30 }), 'card'],
+  ['a token that the caller sent', z.object({ via: z.object({ token: z.string().trim() }) }), { token: ' abc ' }],
+])('a worker does not take %s for a secret', async (_, input, via) => {
+  expect((await runWithSchema(input, via)).warnings).toEqual([]);
+});
+
+test('a worker warns when the schema of a signal adds a secret', async () => {
+  const signals = { paid: shared({ merchant: 'test-key', charge }) };
+  const fleet = await started(
+    running(defineWorkflow({ ...job, signals, run: (flow) => flow.signal('paid').then(() => 'paid') })),
+  );
+  await fleet.workflows.signal('job', 'a', 'paid', { via: 'card' });
+  expect(await resultOf(fleet)).toBe('paid');
+  expect(fleet.logs[0]?.fields).toMatchObject({ field: 'via.merchant' });
+});
+
 test('a client and an operator follow the idReuse option of the worker', async () => {
   const fleet = await startFleet(
     running(defineWorkflow({ ...job, idReuse: 'after-end', run: async (_flow, month) => month })),
