@@ -5,7 +5,7 @@ import { toError } from '../../core/base/errors.js';
 import { hours, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { DeadLetterPublisher } from '../../runtime/settle/dead-letter-publisher.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
@@ -127,11 +127,24 @@ export async function planForwarding(
 ): Promise<ForwardingPlan> {
   const filter = { name: TRIGGER_RECORD_PREFIX + name, limit: MAX_LISTED_VERSIONS };
   const versions = deps.versions(name);
-  const targets: number[] = [];
-  const full = new Set<number>();
-  const withOtherIds = new Set<number>();
-  let newest: number | undefined;
-  const waitingKeys = new Set<string | undefined>();
+  const plan = {
+    targets: [] as number[],
+    newest: undefined as number | undefined,
+    full: new Set<number>(),
+    withOtherIds: new Set<number>(),
+    waitingKeys: new Set<string | undefined>(),
+  };
+  const addNewerVersion = async (record: WorkflowRecord, state: TriggerState): Promise<void> => {
+    const { version, wakeMs } = record;
+    plan.newest = Math.max(plan.newest ?? 0, version);
+    if (state.fingerprints[subscription.name] !== fingerprintOf(subscription)) plan.targets.push(version);
+    if (!state.idFunctions[subscription.name]?.every((hash) => idFunctionsOf(subscription).includes(hash)))
+      plan.withOtherIds.add(version);
+    if (wakeMs === state.idleUntilMs) return;
+    const { isFull, unreadKeys } = await backlogs.statusOf(record, deps);
+    if (isFull) plan.full.add(version);
+    for (const key of unreadKeys) plan.waitingKeys.add(key);
+  };
   const records = await deps.store('reading triggers', (store) => store.list(filter));
   // Older workers must know a version's triggers before this worker starts a run with it.
   for (const workflow of versions.filter(isRunnable).filter(hasTriggerRecord))
@@ -139,25 +152,17 @@ export async function planForwarding(
   for (const record of records) {
     const { version, input, wakeMs } = record;
     // A record that this process cannot decode has none of these fields.
-    const { fingerprints, idFunctions, idleUntilMs } = input as Partial<TriggerState>;
-    const fingerprint = fingerprints?.[subscription.name];
-    if (fingerprint === undefined) continue;
-    if (versions.every(({ options }) => options.version < version)) {
-      newest = Math.max(newest ?? 0, version);
-      if (fingerprint !== fingerprintOf(subscription)) targets.push(version);
-      const backlog = wakeMs === idleUntilMs ? undefined : await backlogs.statusOf(record, deps);
-      if (backlog?.isFull === true) full.add(version);
-      for (const key of backlog?.unreadKeys ?? []) waitingKeys.add(key);
-      if (!idFunctions?.[subscription.name]?.every((hash) => idFunctionsOf(subscription).includes(hash)))
-        withOtherIds.add(version);
-    }
+    const { fingerprints, idFunctions = {}, idleUntilMs } = input as Partial<TriggerState>;
+    if (fingerprints?.[subscription.name] === undefined) continue;
+    if (versions.every(({ options }) => options.version < version))
+      await addNewerVersion(record, { fingerprints, idFunctions, idleUntilMs });
     if (wakeMs === idleUntilMs || findVersion(versions.filter(isRunnable), version) === undefined) continue;
     const key = triggerRecordKey(name, version);
     const copies = await deps.store('reading workflow events', (store) => store.inbox(key, 0));
-    for (const { payload } of copies) waitingKeys.add((payload as MessageCopy).key);
+    for (const { payload } of copies) plan.waitingKeys.add((payload as MessageCopy).key);
     if (copies.length > 0) deps.wake(key, false);
   }
-  return { targets, newest, full, withOtherIds, waitingKeys };
+  return plan;
 }
 
 /** @param ownEvents undefined if this worker cannot read the message. @throws store errors */
