@@ -12,6 +12,7 @@ import { nameValueCollector, parsePointInTime, rejectRepeatedFilters } from './a
 import type { Cli } from './cli.js';
 import { EXIT } from './exit-codes.js';
 import { openWorkflowOperations } from './workflow-client.js';
+import { notePausedType } from './workflow-pause-commands.js';
 
 interface BulkFlags {
   readonly status?: WorkflowStatus;
@@ -83,6 +84,7 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
   for (const { id, repeats } of workflows) if (repeats !== undefined) out.printToStderr(`${id}: ${repeats}`);
   if (hasMore)
     out.printToStderr(`More than ${MAX_SELECTED_WORKFLOWS} workflows match. Run the command again for the others.`);
+  if (workflows.length > 0) await notePausedType(cli, operations, name);
   if (flags.dryRun === true) {
     if (cli.isJsonOutput) out.printJson({ workflows, hasMore });
     else out.printToStderr(`Selected ${formatWorkflowCount(workflows.length)}.`);

@@ -1,6 +1,8 @@
 // `pulsework workflows pause | resume`.
 import type { Command } from 'commander';
+import { pluralizeCount } from '../operations/monitor/handler-status.js';
 import { checkActionApplies, performAction, requireWorkflowRecord } from '../operations/workflows/actions.js';
+import type { WorkflowOperations } from '../operations/workflows/workflow-operations.js';
 import type { Cli } from './cli.js';
 import { openWorkflowOperations } from './workflow-client.js';
 
@@ -13,7 +15,8 @@ export function addPauseCommands(group: Command, cli: Cli): void {
       })
       .option('--dry-run', 'check the target and change nothing')
       .action(async (name: string, id: string | undefined, { dryRun = false }: { readonly dryRun?: boolean }) => {
-        const client = (await openWorkflowOperations(cli)).clientFor(name);
+        const operations = await openWorkflowOperations(cli);
+        const client = operations.clientFor(name);
         if (!dryRun)
           await (id === undefined ? client[`${kind}Type`](name) : performAction(client, { name, id }, { kind }));
         else if (id !== undefined)
@@ -26,5 +29,22 @@ export function addPauseCommands(group: Command, cli: Cli): void {
               : `Stored the ${kind} of ${subject}. Workers apply it within one scan interval.`,
           ),
         );
+        if (kind === 'pause') return;
+        await (id === undefined ? noteStuckWorkflows(cli, operations, name) : notePausedType(cli, operations, name));
       });
+}
+
+/** A request is stored during a pause, but has no effect yet. */
+export async function notePausedType(cli: Cli, operations: WorkflowOperations, name: string): Promise<void> {
+  if (await operations.isTypePaused(name))
+    cli.out.printToStderr(`The type ${name} is paused, so nothing runs until "pulsework workflows resume ${name}".`);
+}
+
+async function noteStuckWorkflows(cli: Cli, operations: WorkflowOperations, name: string): Promise<void> {
+  const stuck = (await operations.countUnfinished([name])).filter(({ status }) => status === 'stuck');
+  const total = stuck.reduce((sum, { count }) => sum + count, 0);
+  if (total > 0)
+    cli.out.printToStderr(
+      `${pluralizeCount(total, 'workflow stays', 'workflows stay')} stuck. Use "pulsework workflows retry-all ${name} --status stuck".`,
+    );
 }

@@ -72,7 +72,10 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly skippedRecords: SkippedRecords = new SkippedRecords();
   readonly historyLimits: HistoryLimits;
   readonly stepSlots: StepSlots;
-  readonly pausedTypes: PausedTypes = new PausedTypes((what, call) => this.storeOnce(what, call));
+  readonly pausedTypes: PausedTypes = new PausedTypes(
+    (what, call) => this.storeOnce(what, call),
+    () => this.names.forEach((name) => this.trouble.onTypePauseRead(name, this.pausedTypes.has(name))),
+  );
   readonly trouble: TroubleMonitor;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;

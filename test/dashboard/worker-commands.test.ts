@@ -2,10 +2,21 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Runtime, consoleLogger, defineHandler, poison, success, topic, type HandlerDefinition } from 'pulsework';
-import { provisionCommands } from 'pulsework/operations';
+import {
+  Runtime,
+  consoleLogger,
+  defineHandler,
+  poison,
+  retryAfter,
+  success,
+  topic,
+  type HandlerDefinition,
+} from 'pulsework';
+import { provisionCommands, startApplication } from 'pulsework/operations';
 import { wire } from 'pulsework/wire';
+import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
 import type { Session } from '../../src/dashboard/routes/session.js';
 import type { Overview, WorkerList } from '../../src/operations/monitor/types.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
@@ -161,4 +172,46 @@ it('a standalone dashboard pauses a handler in a separate worker, and shows when
   await broker.close();
   await expect.poll(brokerState, WAIT).toBe('unreachable');
   expect((await callApi<Overview>(address, 'overview')).body.attention[0]?.title).toBe('The broker is unreachable');
+});
+
+const order = defineWorkflow({
+  name: 'order',
+  version: 1,
+  input: z.null(),
+  onStepExhausted: 'hold',
+  run: (flow) => flow.step('ship', () => retryAfter(1), { redelivery: { maxDeliveries: 1 } }),
+});
+
+async function withHeldOrder() {
+  const { setup } = await application(charge);
+  const store = Object.assign(memoryWorkflowStore(), { name: 'shared' });
+  const config = { ...setup.config, workflows: { store, definitions: [order], scanIntervalMs: 200 } };
+  const { runtime, workflows } = await startApplication(config, wire({ serviceUrl: setup.env.PULSAR_URL }));
+  closedAfterTest(runtime);
+  await workflows!.start('order', { id: 'a', input: null });
+  await expect.poll(() => workflows!.describe('order', 'a')).toMatchObject({ status: 'stuck' });
+  return (line: string) => runCli(line.split(' '), { ...setup, config });
+}
+
+it('`workflows` commands and `status` say that a type is paused', async () => {
+  const run = await withHeldOrder();
+  await run('workflows pause order');
+
+  for (const line of ['retry-all order --dry-run', 'cancel-all order --yes', 'resume order a'])
+    expect((await run(`workflows ${line}`)).stderr).toContain('The type order is paused');
+  await expect
+    .poll(() => run('workflows resume order a').then(() => run('status --strict')))
+    .toMatchObject({ code: 1, stdout: expect.stringContaining('"order" is paused') });
+
+  await run('workflows resume order');
+  await expect.poll(() => run('status --strict')).toMatchObject({ code: 0 });
+});
+
+it('the resume of a type names the command for its held workflows', async () => {
+  const run = await withHeldOrder();
+
+  const { stderr } = await run('workflows resume order');
+
+  const [, advice] = /1 workflow stays stuck. Use "pulsework (.*)"/.exec(stderr)!;
+  expect((await run(`${advice} --yes`)).stdout).toContain('Retried 1 workflow');
 });

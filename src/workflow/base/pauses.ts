@@ -20,15 +20,17 @@ export function pausedStatus(
   return { status, waits, error: { name: PAUSED_ERROR_NAME, message } };
 }
 
-/** A worker's view of the paused types. An idle worker does not read it. */
+/** A worker's view of the paused types. An idle worker reads it only while it knows of a pause. */
 export class PausedTypes {
   readonly #callStore: CallStore;
+  readonly #onRead: () => void;
   #names: ReadonlySet<string> = new Set();
   #isStale = true;
   #reading: Promise<void> | undefined;
 
-  constructor(callStore: CallStore) {
+  constructor(callStore: CallStore, onRead: () => void) {
     this.#callStore = callStore;
+    this.#onRead = onRead;
   }
 
   has(name: string): boolean {
@@ -39,7 +41,7 @@ export class PausedTypes {
   expire(isBusy: boolean): void {
     this.#isStale = true;
     // The scan reports an outage of the store.
-    if (isBusy) this.refresh('')?.catch(() => undefined);
+    if (isBusy || this.#names.size > 0) this.refresh('')?.catch(() => undefined);
   }
 
   /** Returns a promise if the view is old, or says that the type is paused. @throws store errors */
@@ -54,5 +56,6 @@ export class PausedTypes {
       for (const { id } of page) names.add(id);
     this.#names = names;
     this.#isStale = false;
+    this.#onRead();
   }
 }

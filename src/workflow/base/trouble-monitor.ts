@@ -1,4 +1,4 @@
-// Reports hanging steps, failing steps, missed ticks, held timeouts and long limit queues as stalls of the kind `workflow`.
+// Reports hanging steps, failing steps, missed ticks, held timeouts, long queues and paused types as `workflow` stalls.
 import { minutes } from '../../core/base/options.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
@@ -68,6 +68,13 @@ export class TroubleMonitor {
   onTimeoutsHeld(workflow: string, reason: string): void {
     const problem = `the timeouts of "${workflow}" workflows are held by a trigger: ${reason}`;
     this.#report(`held ${workflow}`, problem, 2 * CHECK_INTERVAL_MS);
+  }
+
+  onTypePauseRead(workflow: string, isPaused: boolean): void {
+    const name = `paused ${workflow}`;
+    if (!isPaused) return this.#endReport(name);
+    const problem = `the workflow type "${workflow}" is paused; continue it with "pulsework workflows resume ${workflow}"`;
+    this.#report(name, problem, Infinity);
   }
 
   #check(): void {
