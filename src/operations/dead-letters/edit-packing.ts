@@ -13,30 +13,21 @@ import type { StoredLetter } from './stored-letter.js';
 /** Returns the payload that the handler would decode, or the error of a hook. */
 type Restore = (message: EncodedMessage) => Promise<EncodedMessage['payload'] | Error>;
 
-/** Runs the hooks of plugins, which may store data. @throws ConfigurationError if the handler would not get the edit. */
+/**
+ * @param handlers undefined in a dry run, which starts no plugin and calls no publish hook, because these may store data.
+ * @throws ConfigurationError if the handler would not get the edit.
+ */
 export async function packEdit(
   letter: StoredLetter,
   edited: EncodedMessage,
   scan: Scan,
-  handlers: LocalHandlers,
+  handlers: LocalHandlers | undefined,
 ): Promise<EncodedMessage> {
-  const { handlerPlan, originTopic: topic = '', message: stored } = letter;
-  const plugins = [...((handlerPlan?.plugins ?? []) as readonly Plugin[]), ...scan.application.plugins].filter(
-    (plugin) => plugin.onReceive !== undefined,
-  );
-  if (handlerPlan === undefined || isSamePayload(stored.payload, edited.payload)) return edited;
-  const { logger, clock } = scan.application.options;
-  const host = new PluginHost([...new Set(plugins)], { logger, clock, closeLimitMs: 0 });
-  const hooks = host.payloadRestorerFor(handlerPlan.name);
+  const { originTopic: topic = '', message: stored } = letter;
+  if (isSamePayload(stored.payload, edited.payload)) return edited;
+  const hooks = await openPayloadHooks(letter, scan, handlers);
   if (hooks === undefined) return edited;
-  if (plugins.some((plugin) => plugin.onStart !== undefined)) await handlers.ensureStarted();
-  const restore: Restore = async (message) => {
-    try {
-      return await hooks({ message: { ...stored, ...message }, originTopic: topic, attempt: 1 }, scan);
-    } catch (error) {
-      return toError(error);
-    }
-  };
+  const { plugins, host, restore } = hooks;
 
   const [received, original] = [await restore(edited), await restore({ ...edited, payload: stored.payload })];
   if (isSamePayload(received, edited.payload)) return edited;
@@ -44,6 +35,7 @@ export async function packEdit(
   const isRestoredEdit = !isError(received) && !isSamePayload(received, original);
   if (isRestoredEdit && (await isDecodable(letter, { ...edited, payload: received }))) return edited;
 
+  if (handlers === undefined && plugins.some((plugin) => plugin.aroundPublish !== undefined)) return edited;
   let packed = await withoutPluginMarks(edited, restore);
   await host.wrapPublish(async ({ message }) => void (packed = message))({ topic, message: packed });
   if (isSamePayload(await restore(packed), edited.payload)) return packed;
@@ -53,6 +45,34 @@ export async function packEdit(
   throw new ConfigurationError([
     `the handler would not receive the edit, because a plugin (${names}) changes it in "onReceive" and has no matching "aroundPublish"; publish the corrected message from its producer, and purge the letter`,
   ]);
+}
+
+/** Returns undefined if no plugin changes payloads, or if one has to be started in a dry run. */
+async function openPayloadHooks(
+  { handlerPlan, originTopic = '', message: stored }: StoredLetter,
+  scan: Scan,
+  handlers: LocalHandlers | undefined,
+): Promise<{ plugins: readonly Plugin[]; host: PluginHost; restore: Restore } | undefined> {
+  if (handlerPlan === undefined) return undefined;
+  const plugins = [...((handlerPlan.plugins ?? []) as readonly Plugin[]), ...scan.application.plugins].filter(
+    (plugin) => plugin.onReceive !== undefined,
+  );
+  const { logger, clock } = scan.application.options;
+  const host = new PluginHost([...new Set(plugins)], { logger, clock, closeLimitMs: 0 });
+  const hooks = host.payloadRestorerFor(handlerPlan.name);
+  if (hooks === undefined) return undefined;
+  if (plugins.some((plugin) => plugin.onStart !== undefined)) {
+    if (handlers === undefined) return undefined;
+    await handlers.ensureStarted();
+  }
+  const restore: Restore = async (message) => {
+    try {
+      return await hooks({ message: { ...stored, ...message }, originTopic, attempt: 1 }, scan);
+    } catch (error) {
+      return toError(error);
+    }
+  };
+  return { plugins, host, restore };
 }
 
 async function isDecodable({ payloadReader }: StoredLetter, message: EncodedMessage): Promise<boolean> {

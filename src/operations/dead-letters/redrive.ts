@@ -50,8 +50,8 @@ export class Redrive {
         ? original
         : await payloadCodec.encodeAndValidateEdit(letter, original, options.payload);
     const copy = copyMessageWithContent(letter.message, content, letter.redriveProperties());
-    const isEdited = options.payload !== undefined && options.dryRun !== true;
-    const message = isEdited ? await packEdit(letter, copy, scan, this.#handlers) : copy;
+    const handlers = options.dryRun === true ? undefined : this.#handlers;
+    const message = options.payload === undefined ? copy : await packEdit(letter, copy, scan, handlers);
     if (route === 'retry-topic') return this.#prepareRetryTopicTask(letter, originTopic, message);
     if (route === 'source') {
       const destination = await findSourceDestination(letter, originTopic, scan.topicDirectory);

@@ -15,7 +15,7 @@ async function letterWith(stored: string | Buffer, onReceive: NonNullable<Plugin
   await publisher.publish({ payload: Buffer.from(stored), properties: { REAL_TOPIC: world.source } }, 0);
   const letters = world.letters(undefined, { plugins: [{ name: 'payloads', onReceive }] });
   const ids = (await listAll(letters)).map(({ id }) => id);
-  return { world, letters, edit: (payload: unknown) => letters.redrive({ ids, payload }) };
+  return { world, letters, edit: (payload: unknown, dryRun = false) => letters.redrive({ ids, payload, dryRun }) };
 }
 
 it.each([
@@ -36,7 +36,7 @@ it.each([
 it.each([2, Buffer.from('2')])('an edit is rejected if a plugin ignores it and cannot pack it', async (payload) => {
   const { letters, edit } = await letterWith('{}', () => Buffer.from('1'));
 
-  await expect(edit(payload)).rejects.toThrow('would not receive the edit');
+  for (const dryRun of [true, false]) await expect(edit(payload, dryRun)).rejects.toThrow('would not receive the edit');
 
   expect(await listAll(letters)).toHaveLength(1);
 });
@@ -106,9 +106,15 @@ describe.each(['handler', 'retry-topic', 'source'] as const)('via %s', (via) => 
     );
     await fleet.advanceBy(1_000);
 
-    await withLetters(fleet, async (letters) =>
-      letters.redrive({ ids: (await listAll(letters)).map(({ id }) => id), payload: 'edited', via }),
-    );
+    const edit = (dryRun: boolean) =>
+      withLetters(fleet, async (letters) =>
+        letters.redrive({ ids: (await listAll(letters)).map(({ id }) => id), payload: 'edited', via, dryRun }),
+      );
+    const storedBefore = blobs.length;
+    await edit(true);
+    expect(blobs).toHaveLength(storedBefore);
+
+    await edit(false);
     await fleet.advanceBy(1_000);
 
     expect(seen.slice(1)).toMatchObject([{ payload: 'edited', properties: { tenant: 'acme' } }]);
