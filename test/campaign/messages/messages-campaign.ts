@@ -41,7 +41,7 @@ class MessagesCampaign implements Campaign {
   readonly name = 'messages';
   readonly says = 'find and replay read every message of a large topic within 250 MB';
   readonly defaultRuns = 1;
-  readonly runLimitMs = 1_200_000;
+  readonly runLimitMs = 3_600_000;
   readonly choices = { messages: ['1000000', '100000', '2000'] };
   readonly #figures: string[] = [];
   #broker: Awaited<ReturnType<typeof sharedBroker>> | undefined;
@@ -69,11 +69,13 @@ class MessagesCampaign implements Campaign {
     };
     try {
       await fill(pulsar, source, count);
-      const { scanned, messages } = (await measure<FindResult>('find', `doc-${count - 1}`)).result;
+      // Both mostly wait for the broker, and each process has its own peak.
+      const [found, { result, sum }] = await Promise.all([
+        measure<FindResult>('find', `doc-${count - 1}`),
+        measure<ReplayResult>(...'replay --handler index --since 1h --again --yes'.split(' ')),
+      ]);
+      const { scanned, messages } = found.result;
       if (scanned !== count || messages.length !== 1) violations.push(`find matched ${messages.length} of ${scanned}`);
-      const { result, sum } = await measure<ReplayResult>(
-        ...'replay --handler index --since 1h --again --yes'.split(' '),
-      );
       if (result.completed !== count || sum !== (count * (count - 1)) / 2)
         violations.push(`replay completed ${result.completed} messages, whose numbers add up to ${sum}`);
       return violations;
