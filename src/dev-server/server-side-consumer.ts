@@ -5,7 +5,11 @@ import type { ConsumerSink, DeliveredEntry } from '../broker/dispatch/broker-con
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import type { ConsumerRequest } from '../broker/topics/broker-requests.js';
 import type { SubscriptionStats } from '../broker/topics/topic-stats.js';
-import { supportsIndividualRedelivery, type SubscriptionType } from '../core/message/subscription-spec.js';
+import {
+  COMPACTION_SUBSCRIPTION,
+  supportsIndividualRedelivery,
+  type SubscriptionType,
+} from '../core/message/subscription-spec.js';
 import { partitionOf } from '../core/message/topic-name.js';
 import type { CommandBody } from '../transports/wire/protocol/commands.js';
 import { encodeMessageFrame } from './entry-conversion.js';
@@ -56,6 +60,9 @@ export class ServerSideConsumer implements ConsumerSink {
     if (subscribe.forceTopicCreation === false && !broker.hasTopic(topic)) throw topicNotFound(topic);
     const schema = toRegistrableSchema(subscribe.schema);
     if (schema !== undefined) broker.schemas.admit(topic, schema);
+    // This broker does not compact, so it keeps every message of a topic that a table reads.
+    if (subscribe.durable === false && subscribe.readCompacted === true)
+      broker.createSubscription(topic, COMPACTION_SUBSCRIPTION);
     // A reader that reconnects after a seek still has its subscription, and keeps that position.
     if (subscribe.durable === false && this.stats() === undefined) this.#createSubscriptionAtStartId(subscribe);
     this.handle = broker.subscribe(this.request, this);

@@ -5,7 +5,7 @@ import type { ProducerOptions } from '../core/message/producer-options.js';
 import type { EncodedMessage, ReceivedMessage } from '../core/message/message.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
-import type { SubscriptionSpec } from '../core/message/subscription-spec.js';
+import type { InitialPosition, SubscriptionSpec } from '../core/message/subscription-spec.js';
 import type { Clock } from './clock.js';
 import type { Logger } from './logger.js';
 import type { PrefetchControl } from './prefetch-control.js';
@@ -79,12 +79,13 @@ export interface Transport {
    */
   onPeerClosed?(listener: () => void): () => void;
   /**
-   * Reads all partitions of a topic without leaving a subscription behind. The `status` option requires it.
+   * Reads all partitions of a topic without leaving a subscription behind. Tables, broadcasts and `status` require it.
+   * A reader resumes after a reconnect, and returns each message once.
    * @param start a Date is compared with the publish time.
    * @param prefetch how many messages the reader may fetch ahead.
    * @internal
    */
-  reader?(topic: string, start: 'earliest' | Date, prefetch?: number): Promise<TopicReader>;
+  reader?(topic: string, start: ReaderStart, prefetch?: number, options?: ReaderOptions): Promise<TopicReader>;
   /**
    * Whether a scalable topic exists, under its `topic://` name or its name from before a migration. Creates nothing.
    * @throws TransportError NOT_SUPPORTED for a `topic://` name if the client or the broker has no scalable topics.
@@ -252,12 +253,32 @@ export interface SubscriptionState {
   readonly orderedNegativeAck?: boolean | undefined;
 }
 
+export type ReaderStart = InitialPosition | Date;
+
+export interface ReaderOptions extends Pick<SubscriptionSpec, 'readCompacted' | 'deliverUnreadable'> {
+  /** Shown by the broker. */
+  readonly readerName?: string | undefined;
+}
+
 /** The result of `Transport.reader`. */
 export interface TopicReader {
   /** The next message; undefined once `close()` was called or `signal` aborted. One call at a time. */
   read(signal: AbortSignal): Promise<ReceivedMessage | undefined>;
   /** Whether the broker has a message that `read` has not returned yet. */
   hasMessageAvailable(): Promise<boolean>;
+  /**
+   * Notes where the topic ends now. The result tells whether `read` has returned everything up to there. It stays false
+   * if compaction removes the last message and no later one follows.
+   */
+  noteEnd(): Promise<() => boolean>;
+  /** As in `Subscription`. */
+  onState(report: (state: SubscriptionState) => void): void;
+  /**
+   * Calls `report` when a topic or partition sends its first entry after a reconnect. `mayHaveGap` is false if the
+   * broker still has the last message that was read, and therefore all later ones. Never called for a topic that has
+   * been empty all along.
+   */
+  onResumed?(report: (topic: string, mayHaveGap: boolean) => void): void;
   close(): Promise<void>;
 }
 

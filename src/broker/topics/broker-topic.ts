@@ -1,6 +1,6 @@
 // One topic, or one partition of a partitioned topic: its log, its subscriptions and its producers.
 import type { MessageId } from '../../core/message/message-id.js';
-import type { InitialPosition } from '../../core/message/subscription-spec.js';
+import { READER_SUBSCRIPTION_PREFIX, type InitialPosition } from '../../core/message/subscription-spec.js';
 import { partitionOf } from '../../core/message/topic-name.js';
 import { notSupported, inUseError, subscriptionNotFound, topicTerminated } from '../base/broker-errors.js';
 import type { BrokerProducer } from './broker-producer.js';
@@ -88,6 +88,11 @@ export class BrokerTopic {
     this.#deduplication?.restore(sequenceIds);
     this.#isTerminated = isTerminated;
     for (const stored of subscriptions) {
+      // A crash left this one behind.
+      if (stored.name.startsWith(READER_SUBSCRIPTION_PREFIX)) {
+        this.#context.store.changed?.({ kind: 'subscription-deleted', topic: this.name, subscription: stored.name });
+        continue;
+      }
       const markDelete = this.log.lastPositionUpTo(stored.ledgerId, stored.entryId);
       const subscription = this.#addSubscription(stored.name, markDelete);
       restoreIndividualAcks(subscription.cursor, this.log, stored);

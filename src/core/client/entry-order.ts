@@ -6,7 +6,7 @@ export function samePosition(a: EntryPosition, b: EntryPosition): boolean {
 }
 
 /** Negative when `a` comes first. */
-export function comparePositions(a: EntryPosition, b: Omit<EntryPosition, 'partition'>): number {
+export function comparePositions(a: Omit<EntryPosition, 'partition'>, b: Omit<EntryPosition, 'partition'>): number {
   return a.ledgerId - b.ledgerId || a.entryId - b.entryId;
 }
 

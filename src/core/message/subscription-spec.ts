@@ -12,6 +12,11 @@ import type { SchemaInfo } from './schema-info.js';
 export type SubscriptionType = 'exclusive' | 'failover' | 'shared' | 'key-shared';
 export const SUBSCRIPTION_TYPES: readonly SubscriptionType[] = ['exclusive', 'failover', 'shared', 'key-shared'];
 
+/** Pulsar's name for the subscription that retains a topic's messages until they are compacted. */
+export const COMPACTION_SUBSCRIPTION = '__compaction';
+/** Begins the name of each reader's temporary subscription. */
+export const READER_SUBSCRIPTION_PREFIX = 'pulsework-reader-';
+
 /** Handles messages one at a time and in order, per `key` or per `partition`. */
 export type Ordering = 'none' | 'key' | 'partition';
 

@@ -65,6 +65,8 @@ const LATE_REJECTION_DELAY_MS = 5_000;
 
 export class FaultyTransport implements Transport {
   readonly schemaOf?: NonNullable<Transport['schemaOf']>;
+  /** @internal */
+  readonly reader?: NonNullable<Transport['reader']>;
   readonly #inner: Transport;
   readonly #plan: FaultPlan;
   #callCount = 0;
@@ -74,6 +76,7 @@ export class FaultyTransport implements Transport {
   constructor(inner: Transport, plan: FaultPlan) {
     this.#inner = inner;
     if (inner.schemaOf !== undefined) this.schemaOf = inner.schemaOf.bind(inner);
+    if (inner.reader !== undefined) this.reader = inner.reader.bind(inner);
     this.#plan = plan;
   }
 

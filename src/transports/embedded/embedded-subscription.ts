@@ -1,4 +1,5 @@
 // A subscription on the embedded broker. Keeps one attachment per topic or partition as the topics change.
+import type { ConsumerHandle } from '../../broker/clients/consumer-handle.js';
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import type { PerTopicMap } from '../../core/client/topic-parts.js';
 import type { InitialPosition, SubscriptionSpec } from '../../core/message/subscription-spec.js';
@@ -68,6 +69,14 @@ export class EmbeddedSubscription extends ExtendedSubscription {
   /** Returns the full names of the subscribed topics, listing each partition separately. */
   topics(): readonly string[] {
     return [...this.#attachmentsByTopic.keys()];
+  }
+
+  /** The last deliverable entry and the mark-delete position of each topic. @throws TransportError CONNECTION_LOST. @internal */
+  positions(): readonly (ReturnType<ConsumerHandle['positions']> & { readonly topic: string })[] {
+    return [...this.#attachmentsByTopic].map(([topic, attachment]) => ({
+      topic,
+      ...attachment.checkConnected().consumerHandle.positions(),
+    }));
   }
 
   protected get channels(): PerTopicMap<ExtendedChannel> {

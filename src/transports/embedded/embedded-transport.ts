@@ -19,7 +19,15 @@ import {
 import { topicPattern } from '../../core/message/topic-pattern.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { Capability, PublisherRequest, TopicReader, Transport, TransportObserver } from '../../ports/transport.js';
+import type {
+  Capability,
+  PublisherRequest,
+  ReaderOptions,
+  ReaderStart,
+  TopicReader,
+  Transport,
+  TransportObserver,
+} from '../../ports/transport.js';
 import type { MetadataStore } from '../../ports/metadata-store.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import { keepAlive } from '../../system/keep-alive.js';
@@ -41,6 +49,7 @@ import { createCoordinatorClient } from './embedded-transaction.js';
 import { EmbeddedPublisher } from './embedded-publisher.js';
 import { EmbeddedReader } from './embedded-reader.js';
 import { EmbeddedSubscription } from './embedded-subscription.js';
+import { startKeyCompaction } from './key-compaction.js';
 import { NamedTopicSource, PatternTopicSource, type TopicSource } from './topic-source.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 import { isScalableTopic } from '../../core/message/topic-name.js';
@@ -146,6 +155,7 @@ export class EmbeddedTransport implements Transport {
   readonly #openResources = new Set<{ close(): Promise<void> }>();
   /** The open transactions. */
   readonly #transactions = new Set<OpenTransaction>();
+  readonly #compactedTopics = new Set<string>();
   #closed = false;
   /** Releases the process keep-alive. Embedded subscriptions have no socket to stop an idle worker from exiting. */
   #releaseKeepAlive: (() => void) | undefined;
@@ -285,9 +295,23 @@ export class EmbeddedTransport implements Transport {
   }
 
   /** @internal */
-  async reader(topic: string, start: 'earliest' | Date): Promise<TopicReader> {
+  async reader(
+    topic: string,
+    start: ReaderStart,
+    _prefetch?: number,
+    options: ReaderOptions = {},
+  ): Promise<TopicReader> {
     if (!this.broker.isOpen) await this.#openBroker('reader');
-    return EmbeddedReader.open(this, this.broker, topic, start);
+    const subscribe = (spec: SubscriptionSpec): Promise<EmbeddedSubscription> => this.subscribe(spec);
+    if (options.readCompacted === true && !this.#compactedTopics.has(topic)) {
+      await startKeyCompaction(topic, subscribe);
+      this.#compactedTopics.add(topic);
+    }
+    const forget = (closed: EmbeddedReader): void => void this.#openResources.delete(closed);
+    const reader = await EmbeddedReader.open({ broker: this.broker, subscribe, forget }, topic, start, options);
+    this.#openResources.add(reader);
+    if (this.#closed) await reader.close();
+    return reader;
   }
 
   supportsSchema(): boolean {

@@ -5,6 +5,8 @@ import type {
   Capability,
   Publisher,
   PublisherRequest,
+  ReaderOptions,
+  ReaderStart,
   Subscription,
   TopicReader,
   Transport,
@@ -100,8 +102,8 @@ export class WireTransport implements Transport {
   }
 
   /** @internal */
-  reader(topic: string, start: 'earliest' | Date, prefetch?: number): Promise<TopicReader> {
-    return this.client.reader({ topic, start, prefetch });
+  reader(topic: string, start: ReaderStart, prefetch?: number, options?: ReaderOptions): Promise<TopicReader> {
+    return this.client.reader({ ...options, topic, start, prefetch });
   }
 
   /** @internal */

@@ -3,9 +3,8 @@
 import { comparePositions } from '../../../core/client/entry-order.js';
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import type { ReceiveQueueObserver } from '../../../messaging/subscriptions/multi-topic-subscription.js';
 
-export class InterruptedChunks implements ReceiveQueueObserver {
+export class InterruptedChunks {
   /** `connection` is the last one that lost a chunk. */
   readonly #oldestByTopic = new Map<string, { readonly entry: EntryPosition; readonly connection: number }>();
 
@@ -23,10 +22,6 @@ export class InterruptedChunks implements ReceiveQueueObserver {
   /** A new message from a later connection shows that the earlier chunks have arrived again. */
   recordRead({ id, connection }: ReceivedMessage): void {
     if (connection > (this.#oldestByTopic.get(id.topic)?.connection ?? Infinity)) this.#oldestByTopic.delete(id.topic);
-  }
-
-  arrived(): void {
-    // A message matters only if it is dropped.
   }
 
   dropped(messages: readonly ReceivedMessage[]): void {

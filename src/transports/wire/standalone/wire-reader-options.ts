@@ -3,7 +3,7 @@ import { ConfigurationError, describeValue } from '../../../core/base/errors.js'
 import { checkMessageId, type MessageId } from '../../../core/message/message-id.js';
 import { assertValidOptions, option, type OptionTable } from '../../../core/base/option-table.js';
 import type { OptionChecker } from '../../../core/base/options.js';
-import type { SubscriptionSpec } from '../../../core/message/subscription-spec.js';
+import { READER_SUBSCRIPTION_PREFIX, type SubscriptionSpec } from '../../../core/message/subscription-spec.js';
 import { fullTopicName, isNonPersistentTopic, partitionOf } from '../../../core/message/topic-name.js';
 import {
   checkMetadataProperties,
@@ -72,7 +72,7 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
   const topic = resolveTopic(options);
   if (options.readCompacted === true && isNonPersistentTopic(topic))
     throw new ConfigurationError([`reader: "readCompacted" needs a persistent topic, got ${topic}`]);
-  const name = `pulsework-reader-${random().toString(36).slice(2, 12)}`;
+  const name = READER_SUBSCRIPTION_PREFIX + random().toString(36).slice(2, 12);
   const spec: Omit<SubscriptionSpec, 'schema'> = {
     topics: [topic],
     subscription: name,

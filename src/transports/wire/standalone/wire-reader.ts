@@ -1,11 +1,12 @@
 // Reads a topic without a durable cursor. After a reconnect it resumes from the last message it returned.
 import { ConfigurationError, catchIfPromise } from '../../../core/base/errors.js';
 import { Alarm } from '../../../core/base/timers.js';
-import { comparePositions } from '../../../core/client/entry-order.js';
+import { comparePositions, samePosition } from '../../../core/client/entry-order.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { isNonPersistentTopic, partitionOf } from '../../../core/message/topic-name.js';
 import type { Clock } from '../../../ports/clock.js';
+import type { SubscriptionState } from '../../../ports/transport.js';
 import type { LastMessageIdResponse } from '../consumer/dispatch/last-message.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import { LATEST_MESSAGE_ID } from '../consumer/dispatch/seek-position.js';
@@ -37,6 +38,7 @@ export class WireReader {
   /** By topic, the last message taken since the previous acknowledgement. */
   readonly #unacknowledgedByTopic = new Map<string, ReceivedMessage>();
   readonly #ackAlarm: Alarm;
+  #onEntryArrived: ((messages: readonly ReceivedMessage[]) => void) | undefined;
 
   private constructor(
     subscription: WireSubscription,
@@ -52,7 +54,10 @@ export class WireReader {
     this.#onClosed = forget;
     this.#isCompacted = spec.readCompacted === true;
     this.#ackAlarm = new Alarm(clock, () => this.#acknowledge());
-    subscription.watchMessages(interruptedChunks);
+    subscription.watchMessages({
+      arrived: (messages) => this.#onEntryArrived?.(messages),
+      dropped: (messages) => interruptedChunks.dropped(messages),
+    });
   }
 
   /** @param forget is called once at close. @throws TransportError */
@@ -118,8 +123,11 @@ export class WireReader {
    */
   async hasMessageAvailable(): Promise<boolean> {
     // The last message id is not cached, because compaction or retention may remove that message before it is read.
-    if (this.#subscription.hasQueued((message) => this.#isWanted(message))) return true;
-    return this.#hasPositions && this.#hasUnread(await this.#subscription.lastMessages());
+    const hasQueued = (): boolean => this.#subscription.hasQueued((message) => this.#isWanted(message));
+    if (hasQueued()) return true;
+    if (!this.#hasPositions) return false;
+    const ends = [...(await this.#subscription.lastMessages())];
+    return hasQueued() || this.#hasUnread(new Map(ends.filter(([, { last }]) => !this.#isUnfinishedChunk(last))));
   }
 
   /**
@@ -133,6 +141,37 @@ export class WireReader {
       const end = ends.get(id.topic);
       const isNewer = end !== undefined && (end.last === undefined || comparePositions(id, end.last) > 0);
       return isNewer && !this.#hasUnread(ends);
+    };
+  }
+
+  /** See `TopicReader.noteEnd`. @internal */
+  async noteEnd(): Promise<() => boolean> {
+    const ends = this.#hasPositions ? [...(await this.#subscription.lastMessageIds()).values()] : [];
+    const unread = ends.filter((last) => last !== undefined);
+    // This runs for every message, so each call looks only as far as the first partition that is behind.
+    return () => {
+      for (let last = unread.at(-1); last !== undefined; last = unread.at(-1)) {
+        if (isUnread(last, this.#positionOf(last.topic))) return false;
+        unread.pop();
+      }
+      return true;
+    };
+  }
+
+  /** @internal */
+  onState(report: (state: SubscriptionState) => void): void {
+    this.#subscription.onState(report);
+  }
+
+  /** See `TopicReader.onResumed`. @internal */
+  onResumed(report: (topic: string, mayHaveGap: boolean) => void): void {
+    const connections = new Map(this.#subscription.states().map(({ topic, connection }) => [topic, connection]));
+    this.#onEntryArrived = ([first]) => {
+      if (first === undefined || first.connection === connections.get(first.id.topic)) return;
+      const { topic } = first.id;
+      connections.set(topic, first.connection);
+      const { id } = this.#positionOf(topic);
+      if (id !== undefined && this.#hasPositions) report(topic, comparePositions(first.id, id) > 0);
     };
   }
 
@@ -156,6 +195,13 @@ export class WireReader {
 
   #hasUnread(ends: ReadonlyMap<string, LastMessageIdResponse>): boolean {
     return [...ends].some(([topic, { last }]) => last !== undefined && isUnread(last, this.#positionOf(topic)));
+  }
+
+  /** A producer that crashed can leave a topic ending in chunks that never become a message. */
+  #isUnfinishedChunk(id: MessageId | undefined): boolean {
+    if (id === undefined) return false;
+    const chunks = this.#subscription.consumerOf(id.topic)?.unfinishedChunks.unfinishedEntries() ?? [];
+    return chunks.some((chunk) => samePosition(chunk, id));
   }
 
   #positionOf(topic: string): ReadPosition {
