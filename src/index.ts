@@ -29,6 +29,10 @@ export { compareMessageIds, formatMessageId, parseMessageId, sameMessageId } fro
 export type { EntryPosition, MessageId } from './core/message/message-id.js';
 export { deadLetterTopicName, fullTopicName, retryTopicName } from './core/message/topic-name.js';
 
+// tables
+export { table } from './core/handler/table.js';
+export type { Table, TableOptions } from './core/handler/table.js';
+
 // handlers
 export type { BatchHandlerFunction, BatchLimits, BatchOptions, BatchOutcome } from './core/handler/batch-handler.js';
 export type { DeliveryPauseOptions } from './core/handler/delivery-pause.js';
@@ -104,6 +108,7 @@ export type {
   RuntimeView,
   StallHealth,
   SubscriptionHealth,
+  TableHealth,
 } from './ports/runtime-view.js';
 export type {
   BatchObserver,

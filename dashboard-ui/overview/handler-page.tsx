@@ -39,7 +39,10 @@ export function HandlerPage({ params }: PageProps): JSX.Element {
     <>
       <PageHeader
         title={handler}
-        subtitle={data && `Subscription ${data.subscriptionName} on ${data.sources.map(shortSource).join(', ')}`}
+        subtitle={
+          data &&
+          `${data.isBroadcast === true ? 'Broadcast' : 'Subscription'} ${data.subscriptionName} on ${data.sources.map(shortSource).join(', ')}`
+        }
         back={{ href: href([]), label: 'Overview' }}
         badge={data && <StatusBadge status={data.status} />}
       >

@@ -41,10 +41,11 @@ export function Settings({ policy, sources, outputs, retryTopics, deadLetterTopi
     <Card title="Settings">
       <Facts
         items={[
-          ['Subscription type', TYPES[policy.type]],
+          ['Subscription type', policy.isBroadcast === true ? 'Broadcast' : TYPES[policy.type]],
           ['Ordering', ORDERINGS[policy.ordering]],
           ['Concurrency', `${formatCount(policy.concurrency)} per worker`],
           ['Sources', topics(sources)],
+          ['Tables', topics(policy.tables ?? [])],
           ['Outputs', topics(outputs)],
           ['Retry topics', topics(retryTopics)],
           ['Dead letter topics', topics(deadLetterTopics)],

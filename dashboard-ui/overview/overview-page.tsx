@@ -9,6 +9,7 @@ import { Attention } from './attention.js';
 import { CoverageNote, shortSource } from './figures.js';
 import { HandlerTable } from './handler-table.js';
 import { Outbox } from './outbox.js';
+import { Tables } from './tables.js';
 import { Topology } from './topology.js';
 
 export function OverviewPage({ query }: PageProps): JSX.Element {
@@ -28,6 +29,7 @@ export function OverviewPage({ query }: PageProps): JSX.Element {
                 <Empty title="No handlers">Add handlers to the runtime or to pulsework.config.ts.</Empty>
               </Card>
             )}
+            {overview.tables && <Tables tables={overview.tables} scope={overview.workerScope} />}
             {overview.outbox && <Outbox outbox={overview.outbox} />}
             {overview.hasWorker && <CoverageNote {...overview} />}
           </div>

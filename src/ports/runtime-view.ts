@@ -107,6 +107,23 @@ export interface OutboxHealth {
   readonly oldestMs: number | undefined;
 }
 
+/** The state of a table in this process. */
+export interface TableHealth {
+  /** Full name. */
+  readonly topic: string;
+  /** `stale`: it has stopped following its topic. Reads return the last known values, and its handlers wait. */
+  readonly state: 'loading' | 'current' | 'stale';
+  /** Keys with a valid value. */
+  readonly keys: number;
+  /** Keys whose latest value cannot be decoded or validated. */
+  readonly invalidKeys: number;
+  /** The estimated size, which `maxBytes` limits. */
+  readonly bytes: number;
+  readonly maxBytes: number;
+  /** For how many milliseconds the table has been behind its topic. 0 while it keeps up. */
+  readonly lagMs: number;
+}
+
 /** A condition that has stopped progress for at least 5 seconds. */
 export interface StallHealth extends Omit<Stall, 'kind' | 'error'> {
   /**
@@ -115,8 +132,9 @@ export interface StallHealth extends Omit<Stall, 'kind' | 'error'> {
    * - `slow-call`: a call to the transport or a store has not returned for 8 seconds.
    * - `missing-release`: a workflow has waited a minute for a worker with its version, patch or journal format.
    * - `workflow`: a step hangs or keeps failing, a schedule has missed ticks, or the queue of a limit is long.
+   * - `table`: a table lags, is reloading or has reached its memory limit.
    */
-  readonly kind: Stall['kind'] | 'paused' | 'slow-call' | 'missing-release' | 'workflow';
+  readonly kind: Stall['kind'] | 'paused' | 'slow-call' | 'missing-release' | 'workflow' | 'table';
   /** Name of the affected handler, if known. */
   readonly handler?: string | undefined;
   /** The most recent cause. */
@@ -133,6 +151,7 @@ export interface RuntimeView {
   health(): readonly SubscriptionHealth[];
   /** Undefined without the option `outbox`. */
   outboxHealth?(): OutboxHealth | undefined;
+  tableHealth?(): readonly TableHealth[];
   /** The conditions that currently stop progress, oldest first. */
   stalls?(): readonly StallHealth[];
   /** True until the handlers have started, and while workflows are starting. */

@@ -52,6 +52,10 @@ export interface RunStart extends DeliveryIdentity {
   /** The broker's count. */
   readonly redeliveryCount: number;
   readonly payloadBytes: number;
+  /** True if every worker runs the handler for this message. */
+  readonly isBroadcast?: boolean | undefined;
+  /** The full topic names of the handler's tables, if it has any. */
+  readonly tables?: readonly string[] | undefined;
 }
 
 /**

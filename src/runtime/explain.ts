@@ -71,6 +71,7 @@ function formatReport(handlers: readonly HandlerExplanation[]): string {
 export const ALL_CAPABILITIES_TRANSPORT: HandlerPlanningContext['transport'] & TransportOptionSupport = {
   name: 'any',
   unsupportedOptions: () => [],
+  reader: () => Promise.reject(new Error('this transport only serves to plan handlers')),
   capabilities: new Set<Capability>([
     'delayed-delivery',
     'pattern-subscriptions',

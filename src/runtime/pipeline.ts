@@ -46,6 +46,7 @@ import { DeliveryRegistry } from './state/delivery-registry.js';
 import { OrderedNegativeAcks } from './state/ordered-negative-acks.js';
 import { ConcurrencySlots } from './state/concurrency-slots.js';
 import { TopicConnections } from './state/topic-connections.js';
+import type { Tables } from './tables/tables.js';
 import { SubscriptionStalls } from './subscription-stalls.js';
 import { withWriterSchemas } from './receive/schema-source.js';
 
@@ -58,6 +59,7 @@ export interface RunnerContext {
   readonly calls: TimedCalls;
   readonly stalls: StallRegistry;
   readonly dependencies: DependencyOutages;
+  readonly tables: Tables;
   readonly fullName: (name: string) => string;
   readonly onFatal: (error: Error) => void;
   /** Whether the handler belongs to an extension, so that users cannot set its options. */
@@ -112,9 +114,12 @@ export function createPipeline(
   const { calls, clock, logger, stalls, wake, connections, registry, orderedNegativeAcks } = state;
   const { slots, pauses, outage, stalledDeliveries, gate, deliveryPause } = state;
   const { telemetry, publishers, onFatal } = context;
-  const { attemptStore: store, transport } = context.options;
+  const { transport } = context.options;
+  // Workers may share a store, but each counts its own attempts at a broadcast.
+  const store = plan.isBroadcast ? undefined : context.options.attemptStore;
   if (subscription instanceof JoinedSubscription) subscription.onReceiveFailed = (error) => stalls.receiveFailed(error);
-  const source = withWriterSchemas(state.takeoverGate ?? subscription, plan, publishers.registry);
+  const withSchemas = withWriterSchemas(state.takeoverGate ?? subscription, plan, publishers.registry);
+  const source = context.tables.gate(withSchemas, plan);
   const receiver = new Receiver({
     plan,
     source,
@@ -254,7 +259,8 @@ function createSharedState(
   const { maxMessageBytes } = transport;
   const confirmConnections = plan.ordering === 'none' ? undefined : subscription.confirmConnections?.bind(subscription);
   const freezeGuard = confirmConnections && new FreezeGuard({ confirmConnections, clock, wake });
-  const isCompacted = plan.spec.readCompacted === true && transport.capabilities.has('cumulative-ack');
+  const isCompacted =
+    plan.spec.readCompacted === true && !plan.isBroadcast && transport.capabilities.has('cumulative-ack');
   return {
     plan,
     subscription,

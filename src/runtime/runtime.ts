@@ -7,7 +7,13 @@ import type { Topic } from '../core/message/topic.js';
 import { isScalableTopic } from '../core/message/topic-name.js';
 import { subscribesTo } from '../core/message/topic-pattern.js';
 import { redactedError } from '../core/outcome/redacted-error.js';
-import type { OutboxHealth, RuntimeControl, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
+import type {
+  OutboxHealth,
+  RuntimeControl,
+  StallHealth,
+  SubscriptionHealth,
+  TableHealth,
+} from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { systemClock } from '../system/system-clock.js';
@@ -41,10 +47,12 @@ import {
 import { Shutdown } from './base/shutdown.js';
 import { planAdditionalHandlers, planStart, type StartPlan } from './plan/start-checks.js';
 import { withConnectedStores, type ConnectStore } from './plan/store-connections.js';
+import { redactAndTruncate } from './status/display-text.js';
 import { StatusReporter } from './status/status-reporter.js';
 import { WorkerActivity } from './status/worker-activity.js';
 import type { SubscriptionHandle } from './subscription-handle.js';
 import { SubscriptionRunner } from './subscription-runner.js';
+import { Tables } from './tables/tables.js';
 import { TelemetryHost } from './hooks/telemetry-host.js';
 import { createTopicPublisher, type TopicPublisher } from './publish/topic-publisher.js';
 import { topologyOf, type TopologyEntry } from './explain/topology.js';
@@ -149,6 +157,7 @@ export class Runtime {
   readonly #telemetry: TelemetryHost;
   readonly #publishers: Publishers;
   readonly #transactions: RuntimeTransactions;
+  readonly #tables: Tables;
   readonly #dependencyOutages = new DependencyOutages();
   readonly #runners: SubscriptionRunner[] = [];
   readonly #extensions: RuntimeExtension[] = [];
@@ -193,6 +202,14 @@ export class Runtime {
       this.#startPlan.plans.slice(plan.plans.length).some(({ spec }) => subscribesTo(spec, topic));
     const audience = Object.assign(createEncodingContext(plan), { extensionConsumes });
     this.#publishers = new Publishers(transport, { ...parts, clock, audience });
+    this.#tables = new Tables(plan.tables, {
+      options: plan.options,
+      calls: this.#calls,
+      stalls: this.#stalls,
+      registry: this.#publishers.registry,
+      restorePayload: this.#plugins.payloadRestorerFor('table'),
+      redact: (text) => redactAndTruncate(text, plan.plans),
+    });
     const { outbox, environment } = plan.options;
     const { random } = environment;
     const shared = { transport, publishers: this.#publishers, calls: this.#calls, clock, random };
@@ -237,6 +254,11 @@ export class Runtime {
   /** The state of the outbox relay. Undefined without the `outbox` option. */
   outboxHealth(): OutboxHealth | undefined {
     return this.#outboxRelay?.health();
+  }
+
+  /** The size and state of each table in this process. */
+  tableHealth(): readonly TableHealth[] {
+    return this.#tables.health();
   }
 
   /**
@@ -336,6 +358,8 @@ export class Runtime {
       await this.#openAttemptStore();
       await this.#openOutboxAndEffectStores();
       await this.#checkTransactionSupport();
+      // A consumer that waited for a table would hold messages that other workers can run.
+      await this.#tables.loadIfDue('before-plugins');
       for (const plan of this.#startPlan.plans)
         this.#runners.push(await this.#openSubscriptionRunner(plan, { isInternal: false }));
       if (this.#statusReporter !== undefined) await this.#statusReporter.commandListener.pausesLoadedPromise;
@@ -343,6 +367,7 @@ export class Runtime {
       const control = this.#createRuntimeControl();
       this.#telemetry.start(control);
       await this.#plugins.start(control);
+      await this.#tables.loadIfDue('after-plugins');
       if (this.#lifecycleHooks.beforeHandlersStart === undefined) await this.#createSingletons();
     } catch (error) {
       const { clock, logger, drainDeadlineMs } = this.#startPlan.options;
@@ -386,7 +411,11 @@ export class Runtime {
   #createStatusReporter(): void {
     if (this.#startPlan.options.status === false) return;
     const { runners, activity } = this[INTERNALS];
-    const health = { stalls: () => this.stalls(), outboxHealth: () => this.outboxHealth() };
+    const health = {
+      stalls: () => this.stalls(),
+      outboxHealth: () => this.outboxHealth(),
+      tableHealth: () => this.tableHealth(),
+    };
     this.#statusReporter = new StatusReporter(this.#startPlan, { runners, activity: activity(), ...health });
   }
 
@@ -561,6 +590,7 @@ export class Runtime {
         options,
         ...parts,
         dependencies: this.#dependencyOutages,
+        tables: this.#tables,
         fullName,
         isExtensionHandler: isInternal,
       };
@@ -593,6 +623,7 @@ export class Runtime {
         })),
       health: () => this.health(),
       outboxHealth: () => this.outboxHealth(),
+      tableHealth: () => this.tableHealth(),
       stalls: () => this.stalls(),
       isStarting: () => this.#pendingStartCount > 0,
       drain: async () => this.drain(),
@@ -679,6 +710,7 @@ export class Runtime {
       shutdown = this.#shutdown = new Shutdown(clock, logger, drainDeadlineMs);
       await shutdown.close('transactions', () => this.#transactions.whenIdle());
     }
+    if (this.#startPlan.tables.length > 0) await shutdown.close('tables', () => this.#tables.close());
     await shutdown.close('publishers', () => this.#publishers.close());
     if (lastReport !== undefined) await shutdown.close('status channel', () => lastReport);
     if (!(await closePort('transport', () => transport.close())))

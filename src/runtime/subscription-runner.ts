@@ -6,6 +6,7 @@ import type { Subscription } from '../ports/transport.js';
 import { OutcomeCounter } from './hooks/outcome-counter.js';
 import { createPipeline, type Pipeline, type RunnerContext } from './pipeline.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
+import { BroadcastSubscription } from './receive/broadcast-subscription.js';
 import { JoinedSubscription } from './receive/joined-subscription.js';
 import { watchLeftoverRetries } from './receive/leftover-retries.js';
 import { STANDBY_REASON, STANDBY_SUBSCRIPTION, openWhenFree } from './receive/standby.js';
@@ -34,8 +35,10 @@ export class SubscriptionRunner {
   start(): void {
     const { subscription, stalls, connections, freezeGuard, loop } = this.#pipeline;
     if (subscription === STANDBY_SUBSCRIPTION) return catchIfPromise(this.#takeOverWhenFree());
+    if (subscription instanceof BroadcastSubscription)
+      subscription.onReaderState = (change) => stalls.onSubscriptionStateChanged(change);
     subscription.onState((change) => {
-      stalls.onSubscriptionStateChanged(change);
+      if (!this.plan.isBroadcast) stalls.onSubscriptionStateChanged(change);
       // The broker sends the messages of a standby consumer to the new active consumer.
       if (change.state !== 'lost' && change.state !== 'standby') connections.set(change);
       else if (connections.markDisconnected(change.topic)) this.#onConnectionLost(change.topic);

@@ -141,6 +141,7 @@ export class SubscriptionStalls {
   #isAffectedBy({ kind, handler, subscription, topic }: StallHealth, stalls: readonly StallHealth[]): boolean {
     const { name, spec, retry } = this.#plan;
     if (kind === 'missing-release' || kind === 'workflow') return false;
+    if (kind === 'table') return this.#plan.tables.some((table) => table.topic === topic);
     if (handler !== undefined) return handler === name;
     if (subscription === undefined)
       return topic === undefined || (kind !== 'publish' && kind !== 'slow-call') || this.#mayNeedOutput(topic, stalls);

@@ -1,6 +1,13 @@
 // Gauges computed from runtime health at collection time, with no cost per message.
 import type { Attributes, BatchObservableResult, Observable } from '@opentelemetry/api';
-import type { OutboxHealth, PauseReason, RuntimeView, StallHealth, SubscriptionHealth } from '../ports/runtime-view.js';
+import type {
+  OutboxHealth,
+  PauseReason,
+  RuntimeView,
+  StallHealth,
+  SubscriptionHealth,
+  TableHealth,
+} from '../ports/runtime-view.js';
 import type { GaugeName } from './instruments.js';
 import { PAUSE_REASON, STALL_KIND } from './semconv.js';
 
@@ -12,6 +19,7 @@ export interface HealthSource {
   readonly subscriptionAttributesOf: (handler: string, subscription: string) => Attributes;
   /** Attributes of the outbox gauges. */
   readonly outboxAttributesOf: (store: string) => Attributes;
+  readonly tableAttributesOf: (topic: string) => Attributes;
 }
 
 const PAUSE_REASON_SET: Readonly<Record<PauseReason, true>> = {
@@ -34,6 +42,7 @@ const ZERO_STALL_COUNTS: Readonly<Record<StallHealth['kind'], number>> = {
   'slow-call': 0,
   'missing-release': 0,
   workflow: 0,
+  table: 0,
 };
 
 type ObserveGauge = (gauge: GaugeName, value: number, more?: Attributes) => void;
@@ -45,6 +54,8 @@ export class HealthGauges {
   readonly #hasReportedBacklogBySeries = new Map<Attributes, boolean>();
   /** Every outbox series so far. */
   readonly #outboxAttributeSets = new Set<Attributes>();
+  /** Every table series so far. */
+  readonly #tableAttributeSets = new Set<Attributes>();
   /** The series of every runtime so far. */
   readonly #runtimeAttributeSets = new Set<Attributes>();
 
@@ -63,6 +74,7 @@ export class HealthGauges {
   observe(result: BatchObservableResult): void {
     this.#observeSubscriptions(result);
     this.#observeOutboxes(result);
+    this.#observeTables(result);
     this.#observeStalls(result);
   }
 
@@ -118,6 +130,26 @@ export class HealthGauges {
       observe('outboxWaiting', sum(healths.map(({ waiting }) => waiting)));
       observe('outboxRefused', sum(healths.map(({ refused }) => refused)));
       observe('outboxOldest', maxAgeSeconds(healths.map(({ oldestMs }) => oldestMs)));
+    }
+  }
+
+  /** An unused table series also reports 0. */
+  #observeTables(result: BatchObservableResult): void {
+    const copies = [...this.#sources].flatMap(({ runtime, tableAttributesOf }) =>
+      (runtime.tableHealth?.() ?? []).map((health) => ({ health, attributes: tableAttributesOf(health.topic) })),
+    );
+    for (const { attributes } of copies) this.#tableAttributeSets.add(attributes);
+    for (const attributes of this.#tableAttributeSets) {
+      const own = copies.filter((copy) => copy.attributes === attributes);
+      const observeHighest = (gauge: GaugeName, valueOf: (health: TableHealth) => number): void => {
+        const instrument = this.#gaugesByName.get(gauge);
+        if (instrument !== undefined)
+          result.observe(instrument, Math.max(0, ...own.map(({ health }) => valueOf(health))), attributes);
+      };
+      observeHighest('tableKeys', ({ keys }) => keys);
+      observeHighest('tableInvalidKeys', ({ invalidKeys }) => invalidKeys);
+      observeHighest('tableUtilization', ({ bytes, maxBytes }) => bytes / maxBytes);
+      observeHighest('tableLag', ({ lagMs }) => lagMs / 1_000);
     }
   }
 

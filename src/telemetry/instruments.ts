@@ -91,6 +91,18 @@ export const GAUGES = {
     'Time since the longest-failing message first failed; 0 if there is none.',
   ),
   stalls: metricDescriptor('pulsework.stalls', '{stall}', 'Conditions that currently stop progress, by kind.'),
+  tableKeys: metricDescriptor('pulsework.table.keys', '{key}', 'Keys of a table that have a valid value.'),
+  tableInvalidKeys: metricDescriptor('pulsework.table.invalid_keys', '{key}', 'Keys whose latest value is invalid.'),
+  tableUtilization: metricDescriptor(
+    'pulsework.table.utilization',
+    '{limit}',
+    'The share of its memory limit that a table uses.',
+  ),
+  tableLag: metricDescriptor(
+    'pulsework.table.lag',
+    's',
+    'How long a table has been behind its topic; 0 if it keeps up.',
+  ),
   outboxLeading: metricDescriptor('pulsework.outbox.leading', '{relay}', '1 if this process relays the outbox.'),
   outboxWaiting: metricDescriptor(
     'pulsework.outbox.waiting',
@@ -133,6 +145,10 @@ const NON_ADDITIVE_GAUGES: ReadonlySet<GaugeName> = new Set([
   'oldestRun',
   'oldestFailure',
   'outboxOldest',
+  'tableKeys',
+  'tableInvalidKeys',
+  'tableUtilization',
+  'tableLag',
 ]);
 
 /** A drain is seconds to minutes, not milliseconds. */

@@ -40,6 +40,8 @@ export class RuntimeMetrics {
       attributes: metrics.internAttributes(this.#commonAttributes),
       subscriptionAttributesOf: attributesOf,
       outboxAttributesOf,
+      tableAttributesOf: (topic) =>
+        metrics.internAttributes({ ...this.#commonAttributes, [names.DESTINATION_NAME]: topic }),
     };
     metrics.healthGauges.addSource(this.#healthSource);
   }

@@ -23,6 +23,8 @@ export const SERVER_PORT = 'server.port';
 export const ACKNOWLEDGMENT_TYPE = 'messaging.pulsar.acknowledgment.type';
 
 export const HANDLER = 'pulsework.handler';
+export const BROADCAST = 'pulsework.broadcast';
+export const TABLES = 'pulsework.tables';
 export const ATTEMPT = 'pulsework.attempt';
 export const REDELIVERY_COUNT = 'pulsework.redelivery_count';
 export const OUTCOME = 'pulsework.outcome';

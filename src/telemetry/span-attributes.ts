@@ -42,6 +42,7 @@ export class SpanAttributes {
       ...(topic !== undefined && { [names.DESTINATION_NAME]: topic }),
       [names.SUBSCRIPTION_NAME]: subscription,
       [names.HANDLER]: handler,
+      ...broadcastAndTableAttributes(deliveries[0]),
       [names.BATCH_MESSAGE_COUNT]: deliveries.length,
     };
   }
@@ -64,7 +65,8 @@ export class SpanAttributes {
     };
   }
 
-  #createRunAttributes({ handler, subscription, topic, topicTemplate }: RunStart, partition: number): Attributes {
+  #createRunAttributes(start: RunStart, partition: number): Attributes {
+    const { handler, subscription, topic, topicTemplate } = start;
     return {
       ...this.#operationAttributes('process', 'process'),
       [names.DESTINATION_NAME]: topic,
@@ -72,6 +74,7 @@ export class SpanAttributes {
       ...(partition >= 0 && { [names.DESTINATION_PARTITION_ID]: String(partition) }),
       [names.SUBSCRIPTION_NAME]: subscription,
       [names.HANDLER]: handler,
+      ...broadcastAndTableAttributes(start),
       [names.ATTEMPT]: 1,
     };
   }
@@ -79,6 +82,13 @@ export class SpanAttributes {
   #operationAttributes(name: string, type: string): Attributes {
     return { ...this.#commonAttributes, [names.OPERATION_NAME]: name, [names.OPERATION_TYPE]: type };
   }
+}
+
+function broadcastAndTableAttributes(start: RunStart | undefined): Attributes {
+  return {
+    ...(start?.isBroadcast === true && { [names.BROADCAST]: true }),
+    ...(start?.tables !== undefined && { [names.TABLES]: [...start.tables] }),
+  };
 }
 
 /** Returns -1 for a retry letter, whose partition belongs to a different topic. */

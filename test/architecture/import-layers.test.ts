@@ -10,6 +10,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'status',
     'explain',
     'batch',
+    'tables',
     'receive',
     'schedule',
     'invoke',

@@ -21,6 +21,7 @@ import type {
   Ordering,
   SubscriptionType,
 } from '../message/subscription-spec.js';
+import type { Table } from './table.js';
 import type { Topic } from '../message/topic.js';
 import type { TransactionalOptions } from './transactional-options.js';
 
@@ -84,9 +85,12 @@ export interface DeadLetterRefusal {
 
 /** Handler options. Options passed to `@Handler` are defaults for the methods of the class. */
 export interface HandlerOptions {
-  /** The Pulsar subscription type. @default 'shared' */
-  readonly type?: SubscriptionType | undefined;
-  /** Where a new subscription starts. @default 'earliest', which includes messages sent before the first start */
+  /** The Pulsar subscription type, or `broadcast` to deliver each message to every running worker. @default 'shared' */
+  readonly type?: SubscriptionType | 'broadcast' | undefined;
+  /**
+   * Where a new subscription starts. A broadcast begins here at every start.
+   * @default 'earliest', which includes messages sent before the first start; 'latest' for a broadcast
+   */
   readonly initialPosition?: InitialPosition | undefined;
   /** Maximum concurrent runs, or concurrent batches for a batch handler. @default 16; 1 on Exclusive and Failover */
   readonly concurrency?: number | undefined;
@@ -139,13 +143,15 @@ export interface HandlerOptions {
    * @default false
    */
   readonly transactional?: boolean | TransactionalOptions | undefined;
+  /** The tables that the handler reads. It receives messages only while they have caught up. @default none */
+  readonly tables?: readonly Table[] | undefined;
   /** Topics that the handler may publish to. Publishing to another topic fails the run. @default anywhere */
   readonly publishes?: readonly Topic<never>[] | undefined;
   /**
    * The action for a permanent failure (`poison`, undecodable, or `maxDeliveries` reached). `publish` dead-letters the
    * message. `skip` acknowledges and discards it. `block`, without `ordering`, leaves it unacknowledged until a
    * restart.
-   * @default 'publish'
+   * @default 'publish'; 'skip' for a broadcast
    */
   readonly deadLetter?: DeadLetterChoice | undefined;
   /**

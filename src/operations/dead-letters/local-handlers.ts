@@ -227,6 +227,7 @@ function publishOnlyTransport(transport: Transport, own: Pick<Transport, 'subscr
     ...own,
     ...(transport.newTransaction && { newTransaction: transport.newTransaction.bind(transport) }),
     ...(transport.supportsSchema && { supportsSchema: transport.supportsSchema.bind(transport) }),
+    ...(transport.reader && { reader: transport.reader.bind(transport) }),
     ...(transport.schemaOf && { schemaOf: transport.schemaOf.bind(transport) }),
     ...(transport.unsupportedOptions && { unsupportedOptions: transport.unsupportedOptions.bind(transport) }),
     close: async () => undefined,

@@ -4,11 +4,13 @@ import type { StallHealth } from '../../ports/runtime-view.js';
 import type { KnownWorker } from '../workers/worker-status-watcher.js';
 import type { ReadResult } from './cached-read.js';
 import { pluralizeCount } from './handler-status.js';
+import { buildTableItems } from './table-figures.js';
 import type {
   AttentionItem,
   DeadLetterCount,
   HandlerSummary,
   OutboxFigures,
+  TableFigures,
   WorkerScope,
   WorkerShare,
   WorkflowProblem,
@@ -18,6 +20,7 @@ export interface AttentionInputs {
   readonly handlers: readonly HandlerSummary[];
   readonly stalls: readonly StallHealth[];
   readonly outbox: OutboxFigures | undefined;
+  readonly tables: readonly TableFigures[];
   readonly workerScope: WorkerScope;
   readonly workers: readonly KnownWorker[];
   /** Why the broker does not answer this process. */
@@ -43,6 +46,7 @@ const STALL_TITLES: Readonly<Record<StallHealth['kind'], string>> = {
   'slow-call': 'A call is not returning',
   workflow: 'Workflows are not making progress',
   'missing-release': 'Workflows wait for another release',
+  table: 'A table is out of date',
 };
 
 export function buildAttentionItems(inputs: AttentionInputs): AttentionItem[] {
@@ -56,6 +60,7 @@ export function buildAttentionItems(inputs: AttentionInputs): AttentionItem[] {
     ...inputs.handlers.flatMap(buildHandlerItems).filter(({ cause }) => !reasons.has(redactText(cause))),
     ...buildWorkerItems(inputs),
     ...buildOutboxItems(inputs),
+    ...inputs.tables.flatMap((table) => buildTableItems(table, inputs.workerScope)),
     ...(inputs.workflows.value ?? []).map(buildWorkflowItem),
     ...(inputs.deadLetters.value ?? []).flatMap((queue) => buildDeadLetterItems(queue, inputs)),
   ];

@@ -1,7 +1,7 @@
 // Asks the broker for the backlog, rates and consumers of every handler's subscription.
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
-import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { READER_SUBSCRIPTION_PREFIX, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import type { BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { Clock } from '../../ports/clock.js';
@@ -70,7 +70,22 @@ export class BrokerStatsPoll {
     this.#statsRequestByTopic.clear();
   }
 
-  async #figuresFromTopicStats({ spec, retry }: HandlerPlan, read: TopicStatsReader): Promise<SubscriptionFigures> {
+  /** Each worker has its own position, so there is no shared backlog. */
+  async #figuresOfBroadcast({ name, spec }: HandlerPlan, read: TopicStatsReader): Promise<SubscriptionFigures> {
+    const sources = await this.#readStatsOfAllTopics(spec, read);
+    const parts = sources.flatMap(({ partitionStats }) => partitionStats);
+    return {
+      atMs: this.#clock.now(),
+      backlog: undefined,
+      retryBacklog: undefined,
+      publishedPerSecond: sumIfAllDefined(sources.map(({ topic }) => this.publishRateByTopic.get(topic))),
+      consumers: mergeConsumerStats(broadcastSubscriptionsOf(parts, name, spec.consumerName)),
+    };
+  }
+
+  async #figuresFromTopicStats(plan: HandlerPlan, read: TopicStatsReader): Promise<SubscriptionFigures> {
+    if (plan.isBroadcast) return this.#figuresOfBroadcast(plan, read);
+    const { spec, retry } = plan;
     const name = spec.subscription;
     const sources = await this.#readStatsOfAllTopics(spec, read);
     const retries = retry && (await this.#readStatsOfAllTopics(retry.spec, read));
@@ -186,12 +201,25 @@ export function subscriptionsOf(parts: readonly PartitionStats[], name: string):
   return parts.flatMap(({ subscriptions }) => subscriptions[name] ?? []);
 }
 
+/** The temporary subscriptions of a broadcast handler, as one for each partition. They are found by the consumer's name. */
+export function broadcastSubscriptionsOf(
+  parts: readonly PartitionStats[],
+  handler: string,
+  configuredName: string | undefined,
+): Pick<SubscriptionStats, 'consumers'>[] {
+  return parts.map(({ subscriptions }) => ({
+    consumers: Object.entries(subscriptions)
+      .flatMap(([name, { consumers }]) => (name.startsWith(READER_SUBSCRIPTION_PREFIX) ? consumers : []))
+      .filter(({ consumerName }) => consumerName === configuredName || consumerName.startsWith(`${handler}@`)),
+  }));
+}
+
 function backlogOf(parts: readonly PartitionStats[], name: string): number {
   return sum(subscriptionsOf(parts, name).map(({ msgBacklog }) => msgBacklog));
 }
 
 /** A worker has a consumer on each partition. Equal names on one partition are different workers. */
-export function mergeConsumerStats(subscriptions: readonly SubscriptionStats[]): ConsumerFigures[] {
+export function mergeConsumerStats(subscriptions: readonly Pick<SubscriptionStats, 'consumers'>[]): ConsumerFigures[] {
   const merged = new Map<string, ConsumerFigures>();
   for (const { consumers } of subscriptions) {
     const occurrences = new Map<string, number>();

@@ -152,6 +152,7 @@ export class Monitor {
       handlers,
       workflows: summaries.value ?? [],
       outbox,
+      ...(workerSnapshot.tables.length > 0 && { tables: workerSnapshot.tables }),
       publishedPerSecond: Object.fromEntries(brokerStatsPoll.value?.publishRateByTopic ?? []),
     };
   }
@@ -277,6 +278,7 @@ function describeHandlerTopology(
     name: plan.name,
     subscriptionName: plan.spec.subscription,
     type: plan.spec.type,
+    ...(plan.isBroadcast && { isBroadcast: true }),
     workflow: workflowOf(plan),
     sources: topology.flatMap(({ from }) => from),
     outputs: [...(plan.publishes ?? new Set(observedOutputs))],

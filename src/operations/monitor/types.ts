@@ -1,5 +1,6 @@
 // The results of `Monitor`. They contain only JSON values, and their texts are redacted.
 import type { SubscriptionType } from '../../core/message/subscription-spec.js';
+import type { TableHealth } from '../../ports/runtime-view.js';
 import type { HandlerExplanation } from '../../runtime/explain/explanation-types.js';
 import type { OutcomeCounts } from '../../runtime/hooks/outcome-counter.js';
 import type { ActivityPoint } from '../../runtime/status/handler-activity.js';
@@ -131,6 +132,13 @@ export interface OutboxFigures {
   readonly problem: { readonly title: string; readonly cause: string } | undefined;
 }
 
+/** Each figure is the highest among the workers in scope that have the table. */
+export interface TableFigures extends Omit<TableHealth, 'state'> {
+  readonly workers: number;
+  /** The workers whose copy is loading or out of date. */
+  readonly staleWorkers: number;
+}
+
 /** Set if a problem affects only some of the reporting workers. */
 export interface WorkerShare {
   readonly affected: number;
@@ -149,6 +157,8 @@ export interface HandlerSummary {
   readonly name: string;
   readonly subscriptionName: string;
   readonly type: SubscriptionType;
+  /** True for a broadcast, and otherwise omitted. */
+  readonly isBroadcast?: boolean | undefined;
   /** Set if the workflow engine created the handler, for the workflow's event topic or for a trigger. */
   readonly workflow: { readonly name: string; readonly role: 'events' | 'trigger' } | undefined;
   /** Full topic names, or the pattern. */
@@ -201,6 +211,8 @@ export interface Overview extends StatsAvailability {
   readonly workflows: readonly WorkflowSummary[];
   /** Undefined if the application has no outbox. */
   readonly outbox: OutboxFigures | undefined;
+  /** Omitted if no worker in scope has a table. */
+  readonly tables?: readonly TableFigures[] | undefined;
   /** By full topic name, for source topics. */
   readonly publishedPerSecond: Readonly<Record<string, number | undefined>>;
 }

@@ -12,6 +12,8 @@ import type { AllWorkersPause } from '../../runtime/status/pause-state.js';
 import type { ReportedOutbox } from '../../runtime/status/report-types.js';
 import { WorkerStatusWatcher, type KnownWorker, type StatusChannel } from '../workers/worker-status-watcher.js';
 import { DISPLAY_ROW_LIMITS, mergeReportFigures, type WorkerHandlerReport } from './combined-figures.js';
+import { combineTables } from './table-figures.js';
+import type { TableFigures } from './types.js';
 import { belongsToApplication, groupReportsByHandler } from './worker-rows.js';
 
 const INITIAL_READ_WAIT_MS = 500;
@@ -28,6 +30,7 @@ export interface WorkerSnapshot {
   readonly workers: readonly KnownWorker[];
   readonly stalls: readonly StallHealth[];
   readonly outboxes: readonly ReportedOutbox[];
+  readonly tables: readonly TableFigures[];
   readonly reportsOf: (plan: HandlerPlan) => readonly WorkerHandlerReport[];
   readonly pauseOf: (plan: HandlerPlan) => AllWorkersPause | undefined;
   readonly activityHistoryOf: (plan: HandlerPlan) => readonly ActivityPoint[];
@@ -41,6 +44,7 @@ export function snapshotLocalWorker(worker: LocalWorker | undefined): WorkerSnap
     workers: [],
     stalls: worker?.runtime.stalls() ?? [],
     outboxes: [worker?.runtime.outboxHealth() ?? []].flat(),
+    tables: combineTables(worker?.runtime.tableHealth() ?? []),
     reportsOf: ({ name }) => [activities?.get(name)?.buildReport(DISPLAY_ROW_LIMITS) ?? []].flat(),
     pauseOf: () => undefined,
     activityHistoryOf: ({ name }) => activities?.get(name)?.historyPoints ?? [],
@@ -89,6 +93,7 @@ export class WorkerReportCollector {
       workers,
       stalls: reports.flatMap(({ stalls }) => stalls),
       outboxes: reports.flatMap(({ outbox }) => outbox ?? []),
+      tables: combineTables(reports.flatMap(({ tables }) => tables ?? [])),
       reportsOf: (plan) => reportsOf(handlerIdentityOf(plan)),
       pauseOf: (plan) => (watch.isCaughtUp ? watch.pauses.findPause(handlerIdentityOf(plan)) : undefined),
       activityHistoryOf: ({ name }) => this.#activityHistoryByHandler.get(name) ?? [],

@@ -13,6 +13,7 @@ export function crashConsequences(
 ): readonly CrashConsequence[] {
   const nonPersistent = classifyNonPersistentTopics(plan.spec);
   if (nonPersistent === 'all') return [MESSAGE_LOST_CONSEQUENCE];
+  if (plan.isBroadcast) return [broadcastConsequence(plan)];
   const waiting = recordsAttempts
     ? 'the message is redelivered at once and waits until the retry time in the attempt store'
     : 'the message is redelivered at once, skipping the remaining delay';
@@ -36,6 +37,14 @@ const MESSAGE_LOST_CONSEQUENCE: CrashConsequence = {
   stage: 'at any time, on a non-persistent topic',
   consequence: 'the message is lost because the broker does not store it',
 };
+
+function broadcastConsequence({ spec }: HandlerPlan): CrashConsequence {
+  const next =
+    spec.initialPosition === 'latest'
+      ? 'misses the unfinished messages and those published while it was down'
+      : 'receives all retained messages again';
+  return { stage: 'at any time', consequence: `no subscription remains; the restarted worker ${next}` };
+}
 
 /** Describes the source of the attempt count after a crash. */
 function attemptCountConsequence(

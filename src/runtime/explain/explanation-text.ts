@@ -18,10 +18,12 @@ const STRATEGY_DESCRIPTIONS: Readonly<Record<RedeliveryStrategy, string>> = {
  * @param crashesAs an earlier handler with the same crash section, to refer to instead of repeating it.
  */
 export function formatExplanation(explained: ExplanationData, crashesAs?: string): string {
-  const { handler, subscription, type } = explained;
+  const { handler, subscription, isBroadcast, tables = [] } = explained;
+  const type = isBroadcast === true ? 'broadcast to every running worker' : explained.type;
   const sections: readonly (readonly [name: string, lines: readonly string[]])[] = [
     ['from', explained.from],
     ['subscription', [`${subscription}, ${type}, ${formatConcurrency(explained)} at a time`]],
+    ['tables', tables.map((topic) => `${topic}, which must have caught up before a message runs`)],
     ['to', formatOutputTopicLines(explained)],
     ['order', [explained.orderingPromise]],
     ['errors', formatErrorRuleLines(explained)],
@@ -61,7 +63,7 @@ export function startupLogFields(explained: HandlerExplanation): LogFields {
   return {
     handler,
     subscription,
-    type,
+    type: explained.isBroadcast === true ? 'broadcast' : type,
     ordering,
     topics: from,
     maxDeliveries,

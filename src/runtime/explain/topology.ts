@@ -6,6 +6,10 @@ export interface TopologyEntry {
   readonly handler: string;
   readonly subscription: string;
   readonly type: SubscriptionType;
+  /** True for a broadcast, and otherwise omitted. Each worker then has a temporary Exclusive subscription. */
+  readonly isBroadcast?: boolean | undefined;
+  /** Full topic names of the tables in `tables`. Omitted if there are none. */
+  readonly tables?: readonly string[] | undefined;
   /** Full names of the source topics, or the pattern. */
   readonly from: readonly string[];
   /** Full names of the topics in `publishes`. Undefined if that option is not set. */
@@ -17,14 +21,16 @@ export interface TopologyEntry {
 }
 
 export function topologyOf(plans: readonly HandlerPlan[]): readonly TopologyEntry[] {
-  return plans.map(({ name, spec, publishes, deadLetterTopic, retry }) => ({
+  return plans.map(({ name, spec, publishes, deadLetterTopic, retry, isBroadcast, tables }) => ({
     handler: name,
     subscription: spec.subscription,
     type: spec.type,
+    ...(isBroadcast && { isBroadcast }),
+    ...(tables.length > 0 && { tables: tables.map(({ topic }) => topic) }),
     from: spec.pattern === undefined ? spec.topics : [String(spec.pattern)],
     to: publishes && [...publishes],
     retryLetters: retry?.spec.topics ?? [],
-    deadLetters: deadLetterTopics(spec, deadLetterTopic),
+    deadLetters: isBroadcast ? [] : deadLetterTopics(spec, deadLetterTopic),
   }));
 }
 

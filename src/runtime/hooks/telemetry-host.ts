@@ -230,6 +230,8 @@ function toRunStartEvent(plan: HandlerPlan, record: DeliveryRecord): RunStart {
     attempt: record.attempt,
     redeliveryCount,
     payloadBytes: record.payloadBytes,
+    isBroadcast: plan.isBroadcast || undefined,
+    tables: plan.tables.length === 0 ? undefined : plan.tables.map(({ topic }) => topic),
   };
 }
 

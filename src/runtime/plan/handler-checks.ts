@@ -11,9 +11,11 @@ import type { Transport } from '../../ports/transport.js';
 import { Effects } from '../effects/effects.js';
 import { Idempotency } from '../effects/idempotent.js';
 import { isNonPersistent } from '../state/non-persistent-messages.js';
+import { checkBroadcast, subscribedOptionsOf, type SubscribedOptions } from './broadcast-options.js';
 import { checkClientOptions } from './client-option-checks.js';
 import { HANDLER_OPTIONS } from './handler-options.js';
 import { checkOrdering } from './ordering-checks.js';
+import { checkTables } from './table-plans.js';
 
 /** How a definition was made: by `defineHandler`, or by `@Subscribe` on a method. */
 export type HandlerDeclarationStyle = 'function' | 'method';
@@ -22,7 +24,7 @@ export interface HandlerCheckContext {
   readonly style: HandlerDeclarationStyle;
   readonly fullName: (name: string) => string;
   readonly namespace: string;
-  readonly transport: Pick<Transport, 'name' | 'capabilities'>;
+  readonly transport: Pick<Transport, 'name' | 'capabilities' | 'reader'>;
 }
 
 const HANDLER_OPTION_NAMES = optionNames(HANDLER_OPTIONS);
@@ -50,13 +52,16 @@ export function findHandlerProblems(
   if (definition.batch !== undefined) batchOptionSpec.check(check, 'batch', definition.batch);
   if (check.object('options', definition.options)) {
     checkOptions(definition.options, style, check);
-    checkOptionCombinations(definition.options, check);
-    checkOrdering(definition.options, context.transport, check);
+    checkBroadcast(definition, context.transport, check);
+    const options = subscribedOptionsOf(definition.options);
+    checkOptionCombinations(options, check);
+    checkOrdering(options, context.transport, check);
     checkMessagesPerKey(definition, check);
-    checkTopicOptions(definition.options, fullName, check);
-    checkClientOptions(definition.options, context.transport, check);
-    checkDeduplicationOptions(definition, check);
-    checkTransactions(definition, context.transport, check);
+    checkTopicOptions(options, fullName, check);
+    checkClientOptions(options, context.transport, check);
+    checkDeduplicationOptions({ ...definition, options }, check);
+    checkTransactions({ ...definition, options }, context.transport, check);
+    checkTables(options.tables, context, check);
   }
   return check.problems;
 }
@@ -168,7 +173,7 @@ function checkOptions(options: HandlerOptions, style: HandlerDeclarationStyle, c
 }
 
 /** Rejects incompatible options instead of silently weakening them. */
-function checkOptionCombinations(options: HandlerOptions, check: OptionChecker): void {
+function checkOptionCombinations(options: SubscribedOptions, check: OptionChecker): void {
   const { type = 'shared', ordering = 'none', timeoutMs, abandonAfterMs, retryTopic = false } = options;
   if (retryTopic !== false && (!supportsIndividualRedelivery(type) || ordering !== 'none')) {
     check.problem(
@@ -182,7 +187,7 @@ function checkOptionCombinations(options: HandlerOptions, check: OptionChecker):
 }
 
 /** An ack timeout needs individual redelivery and must exceed the handler timeout. */
-function checkAckTimeout(options: HandlerOptions, check: OptionChecker): void {
+function checkAckTimeout(options: SubscribedOptions, check: OptionChecker): void {
   const { type = 'shared', ordering = 'none', timeoutMs = 0, ackTimeoutMs, ackTimeoutBackoff } = options;
   if (ackTimeoutMs === undefined) {
     if (ackTimeoutBackoff !== undefined) check.problem('"ackTimeoutBackoff" requires "ackTimeoutMs"');

@@ -4,6 +4,7 @@ import { option, type OptionDefinition, type OptionTable, type WithDefaults } fr
 import { deliveryPauseOption } from '../../core/handler/delivery-pause.js';
 import { fairnessOption } from '../../core/handler/fairness.js';
 import type { HandlerOptions, OutageRule } from '../../core/handler/handler-definition.js';
+import { tablesOption } from '../../core/handler/table.js';
 import { transactionalOption } from '../../core/handler/transactional-options.js';
 import { ORDERED_NEGATIVE_ACK_MODES, SUBSCRIPTION_TYPES } from '../../core/message/subscription-spec.js';
 import { isTopic } from '../../core/message/topic.js';
@@ -23,7 +24,7 @@ export const OUTAGE_RULE_OPTIONS = {
 const outageRuleOptionSpec = option.nested(OUTAGE_RULE_OPTIONS, '{ dependency, errors }');
 
 export const HANDLER_OPTIONS = {
-  type: option.oneOf(SUBSCRIPTION_TYPES, { default: 'shared' }),
+  type: option.oneOf([...SUBSCRIPTION_TYPES, 'broadcast'], { default: 'shared' }),
   initialPosition: option.oneOf(['earliest', 'latest'], { default: 'earliest' }),
   concurrency: option.positiveInteger({ default: 16 }),
   maxPendingSettlements: option.satisfying(
@@ -57,6 +58,7 @@ export const HANDLER_OPTIONS = {
   idempotent: option.satisfying('created with idempotent()', (value) => value instanceof Idempotency),
   effects: option.satisfying('created with effects()', (value) => value instanceof Effects),
   transactional: transactionalOption,
+  tables: tablesOption,
   publishes: arrayOption('topics', 'topics created with topic()', isTopic),
   deadLetter: option.oneOf(DEAD_LETTER_CHOICES, { default: 'publish' }),
   onDeadLetter: option.oneOf(['continue', 'block-key'], { default: 'continue' }),

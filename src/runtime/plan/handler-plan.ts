@@ -28,13 +28,17 @@ import type { PayloadReader } from '../base/payload.js';
 import type { Effects } from '../effects/effects.js';
 import type { Idempotency } from '../effects/idempotent.js';
 import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js';
+import { subscribedOptionsOf } from './broadcast-options.js';
 import { HANDLER_OPTIONS, type ResolvedHandlerOptions } from './handler-options.js';
+import { planTables, type TablePlan } from './table-plans.js';
 
 /** The queue size of Pulsar's own clients. A broker drops non-persistent messages for a consumer without permits. */
 const NON_PERSISTENT_PREFETCH = 1_000;
 
 /** `errors` is empty where the rule has none. */
 export type ResolvedOutageRule = OutageRule & { readonly errors: NonNullable<OutageRule['errors']> };
+
+type PlannedOptions = ResolvedHandlerOptions & Pick<SubscriptionSpec, 'type'>;
 
 /** The options that a plan holds in another form. It holds all others unchanged, with their defaults. */
 type OptionNameReplacedInPlan =
@@ -47,6 +51,7 @@ type OptionNameReplacedInPlan =
       | 'deadLetterTopic'
       | 'transactional'
       | 'publishes'
+      | 'tables'
     );
 
 export interface HandlerPlan extends Omit<ResolvedHandlerOptions, OptionNameReplacedInPlan> {
@@ -54,6 +59,9 @@ export interface HandlerPlan extends Omit<ResolvedHandlerOptions, OptionNameRepl
   /** For a method, it is bound to the runtime's instance of the class. */
   readonly definition: HandlerDefinition;
   readonly spec: SubscriptionSpec;
+  /** If true, `spec` is Exclusive, and no subscription of its name exists on the broker. */
+  readonly isBroadcast: boolean;
+  readonly tables: readonly TablePlan[];
   /** By full topic name. Empty for a pattern source. */
   readonly readers: ReadonlyMap<string, PayloadReader>;
   /** The source pattern, if any, for telemetry that groups its topics together. */
@@ -120,7 +128,7 @@ export interface PlanContext {
 export function planHandler(definition: HandlerDefinition, context: PlanContext): HandlerPlan {
   const { subscription, name } = definition;
   const { fullName } = context;
-  const options = withDefaults(HANDLER_OPTIONS, definition.options);
+  const options = withDefaults(HANDLER_OPTIONS, subscribedOptionsOf(definition.options)) as PlannedOptions;
   const { type, transactional, publishes, deadLetterSubscription = subscription } = options;
   const concurrency = supportsIndividualRedelivery(type) ? options.concurrency : (definition.options.concurrency ?? 1);
   const batch = definition.batch && withDefaults(BATCH_OPTIONS, definition.batch);
@@ -132,6 +140,8 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     name,
     definition,
     spec,
+    isBroadcast: definition.options.type === 'broadcast',
+    tables: planTables(options.tables, fullName),
     readers,
     topicTemplate: spec.pattern?.source.replaceAll('\\/', '/'),
     patternReader: spec.pattern && payloadReader(definition),
@@ -178,7 +188,7 @@ function outputsOf(
 
 function buildSubscriptionSpec(
   { name, source, subscription }: HandlerDefinition,
-  { type, initialPosition, prefetch, consumer, ordering, orderedNegativeAck }: ResolvedHandlerOptions,
+  { type, initialPosition, prefetch, consumer, ordering, orderedNegativeAck }: PlannedOptions,
   { topics, maxInFlight }: { readonly topics: readonly string[]; readonly maxInFlight: number },
   context: PlanContext,
 ): SubscriptionSpec {

@@ -9,6 +9,7 @@ import {
   type WithDefaults,
 } from '../../core/base/option-table.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
+import { tablesOption, type Table } from '../../core/handler/table.js';
 import { checkRedeliveryPolicy, type RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../../core/message/topic-name.js';
 import type { WorkflowCodec } from '../../core/records/workflow-codec.js';
@@ -24,6 +25,7 @@ import { OutageLogger } from '../../reporting/outage-logger.js';
 import { safeLogger } from '../../reporting/safe-logger.js';
 import { systemClock } from '../../system/system-clock.js';
 import type { HandlerResolver } from './handler-classes.js';
+import { checkTransportHasReaders } from './table-plans.js';
 import { Outbox } from '../effects/outbox.js';
 
 export interface RuntimeOptions {
@@ -31,6 +33,8 @@ export interface RuntimeOptions {
   readonly transport: Transport;
   /** Decorated classes and results of `defineHandler`. May be empty if the process only publishes or runs workflows. */
   readonly handlers: readonly (HandlerDefinition | HandlerClass)[];
+  /** Tables to load at startup for code outside handlers, besides those that handlers list. @default none */
+  readonly tables?: readonly Table[] | undefined;
   /** Creates instances of handler classes, e.g. `inversifyResolver(container)`. @default `new HandlerClass()` */
   readonly resolve?: HandlerResolver | undefined;
   /** The `tenant/namespace` for short topic names. @default 'public/default' */
@@ -118,6 +122,7 @@ export const RUNTIME_OPTIONS = {
   handlers: option.satisfying('an array of handler classes and results of defineHandler()', Array.isArray, {
     required: 'an array of handlers',
   }),
+  tables: tablesOption,
   namespace: option.custom(
     (check, _, value) => {
       const problem = namespaceProblem(value);
@@ -186,8 +191,7 @@ export function runtimeOptionProblems(options: RuntimeOptions): readonly string[
   if (!check.object('options', options)) return check.problems;
   checkOptions(RUNTIME_OPTIONS, options, check);
   const { clock, transport, status } = options as Partial<RuntimeOptions>;
-  if (status && transport && transport.reader === undefined)
-    check.problem(`"status" needs wire() or embedded(), because the ${transport.name} transport has no readers`);
+  if (status && transport) checkTransportHasReaders('"status"', transport, check);
   if (clock !== undefined && transport?.clock !== undefined && clock !== transport.clock)
     check.problem('"clock" differs from the transport\'s clock, so delays would never end; remove the option');
   return check.problems;

@@ -7,6 +7,7 @@ import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.
 import type { Subscription, Transport } from '../../ports/transport.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { ResolvedRuntimeOptions } from './runtime-options.js';
+import type { TablePlan } from './table-plans.js';
 
 type SchemaCheckDependencies = Pick<ResolvedRuntimeOptions, 'transport' | 'logger' | 'clock' | 'callTimeoutMs'>;
 
@@ -51,6 +52,11 @@ export async function subscribeWithSchema(
   }
 }
 
+/** @throws TransportError SCHEMA_INCOMPATIBLE, with the remedy. */
+export function checkTableSchema({ table, topic }: TablePlan, services: SchemaCheckDependencies): Promise<void> {
+  return checkTopicSchemas({ readers: new Map([[topic, table.topic]]), outputCodecs: new Map() }, services);
+}
+
 function checkTransportSupportsSchemas(
   { readers, patternReader, outputCodecs }: HandlerPlan,
   transport: Transport,
@@ -69,7 +75,7 @@ function checkTransportSupportsSchemas(
 }
 
 async function checkTopicSchemas(
-  { readers, outputCodecs }: HandlerPlan,
+  { readers, outputCodecs }: Pick<HandlerPlan, 'readers' | 'outputCodecs'>,
   services: SchemaCheckDependencies,
 ): Promise<void> {
   const problems: string[] = [];

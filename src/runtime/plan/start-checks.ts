@@ -22,11 +22,13 @@ import {
 } from './runtime-options.js';
 import { attachPlugins } from './handler-plugins.js';
 import { scalableTopicProblems } from './scalable-topic-checks.js';
+import { checkTables, planAllTables, type TablePlan } from './table-plans.js';
 
 /** The validated startup configuration. */
 export interface StartPlan {
   readonly options: ResolvedRuntimeOptions;
   readonly plans: readonly HandlerPlan[];
+  readonly tables: readonly TablePlan[];
   readonly classes: readonly ClassHandlers[];
   readonly plugins: readonly Plugin[];
   readonly fullName: (name: string) => string;
@@ -57,11 +59,14 @@ export function planStart(given: RuntimeOptions): StartPlan {
   const context = { fullName, namespace, redelivery, transport, consumerName, hasResolver };
   const { plans, classes, problems: handlersProblems } = planHandlers(handlers, context);
   problems.push(...handlersProblems);
+  const tableCheck = new OptionChecker('runtime');
+  checkTables(options.tables, context, tableCheck);
+  problems.push(...tableCheck.problems);
   const { ordered, problems: pluginProblems } = orderPlugins(options.plugins);
   problems.push(...pluginProblems);
   const attached = attachPlugins(plans, ordered, problems);
   if (problems.length > 0) throw new ConfigurationError(problems);
-  return { options, ...attached, classes, fullName, context };
+  return { options, ...attached, tables: planAllTables(options.tables, plans, fullName), classes, fullName, context };
 }
 
 /**
@@ -80,7 +85,7 @@ export function planAdditionalHandlers(
 }
 
 export interface HandlerPlanningContext extends Omit<PlanContext, 'capabilities'> {
-  readonly transport: Pick<Transport, 'name' | 'capabilities'>;
+  readonly transport: Pick<Transport, 'name' | 'capabilities' | 'reader'>;
   /** Whether the `resolve` option is set. */
   readonly hasResolver: boolean;
 }

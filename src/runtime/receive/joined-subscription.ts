@@ -13,6 +13,7 @@ import type { Subscription, SubscriptionState, Transport } from '../../ports/tra
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
 import { canReadFormerRetryTopics } from '../plan/former-retry-topics.js';
+import { BroadcastSubscription } from './broadcast-subscription.js';
 import { retryReceive } from './receive-retry.js';
 import { subscribeWithSchema } from '../plan/schema-checks.js';
 
@@ -41,6 +42,7 @@ export interface JoinedSubscriptionOptions {
 export async function openSubscription(plan: HandlerPlan, options: OpenSubscriptionOptions): Promise<Subscription> {
   const { spec, retry } = plan;
   const { transport, ...watch } = options;
+  if (plan.isBroadcast) return subscribeWithSchema(plan, options, () => BroadcastSubscription.open(plan, options));
   const subscribe = (wanted: HandlerPlan['spec']): Promise<Subscription> =>
     subscribeForHandler(transport, plan, wanted);
   const subscribeToSource = (): Promise<Subscription> =>

@@ -1,5 +1,5 @@
 // The status that a worker reports about itself. It contains only JSON values, and its texts are redacted.
-import type { OutboxHealth, StallHealth, SubscriptionHealth } from '../../ports/runtime-view.js';
+import type { OutboxHealth, StallHealth, SubscriptionHealth, TableHealth } from '../../ports/runtime-view.js';
 import type { CountedOutcome, OutcomeCounts } from '../hooks/outcome-counter.js';
 
 export interface LatencySummary {
@@ -67,6 +67,8 @@ export interface HandlerReport extends HandlerIdentity {
   readonly idempotencyScope?: string | undefined;
   /** For the handler of a workflow's triggers. @internal */
   readonly signals?: readonly TriggerSignal[] | undefined;
+  /** True for a broadcast, whose `subscription` does not exist on the broker. Otherwise omitted. */
+  readonly isBroadcast?: boolean | undefined;
   readonly health: ReportedHealth;
   /** Since the worker started. */
   readonly totals: OutcomeCounts;
@@ -113,6 +115,8 @@ export interface WorkerReport {
   readonly handlers: readonly HandlerReport[];
   readonly stalls: readonly StallHealth[];
   readonly outbox: ReportedOutbox | undefined;
+  /** Omitted if the worker has none. */
+  readonly tables?: readonly TableHealth[] | undefined;
   readonly confirmations: readonly CommandConfirmation[];
 }
 

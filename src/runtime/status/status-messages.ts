@@ -61,6 +61,7 @@ const isHandlerReport = objectGuard({
   consumerName: optional(isString),
   idempotencyScope: optional(isString),
   signals: optional(listOf(objectGuard({ workflow: isString, version: isNumber, signal: isString }))),
+  isBroadcast: optional(isBoolean),
   health: objectGuard({
     state: isString,
     reason: optional(isString),
@@ -92,6 +93,11 @@ const isHandlerReport = objectGuard({
   blockedKeys: truncatedListGuard({ key: isString, reason: isString, waiting: isNumber, stillRunning: isBoolean }),
 });
 
+const isTableHealth = objectGuard({
+  ...{ topic: isString, state: isString, keys: isNumber, invalidKeys: isNumber },
+  ...{ bytes: isNumber, maxBytes: Number.isFinite, lagMs: isNumber },
+});
+
 const isWorkerReport = objectGuard({
   format: oneOf(FORMAT_VERSION),
   id: isString,
@@ -115,6 +121,7 @@ const isWorkerReport = objectGuard({
       oldestMs: optional(isNumber),
     }),
   ),
+  tables: optional(listOf(isTableHealth)),
   confirmations: listOf(objectGuard({ commandId: isString, unblocked: isNumber })),
 });
 

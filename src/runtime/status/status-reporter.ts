@@ -5,7 +5,7 @@ import { VERSION } from '../../core/base/version.js';
 import { endsWithin } from '../../core/base/waits.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
-import type { OutboxHealth, StallHealth } from '../../ports/runtime-view.js';
+import type { OutboxHealth, StallHealth, TableHealth } from '../../ports/runtime-view.js';
 import type { Publisher, Stall } from '../../ports/transport.js';
 import type { StartPlan } from '../plan/start-checks.js';
 import { CommandListener } from './command-listener.js';
@@ -27,6 +27,7 @@ export interface WorkerStatusSources {
   readonly activity: WorkerActivity;
   readonly stalls: () => readonly StallHealth[];
   readonly outboxHealth: () => OutboxHealth | undefined;
+  readonly tableHealth: () => readonly TableHealth[];
 }
 
 export class StatusReporter {
@@ -85,6 +86,7 @@ export class StatusReporter {
     const { activity, stalls, outboxHealth, runners } = this.#worker;
     const plans = runners().map(({ plan }) => plan);
     const outbox = outboxHealth();
+    const tables = this.#worker.tableHealth();
     // One outage stalls many topics with the same reason.
     const distinctStalls = new Map(stalls().map((stall) => [`${stall.kind} ${stall.reason}`, stall]));
     return {
@@ -104,6 +106,7 @@ export class StatusReporter {
         ...{ role: outbox.role, waiting: outbox.waiting, oldestMs: outbox.oldestMs, refused: outbox.refused },
         reason: outbox.reason && redactAndTruncate(outbox.reason, plans),
       },
+      ...(tables.length > 0 && { tables }),
       confirmations: this.commandListener.confirmations,
     };
   }

@@ -136,7 +136,10 @@ function resolvePartitionCounts(
     const full = tryFullTopicName(name, plan, check);
     if (full === undefined) continue;
     if (partitions.has(full)) check.problem(`"partitions.${name}": topic ${full} is listed twice`);
-    else if (!plan.plans.some((handler) => usesTopic(handler, full)))
+    else if (
+      !plan.plans.some((handler) => usesTopic(handler, full)) &&
+      !plan.tables.some(({ topic }) => topic === full)
+    )
       check.problem(describeUnusedTopic(name, full, plan.plans));
     partitions.set(full, count as number);
   }

@@ -1,5 +1,16 @@
 // The values that each option takes in the generated applications, and the combinations that startup must reject.
-import { consoleLogger, fixedBackoff, hours, minutes, on, retry, type Codec, type Plugin } from 'pulsework';
+import {
+  consoleLogger,
+  fixedBackoff,
+  hours,
+  minutes,
+  on,
+  retry,
+  table,
+  topic,
+  type Codec,
+  type Plugin,
+} from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { openTelemetry } from 'pulsework/otel';
 import { jsonSchemaCodec } from 'pulsework/schemas';
@@ -45,6 +56,7 @@ const marking = (name: string): Plugin => ({
   },
 });
 
+const tables = set(() => [table(topic('prices'))]);
 const backoff = set(() => fixedBackoff(10));
 const redact = set(() => [/secret-\d+/g]);
 
@@ -86,6 +98,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'handler.transactional': [true, false, OBJECT],
   'handler.transactional.timeoutMs': [minutes(1)],
   'handler.transactional.group': [true, false],
+  'handler.tables': tables,
   'handler.publishes': BUILT,
   'handler.deadLetter': ['publish', 'skip', 'block'],
   'handler.onDeadLetter': ['continue', 'block-key'],
@@ -146,6 +159,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'topic.producer.encryptWith': [['billing']],
 
   'runtime.resolve': ['function', 'inversify'],
+  'runtime.tables': tables,
   'runtime.namespace': ['acme/prod'],
   'runtime.topics': set(() => (name: string) => `eu-${name}`),
   'runtime.redelivery': [OBJECT],

@@ -74,7 +74,7 @@ describe('option validation at start', () => {
       'handler "a": unknown option "redelivery.backof", did you mean "backoff"?',
       'handler "a": "redelivery.maxDeliveries" must be a positive integer, got 0',
       'handler "a": "timeoutMs" must be a duration of at least 1 ms (in milliseconds), got NaN',
-      'handler "b": "type" must be one of exclusive, failover, shared, key-shared, got "exclusiv"',
+      'handler "b": "type" must be one of exclusive, failover, shared, key-shared, broadcast, got "exclusiv"',
       'handler "b": "initialPosition" must be one of earliest, latest, got "newest"',
       'handler "b": "maxHeld" must be a positive integer, got 1.5',
       'handler "b": "onError" must contain results of on(ErrorClass, outcome), item 0 is a function',

@@ -3,6 +3,7 @@ import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import type { Delivery } from '../../../core/handler/delivery.js';
 import { defineHandler, type HandlerOptions } from '../../../core/handler/handler-definition.js';
 import type { EncodedMessage } from '../../../core/message/message.js';
+import type { SubscriptionType } from '../../../core/message/subscription-spec.js';
 import { success, type Outcome } from '../../../core/outcome/outcome.js';
 import type { Transport } from '../../../ports/transport.js';
 import { Runtime } from '../../../runtime/runtime.js';
@@ -56,7 +57,7 @@ export async function drainRuntime(world: ConformanceWorld, runtime: Runtime): P
 export async function expectNoUnackedMessages(
   world: ConformanceWorld,
   topic: string,
-  options: Pick<HandlerOptions, 'type'> = {},
+  options: { readonly type?: SubscriptionType | undefined } = {},
 ): Promise<void> {
   const type = options.type ?? 'shared';
   const subscription = await world.subscribe(topic, { subscription: TEST_SUBSCRIPTION_NAME, type });

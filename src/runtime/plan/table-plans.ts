@@ -1,0 +1,58 @@
+// Validates the tables of a handler or a runtime, and resolves their topics.
+import { toError } from '../../core/base/errors.js';
+import type { OptionChecker } from '../../core/base/options.js';
+import { isTable, type DeclaredTable } from '../../core/handler/table.js';
+import { isNonPersistentTopic, isScalableTopic } from '../../core/message/topic-name.js';
+import type { Transport } from '../../ports/transport.js';
+
+export interface TablePlan {
+  readonly table: DeclaredTable;
+  /** Full name. */
+  readonly topic: string;
+}
+
+export type ReaderSupport = Pick<Transport, 'name' | 'reader'>;
+
+/** @param tables a `tables` option. Its shape is checked elsewhere. */
+export function checkTables(
+  tables: unknown,
+  { fullName, transport }: { readonly fullName: (name: string) => string; readonly transport: ReaderSupport },
+  check: OptionChecker,
+): void {
+  const declared = declaredTables(tables);
+  if (declared.length > 0) checkTransportHasReaders('"tables"', transport, check);
+  for (const { topic } of declared)
+    try {
+      const name = fullName(topic.name);
+      if (isNonPersistentTopic(name) || isScalableTopic(name))
+        check.problem(`a table needs a topic that can be compacted, got ${name}; use a "persistent://" topic`);
+      if (topic.producer?.chunking === true)
+        check.problem(`table ${name} cannot use "producer.chunking", because compaction keeps only the last chunk`);
+    } catch (error) {
+      check.problem(toError(error).message);
+    }
+}
+
+export function checkTransportHasReaders(feature: string, transport: ReaderSupport, check: OptionChecker): void {
+  if (transport.reader === undefined)
+    check.problem(`${feature} needs wire() or embedded(), because the ${transport.name} transport has no readers`);
+}
+
+/** The tables must have passed `checkTables`. */
+export function planTables(tables: unknown, fullName: (name: string) => string): readonly TablePlan[] {
+  return [...new Set(declaredTables(tables))].map((table) => ({ table, topic: fullName(table.topic.name) }));
+}
+
+/** The tables that a process loads: those of its config and those of its handlers. */
+export function planAllTables(
+  own: unknown,
+  handlers: readonly { readonly tables: readonly TablePlan[] }[],
+  fullName: (name: string) => string,
+): readonly TablePlan[] {
+  const needed = handlers.flatMap(({ tables }) => tables.map(({ table }) => table));
+  return planTables([...declaredTables(own), ...needed], fullName);
+}
+
+function declaredTables(tables: unknown): readonly DeclaredTable[] {
+  return Array.isArray(tables) ? tables.filter(isTable) : [];
+}

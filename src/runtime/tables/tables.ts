@@ -1,0 +1,83 @@
+// The tables of a runtime, and the gate that holds a handler's messages while one of its tables is out of date.
+import type { ReceivedMessage } from '../../core/message/message.js';
+import type { TableHealth } from '../../ports/runtime-view.js';
+import type { Subscription } from '../../ports/transport.js';
+import { startFailedError } from '../base/lifecycle.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import { checkTableSchema } from '../plan/schema-checks.js';
+import type { TablePlan } from '../plan/table-plans.js';
+import { TableReplica, type TableServices } from './table-replica.js';
+
+type MessageSource = Pick<Subscription, 'receive'>;
+
+export class Tables {
+  readonly #replicas: readonly TableReplica[];
+  readonly #services: TableServices;
+
+  constructor(plans: readonly TablePlan[], services: TableServices) {
+    this.#replicas = plans.map((plan) => new TableReplica(plan, services));
+    this.#services = services;
+  }
+
+  /**
+   * Resolves once all tables have caught up. They load before the plugins start, unless a plugin restores payloads.
+   * @throws PulseworkError START_FAILED
+   */
+  async loadIfDue(stage: 'before-plugins' | 'after-plugins'): Promise<void> {
+    if (stage !== (this.#services.restorePayload === undefined ? 'before-plugins' : 'after-plugins')) return;
+    const loads = this.#replicas.map(async (replica) => {
+      try {
+        await checkTableSchema(replica.plan, this.#services.options);
+        await replica.start();
+      } catch (error) {
+        throw startFailedError(`table ${replica.topic} cannot be loaded`, error);
+      }
+    });
+    await Promise.all(loads);
+  }
+
+  health(): readonly TableHealth[] {
+    return this.#replicas.map((replica) => replica.health());
+  }
+
+  /** Returns `source` itself unless the handler has tables. A message that waits here uses no attempt. */
+  gate(source: MessageSource, handler: HandlerPlan): MessageSource {
+    const needed = this.#neededBy(handler);
+    if (needed.length === 0) return source;
+    let waiting: ReceivedMessage | undefined;
+    return {
+      async receive(signal) {
+        const message = (waiting ??= await source.receive(signal));
+        while (message !== undefined && !signal.aborted) {
+          const stale = needed.find(({ isCurrent }) => !isCurrent);
+          if (stale !== undefined) {
+            await untilAborted(stale.nextCatchUp, signal);
+            continue;
+          }
+          waiting = undefined;
+          return message;
+        }
+        return undefined;
+      },
+    };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#replicas.map((replica) => replica.close()));
+  }
+
+  #neededBy({ tables }: HandlerPlan): readonly TableReplica[] {
+    return this.#replicas.filter(({ plan }) => tables.some(({ table }) => table === plan.table));
+  }
+}
+
+function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      signal.removeEventListener('abort', end);
+      resolve();
+    };
+    signal.addEventListener('abort', end);
+    work.then(end, end);
+  });
+}
