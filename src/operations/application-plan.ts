@@ -7,6 +7,7 @@ import { isTopic, topic, type Topic } from '../core/message/topic.js';
 import { ALL_CAPABILITIES_TRANSPORT } from '../runtime/explain.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
 import { planHandlers } from '../runtime/plan/start-checks.js';
+import { checkTables, planAllTables, type TablePlan } from '../runtime/plan/table-plans.js';
 import { eventTopic } from '../workflow/events/event-message.js';
 import { defineConfig, resolveFullTopicName, type PulseworkConfig } from './config.js';
 import { WorkflowHandlers } from './workflow-handlers.js';
@@ -14,7 +15,9 @@ import { WorkflowHandlers } from './workflow-handlers.js';
 export interface ApplicationPlan {
   /** Includes the consumers of each workflow's event topic and triggers. */
   readonly plans: readonly HandlerPlan[];
-  /** The sources and declared outputs of the handlers, by full name. */
+  /** Those of the config and of the handlers. */
+  readonly tables: readonly TablePlan[];
+  /** The sources and declared outputs of the handlers, and the topics of the tables, by full name. */
   readonly topics: ReadonlyMap<string, Topic<never>>;
   readonly workflows: readonly { readonly name: string; readonly version: number; readonly topic: string }[];
 }
@@ -36,19 +39,22 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
   };
   const { plans, classes, problems } = planHandlers(all, context);
   check.problems.push(...problems);
+  checkTables(config.tables, context, check);
   check.throwIfAny();
+  const tables = planAllTables(config.tables, plans, fullName);
   const definitions = [
     ...all.filter((each) => typeof each === 'object'),
     ...classes.flatMap((each) => each.definitions),
   ];
   const topics = new Map<string, Topic<never>>();
-  for (const declared of definitions.flatMap(declaredTopicsOf)) {
+  for (const declared of [...definitions.flatMap(declaredTopicsOf), ...tables.map(({ table }) => table.topic)]) {
     const known = topics.get(fullName(declared.name));
     if (known === undefined || scoreDeclarationDetail(declared) > scoreDeclarationDetail(known))
       topics.set(fullName(declared.name), declared);
   }
   return {
     plans,
+    tables,
     topics,
     workflows: flows.declaredWorkflows.map(({ name, options: { version } }) => ({
       name,

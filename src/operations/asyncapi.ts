@@ -22,10 +22,12 @@ export function asyncApiDocument(
   config: PulseworkConfig,
   info: { readonly title: string; readonly version: string },
 ): Record<string, unknown> {
-  const { plans, topics } = planApplication(config);
+  const { plans, tables, topics } = planApplication(config);
   const document = new AsyncApiBuilder();
   for (const [topic, declared] of topics) document.declareTopic(topic, declared);
   for (const plan of plans) addHandler(document, plan);
+  for (const { topic } of tables)
+    document.addOperation('table', 'receive', topic, 'Keeps the latest value of each key in every worker.');
   for (const { name, options } of new WorkflowHandlers(config.workflows).declaredWorkflows)
     for (const output of options.publishes ?? []) {
       const topic = resolveFullTopicName(config, output.name);
@@ -50,7 +52,9 @@ function addHandler(document: AsyncApiBuilder, plan: HandlerPlan): void {
       name,
       'receive',
       source,
-      `Consumes with the ${spec.type} subscription "${spec.subscription}".`,
+      plan.isBroadcast
+        ? 'Receives each message in every running worker, without a durable subscription.'
+        : `Consumes with the ${spec.type} subscription "${spec.subscription}".`,
     );
     if (retry !== undefined) {
       const topic = (patternReader && retry.spec.topics[0]) ?? retry.topicFor(source);

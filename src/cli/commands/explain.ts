@@ -26,20 +26,24 @@ export function addExplainCommand(program: Command, cli: Cli): void {
         const document = asyncApiDocument(config, { title, version });
         return cli.printResult(document, () => cli.out.printMultiline(JSON.stringify(document, undefined, 2)));
       }
-      const { workflows } = planApplication(config);
+      const { workflows, tables: planned } = planApplication(config);
+      const tables = planned.map(({ topic, table: { maxBytes } }) => ({ topic, maxBytes }));
       const { namespace, topics, redelivery, attemptStore } = config;
       const all = [...(config.handlers ?? []), ...new WorkflowHandlers(config.workflows).triggerHandlers];
       const { handlers, text } = explain(all, { namespace, topics, redelivery, attemptStore });
       const flows = workflows.map(
         ({ name, version, topic }) => `workflow ${name}, version ${version}: events on ${topic}`,
       );
+      const copies = tables.map(
+        ({ topic, maxBytes }) => `table ${topic}: in every worker, up to ${maxBytes.toLocaleString('en-US')} bytes`,
+      );
       const [statusTopic, controlTopic] = [STATUS_TOPIC, CONTROL_TOPIC].map((name) =>
         resolveFullTopicName(config, name),
       );
       const status = config.status ? { statusTopic, controlTopic } : undefined;
       const channel = status ? [`status: reports on ${statusTopic}, commands on ${controlTopic}`] : [];
-      cli.printResult({ handlers, workflows, status }, () =>
-        cli.out.printMultiline([text, '', ...flows, ...channel].join('\n').trim()),
+      cli.printResult({ handlers, workflows, status, ...(tables.length > 0 && { tables }) }, () =>
+        cli.out.printMultiline([text, '', ...flows, ...copies, ...channel].join('\n').trim()),
       );
     });
 }

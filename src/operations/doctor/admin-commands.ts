@@ -14,6 +14,13 @@ export function disableTopicDeletionCommand(topic: string): string {
   return `pulsar-admin topicPolicies set-inactive-topic-policies ${flags} ${shellQuote(topic)}`;
 }
 
+/** A table's load reads up to this much of uncompacted messages per partition. */
+export const COMPACTION_THRESHOLD_BYTES: number = 10 * 1024 * 1024;
+
+export function enableCompactionCommand(topic: string): string {
+  return `pulsar-admin topicPolicies set-compaction-threshold --threshold ${COMPACTION_THRESHOLD_BYTES} ${shellQuote(topic)}`;
+}
+
 /** The `pulsar-admin` command group of a topic, and the name that the group expects. */
 export function adminCommandGroupAndName(topic: string): [group: string, name: string] {
   return isScalableTopic(topic) ? ['scalable-topics', topic.slice('topic://'.length)] : ['topics', topic];

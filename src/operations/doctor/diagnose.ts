@@ -11,13 +11,16 @@ import { adminFailureFinding, createFinding, optionalIfSkipped, type Finding } f
 import { producerLimitFindings } from './producer-limit-findings.js';
 import { inactiveDeletionFinding, retentionFindings } from './retention-checks.js';
 import { schemaFinding } from './schema-findings.js';
+import { tableFindings } from './table-findings.js';
 import { PolicyReader, type TopicPolicies } from './topic-policies.js';
 import {
   requiredActionsOf,
   namespaceOf,
   patternNamespace,
   sourceTopics,
+  isInput,
   listStatusTopicUses,
+  listTableUses,
   listTopicUses,
   unconsumedRetryTopics,
   listWorkflowOutputUses,
@@ -49,7 +52,7 @@ export async function diagnose(
   transport: WireTransport,
   onTopic?: (topic: string) => void,
 ): Promise<readonly Finding[]> {
-  const { plans, topics } = planApplication(config);
+  const { plans, tables, topics } = planApplication(config);
   planStart(runtimeOptionsOf(config, transport));
   const doctor = new Doctor(transport);
   try {
@@ -69,7 +72,12 @@ export async function diagnose(
     if (plan.transactional !== undefined)
       await doctor.checkTransactions(plan.name, plan.spec.topics.some(isScalableTopic));
   }
-  for (const use of [...uses, ...listWorkflowOutputUses(config), ...listStatusTopicUses(config)]) {
+  for (const use of [
+    ...uses,
+    ...listTableUses(tables),
+    ...listWorkflowOutputUses(config),
+    ...listStatusTopicUses(config),
+  ]) {
     onTopic?.(use.topic);
     await doctor.checkTopic(use);
   }
@@ -197,7 +205,7 @@ class Doctor {
   async #checkClassicTopic(use: TopicUse, exists: boolean | undefined): Promise<TopicPolicies | undefined> {
     const policies = await this.#policiesOf(use.topic, exists !== false);
     await this.#checkExistence(use, exists, policies ?? {});
-    if (exists === true && use.role !== 'source') await this.#checkTopicNotTerminated(use, policies !== undefined);
+    if (exists === true && !isInput(use)) await this.#checkTopicNotTerminated(use, policies !== undefined);
     return policies;
   }
 
@@ -212,6 +220,10 @@ class Doctor {
     const deletion =
       exists === true && policies.createsTopics !== true ? inactiveDeletionFinding(use.topic, policies) : undefined;
     const staysDeleted = deletion !== undefined && (await this.#inspector.isAutoCreationOff(use.topic));
+    if (use.role === 'table') {
+      const threshold = await this.#policies.fetchCompactionThreshold(use.topic, exists !== false);
+      return tableFindings(use.topic, policies, threshold);
+    }
     return [...retentionFindings(use, policies), ...(staysDeleted ? [deletion] : [])];
   }
 
@@ -276,7 +288,7 @@ class Doctor {
         `the source topic ${topic} does not exist yet`,
         'check its name; the worker creates it at startup, or run "pulsework provision" to create it now',
       );
-    if (policies.createsSubscriptions !== false || subscription === undefined) return;
+    if (policies.createsSubscriptions !== false || subscription === undefined || role === 'table') return;
     const create = `pulsar-admin topics create-subscription --subscription ${subscription} ${topic}`;
     if (policies.subscriptions?.includes(subscription) !== true)
       this.#addFinding(

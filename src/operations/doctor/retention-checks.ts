@@ -9,6 +9,10 @@ import { namespaceOf, type TopicUse } from './topic-uses.js';
 export function* retentionFindings(use: TopicUse, policies: TopicPolicies): Generator<Finding> {
   const { topic, role } = use;
   if (role === 'output' || role === 'status') return;
+  if (role === 'source' && use.subscription === undefined) {
+    yield* broadcastFindings(use, policies);
+    return;
+  }
   if (policies.ttlSeconds === undefined || policies.subscriptionExpiryMinutes === undefined)
     yield createFinding(
       'retention',
@@ -52,6 +56,14 @@ export function inactiveDeletionFinding(topic: string, policies: TopicPolicies):
     message,
     `run "pulsework provision", or: ${disableTopicDeletionCommand(topic)}`,
   );
+}
+
+/** No subscription keeps the messages for a worker that is disconnected. */
+function* broadcastFindings({ topic, handler }: TopicUse, { retention }: TopicPolicies): Generator<Finding> {
+  if ((retention?.retentionTimeInMinutes ?? 0) !== 0) return;
+  const message = `${topic} has no retention, so the broadcast "${handler}" can miss messages while it reconnects`;
+  const fix = `pulsar-admin topicPolicies set-retention --time 1h --size -1 ${topic}`;
+  yield createFinding('retention', 'warning', message, fix);
 }
 
 function* ttlFindings({ topic, role, handler, maxUnacknowledgedMs = 0 }: TopicUse, ttlMs: number): Generator<Finding> {

@@ -5,7 +5,7 @@ import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.
 import { findCodecReadProblem, schemaMismatchHint } from '../../runtime/plan/schema-checks.js';
 import { createFinding, type Finding } from './finding.js';
 import type { TopicPolicies } from './topic-policies.js';
-import type { TopicUse } from './topic-uses.js';
+import { isInput, type TopicUse } from './topic-uses.js';
 
 export function schemaFinding(
   use: TopicUse,
@@ -30,14 +30,17 @@ export function schemaFinding(
 }
 
 function findSchemaMismatch(
-  { topic, role, handler }: TopicUse,
+  use: TopicUse,
   codec: Codec,
   registered: SchemaInfo,
   { compatibility, requiresSchema }: TopicPolicies,
 ): { readonly status: 'warning' | 'error'; readonly message: string } | undefined {
+  const { topic, role, handler } = use;
   const own = codec.pulsar?.schema;
   const unreadable = findCodecReadProblem(topic, codec, registered);
-  if (role === 'source' && unreadable !== undefined) return { status: 'error', message: unreadable };
+  if (isInput(use) && unreadable !== undefined) return { status: 'error', message: unreadable };
+  // A reader declares no schema to the broker.
+  if (role === 'table' || (role === 'source' && use.subscription === undefined)) return undefined;
   if (own === undefined) {
     const message = `"${handler}" publishes without a schema to ${topic}, whose schema is ${registered.type}`;
     return role === 'source'

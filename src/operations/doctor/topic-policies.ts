@@ -89,6 +89,21 @@ export class PolicyReader {
     return { ...defaults, ...inherited, ...own, isPartlyDenied };
   }
 
+  /** The backlog size in bytes at which the broker compacts the topic. 0 if it never does, and undefined if unknown. */
+  async fetchCompactionThreshold(topic: string, exists: boolean): Promise<number | undefined> {
+    const paths = [
+      ...(exists ? [`${toTopicUrlPath(withoutPartition(topic))}/compactionThreshold?applied=true`] : []),
+      `namespaces/${namespaceOf(topic)}/compactionThreshold`,
+    ];
+    for (const path of paths) {
+      const threshold = await this.#get(path).catch(undefinedIfAbsentOrDenied);
+      if (typeof threshold === 'number') return threshold;
+    }
+    const settings = await this.#get('brokers/configuration/runtime').catch(undefinedIfAbsentOrDenied);
+    if (settings === undefined) return undefined;
+    return Number((settings as Readonly<Record<string, string>>)['brokerServiceCompactionThresholdInBytes'] ?? 0);
+  }
+
   /** Whether the topic or one of its partitions is terminated. Undefined if the admin API does not tell. */
   async isTerminated(topic: string): Promise<boolean | undefined> {
     const stats = (await this.#getStats(topic, 'internalStats').catch(undefinedIfAbsentOrDenied)) as

@@ -1,11 +1,12 @@
 // Lists how an application uses each topic.
 import { OptionChecker } from '../../core/base/options.js';
 import type { Codec } from '../../core/message/codec.js';
-import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { COMPACTION_SUBSCRIPTION, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { retryTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import { explainHandler } from '../../runtime/explain/explanation.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { TablePlan } from '../../runtime/plan/table-plans.js';
 import { deadLetterTopics } from '../../runtime/plan/destination-warnings.js';
 import { CONTROL_SUBSCRIPTION, CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
@@ -17,10 +18,10 @@ export type TopicAction = 'produce' | 'consume';
 
 export interface TopicUse {
   readonly topic: string;
-  readonly role: 'source' | 'output' | 'retry' | 'dead letter' | 'status' | 'control';
+  readonly role: 'source' | 'table' | 'output' | 'retry' | 'dead letter' | 'status' | 'control';
   /** The name of the handler or the workflow. */
   readonly handler: string;
-  /** The subscription that the worker opens or creates on the topic. */
+  /** The durable subscription that the topic needs. The source of a broadcast has none. */
   readonly subscription?: string | undefined;
   /** Set if the worker consumes from the topic. */
   readonly spec?: SubscriptionSpec | undefined;
@@ -63,7 +64,7 @@ export function listTopicUses(plan: HandlerPlan, sources: readonly string[]): To
       topic,
       role: 'source',
       handler,
-      subscription,
+      subscription: plan.isBroadcast ? undefined : subscription,
       spec: plan.spec,
       codec,
       maxUnacknowledgedMs: plan.retry ? inMemoryMs : worstCaseMs,
@@ -75,6 +76,21 @@ export function listTopicUses(plan: HandlerPlan, sources: readonly string[]): To
     uses.push({ topic, role: 'retry', handler, subscription, spec: plan.retry?.spec, maxUnacknowledgedMs: longestMs });
   for (const [topic, codec] of plan.outputCodecs) uses.push({ topic, role: 'output', handler, codec });
   return uses;
+}
+
+export function listTableUses(tables: readonly TablePlan[]): TopicUse[] {
+  return tables.map(({ topic, table }) => ({
+    topic,
+    role: 'table',
+    handler: `table ${table.topic.name}`,
+    subscription: COMPACTION_SUBSCRIPTION,
+    codec: table.topic.codec,
+  }));
+}
+
+/** Whether the application only reads the topic in this use. */
+export function isInput({ role }: TopicUse): boolean {
+  return role === 'source' || role === 'table';
 }
 
 /** The default retry topics that nothing consumes, where an earlier version of a handler may have left messages. */
@@ -117,8 +133,9 @@ export function listStatusTopicUses(config: PulseworkConfig): TopicUse[] {
   ];
 }
 
-export function requiredActionsOf({ role, subscription }: TopicUse): TopicAction[] {
-  if (role === 'source') return ['consume'];
+export function requiredActionsOf(use: TopicUse): TopicAction[] {
+  const { role, subscription } = use;
+  if (isInput(use)) return ['consume'];
   return subscription === undefined && role !== 'status' ? ['produce'] : ['produce', 'consume'];
 }
 

@@ -72,6 +72,10 @@ async function fateOf(found: FoundMessage, plan: HandlerPlan, inspection: Inspec
     if (isAcknowledged !== true)
       return isAcknowledged === false ? fate : { ...fate, detail: `last known: ${fate.detail}` };
   }
+  if (plan.isBroadcast) {
+    const detail = 'the broker does not record which workers received a broadcast';
+    return (await fateInWorker(found, plan, inspection)) ?? { handler, state: 'unknown', detail };
+  }
   const { sourceId } = found;
   const isAcknowledged =
     sourceId === undefined

@@ -73,6 +73,10 @@ export class Replay implements HandlerOperation {
   async run(range: TimeRange): Promise<ReplayResult> {
     const inspection = this.#inspection;
     const [plan] = this.activePlans;
+    if (plan.isBroadcast)
+      throw new ConfigurationError([
+        `"${plan.name}" is a broadcast, and a replay runs in this process, not in the workers; publish the messages again`,
+      ]);
     if (this.#handlers.reasonCannotRun(plan) !== undefined)
       throw new ConfigurationError(['the workflow store is in the memory of a worker, so a replay cannot reach it']);
     if (plan.ordering !== 'none' || ['exclusive', 'failover'].includes(plan.spec.type))

@@ -5,10 +5,11 @@ import {
   adminCommandGroupAndName,
   createScalableTopicCommand,
   disableTopicDeletionCommand,
+  enableCompactionCommand,
   registerSubscriptionCommand,
   shellQuote,
 } from '../doctor/admin-commands.js';
-import { neededResources, type ProvisionOptions } from './resources.js';
+import { neededResources, needsCompaction, type ProvisionOptions } from './resources.js';
 import { isScalableTopic, withDomain } from '../../core/message/topic-name.js';
 
 const REGISTRATION_COMMENT =
@@ -30,7 +31,8 @@ export async function provisionCommands(
   const lines = ['# A "create" command fails without harm if its topic or subscription exists.'];
   for (const handler of patternHandlerNames)
     lines.push(`# ${JSON.stringify(handler)} subscribes by pattern. Only the topics found on a broker are listed.`);
-  for (const { topic, partitions, subscriptions } of topics) {
+  for (const needed of topics) {
+    const { topic, partitions, subscriptions } = needed;
     if (isScalableTopic(topic)) {
       lines.push(
         '# A classic topic of the same name must be migrated instead, so the next command skips it.',
@@ -44,6 +46,7 @@ export async function provisionCommands(
     const create = partitions === undefined ? 'create' : `create-partitioned-topic --partitions ${partitions}`;
     lines.push(`pulsar-admin topics ${create} ${name}`);
     if (topic.startsWith('persistent:')) lines.push(disableTopicDeletionCommand(topic));
+    if (needsCompaction(needed)) lines.push(enableCompactionCommand(topic));
     for (const [subscription, { targets, startPosition, isReplicated }] of subscriptions) {
       const flags = `--subscription ${shellQuote(subscription)} --messageId ${startPosition}${isReplicated ? ' --replicated' : ''}`;
       for (const target of targets)

@@ -7,8 +7,15 @@ import { toTopicUrlPath, type HttpWriteRequest } from '../../transports/wire/net
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { httpStatusOf, isAdminAccessDenied, undefinedIfAbsent, undefinedIfAbsentOrDenied } from '../admin-answers.js';
 import type { PulseworkConfig } from '../config.js';
+import { COMPACTION_THRESHOLD_BYTES } from '../doctor/admin-commands.js';
 import { namespaceOf } from '../doctor/topic-uses.js';
-import { neededResources, type NeededSubscription, type NeededTopic, type ProvisionOptions } from './resources.js';
+import {
+  neededResources,
+  needsCompaction,
+  type NeededSubscription,
+  type NeededTopic,
+  type ProvisionOptions,
+} from './resources.js';
 import { isScalableTopic, withDomain } from '../../core/message/topic-name.js';
 import { classicTopicExistsError } from '../../transports/wire/cluster/namesake-topics.js';
 import { describeGuard, registerPermanently } from '../../transports/wire/cluster/permanent-registration.js';
@@ -16,7 +23,7 @@ import { fetchScalableStats, type ScalableSubscriptionStats } from '../../transp
 
 /** One resource that `provision` created or found. */
 export interface ProvisionStep {
-  /** A `policy` exempts a topic from inactive topic deletion. */
+  /** A `policy` exempts a topic from inactive topic deletion, or has a table's topic compacted. */
   readonly kind: 'topic' | 'subscription' | 'policy' | 'grant';
   /** The full topic name, or the namespace of a namespace grant. */
   readonly target: string;
@@ -146,7 +153,8 @@ class Provisioner {
     }
   }
 
-  async createClassicTopic({ topic, partitions, subscriptions }: NeededTopic): Promise<void> {
+  async createClassicTopic(needed: NeededTopic): Promise<void> {
+    const { topic, partitions, subscriptions } = needed;
     const path = toTopicUrlPath(topic);
     await this.#runStep(
       { kind: 'topic', target: topic },
@@ -165,6 +173,12 @@ class Provisioner {
       );
     for (const [name, subscription] of subscriptions)
       for (const target of subscription.targets) await this.#createSubscription(target, name, subscription);
+    if (needsCompaction(needed))
+      await this.#runStep(
+        { kind: 'policy', target: topic, detail: 'compact' },
+        () => this.#enableCompaction(path),
+        () => this.#isCompacted(path),
+      );
   }
 
   /** Pulsar replaces the role's actions, so the request includes those that the role already has. */
@@ -199,6 +213,23 @@ class Provisioner {
       () => this.#putIfAbsent(resource, INITIAL_POSITION_JSON[startPosition]),
       async () => ((await this.#read(`${path}/subscriptions`)) as readonly string[]).includes(name),
     );
+  }
+
+  async #isCompacted(path: string): Promise<boolean> {
+    return Number(await this.#read(`${path}/compactionThreshold?applied=true`)) > 0;
+  }
+
+  async #enableCompaction(path: string): Promise<StepResult> {
+    const resource = `${path}/compactionThreshold`;
+    try {
+      if (await this.#isCompacted(path)) return { status: 'exists' };
+      if ((await this.#read(resource)) === 0)
+        return { status: 'skipped', detail: "the topic's own policy turns automatic compaction off" };
+      return await this.#sendAdminWrite(resource, { method: 'POST', json: String(COMPACTION_THRESHOLD_BYTES) });
+    } catch (error) {
+      if (httpStatusOf(error) !== TOPIC_POLICIES_DISABLED_STATUS) throw error;
+      return { status: 'skipped', detail: 'topic policies are off; set a compaction threshold on the namespace' };
+    }
   }
 
   /** A policy that the topic already has is the operator's decision, and stays. */

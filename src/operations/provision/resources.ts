@@ -1,5 +1,6 @@
 // Lists the topics, subscriptions and permissions that an application needs on a cluster.
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
+import { COMPACTION_SUBSCRIPTION } from '../../core/message/subscription-spec.js';
 import { isNonPersistentTopic, partitionOf, withoutPartition } from '../../core/message/topic-name.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
@@ -9,6 +10,7 @@ import {
   patternNamespace,
   sourceTopics,
   listStatusTopicUses,
+  listTableUses,
   listTopicUses,
   listWorkflowOutputUses,
   type TopicAction,
@@ -54,8 +56,8 @@ export async function neededResources(
   transport: WireTransport | undefined,
 ): Promise<NeededResources> {
   assertValidOptions('provision', PROVISION_OPTIONS, options);
-  const { plans } = planApplication(config);
-  const uses = [...listWorkflowOutputUses(config), ...listStatusTopicUses(config)];
+  const { plans, tables } = planApplication(config);
+  const uses = [...listWorkflowOutputUses(config), ...listStatusTopicUses(config), ...listTableUses(tables)];
   for (const plan of plans) uses.push(...listTopicUses(plan, await sourceTopics(plan, transport)));
 
   const topics = new Map<string, NeededTopic>();
@@ -90,13 +92,17 @@ export async function neededResources(
   };
 }
 
+export function needsCompaction({ subscriptions }: NeededTopic): boolean {
+  return subscriptions.has(COMPACTION_SUBSCRIPTION);
+}
+
 /** A new topic gets at least the partitions that the application names, because it cannot be partitioned later. */
 function partitionCountFor(
   { topic, role }: TopicUse,
   plannedCount: number | undefined,
   options: ProvisionOptions,
 ): number | undefined {
-  const requested = role === 'source' || role === 'output' ? options.partitions : undefined;
+  const requested = role === 'source' || role === 'table' || role === 'output' ? options.partitions : undefined;
   return Math.max(plannedCount ?? 0, requested ?? 0, partitionOf(topic) + 1) || undefined;
 }
 

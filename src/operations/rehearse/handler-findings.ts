@@ -7,7 +7,13 @@ import { CONTROL_SUBSCRIPTION } from '../../runtime/status/status-messages.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import type { Inspection } from '../messages/inspection.js';
 import { acceptNameOf } from './acceptance.js';
-import { readsSource, retryTopicsOf, type LiveSubscription, type LiveSubscriptions } from './live-subscriptions.js';
+import {
+  BROADCASTS,
+  readsSource,
+  retryTopicsOf,
+  type LiveSubscription,
+  type LiveSubscriptions,
+} from './live-subscriptions.js';
 import { counted } from './tally.js';
 import type { RehearsalFinding } from './types.js';
 import type { TypeOwner } from './workflow-findings.js';
@@ -27,7 +33,7 @@ export async function handlerFindings(
   if (!live.hasStatistics && live.ownWorkers.size === 0) return findings;
   const abandoned = live.all.filter((each) => isAbandoned(each, live, inspection));
   for (const [plan, topics] of live.sourcesByPlan)
-    for (const topic of topics) {
+    for (const topic of plan.isBroadcast ? [] : topics) {
       const own = findSubscription(live, plan, topic);
       const ofTopic =
         own === undefined ? [await newSubscriptionFinding(plan, topic, live, countRetained)] : scopeFindings(plan, own);
@@ -43,9 +49,10 @@ export async function handlerFindings(
 
 export function findSubscription(
   { all }: LiveSubscriptions,
-  { spec }: HandlerPlan,
+  { spec, isBroadcast }: HandlerPlan,
   topic: string,
 ): LiveSubscription | undefined {
+  if (isBroadcast) return undefined;
   const named = all.filter(({ subscription }) => subscription === spec.subscription);
   return named.find((each) => each.topic === topic) ?? named.find((each) => each.topic === classicName(topic));
 }
@@ -112,6 +119,7 @@ export function isAbandoned(
   inspection: Inspection,
 ): boolean {
   const { consumers } = subscription;
+  if (subscription.subscription === BROADCASTS) return false;
   if (consumers.length === 0 || !consumers.every(({ worker }) => ownWorkers.has(worker))) return false;
   return !isConsumedByRelease(subscription, inspection);
 }
@@ -119,6 +127,7 @@ export function isAbandoned(
 function isConsumedByRelease({ topic, subscription }: LiveSubscription, inspection: Inspection): boolean {
   return inspection.start.plans.some(
     (plan) =>
+      !plan.isBroadcast &&
       plan.spec.subscription === subscription &&
       (readsSource(plan, topic) || retryTopicsOf(plan, inspection).includes(topic)),
   );
@@ -159,7 +168,8 @@ function abandonedFinding(
   const handler = consumers[0]?.handler ?? consumers[0]?.worker;
   const acceptName = acceptNameOf(subscription, topic);
   const successor = start.plans.find(
-    (plan) => readsSource(plan, topic) && findSubscription(live, plan, topic)?.consumers[0] === undefined,
+    (plan) =>
+      !plan.isBroadcast && readsSource(plan, topic) && findSubscription(live, plan, topic)?.consumers[0] === undefined,
   );
   if (successor !== undefined) {
     const message = `${subject} would keep a backlog with no consumer, and "${successor.spec.subscription}" would handle the same messages during the rollout`;

@@ -1,4 +1,5 @@
 // Finds out which subscriptions exist and which workers consume them, from the broker's statistics and the workers' status.
+import { COMPACTION_SUBSCRIPTION, READER_SUBSCRIPTION_PREFIX } from '../../core/message/subscription-spec.js';
 import { isNonPersistentTopic, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
@@ -17,6 +18,9 @@ import { WorkerStatusWatcher, type KnownWorker } from '../workers/worker-status-
 const MAX_OTHER_TOPICS = 2_000;
 /** The handler and the worker, as `planStart` names a consumer. */
 const CONSUMER_NAME_PATTERN = /^(.+)@([^@]*:\d+-\w+)/;
+
+/** Stands for the temporary subscriptions of all broadcasts on a topic. */
+export const BROADCASTS: string = READER_SUBSCRIPTION_PREFIX;
 
 export interface LiveConsumer {
   /** Undefined if only the broker names the consumer, and the name is not a default one. */
@@ -71,7 +75,7 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
       const consumer = { handler, worker, idempotencyScope, signals };
       reportedNames.set(consumer, consumerName);
       for (const topic of await reportedTopics(reported, inspection))
-        entryOf(topic, subscription).consumers.push(consumer);
+        entryOf(topic, reported.isBroadcast === true ? BROADCASTS : subscription).consumers.push(consumer);
     }
   }
 
@@ -85,13 +89,18 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
     const read = async (topic: string): Promise<void> => {
       for (const { subscriptions } of await readStats(topic))
         for (const [name, { msgBacklog, consumers }] of Object.entries(subscriptions)) {
-          const entry = entryOf(topic, name);
+          const isReader = name.startsWith(READER_SUBSCRIPTION_PREFIX);
+          const isBroadcast =
+            isReader && consumers.some(({ consumerName }) => CONSUMER_NAME_PATTERN.test(consumerName));
+          if (name === COMPACTION_SUBSCRIPTION || (isReader && !isBroadcast)) continue;
+          const entry = entryOf(topic, isBroadcast ? BROADCASTS : name);
           entry.backlog = (entry.backlog ?? 0) + msgBacklog;
           for (const { consumerName } of consumers) {
             const [, handler, worker = consumerName] = CONSUMER_NAME_PATTERN.exec(consumerName) ?? [];
             if (handler === undefined && entry.consumers.some((each) => reportedNames.get(each) === consumerName))
               continue;
-            if (!entry.consumers.some((each) => each.worker === worker)) entry.consumers.push({ handler, worker });
+            if (!entry.consumers.some((each) => each.worker === worker && (!isBroadcast || each.handler === handler)))
+              entry.consumers.push({ handler, worker });
           }
         }
     };

@@ -54,7 +54,7 @@ export async function checkMessages(
 function planSample(plan: HandlerPlan, topic: string, isRetryTopic: boolean, deps: MessageCheck): SampleRequest {
   const { subscription, initialPosition } = plan.spec;
   const own = findSubscription(deps.live, plan, topic);
-  const isNew = own === undefined && deps.live.hasStatistics;
+  const isNew = plan.isBroadcast || (own === undefined && deps.live.hasStatistics);
   const ofNew = isRetryTopic || initialPosition !== 'latest' ? 'all' : 'none';
   // A retry is a copy of a source message. An old event may rightly address a version that is gone.
   const hasRecent = subscription !== EVENT_SUBSCRIPTION && (!isRetryTopic || !deps.live.hasStatistics);

@@ -5,7 +5,7 @@ import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import type { PulseworkConfig } from '../config.js';
 import { schemaFinding } from '../doctor/schema-findings.js';
 import { PolicyReader, type TopicPolicies } from '../doctor/topic-policies.js';
-import { listTopicUses, listWorkflowOutputUses, type TopicUse } from '../doctor/topic-uses.js';
+import { listTableUses, listTopicUses, listWorkflowOutputUses, type TopicUse } from '../doctor/topic-uses.js';
 import type { Inspection } from '../messages/inspection.js';
 import { existingTopics, type LiveSubscriptions } from './live-subscriptions.js';
 import { failedCheck } from './tally.js';
@@ -23,6 +23,7 @@ export async function checkSchemas(
   const policies = inspector?.adminUrl === undefined ? undefined : new PolicyReader(inspector);
   const uses = [
     ...[...sourcesByPlan].flatMap(([plan, sources]) => listTopicUses(plan, sources)),
+    ...listTableUses(inspection.start.tables),
     ...listWorkflowOutputUses(config),
   ];
   const findings = new Map<string, RehearsalFinding>();

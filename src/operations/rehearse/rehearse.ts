@@ -17,6 +17,7 @@ import { createIntakeChecks } from './message-judge.js';
 import { countRetained } from './message-sample.js';
 import { checkSchemas } from './registry-findings.js';
 import { rehearseWorkflows } from './rehearse-workflows.js';
+import { checkTableValues } from './table-findings.js';
 import { failedCheck } from './tally.js';
 import { triggerFindings } from './trigger-findings.js';
 import type { Rehearsal, RehearsalFinding, RehearseOptions } from './types.js';
@@ -121,7 +122,7 @@ async function checkBroker(
     const schemas = await checkSchemas(config, live, inspection);
     findings.push(...schemas.findings);
     const messages = await checkMessages(deps);
-    findings.push(...messages.findings);
+    findings.push(...messages.findings, ...(await checkTableValues(inspection)));
     return {
       schemas: schemas.count,
       subscriptions: [...live.sourcesByPlan.values()].flat().length,

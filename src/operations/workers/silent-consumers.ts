@@ -6,7 +6,12 @@ import { isSameHandler } from '../../runtime/status/handler-identity.js';
 import type { HandlerIdentity } from '../../runtime/status/report-types.js';
 import { isAdminAccessDenied } from '../admin-answers.js';
 import { TopicDirectory } from '../dead-letters/queues.js';
-import { listSubscribedTopics, mergeConsumerStats, subscriptionsOf } from '../monitor/broker-stats-poll.js';
+import {
+  broadcastSubscriptionsOf,
+  listSubscribedTopics,
+  mergeConsumerStats,
+  subscriptionsOf,
+} from '../monitor/broker-stats-poll.js';
 import { createStatsReader } from '../monitor/topic-stats.js';
 import type { KnownWorker, WorkerStatusWatcher } from './worker-status-watcher.js';
 
@@ -34,7 +39,10 @@ export async function checkConsumers(
     const topics = spec ? await listSubscribedTopics(spec, new TopicDirectory(transport as BrowsingTransport)) : named;
     if (topics === undefined) return { state: 'skipped', reason: "that needs the application's config" };
     const partitions = (await Promise.all(topics.map(read))).flat();
-    const consumers = mergeConsumerStats(subscriptionsOf(partitions, handler.subscription)).map(({ name }) => name);
+    const consumers = mergeConsumerStats([
+      ...subscriptionsOf(partitions, handler.subscription),
+      ...broadcastSubscriptionsOf(partitions, handler.handler, spec?.consumerName),
+    ]).map(({ name }) => name);
     return { state: 'checked', silentConsumers: withoutConsumersOf(watch.workers(), handler, consumers) };
   } catch (thrown) {
     const { message, cause } = toError(thrown);
