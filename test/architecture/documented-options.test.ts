@@ -23,6 +23,7 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     explain: ['ExplainOptions'],
     healthEndpoint: ['HealthEndpointOptions'],
   },
+  'tables-and-broadcasts': { table: ['TableOptions'], 'Table health': ['TableHealth'] },
   transports: {
     wire: ['WireOptions'],
     TLS: ['TlsOptions'],
