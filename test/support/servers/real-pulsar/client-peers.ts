@@ -16,12 +16,16 @@ const LOG_SETTINGS = fileURLToPath(new URL('log4j2-peer.xml', import.meta.url));
 const INSTALL_LIMIT_MS = 300_000;
 
 export async function startJavaPeer(): Promise<PulsarPeer> {
+  return answering(await startJavaProgram('PulsarPeer'));
+}
+
+export async function startJavaProgram(mainClass: string): Promise<Peer> {
   const classPath = await brokerClassPath();
   const programs = await javaPrograms(classPath);
   const memory = ['-Xmx128m', '-XX:MaxDirectMemorySize=128m'];
   const quickStart = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', `-Dlog4j.configurationFile=${LOG_SETTINGS}`];
-  const program = ['-cp', [programs, classPath].join(delimiter), 'PulsarPeer'];
-  return answering(new Peer('the Java peer', 'java', [...memory, ...quickStart, ...program]));
+  const program = ['-cp', [programs, classPath].join(delimiter), mainClass];
+  return new Peer('the Java peer', 'java', [...memory, ...quickStart, ...program]);
 }
 
 export async function startPythonPeer(): Promise<PulsarPeer> {
