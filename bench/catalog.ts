@@ -9,6 +9,7 @@ import { recoveryBenchmark } from './broker/recovery-benchmark.js';
 import { relayBenchmarks } from './outbox/relay-benchmark.js';
 import { runtimeBenchmark } from './runtime/runtime-benchmark.js';
 import { startupBenchmark } from './package/startup-benchmark.js';
+import { tableBenchmark } from './wire/table-benchmark.js';
 import { telemetryBenchmark } from './telemetry/telemetry-benchmark.js';
 import { trackerBenchmark } from './runtime/tracker-benchmark.js';
 import { transactionalBenchmark } from './runtime/transactional-benchmark.js';
@@ -45,6 +46,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   brokerBenchmark,
   wireProduceBenchmark,
   wireConsumeBenchmark,
+  tableBenchmark,
   orderingWireBenchmark,
   transactionalBenchmark,
   attemptStoreBenchmark,
