@@ -1,15 +1,15 @@
 // Limits the rate of handler runs with a token bucket on the runtime's clock. Runs wait in arrival order.
-import { PulseworkError, toError } from '../core/base/errors.js';
+import { PulseworkError } from '../core/base/errors.js';
 import { assertValidOptions, numberRangePredicate, option, type OptionTable } from '../core/base/option-table.js';
 import { OptionChecker } from '../core/base/options.js';
-import { TokenBucket, type TokenRate } from '../core/base/token-bucket.js';
-import { Alarm } from '../core/base/timers.js';
+import type { TokenRate } from '../core/base/token-bucket.js';
 import type { Delivery } from '../core/handler/delivery.js';
 import { waitUntimed } from '../core/handler/untimed-wait.js';
 import type { Outcome } from '../core/outcome/outcome.js';
 import type { Clock } from '../ports/clock.js';
 import type { Plugin } from '../ports/plugin.js';
 import type { RuntimeControl } from '../ports/runtime-view.js';
+import { TokenQueue } from './token-queue.js';
 
 export interface RateLimitOptions {
   /** Runs that may start per second, above 0; 0.5 is one every two seconds. */
@@ -83,7 +83,19 @@ class RateLimit implements Plugin {
   aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome> {
     if (this.#limitedHandlerNames?.has(delivery.handler) === false) return next();
     const queue = this.#queueFor(delivery.handler);
-    return queue.tryTake() ? next() : waitUntimed(delivery, queue.take(delivery.signal)).then(next);
+    return queue.tryTake(delivery) ? next() : waitUntimed(delivery, queue.take(delivery)).then(next);
+  }
+
+  /** The token is only reserved, because a duplicate does not use it, and the limit applies to the handler's start. */
+  async aroundEffects(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> {
+    if (this.#limitedHandlerNames?.has(delivery.handler) === false) return next();
+    const queue = this.#queueFor(delivery.handler);
+    if (!queue.tryReserve(delivery)) await waitUntimed(delivery, queue.reserve(delivery));
+    try {
+      return await next();
+    } finally {
+      queue.cancelReservation(delivery);
+    }
   }
 
   onClose(): void {
@@ -100,83 +112,6 @@ class RateLimit implements Plugin {
     const made = new TokenQueue(this.#rate, this.#clock);
     this.#queues.set(key, made);
     return made;
-  }
-}
-
-interface Waiter {
-  readonly resolve: () => void;
-  readonly reject: (reason: unknown) => void;
-}
-
-/** Queues runs until a token is available. */
-class TokenQueue {
-  readonly #bucket: TokenBucket;
-  readonly #clock: Clock;
-  /** A Set preserves arrival order and allows removal from the middle. */
-  readonly #waiters = new Set<Waiter>();
-  readonly #nextTokenAlarm: Alarm;
-
-  constructor(rate: TokenRate, clock: Clock) {
-    this.#bucket = new TokenBucket(rate, clock.now());
-    this.#clock = clock;
-    this.#nextTokenAlarm = new Alarm(clock, () => this.#releaseWaiting());
-  }
-
-  /** Takes a token if one is available and no earlier run is waiting. */
-  tryTake(): boolean {
-    return this.#waiters.size === 0 && this.#tryTakeFromBucket();
-  }
-
-  /** Waits for a token. If `signal` aborts, rejects with its reason. */
-  take(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const abort = (): void => waiting.reject(signal.reason);
-      const leave = (): void => {
-        this.#waiters.delete(waiting);
-        signal.removeEventListener('abort', abort);
-      };
-      const waiting: Waiter = {
-        resolve: () => {
-          leave();
-          resolve();
-        },
-        reject: (reason) => {
-          leave();
-          reject(toError(reason));
-        },
-      };
-      if (signal.aborted) return abort();
-      signal.addEventListener('abort', abort);
-      this.#waiters.add(waiting);
-      this.#scheduleNextTokenTimer();
-    });
-  }
-
-  close(): void {
-    this.#nextTokenAlarm.cancel();
-    const reason = new PulseworkError('ALREADY_CLOSED', 'the rateLimit plugin shut down while delaying a message');
-    for (const { reject } of this.#waiters) reject(reason);
-  }
-
-  #releaseWaiting(): void {
-    for (const { resolve } of this.#waiters) {
-      if (!this.#tryTakeFromBucket()) break;
-      resolve();
-    }
-    this.#scheduleNextTokenTimer();
-  }
-
-  #tryTakeFromBucket(): boolean {
-    const nowMs = this.#clock.now();
-    if (this.#bucket.availableTokens(nowMs) === 0) return false;
-    this.#bucket.take(nowMs);
-    return true;
-  }
-
-  /** Schedules one timer for the next token while runs are waiting. */
-  #scheduleNextTokenTimer(): void {
-    if (this.#waiters.size === 0 || this.#nextTokenAlarm.isSet) return;
-    this.#nextTokenAlarm.set(this.#bucket.msUntilNextToken(this.#clock.now()));
   }
 }
 

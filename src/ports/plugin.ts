@@ -22,6 +22,11 @@ export interface Plugin {
   /** Wraps each run of a handler. Call `next` at most once; not calling it replaces the handler. */
   aroundHandler?(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome>;
   /**
+   * Wraps the transaction of a handler with `effects`, so that a plugin can wait without holding a connection.
+   * @internal
+   */
+  aroundEffects?(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome>;
+  /**
    * Wraps each attempt of a workflow's local step or compensation. Call `next` at most once and return its result; not
    * calling it replaces the step. An error fails the attempt.
    */

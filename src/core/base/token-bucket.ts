@@ -38,10 +38,11 @@ export class TokenBucket {
     this.#tokens = Math.max(0, this.#tokens - 1);
   }
 
-  /** Milliseconds until the next token, at least 1. */
-  msUntilNextToken(nowMs: number): number {
+  /** Milliseconds until the next token beyond the `reserved` ones, at least 1. Infinity if the bucket cannot hold it. */
+  msUntilNextToken(nowMs: number, reserved = 0): number {
+    if (reserved + 1 > this.#rate.burst) return Infinity;
     this.#refill(nowMs);
-    return Math.max(1, Math.ceil(((1 - this.#tokens) / this.#rate.perSecond) * 1_000 - TOKEN_EPSILON));
+    return Math.max(1, Math.ceil(((reserved + 1 - this.#tokens) / this.#rate.perSecond) * 1_000 - TOKEN_EPSILON));
   }
 
   #refill(nowMs: number): void {

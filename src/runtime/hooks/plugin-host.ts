@@ -96,13 +96,17 @@ export class PluginHost {
     };
   }
 
-  /** `run` inside every `aroundHandler`, the first plugin outermost. Without such plugins it is `run` itself. */
-  wrapHandler(run: RunHandler, attached: readonly Plugin[] = []): RunHandler {
+  /** `run` inside every `hook`, the first plugin outermost. Without such plugins it is `run` itself. */
+  wrapHandler(
+    run: RunHandler,
+    attached: readonly Plugin[] = [],
+    hook: 'aroundHandler' | 'aroundEffects' = 'aroundHandler',
+  ): RunHandler {
     return [...this.#plugins, ...attached].reduceRight<RunHandler>((inner, plugin) => {
-      const around = plugin.aroundHandler?.bind(plugin);
+      const around = plugin[hook]?.bind(plugin);
       if (around === undefined) return inner;
       return async (delivery) => {
-        const next = new SingleUseNextCallback(plugin, 'aroundHandler', () => inner(delivery));
+        const next = new SingleUseNextCallback(plugin, hook, () => inner(delivery));
         try {
           return await around(delivery, () => next.run());
         } finally {

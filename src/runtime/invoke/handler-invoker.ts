@@ -82,6 +82,8 @@ export class HandlerInvoker {
     let handle: HandleDelivery = plugins.wrapHandler(innermost, plan.plugins);
     if (options.isCurrentDeliveryEnabled) handle = withDeliveryContext(handle);
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
+    if (plan.effects !== undefined)
+      handle = plugins.wrapHandler(handle as HandlerFunction<unknown>, plan.plugins, 'aroundEffects');
     handle = withStepRequestChecks(handle, plan, options.clock, options.logger);
     let call: HandlerCall = withDecoding(handle, decoder, undecodableFallbacks.get(plan.handle));
     if (telemetry.observesRuns && plan.batch === undefined) call = withTracing(call, options);
