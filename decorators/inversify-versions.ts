@@ -10,6 +10,8 @@ export interface PlannedBinding {
   readonly injectedAs?: Injection | undefined;
   /** Set if the binding constructs a class and has no activation handler of its own. */
   readonly constructs: (new () => object) | undefined;
+  /** Lets a later resolution create the singleton again if it has failed or will fail. Version 6 does so itself. */
+  readonly forgetFailure?: () => void;
 }
 
 interface Injection {
@@ -29,6 +31,8 @@ interface Binding {
   readonly implementationType?: new () => object;
   readonly onActivation?: unknown;
   readonly metadata?: { readonly arguments: readonly Injection[] };
+  /** The instance of a singleton in versions 7 and 8, or its promise. */
+  cache?: { readonly isRight: boolean; readonly value: unknown };
 }
 
 interface InversifyV6Request {
@@ -138,7 +142,19 @@ function plannedBindingsOfService(service: ServiceNode | undefined, injectedAs?:
       ...params.map((each, at) => plannedBindingsOfService(each, binding.metadata?.arguments[at])),
       ...[redirection, { bindings: redirections }].map((each) => plannedBindingsOfService(each, injectedAs)),
     ];
-    return { ...toPlannedBinding(binding, dependencies.flat()), injectedAs };
+    return {
+      ...toPlannedBinding(binding, dependencies.flat()),
+      injectedAs,
+      forgetFailure: () => forgetFailure(binding),
+    };
+  });
+}
+
+function forgetFailure(binding: Binding): void {
+  const { cache } = binding;
+  if (!isThenable(cache?.value)) return;
+  cache.value.then(undefined, () => {
+    if (binding.cache === cache) binding.cache = { isRight: false, value: undefined };
   });
 }
 

@@ -38,7 +38,7 @@ const INVERSIFY_ERROR_SYMBOL = Symbol.for('@inversifyjs/core/InversifyCoreError'
  * `container` has default ones, so the classes that you resolve yourself can inject them too.
  *
  * Missing bindings or decorators cause a ConfigurationError. A failing constructor or asynchronous dependency of a
- * singleton causes a PulseworkError START_FAILED.
+ * handler class that is resolved once causes a PulseworkError START_FAILED.
  *
  * @example
  * const runtime = await Runtime.start({ transport, handlers: [Billing], resolve: inversifyResolver(container) });
@@ -114,10 +114,7 @@ function constraintsOf({ name, tags = new Map() }: PlannedBinding['injectedAs'] 
   return { ...(name !== undefined && { name }), ...(tag && { tag: { key: tag[0], value: tag[1] } }) };
 }
 
-/**
- * Creates the singletons of a message-scoped class at startup. If the first message created them, Inversify would cache
- * a failure for all later messages, and a factory would keep that message's container.
- */
+/** Creates the singletons of a message-scoped class outside any message, whose container a factory would keep. */
 async function createSingletons(bindings: readonly PlannedBinding[], parent: Container): Promise<void> {
   await Promise.all(
     bindings.map((binding) =>
@@ -134,7 +131,9 @@ async function createSingleton({ token, injectedAs }: PlannedBinding, parent: Co
     );
   });
   const plan = { isAccepted: false };
+  const planned: PlannedBinding[] = [];
   observeResolutions(container, (roots) => {
+    planned.push(...roots);
     plan.isAccepted ||= roots.every(({ scope }) => scope === 'Singleton');
     if (!plan.isAccepted) throw new Error('the token has other bindings, which may need a message');
     return new Set();
@@ -142,8 +141,14 @@ async function createSingleton({ token, injectedAs }: PlannedBinding, parent: Co
   try {
     await container.getAllAsync(token as ServiceIdentifier, constraintsOf(injectedAs));
   } catch (error) {
+    forgetFailures(planned);
     if (plan.isAccepted) throw error;
   }
+}
+
+/** Inversify would answer every later resolution of a failed singleton with the same error. */
+function forgetFailures(roots: readonly PlannedBinding[]): void {
+  for (const binding of splitOwnAndSharedBindings(roots).shared) binding.forgetFailure?.();
 }
 
 async function resolveInstance(handlerClass: ResolvableClass, child: Container): Promise<object> {
@@ -238,14 +243,21 @@ async function resolveMessageScopedInstance(
   const isUnbound = !container.isBound(handlerClass);
   // A singleton of this container lasts for one message, and supports `@preDestroy`.
   if (isUnbound) container.bind(handlerClass).toSelf().inSingletonScope();
+  const planned: PlannedBinding[] = [];
   observeResolutions(
     container,
-    (roots) =>
-      disposableTokens(roots.flatMap((root) => (isUnbound && root.token === handlerClass ? root.dependencies : root))),
+    (roots) => {
+      const bindings = roots.flatMap((root) => (isUnbound && root.token === handlerClass ? root.dependencies : root));
+      planned.push(...bindings);
+      return disposableTokens(bindings);
+    },
     (instance) => scope.use(instance),
   );
   try {
     return await container.getAsync(handlerClass);
+  } catch (error) {
+    forgetFailures(planned);
+    throw error;
   } finally {
     scope.use({ [Symbol.asyncDispose]: () => unbindAll(container) });
   }

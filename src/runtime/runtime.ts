@@ -16,7 +16,6 @@ import type {
 } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
-import { systemClock } from '../system/system-clock.js';
 import { StallRegistry } from '../reporting/stall-registry.js';
 import {
   RefCountedResolvers,
@@ -64,8 +63,6 @@ import { createEncodingContext } from './plan/encoding-context.js';
 const ABORT_GRACE_MS = 1_000;
 /** How long the publishers stay open after `drainHandlers`, in case the host never finishes its shutdown. */
 const MAX_PUBLISH_ONLY_MS = 30_000;
-/** A singleton may await a reference that the program sets only after the start has returned. */
-const MAX_SINGLETON_WAIT_MS = 3_000;
 const START_EXTENSION_OPERATION_NAME = 'starting an extension such as workflows';
 
 export interface DrainReport {
@@ -368,7 +365,6 @@ export class Runtime {
       this.#telemetry.start(control);
       await this.#plugins.start(control);
       await this.#tables.loadIfDue('after-plugins');
-      if (this.#lifecycleHooks.beforeHandlersStart === undefined) await this.#createSingletons();
     } catch (error) {
       const { clock, logger, drainDeadlineMs } = this.#startPlan.options;
       await this.#closeAll(new Shutdown(clock, logger, drainDeadlineMs));
@@ -388,7 +384,6 @@ export class Runtime {
     if (beforeHandlersStart === undefined) return;
     try {
       await beforeHandlersStart(this);
-      if (this.state === 'running') await this.#createSingletons();
     } catch (error) {
       await this.drain();
       throw error;
@@ -490,26 +485,6 @@ export class Runtime {
       }
     }
     if (problems.length > 0) throw new ConfigurationError(problems);
-  }
-
-  /** A container caches a singleton's failure, so one that comes after the start stops the runtime. */
-  async #createSingletons(): Promise<void> {
-    const pending = this.#startPlan.classes.flatMap((each) => each.createSingletons() ?? []);
-    if (pending.length === 0) return;
-    const created = Promise.all(pending);
-    // Virtual time does not pass while a test awaits the start.
-    if (await endsWithin(systemClock, Promise.allSettled([created]), MAX_SINGLETON_WAIT_MS)) {
-      await created;
-      return;
-    }
-    const { logger } = this.#startPlan.options;
-    logger.warn('a singleton of a request-scoped handler is still being created; its messages wait for it');
-    created.catch((error: unknown) => {
-      if (this.state !== 'running') return;
-      this.#fatalError ??= toError(error);
-      logger.error('runtime stopping because a singleton could not be created', { error: toError(error) });
-      void this.drain();
-    });
   }
 
   /** Classic and scalable topics have separate transaction coordinators. */

@@ -22,6 +22,7 @@ import type { Plugin } from '../../ports/plugin.js';
 import { startFailedError } from '../base/lifecycle.js';
 import { RunScope, type MessageScope } from './message-scope.js';
 import { looksMinified, withStableIdempotencyScope } from './minified-classes.js';
+import { singletonGate } from './singleton-gate.js';
 
 /** The class passed to a resolver, typed so that `new handlerClass(bank)` compiles. It may be abstract. @advanced */
 // oxlint-disable-next-line typescript/no-explicit-any -- only the resolver knows the constructor parameters
@@ -44,7 +45,7 @@ export type HandlerResolver =
        * @param declared whether the class declares `scope: 'message'`, which applies regardless of the result.
        */
       isScoped?(handlerClass: ResolvableClass, declared: boolean): boolean | Promise<boolean>;
-      /** Creates the shared services of a message-scoped class. They may await the references. @internal */
+      /** Creates the shared services of a message-scoped class. Called again after a failure. @internal */
       createSingletons?(handlerClass: ResolvableClass): Promise<void>;
       /** Returns the `RuntimeRef` or `WorkflowsRef` that it injects, so that an application started from a config sets it. */
       reference?(referenceClass: new () => object): object | undefined | Promise<object | undefined>;
@@ -61,7 +62,7 @@ export interface ClassHandlers {
   /** Binds the handlers to a single instance, or to an instance per run if the class is message-scoped. */
   resolve(resolver: Resolver, logger: Logger): Promise<void>;
   /**
-   * Call after `resolve`, once the references are set. Returns undefined if there is nothing to create.
+   * For a command that must fail instead of waiting for a singleton. Call after `resolve`, once the references are set.
    * @throws PulseworkError START_FAILED
    */
   createSingletons(): Promise<void> | undefined;
@@ -200,8 +201,15 @@ function createClassHandlers(
       return;
     }
     scopedResolver = resolver;
+    const awaitSingletons = singletonGate(
+      name ?? handlerClass.name,
+      () => resolver.createSingletons(handlerClass),
+      logger,
+    );
     callScoped = async (method, input) => {
       const run = new RunScope(input);
+      const outage = await awaitSingletons(run);
+      if (outage !== undefined) return outage;
       try {
         const resolved = run.use(await resolver.resolveScoped(handlerClass, run));
         return await validateInstance(handlerClass, resolved, methods)[method]?.(input);

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Handler, Subscribe } from '../../../decorators/index.js';
 import { DELIVERY, inversifyResolver } from '../../../decorators/inversify.js';
 import { embedded } from '../../../src/embedded.js';
-import { Runtime, RuntimeRef, success, topic, type Delivery, type HandlerClass } from '../../../src/index.js';
+import { minutes, Runtime, RuntimeRef, success, topic, type Delivery, type HandlerClass } from '../../../src/index.js';
 import { testRuntime } from '../../../src/testing.js';
 
 const orders = topic<string>('orders');
@@ -68,31 +68,65 @@ it.each([undefined, 'Request'] as const)(
   },
 );
 
-it.each(['plain', 'named', 'tagged', 'multiple'] as const)(
-  'a failing singleton of a request-scoped handler fails the start: %s',
+it.each(['plain', 'named', 'tagged', 'multiple', 'nested', 'fetched'] as const)(
+  'messages wait for a failing singleton of a request-scoped handler, and use no attempt: %s',
   async (kind) => {
     const injections = {
       plain: [inject('db')],
       named: [inject('db'), named('main')],
       tagged: [inject('db'), tagged('role', 'main')],
       multiple: [multiInject('db')],
+      nested: [inject('nested')],
+      fetched: [inject('fetched')],
     };
-    const { Billing } = billing(...injections[kind]);
+    const { Billing, calls } = billing(...injections[kind]);
     injectable('Request')(Billing);
     const container = new Container();
+    const database = { isDown: true, connections: 0 };
     const binding = container
       .bind('db')
-      .toDynamicValue(() => Promise.reject(new Error('connection refused')))
+      .toDynamicValue(async () => {
+        if (database.isDown) throw new Error('connection refused');
+        return ++database.connections;
+      })
       .inSingletonScope();
     if (kind === 'named') binding.whenNamed('main');
     if (kind === 'tagged') binding.whenTagged('role', 'main');
+    container
+      .bind('nested')
+      .toResolvedValue((db: unknown) => ({ db }), ['db'])
+      .inSingletonScope();
+    container
+      .bind('fetched')
+      .toDynamicValue((context) => context.getAsync('db'))
+      .inSingletonScope();
+    const kit = await testRuntime({ handlers: [Billing], resolve: inversifyResolver(container) });
+    onTestFinished(() => kit.close());
+    for (const id of ['A', 'B']) await kit.publish(orders, id);
+    await kit.advanceBy(minutes(20));
+    expect(kit.runtime.health()).toMatchObject([{ state: 'degraded', dependenciesDown: ['a singleton of Billing'] }]);
+    database.isDown = false;
+    await kit.advanceBy(minutes(5));
 
-    await expect(handleTwoOrders(Billing, container)).rejects.toMatchObject({
-      code: 'START_FAILED',
-      message: expect.stringContaining('connection refused'),
-    });
+    expect(calls).toHaveLength(2);
+    expect(database.connections).toBe(1);
+    expect(kit.deadLetters(orders)).toEqual([]);
   },
 );
+
+it('a retry creates a failed singleton again if a request-scoped binding fetches it', async () => {
+  const { Billing, calls } = billing(inject('session'));
+  const container = new Container();
+  const connect = vi.fn().mockRejectedValueOnce(new Error('connection refused')).mockResolvedValue('db');
+  container.bind('db').toDynamicValue(connect).inSingletonScope();
+  container
+    .bind('session')
+    .toDynamicValue((context) => context.getAsync('db'))
+    .inRequestScope();
+  await (await handleTwoOrders(Billing, container)).advanceBy(minutes(5));
+
+  expect(calls).toHaveLength(2);
+});
 
 /** A request-scoped handler whose singleton runs `connect` in `@postConstruct`. */
 function billingWithBank(connect: (runtime: RuntimeRef) => Promise<unknown>) {
@@ -139,17 +173,28 @@ it('a singleton can await a reference that the program sets after the start', as
   await expect.poll(() => application.calls).toHaveLength(1);
 });
 
-it('a singleton that fails after the start stops the runtime', async () => {
-  const runtime = await startAndSetReference(
-    billingWithBank((reference) => reference.get().then(() => Promise.reject(new Error('connection refused')))),
-  );
+it('a singleton can read a variable that the program assigns after the start', async () => {
+  const application = billingWithBank(() => runtime.publisher(topic('audit')).publish('open'));
+  const runtime = await startAndSetReference(application);
+  await runtime.publisher(orders).publish('A');
 
-  await expect(runtime.closed).rejects.toMatchObject({
-    code: 'START_FAILED',
-    // Inversify wraps an error from `@postConstruct`.
-    cause: { cause: { message: 'connection refused' } },
-  });
+  await expect.poll(() => application.calls).toHaveLength(1);
 });
+
+it('health reports a slow singleton, and its messages run once it exists', async () => {
+  let finishConnecting = () => {};
+  const connect = vi.fn(() => new Promise<void>((resolve) => (finishConnecting = resolve)));
+  const application = billingWithBank(connect);
+  const runtime = await startAndSetReference(application);
+  await runtime.publisher(orders).publish('A');
+  await expect
+    .poll(() => runtime.health()[0]?.dependenciesDown, { timeout: 10_000 })
+    .toEqual(['a singleton of Billing']);
+  finishConnecting();
+
+  await expect.poll(() => application.calls, { timeout: 10_000 }).toHaveLength(1);
+  expect(connect).toHaveBeenCalledOnce();
+}, 20_000);
 
 it('a toFactory binding cannot read the delivery, and the binding that its error suggests can', async () => {
   const seen: string[] = [];
