@@ -265,7 +265,6 @@ describe('a handler', () => {
   test.each<[string, Settings, Settings | undefined]>([
     ['a new subscription from the latest message', {}, { subscription: 'billing-v2', initialPosition: 'latest' }],
     ['its removal', {}, undefined],
-    ['the removal of a custom retry topic', { retryTopic: 'later' }, {}],
   ])('loses its backlog through %s, as predicted', async (_, old, changed) => {
     const { handler, handled } = shop();
     const audit = handler({ name: 'audit', source: topic('audits') });
@@ -279,6 +278,30 @@ describe('a handler', () => {
     await fleet.advanceBy(minutes(6));
     expect(handled).toEqual([]);
   });
+
+  test.each([true, false])(
+    'finishes a removed custom retry topic only if it was recorded (%s), as predicted',
+    async (isRecorded) => {
+      const { release, handled } = shop();
+      const [before, after] = [release({ retryTopic: 'later' }), release()];
+      const fleet = await startFleet(before);
+      await fleet.publish('orders', { id: 'retried' });
+      await fleet.settled();
+      const deleteIndex = () => fleet.broker.deleteTopic('pulsework-index-billing-RETRY', { force: true });
+      if (isRecorded) expect(await fleet.operate(rehearse, after)).toMatchObject({ ok: true });
+      else {
+        deleteIndex();
+        await expectOnlyNewReleaseFails(fleet, before, after, /"billing" on .* would keep a backlog/);
+      }
+      await fleet.scale(0);
+      // The old workers have published their record again.
+      if (!isRecorded) deleteIndex();
+      expect(await fleet.operate(rehearse, after)).toMatchObject({ ok: isRecorded });
+      await fleet.scale(1, after);
+      await fleet.advanceBy(minutes(6));
+      expect(handled).toEqual(isRecorded ? ['retried'] : []);
+    },
+  );
 
   test.each([
     ['name', { name: 'collect' }, undefined, false],

@@ -27,6 +27,8 @@ import { ids, startFleet } from './story.js';
 const orders = topic<string>('orders');
 const receipts = topic<string>('receipts');
 const ORDERED = { type: 'key-shared', ordering: 'key' } as const;
+const CUSTOM = { retryTopic: 'billing-retries' };
+const INDEX = 'persistent://public/default/pulsework-index-billing-RETRY';
 
 type Settings = HandlerOptions & { batch?: { maxMessages: number }; name?: string };
 class BankBusy extends Error {}
@@ -147,30 +149,81 @@ it.each(Object.keys(CHANGES) as (keyof typeof CHANGES)[])(
 );
 
 describe('remove or rename a retry topic', () => {
-  it.each([ORDERED, { retryTopic: 'billing-retries' }])(
-    'a release with %j finishes the old retries',
-    async (settings) => {
-      const { release, place, expectAllCharged } = shop();
-      const fleet = await startFleet(release({ retryTopic: true }));
-      await place(fleet);
-      await fleet.deploy(release(settings));
-      await expectAllCharged(fleet);
-    },
-  );
-
-  it('workers that never restart finish the retries of a canary that was removed', async () => {
+  it.each<[Settings, Settings]>([
+    [{ retryTopic: true }, ORDERED],
+    [{ retryTopic: true }, CUSTOM],
+    [CUSTOM, {}],
+    [CUSTOM, { retryTopic: true }],
+    [CUSTOM, { retryTopic: 'later', name: 'collect' }],
+  ])('after %j, a release with %j finishes the old retries', async (before, settings) => {
     const { release, place, expectAllCharged } = shop();
-    const fleet = await startFleet(release({}));
-    await fleet.scale(4, release({ retryTopic: true }));
+    const fleet = await startFleet(release(before));
     await place(fleet);
-    await fleet.scale(3);
-    expect(fleet.published('orders-billing-RETRY')).not.toEqual([]);
+    await fleet.deploy(release(settings));
     await expectAllCharged(fleet);
   });
 
-  it('a Failover release warns about the old retries', async () => {
+  it.each([
+    [true, 'orders-billing-RETRY'],
+    ['later', 'later'],
+  ])('workers that never restart finish the retries of a canary with retryTopic: %s', async (retryTopic, name) => {
+    const { release, place, expectAllCharged } = shop();
+    const fleet = await startFleet(release({}));
+    await fleet.scale(4, release({ retryTopic }));
+    await place(fleet);
+    await fleet.scale(3);
+    expect(fleet.published(name)).not.toEqual([]);
+    await expectAllCharged(fleet);
+  });
+
+  it('restarts do not add records to the retry index, and a pattern handler does not read it', async () => {
+    const { release } = shop();
+    const seen: string[] = [];
+    const audit = defineHandler({
+      name: 'audit',
+      subscription: 'audit',
+      source: { pattern: /.*/ },
+      handle: (delivery) => (seen.push(delivery.topic), success()),
+    });
+    const fleet = await startFleet((process) => ({ handlers: [...release(CUSTOM)(process).handlers, audit] }));
+    await fleet.restart();
+    await fleet.advanceBy(minutes(2));
+    expect(fleet.broker.stats(INDEX).subscriptions.get('billing')?.backlog).toBe(1);
+    expect(seen).toEqual([]);
+  });
+
+  it('a handler without a retry topic creates no retry index and logs no warning', async () => {
+    const fleet = await startFleet(shop().release({}));
+    await fleet.advanceBy(minutes(2));
+    expect(fleet.broker.topics()).not.toContain(INDEX);
+    expect(fleet.logs.filter(({ level }) => level === 'warn')).toEqual([]);
+  });
+
+  it('the halves of a split handler warn instead of taking the retries of each other', async () => {
+    const refunds = topic<string>('refunds');
+    const handled: string[] = [];
+    const common = { subscription: 'billing', deadLetterTopic: 'failed' };
+    const whole = defineHandler({
+      ...common,
+      ...CUSTOM,
+      name: 'all',
+      source: [orders, refunds],
+      handle: () => retryAfter(minutes(1)),
+    });
+    const halves = [orders, refunds].map((source) =>
+      defineHandler({ ...common, name: source.name, source, handle: () => (handled.push(source.name), success()) }),
+    );
+    const fleet = await startFleet({ handlers: [whole] });
+    await fleet.publish(refunds, 'A');
+    await fleet.deploy({ handlers: halves });
+    await fleet.advanceBy(minutes(2));
+    expect(handled).toEqual([]);
+    expect(fleet.logs.map(({ message }) => message).join()).toContain('add a handler with this topic as its source');
+  });
+
+  it.each([true, 'later'])('a Failover release warns about the retries of retryTopic: %s', async (retryTopic) => {
     const { release, place } = shop();
-    const fleet = await startFleet(release({ retryTopic: true }));
+    const fleet = await startFleet(release({ retryTopic }));
     await place(fleet);
     await fleet.deploy(release({ type: 'failover' }));
     expect(fleet.logs.map(({ message }) => message).join()).toContain('add a handler with this topic as its source');

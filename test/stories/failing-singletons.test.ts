@@ -106,10 +106,10 @@ it('a singleton that never connects shows in the log and in health, and the next
   const fleet = await startFleet(broken.release);
   await placeOrders(fleet);
   await fleet.advanceBy(minutes(5));
-  const loud = fleet.logs.filter(({ level }) => level === 'warn' || level === 'error');
+  const errors = fleet.logs.filter(({ level }) => level === 'error');
   const describeErrors = (_: string, value: unknown) =>
     value instanceof Error ? { message: value.message, cause: value.cause } : value;
-  expect(JSON.stringify(loud, describeErrors)).toContain('wrong password');
+  expect(JSON.stringify(errors, describeErrors)).toContain('wrong password');
   expect(fleet.workers.flatMap(({ runtime }) => runtime.health())).toContainEqual(
     expect.objectContaining({ state: 'degraded', dependenciesDown: ['a singleton of Billing'] }),
   );

@@ -5,6 +5,7 @@ import { COMPACTION_SUBSCRIPTION, type SubscriptionSpec } from '../../core/messa
 import { retryTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import { explainHandler } from '../../runtime/explain/explanation.js';
+import { retryIndexRecordOf, retryIndexTopic } from '../../runtime/plan/former-retry-topics.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { TablePlan } from '../../runtime/plan/table-plans.js';
 import { deadLetterTopics } from '../../runtime/plan/destination-warnings.js';
@@ -91,6 +92,13 @@ export function listTableUses(tables: readonly TablePlan[]): TopicUse[] {
 /** Whether the application only reads the topic in this use. */
 export function isInput({ role }: TopicUse): boolean {
   return role === 'source' || role === 'table';
+}
+
+/** The topic on which a handler records the custom name of its retry topic. */
+export function listRetryIndexUses(plan: HandlerPlan, namespace: string): TopicUse[] {
+  if (retryIndexRecordOf(plan) === undefined) return [];
+  const topic = retryIndexTopic(namespace, plan);
+  return [{ topic, role: 'retry', handler: plan.name, subscription: plan.spec.subscription }];
 }
 
 /** The default retry topics that nothing consumes, where an earlier version of a handler may have left messages. */

@@ -1,7 +1,12 @@
 // Lists the topics, subscriptions and permissions that an application needs on a cluster.
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { COMPACTION_SUBSCRIPTION } from '../../core/message/subscription-spec.js';
-import { isNonPersistentTopic, partitionOf, withoutPartition } from '../../core/message/topic-name.js';
+import {
+  DEFAULT_NAMESPACE,
+  isNonPersistentTopic,
+  partitionOf,
+  withoutPartition,
+} from '../../core/message/topic-name.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
 import type { PulseworkConfig } from '../config.js';
@@ -9,6 +14,7 @@ import {
   requiredActionsOf,
   patternNamespace,
   sourceTopics,
+  listRetryIndexUses,
   listStatusTopicUses,
   listTableUses,
   listTopicUses,
@@ -59,6 +65,7 @@ export async function neededResources(
   const { plans, tables } = planApplication(config);
   const uses = [...listWorkflowOutputUses(config), ...listStatusTopicUses(config), ...listTableUses(tables)];
   for (const plan of plans) uses.push(...listTopicUses(plan, await sourceTopics(plan, transport)));
+  uses.push(...plans.flatMap((plan) => listRetryIndexUses(plan, config.namespace ?? DEFAULT_NAMESPACE)));
 
   const topics = new Map<string, NeededTopic>();
   for (const use of uses) {

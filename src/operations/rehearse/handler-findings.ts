@@ -1,19 +1,14 @@
 // Compares the handlers of the new release with the subscriptions and the running workers.
 import { defaultIdempotencyScope } from '../../runtime/effects/idempotency-key.js';
 import { deadLetterTopics } from '../../runtime/plan/destination-warnings.js';
+import { isRetryIndexTopic } from '../../runtime/plan/former-retry-topics.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { classicName, idempotencyScopeOf } from '../../runtime/status/handler-identity.js';
 import { CONTROL_SUBSCRIPTION } from '../../runtime/status/status-messages.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import type { Inspection } from '../messages/inspection.js';
 import { acceptNameOf } from './acceptance.js';
-import {
-  BROADCASTS,
-  readsSource,
-  retryTopicsOf,
-  type LiveSubscription,
-  type LiveSubscriptions,
-} from './live-subscriptions.js';
+import { BROADCASTS, readsSource, type LiveSubscription, type LiveSubscriptions } from './live-subscriptions.js';
 import { counted } from './tally.js';
 import type { RehearsalFinding } from './types.js';
 import type { TypeOwner } from './workflow-findings.js';
@@ -113,23 +108,23 @@ function coverageFindings({
   return findings;
 }
 
-export function isAbandoned(
-  subscription: LiveSubscription,
-  { ownWorkers }: LiveSubscriptions,
-  inspection: Inspection,
-): boolean {
+export function isAbandoned(subscription: LiveSubscription, live: LiveSubscriptions, inspection: Inspection): boolean {
   const { consumers } = subscription;
   if (subscription.subscription === BROADCASTS) return false;
-  if (consumers.length === 0 || !consumers.every(({ worker }) => ownWorkers.has(worker))) return false;
-  return !isConsumedByRelease(subscription, inspection);
+  if (consumers.length === 0 || !consumers.every(({ worker }) => live.ownWorkers.has(worker))) return false;
+  return !isConsumedByRelease(subscription, live, inspection);
 }
 
-function isConsumedByRelease({ topic, subscription }: LiveSubscription, inspection: Inspection): boolean {
+function isConsumedByRelease(
+  { topic, subscription }: LiveSubscription,
+  { retryTopicsByPlan }: LiveSubscriptions,
+  inspection: Inspection,
+): boolean {
   return inspection.start.plans.some(
     (plan) =>
       !plan.isBroadcast &&
       plan.spec.subscription === subscription &&
-      (readsSource(plan, topic) || retryTopicsOf(plan, inspection).includes(topic)),
+      (readsSource(plan, topic) || retryTopicsByPlan.get(plan)?.includes(topic) === true),
   );
 }
 
@@ -141,8 +136,9 @@ function idleBacklogFindings(live: LiveSubscriptions, inspection: Inspection): R
   const isFirstDeploy = !wasDeployed(live);
   return live.all.flatMap((each): RehearsalFinding[] => {
     const { topic, subscription, backlog = 0, consumers } = each;
-    if (backlog === 0 || consumers.length > 0 || isConsumedByRelease(each, inspection)) return [];
+    if (backlog === 0 || consumers.length > 0 || isConsumedByRelease(each, live, inspection)) return [];
     if (subscription === CONTROL_SUBSCRIPTION || topic.endsWith('-DLQ') || deadLetters.has(topic)) return [];
+    if (isRetryIndexTopic(topic)) return [];
     // The scan of the store shows whether a workflow is still needed.
     if (subscription === EVENT_SUBSCRIPTION) return [];
     if (isFirstDeploy && !plans.some((plan) => readsSource(plan, topic))) return [];

@@ -3,7 +3,13 @@ import { COMPACTION_SUBSCRIPTION, READER_SUBSCRIPTION_PREFIX } from '../../core/
 import { isNonPersistentTopic, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import { canReadFormerRetryTopics, formerRetryTopics } from '../../runtime/plan/former-retry-topics.js';
+import {
+  canReadFormerRetryTopics,
+  decodeRetryIndexRecord,
+  formerRetryTopics,
+  retryIndexTopic,
+  type RetryIndexRecord,
+} from '../../runtime/plan/former-retry-topics.js';
 import { classicName } from '../../runtime/status/handler-identity.js';
 import type { HandlerIdentity, TriggerSignal } from '../../runtime/status/report-types.js';
 import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
@@ -51,6 +57,8 @@ export interface LiveSubscriptions {
   readonly unreadTopicCount: number;
   /** The existing source topics of each handler. */
   readonly sourcesByPlan: ReadonlyMap<HandlerPlan, readonly string[]>;
+  /** The topics from which each handler takes retries, including those that an earlier release used. */
+  readonly retryTopicsByPlan: ReadonlyMap<HandlerPlan, readonly string[]>;
 }
 
 /** @throws if the broker or its admin API fails */
@@ -59,6 +67,8 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
   const sourcesByPlan = new Map<HandlerPlan, readonly string[]>();
   for (const plan of start.plans)
     sourcesByPlan.set(plan, await existingTopics(await listSubscribedTopics(plan.spec, directory), inspection));
+  const retryTopicsByPlan = new Map<HandlerPlan, readonly string[]>();
+  for (const plan of start.plans) retryTopicsByPlan.set(plan, await retryTopicsOf(plan, inspection));
   const byKey = new Map<string, LiveSubscription>();
   const entryOf = (topic: string, subscription: string): LiveSubscription => {
     const key = JSON.stringify([topic, subscription]);
@@ -113,6 +123,7 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
     hasStatistics: typeof readStats === 'function',
     unreadTopicCount: Math.max(0, others.length - MAX_OTHER_TOPICS),
     sourcesByPlan,
+    retryTopicsByPlan,
   };
 }
 
@@ -136,12 +147,28 @@ export async function existingTopics(topics: readonly string[], { directory }: I
   return existing;
 }
 
-/** The topics from which the handler takes retries, including those that an earlier release used. */
-export function retryTopicsOf(plan: HandlerPlan, { transport }: Inspection): readonly string[] {
-  return [
-    ...(plan.retry?.spec.topics ?? []),
-    ...(canReadFormerRetryTopics(plan, transport) ? formerRetryTopics(plan) : []),
-  ];
+async function retryTopicsOf(plan: HandlerPlan, inspection: Inspection): Promise<readonly string[]> {
+  const current = plan.retry?.spec.topics ?? [];
+  if (!canReadFormerRetryTopics(plan, inspection.transport)) return current;
+  const former = formerRetryTopics(plan, await readRetryIndex(plan, inspection));
+  return [...current, ...former.filter(({ isOwn }) => isOwn).map(({ topic }) => topic)];
+}
+
+async function readRetryIndex(plan: HandlerPlan, inspection: Inspection): Promise<RetryIndexRecord[]> {
+  const { start, transport, signal } = inspection;
+  const [topic] = await existingTopics([retryIndexTopic(start.options.namespace, plan)], inspection);
+  const reader = topic === undefined ? undefined : await transport.reader?.(topic, 'earliest');
+  if (reader === undefined) return [];
+  try {
+    const records: RetryIndexRecord[] = [];
+    while (!signal.aborted && (await reader.hasMessageAvailable())) {
+      const record = decodeRetryIndexRecord((await reader.read(signal))?.payload ?? null);
+      if (record !== undefined) records.push(record);
+    }
+    return records;
+  } finally {
+    await reader.close();
+  }
 }
 
 export function readsSource({ spec }: HandlerPlan, topic: string): boolean {

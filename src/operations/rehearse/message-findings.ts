@@ -11,7 +11,7 @@ import type { Inspection } from '../messages/inspection.js';
 import { readRange } from '../messages/topic-range.js';
 import { acceptNameOf } from './acceptance.js';
 import { findSubscription } from './handler-findings.js';
-import { existingTopics, retryTopicsOf, type LiveSubscriptions } from './live-subscriptions.js';
+import { existingTopics, type LiveSubscriptions } from './live-subscriptions.js';
 import { SILENT_LOGGER, createMessageJudge, type IntakeCheck, type MessageProblem } from './message-judge.js';
 import { sampleTopic, type SampleRequest } from './message-sample.js';
 import { addToTally, counted, failedCheck, type Group, type Tally } from './tally.js';
@@ -40,7 +40,7 @@ export async function checkMessages(
   const findings: RehearsalFinding[] = [];
   const topics: TopicSample[] = [];
   for (const [plan, sources] of live.sourcesByPlan)
-    for (const topic of [...sources, ...(await existingTopics(retryTopicsOf(plan, inspection), inspection))])
+    for (const topic of [...sources, ...(await existingTopics(live.retryTopicsByPlan.get(plan) ?? [], inspection))])
       try {
         const checked = await checkTopic(plan, topic, !sources.includes(topic), deps);
         topics.push(checked.sample);

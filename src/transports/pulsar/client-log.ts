@@ -71,6 +71,8 @@ export class ClientLog {
   }
 
   #onLogLine(level: number, line: string, at: string): void {
+    // A role with grants on single topics cannot list its namespace, and its handlers work without that.
+    if (/topicsOfNamespace/i.test(line)) return;
     const name = LOG_LEVELS[level] ?? 'info';
     if (level >= this.#minLevel && this.#logger.isEnabled?.(name) !== false)
       this.#logger[name](`pulsar-client: ${line}`, { at });

@@ -5,6 +5,7 @@ import { releaseOnArrival } from '../../core/base/waits.js';
 import { partitionOf } from '../../core/message/topic-name.js';
 import { safeLogger } from '../../reporting/safe-logger.js';
 import { TransportReporter } from '../../reporting/transport-reporter.js';
+import { countReceivableMessages } from './backlog-probe.js';
 import { ClientLog } from './client-log.js';
 import { createClient, hasTokenSupplier } from './create-client.js';
 import { preventGarbageCollection, keepFirstClientAlive, allowGarbageCollection } from './retained-objects.js';
@@ -17,7 +18,7 @@ import {
   type OfficialProducer,
   type OfficialProducerConfig,
 } from './official-client.js';
-import { alreadyClosedError, ignoreAlreadyClosed, toTransportError } from './official-errors.js';
+import { alreadyClosedError, connectionLostError, ignoreAlreadyClosed, toTransportError } from './official-errors.js';
 import type { ResolvedPulsarOptions } from './pulsar-options.js';
 import { releaseTokenSuppliers, safeTokenSupplier } from './token-supplier.js';
 
@@ -35,6 +36,7 @@ export class OfficialConnection {
   /** Calls that would never end if the client were closed first. */
   readonly #callsBlockingClose = new Set<Promise<unknown>>();
   readonly #destroyCallbacks = new Set<() => void>();
+  readonly #unlistableNamespaces = new Set<string>();
   #module: OfficialModule | undefined;
   /** No other object of the transport refers to the client, so that it can be collected after closing. */
   #client: OfficialClient | undefined;
@@ -73,6 +75,25 @@ export class OfficialConnection {
       return names.length === 0 || partitionOf(topic) >= 0 ? [topic] : names;
     } catch (error) {
       throw toTransportError(`looking up the partitions of "${topic}"`, error);
+    }
+  }
+
+  /** See `Transport.backlogOf`. @throws TransportError */
+  async backlogOf(topic: string, subscription: string): Promise<number> {
+    const namespace = topic.split('/', 4).join('/');
+    if (!namespace.startsWith('persistent://') || this.#unlistableNamespaces.has(namespace)) return 0;
+    // Shutdown cannot cancel the call, so it is not made during an outage.
+    if (![...this.#openConsumersAndProducers].some((handle) => 'isConnected' in handle && handle.isConnected()))
+      throw connectionLostError('the pulsar transport');
+    const counting = countReceivableMessages(this.#requireClient(), topic, subscription);
+    this.delayCloseUntil(counting);
+    try {
+      return await this.rejectOnDestroy(counting);
+    } catch (error) {
+      const failure = toTransportError(`looking for messages on "${topic}"`, error);
+      if (failure.code !== 'NOT_ALLOWED') throw failure;
+      this.#unlistableNamespaces.add(namespace);
+      return 0;
     }
   }
 

@@ -59,6 +59,8 @@ export function pulsar(options: PulsarOptions): PulsarTransport {
 export class PulsarTransport implements Transport {
   readonly name = 'pulsar';
   readonly capabilities = CAPABILITIES;
+  /** @internal */
+  readonly isBacklogCostly = true;
   readonly #options: ResolvedPulsarOptions;
   readonly #connection: OfficialConnection;
   readonly #openResources = new Set<Closable>();
@@ -115,6 +117,11 @@ export class PulsarTransport implements Transport {
   /** @internal */
   async ping(topic: string): Promise<unknown> {
     return (await this.#connect()).partitionsOf(validateTopic(topic));
+  }
+
+  /** @internal */
+  async backlogOf(topic: string, subscription: string): Promise<number> {
+    return (await this.#connect()).backlogOf(validateTopic(topic), subscription);
   }
 
   /** @internal */

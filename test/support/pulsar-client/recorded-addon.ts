@@ -13,6 +13,8 @@ export function recorded(addon: Addon) {
   const consumers: ConsumerRecord[] = [];
   class Client extends addon.Client {
     override async subscribe(config: ConsumerConfig): Promise<Consumer> {
+      // The search for leftover retries only counts messages.
+      if (config.topicsPattern !== undefined) return super.subscribe(config);
       configs.push(config);
       const consumer = await super.subscribe(config);
       consumers.push(record(consumer));

@@ -146,6 +146,8 @@ export class ScriptedClient implements OfficialClient {
   }
 
   async subscribe(config: OfficialConsumerConfig): Promise<OfficialConsumer> {
+    // The search for leftover retries, whose errors the runtime ignores.
+    if ('topicsPattern' in config) throw new Error('Failed to create consumer: AuthorizationError');
     await this.opens;
     const consumer = new ScriptedConsumer(config);
     this.consumers.push(consumer);
