@@ -25,7 +25,7 @@ export interface BatchCall {
   loneFailure: Error | undefined;
 }
 
-type Caller = CallRequest & { readonly member: BatchMember };
+type Caller = Omit<CallRequest, 'payloadBytes'> & { readonly member: BatchMember };
 
 export class BatchCaller {
   readonly splitBackoff: BatchSplitBackoff;
@@ -38,7 +38,7 @@ export class BatchCaller {
   }
 
   call(members: readonly BatchMember[]): BatchCall {
-    const callers = members.flatMap((member) => (member.request === undefined ? [] : { member, ...member.request }));
+    const callers = members.map(toCaller).filter((caller) => caller !== undefined);
     const ended = deferred();
     const call: BatchCall = { ended: ended.promise, toRepeat: new Set(), loneFailure: undefined };
     let abandonCount = 0;
@@ -94,6 +94,13 @@ export class BatchCaller {
     const doubtful = membersInDoubt(callers, argument, outcomes, (limits.maxMessagesPerKey ?? 1) > 1);
     repeatOrReject(doubtful, invalidBatchResultError(plan.name, `it ${REORDERING_PROBLEM}`), call);
   }
+}
+
+/** Runs for every message, and a spread would be many times slower. */
+function toCaller(member: BatchMember): Caller | undefined {
+  if (member.request === undefined) return undefined;
+  const { delivery, run, resolve, reject } = member.request;
+  return { member, delivery, run, resolve, reject };
 }
 
 /** A run that has timed out, or that a plugin has ended, keeps its failure. */
