@@ -67,16 +67,13 @@ export class Tracing {
    */
   startProcessSpan(start: RunStart, batch?: SpanContext): ProcessSpan {
     const carried = this.#carrier.extract(start.properties);
-    const firstAttempts = validSpanContextOf(carried) === undefined ? this.#firstAttempts : undefined;
+    const sender = validSpanContextOf(carried);
+    const firstAttempts = sender === undefined ? this.#firstAttempts : undefined;
     // The first attempt stands in for the missing publish span.
     const first = firstAttempts?.find(start);
     const created = first === undefined ? carried : trace.setSpanContext(carried, first);
     const parent = this.#parentContextForTraceMode(created);
-    const links = toSpanLinks(
-      validSpanContextOf(created),
-      this.#carrier.originalSpanContextOf(start.properties),
-      batch,
-    );
+    const links = toSpanLinks(sender ?? first, this.#carrier.originalSpanContextOf(start.properties), batch);
     const attributes = this.#attributes.forHandlerRun(start);
     const name = `process ${start.topicTemplate ?? start.topic}`;
     const span = this.#tracer.startSpan(name, { kind: SpanKind.CONSUMER, attributes, links }, parent);
