@@ -71,6 +71,7 @@ class Run {
   readonly #intercepted: ((error: unknown) => void)[] = [];
   #isCancelled: boolean;
   #owesCancellation: boolean;
+  #isCancelledAgain = false;
 
   constructor(world: World, program: Program, number: number, input: Value) {
     this.#world = world;
@@ -92,7 +93,7 @@ class Run {
   /** Runs the code and delivers buffered signals. @returns whether the run is over */
   async settle(): Promise<boolean> {
     do await this.#turn();
-    while (this.#deliverSignal());
+    while (this.#deliverRepeatedCancellation() || this.#deliverSignal());
     if (this.pending.length > 0) return false;
     this.#world.observed.end = this.#end;
     if (this.#hasFailed) this.#world.observed.effects.push(...this.#undo.toReversed());
@@ -108,6 +109,7 @@ class Run {
 
   async cancel(): Promise<void> {
     if (this.next !== undefined) this.#world.cancelsNextRun = true;
+    this.#isCancelledAgain = this.#isCancelled;
     if (this.#isCancelled) return;
     this.#isCancelled = true;
     const running = this.pending.filter((each) => this.#isRunning(each));
@@ -133,6 +135,15 @@ class Run {
     }
     if (this.#end === undefined && this.next === undefined) return;
     this.pending = this.pending.filter((each) => (this.#hasFailed ? this.#isRunning(each) : each.kind !== 'wait'));
+  }
+
+  /** A later cancellation rejects the waits, once no step or child is open. */
+  #deliverRepeatedCancellation(): boolean {
+    const { pending } = this;
+    if (!this.#isCancelledAgain || pending.length === 0 || pending.some(({ kind }) => kind !== 'wait')) return false;
+    this.#isCancelledAgain = false;
+    for (const wait of pending) this.#finish(wait, CANCELLED);
+    return true;
   }
 
   #deliverSignal(): boolean {
