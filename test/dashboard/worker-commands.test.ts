@@ -199,8 +199,10 @@ it('`workflows` commands and `status` say that a type is paused', async () => {
 
   for (const line of ['retry-all order --dry-run', 'cancel-all order --yes', 'resume order a'])
     expect((await run(`workflows ${line}`)).stderr).toContain('The type order is paused');
+  // An idle worker reads the pause only at an activation, and "a" may have been cancelled before the pause applied.
+  let started = 0;
   await expect
-    .poll(() => run('workflows resume order a').then(() => run('status --strict')))
+    .poll(() => run(`workflows start order b${started++} null`).then(() => run('status --strict')))
     .toMatchObject({ code: 1, stdout: expect.stringContaining('"order" is paused') });
 
   await run('workflows resume order');
