@@ -138,7 +138,8 @@ export async function planForwarding(
     const { version, wakeMs } = record;
     plan.newest = Math.max(plan.newest ?? 0, version);
     if (state.fingerprints[subscription.name] !== fingerprintOf(subscription)) plan.targets.push(version);
-    if (!state.idFunctions[subscription.name]?.every((hash) => idFunctionsOf(subscription).includes(hash)))
+    const ownHashes = idFunctionsOf(subscription);
+    if (!state.idFunctions[subscription.name]?.every((hash) => ownHashes.includes(hash)))
       plan.withOtherIds.add(version);
     if (wakeMs === state.idleUntilMs) return;
     const { isFull, unreadKeys } = await backlogs.statusOf(record, deps);
