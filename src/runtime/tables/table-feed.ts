@@ -48,7 +48,7 @@ export class TableFeed {
     this.#endChecks.add(check);
     signal.addEventListener('abort', check);
     // A message that the reader has just returned reaches `apply` before the next turn. The first call does not wait
-    // for one, so that an empty table loads while a virtual clock stands still.
+    // for one, so that an empty table loads in a test that does not advance its virtual clock.
     if (this.#ended === undefined) check();
     else clock.nextTurn(check);
     this.#ended ??= this.#run().catch(this.#options.onFailed);
