@@ -28,10 +28,12 @@ test(
       await Promise.all(IDS.map((id) => workers[0].workflows.start(job, { id, input: 0 })));
       await eventually(() => runs).toHaveLength(IDS.length);
       const askedBefore = results();
+      const warningsBefore = fleet.logs.length;
       await server.crash();
       const askedDuring = results();
       work.open();
-      await eventually(() => fleet.logs).toContain('reading workflow events failed');
+      await eventually(() => fleet.allLogs).toContain('reading workflow events failed');
+      expect(fleet.logs.length).toBeGreaterThan(warningsBefore);
       await server.recover();
 
       expect(await askedBefore).toEqual([...IDS, ...IDS]);

@@ -27,6 +27,8 @@ export class Fleet {
   readonly broker = new EmbeddedBroker({ clock: systemClock });
   /** The warnings and errors of all workers. */
   readonly logs: string[] = [];
+  /** The lines of every level. In an outage, only the first call that fails is a warning. */
+  readonly allLogs: string[] = [];
   readonly newStore: () => WorkflowStore;
   readonly #runtimes: Runtime[] = [];
 
@@ -36,8 +38,9 @@ export class Fleet {
 
   async worker(definitions: WorkflowsOptions['definitions'], options: WorkerOptions = {}) {
     const { handlers = [], transport = embedded({ broker: this.broker }), store = this.newStore(), ...rest } = options;
-    const log = (message: string): void => void this.logs.push(message);
-    const logger = { debug: () => undefined, info: () => undefined, warn: log, error: log };
+    const log = (message: string): void => void this.allLogs.push(message);
+    const warn = (message: string): void => void (log(message), this.logs.push(message));
+    const logger = { debug: log, info: log, warn, error: warn };
     const runtime = await Runtime.start({ transport, handlers, logger });
     this.#runtimes.push(runtime);
     return { runtime, store, workflows: await Workflows.start({ runtime, store, definitions, ...rest }) };
