@@ -1,0 +1,9 @@
+// The default theme, with diagrams.
+import DefaultTheme from 'vitepress/theme';
+import { MermaidDiagram } from './mermaid-diagram.mjs';
+import './diagram.css';
+
+export default {
+  extends: DefaultTheme,
+  enhanceApp: ({ app }) => void app.component('MermaidDiagram', MermaidDiagram),
+};
