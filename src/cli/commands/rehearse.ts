@@ -28,8 +28,8 @@ interface ChildMessage {
   readonly failure?: { readonly message: string; readonly exitCode: ExitCode };
 }
 
-/** Replays leave much garbage and little live data, so a tighter limit would mostly add collections. */
-const HEAP_GROWTH_PERCENT = 150;
+/** Replays leave much garbage, so a tighter limit costs speed. A looser one takes a rehearsal on SQLite past 300 MB. */
+const HEAP_GROWTH_PERCENT = 75;
 
 export function addRehearseCommand(program: Command, cli: Cli): void {
   cli
