@@ -36,7 +36,13 @@ const LONG = [
   'test/unit/plugins/health-endpoint.test.ts',
   // These use sockets or files, or run many virtual hours.
   'test/stories/{connecting,dashboard,embedded-broker,scalable-topics,testing}.test.ts',
+  // These generate hundreds of scenarios.
+  'test/scenario/runtime/{crash-programs,ordering-model}.test.ts',
+  'test/scenario/workflow/{generated-programs,large-limiters}.test.ts',
+  // These roll out dozens of releases.
+  'test/stories/{changing-*,stopping-workflows,workflow-versioning}.test.ts',
   // These run a whole scenario for each fault.
+  'test/scenario/robustness/injected-faults.test.ts',
   'test/{unit,scenario}/**/*crashes.test.ts',
   'test/unit/plugins/check-plugin.test.ts',
 ];
