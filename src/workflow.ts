@@ -2,7 +2,7 @@
 export { Workflow, defineWorkflow } from './workflow/define/define-workflow.js';
 export { Query, Signal, Update } from './workflow/define/decorated-methods.js';
 export { workflowContract } from './workflow/define/definition.js';
-export type { ExtendedFlow, FlowOf } from './workflow/define/flow-of.js';
+export type { Callback, CallbackOptions, ExtendedFlow, FlowOf } from './workflow/define/flow-of.js';
 export type {
   DeclaredQueries,
   DeclaredSignals,
@@ -55,6 +55,7 @@ export type {
   WorkflowClientOptions,
 } from './workflow/client/workflow-client.js';
 export type { ForkOptions, RetryWorkflowOptions } from './workflow/client/rerun.js';
+export type { ResolveOptions, ResolveOutcome } from './workflow/client/resolve.js';
 export type { UpdateOptions } from './workflow/client/update.js';
 export type {
   HandleOf,
@@ -80,8 +81,8 @@ export type {
 } from './ports/workflow-telemetry.js';
 export type { DeterminismGuard } from './workflow/define/determinism.js';
 export type { WorkflowLimit, WorkflowLimits } from './workflow/define/limit-options.js';
-export { signalOn, startOn } from './workflow/define/triggers.js';
-export type { SignalOnOptions, StartOnOptions, WorkflowTrigger } from './workflow/define/triggers.js';
+export { resolveOn, signalOn, startOn } from './workflow/define/triggers.js';
+export type { ResolveOnOptions, SignalOnOptions, StartOnOptions, WorkflowTrigger } from './workflow/define/triggers.js';
 export type { ScheduleOptions } from './workflow/schedules/schedule-options.js';
 export { scheduledTime } from './workflow/schedules/schedule-state.js';
 export type { ScheduleDescription, Schedules } from './workflow/schedules/schedules.js';

@@ -22,6 +22,7 @@ const DUE_LABELS: Partial<Record<Row['kind'], string>> = {
   sleep: 'Wakes',
   signal: 'Times out',
   condition: 'Times out',
+  callback: 'Times out',
 };
 
 export function SpanDetails({ workflow, run, row, onClose }: Props): VNode {
@@ -83,7 +84,11 @@ function RetryFrom({
   workflow: { name, id, status, createdMs, canRetry, parent },
   row,
 }: Pick<Props, 'workflow' | 'row'>): VNode | null {
-  if (!canRetry || status === 'stuck' || !['step', 'sleep', 'signal', 'condition', 'child'].includes(row.kind))
+  if (
+    !canRetry ||
+    status === 'stuck' ||
+    !['step', 'sleep', 'signal', 'condition', 'callback', 'child'].includes(row.kind)
+  )
     return null;
   return (
     <Action

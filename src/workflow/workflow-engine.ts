@@ -222,7 +222,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
 
   #createHandlers(name: string): RuntimeExtension['handlers'] {
     const triggers = this.versions(name).flatMap(({ options }) => options.triggers ?? []);
-    if (triggers.some(({ kind }) => kind === 'signal'))
+    if (triggers.some(({ kind }) => kind !== 'start'))
       this.#heldTimeoutsByWorkflow.set(
         name,
         new HeldTimeouts(

@@ -14,7 +14,10 @@ import { addWorkflowsCommand } from '../../src/cli/commands/workflows.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
-test('the CLI starts, inspects, retries, cancels and deletes workflows', async ({ pulsar, onTestFinished }) => {
+test('the CLI starts, inspects, answers, retries, cancels and deletes workflows', async ({
+  pulsar,
+  onTestFinished,
+}) => {
   let isOpen = false;
   const order = defineWorkflow({
     name: 'order',
@@ -25,8 +28,21 @@ test('the CLI starts, inspects, retries, cancels and deletes workflows', async (
       await flow.step('ship', () => (isOpen ? cents : poison('closed'))),
     ],
   });
+  const approval = defineWorkflow({
+    name: 'approval',
+    version: 1,
+    input: z.null(),
+    async run(flow) {
+      const { token, result } = await flow.callback('decision', { payload: z.string(), timeoutMs: 600_000 });
+      flow.query('token', () => token);
+      return result;
+    },
+  });
   const dir = mkdtempSync(join(tmpdir(), 'pulsework-cli-'));
-  const options = () => ({ store: sqliteWorkflowStore({ path: join(dir, 'workflows.db') }), definitions: [order] });
+  const options = () => ({
+    store: sqliteWorkflowStore({ path: join(dir, 'workflows.db') }),
+    definitions: [order, approval],
+  });
   const { serviceUrl } = pulsar;
   const namespace = `public/cli-workflows-${randomUUID()}`;
   await pulsar.admin.createNamespace(namespace);
@@ -64,4 +80,13 @@ test('the CLI starts, inspects, retries, cancels and deletes workflows', async (
   await expect(workflows.handle(order, 'b').result()).rejects.toThrow('cancelled');
   await run('delete order a --yes');
   expect((await run('list --json')).json()).toMatchObject([{ id: 'b', status: 'cancelled' }]);
+
+  await run('start approval a null');
+  await expect.poll(async () => (await run('show approval a')).stdout, { timeout: 30_000 }).toContain('until');
+  const token = String(await workflows.query(approval, 'a', 'token'));
+  expect((await run(`resolve ${token} 5`, 2)).stderr).toContain('stays open');
+  expect((await run(`resolve ${token}x -`, 1)).stderr).toContain('gone');
+  expect((await run(`resolve ${token} -`)).stdout).toContain('accepted');
+  expect((await run(`resolve ${token} "bob" --json`)).json()).toEqual([{ outcome: 'repeated' }]);
+  expect(await workflows.handle(approval, 'a').result()).toBe('ann');
 });

@@ -113,6 +113,21 @@ function addSendCommands(group: Command, cli: Cli): void {
       { kind: 'signal', signal, payload, eventId: signalCommand.opts<Flags>().eventId },
     );
   });
+  cli
+    .addCommand(group, 'resolve <token> [value]', {
+      description: 'answer a callback; the value is JSON, or - for standard input',
+      examples: [`pulsework workflows resolve "$TOKEN" '{"approved":true}'`],
+    })
+    .option('--timeout <duration>', 'wait for a worker for at most this time', parseDurationMs)
+    .action((token: string, json: string | undefined, flags: Flags) => resolve(cli, token, json, flags));
+}
+
+async function resolve(cli: Cli, token: string, json: string | undefined, { timeout }: Flags): Promise<void> {
+  const value = await readJsonArgument(cli, json);
+  const outcome = await (await openWorkflowClient(cli)).resolve(token, value, { timeoutMs: timeout });
+  if (outcome === 'gone') throw new CliError('the callback is gone: it has closed, or the token is wrong');
+  const text = outcome === 'accepted' ? 'Answer accepted.' : 'The callback already has an answer, which stays.';
+  cli.printResult({ outcome }, () => cli.out.printLine(text));
 }
 
 function addRepairCommands(group: Command, cli: Cli): void {

@@ -51,8 +51,11 @@ export type JournalEntry =
       readonly dueMs?: number | undefined;
       /** The id of a child. */
       readonly child?: string | undefined;
-      /** Set if the command waits only for the start of a child, only for the result of a workflow, or for a condition. */
-      readonly awaits?: 'start' | 'result' | 'condition' | undefined;
+      /**
+       * Set if the command waits only for the start of a child, only for the result of a workflow, for a condition, or
+       * for the token or the answer of a callback.
+       */
+      readonly awaits?: 'start' | 'result' | 'condition' | 'token' | 'callback' | undefined;
       /** Set only on a format marker, whose `at` is -1. The following entries use this journal format. */
       readonly format?: number | undefined;
       /** A fact that belongs to no command. Set only on a format marker. */
@@ -369,6 +372,8 @@ export interface WorkflowWait {
   readonly name: string;
   /** Set on a `signal` command that waits for `flow.condition` or `flow.handlersFinished`, and reads no signal. */
   readonly isCondition?: true | undefined;
+  /** Set on a `signal` command that belongs to `flow.callback`, and reads no signal. */
+  readonly isCallback?: true | undefined;
   /** When the wait expires. Absent if it has no deadline. */
   readonly untilMs?: number | undefined;
   /** The latest heartbeat of a step. */

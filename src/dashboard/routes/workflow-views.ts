@@ -89,7 +89,8 @@ export async function workflowView(
   const { version, run, retries, parent, waits } = record;
   const awaited = waits
     .filter(
-      ({ command, limiter, isCondition }) => command === 'signal' && limiter === undefined && isCondition !== true,
+      ({ command, limiter, isCondition, isCallback }) =>
+        command === 'signal' && limiter === undefined && !(isCondition ?? isCallback),
     )
     .map(({ name }) => name)
     .filter((name) => declaredSignals?.includes(name) ?? previewText(name, redact) === name);

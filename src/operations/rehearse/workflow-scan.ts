@@ -252,8 +252,8 @@ function advancePast(state: ScanState, { createdMs, name, id }: WorkflowRecord):
 }
 
 function countSignalWaits({ waitingBySignal: counts }: VersionUsage, { waits }: WorkflowRecord): void {
-  for (const { command, name, isCondition } of waits) {
-    if (command !== 'signal' || isCondition === true) continue;
+  for (const { command, name, isCondition, isCallback } of waits) {
+    if (command !== 'signal' || isCondition === true || isCallback === true) continue;
     if (Object.hasOwn(counts, name)) counts[name] = (counts[name] ?? 0) + 1;
     else if (Object.keys(counts).length < MAX_SIGNALS_PER_VERSION) counts[name] = 1;
   }

@@ -32,7 +32,7 @@ export interface SpanAttempt {
 }
 
 export interface Span {
-  readonly kind: CommandKind | 'condition' | 'update' | 'event';
+  readonly kind: CommandKind | 'condition' | 'callback' | 'update' | 'event';
   readonly name: string;
   /** The command number. */
   readonly at?: number | undefined;
@@ -97,7 +97,7 @@ class SpanBuilder {
     const unmatched = new Set(waits);
     for (const [index, span] of [...this.#spans.entries()].toReversed()) {
       if (span.endMs !== undefined) continue;
-      const kind = span.kind === 'condition' ? 'signal' : span.kind;
+      const kind = ['condition', 'callback'].includes(span.kind) ? 'signal' : span.kind;
       const wait = [...unmatched].find(({ command, name }) => command === kind && name === span.name);
       const turnMs = this.#resumedAtMsBySpanIndex[index];
       if (hasEnded(status)) markSpanAbandoned(span, span.state === 'running' ? endedMs : turnMs);
@@ -112,7 +112,9 @@ class SpanBuilder {
     if (note !== undefined) this.#addNote(note, atMs);
     // Among the format markers, only a patch has a turn.
     if (format !== undefined && turn === undefined) return;
-    const kind = awaits === 'condition' ? awaits : command;
+    // Whoever sees a token can answer its callback.
+    if (awaits === 'token') return;
+    const kind = awaits === 'condition' || awaits === 'callback' ? awaits : command;
     const state = kind === 'child' ? 'running' : 'waiting';
     if (kind === 'patched') this.#addEvent(name, atMs, { kind });
     else this.#openSpan(at, { kind, name, at, childId: child, startMs: atMs, dueMs, state, attempts: [] });

@@ -15,7 +15,7 @@ interface Kit {
 
 /** A query or update runs workflow code, which needs turns of the clock while the test awaits the answer. */
 export function settleDuringQueriesAndUpdates(workflows: Workflows, kit: Kit): void {
-  wrapInPlace(workflows, ['query', 'runUpdate'], (call) => {
+  wrapInPlace(workflows, ['query', 'runUpdate', 'resolve'], (call) => {
     void kit.settled();
     return call();
   });
@@ -40,7 +40,7 @@ export function advanceForStalledCalls(workflows: Workflows, kit: Kit, isClosed:
   };
   const driver = new ClockDriver(clock, () => kit.settled());
   const watchHandle = (handle: unknown): unknown => wrapInPlace(handle as object, ['result'], watch);
-  wrapInPlace(workflows, ['query', 'runUpdate', 'retry', 'delete'], watch);
+  wrapInPlace(workflows, ['query', 'runUpdate', 'resolve', 'retry', 'delete'], watch);
   wrapInPlace(workflows, ['handle', 'start', 'signalWithStart', 'fork'], (call) => {
     const handle = call();
     return isPromise(handle) ? handle.then(watchHandle) : watchHandle(handle);

@@ -42,6 +42,7 @@ import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
 import type { SignalSendOptions, HandleOf, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { readDefinitions, type DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/client/rerun.js';
+import type { ResolveOptions, ResolveOutcome } from '../../workflow/client/resolve.js';
 import type { UpdateOptions } from '../../workflow/client/update.js';
 import type { SignalWithStartOptions, StartOptions } from '../../workflow/client/workflow-client.js';
 import type { Workflows } from '../../workflow/workflows.js';
@@ -198,6 +199,13 @@ export class WorkflowTest implements AsyncDisposable {
     options?: UpdateOptions,
   ): Promise<UpdateResult<W, N>> {
     return this.#advanceUntilSettled(this.workflows.update(workflow, id, name, input, options), options?.timeoutMs);
+  }
+
+  /** Answers a callback, and advances virtual time until the outcome is known. */
+  async resolve(token: string, value?: unknown, options?: ResolveOptions): Promise<ResolveOutcome> {
+    const outcome = await this.#advanceUntilSettled(this.workflows.resolve(token, value, options), options?.timeoutMs);
+    await this.settled();
+    return outcome;
   }
 
   retry(workflow: WorkflowReference, id: string, options?: RetryWorkflowOptions): Promise<void> {

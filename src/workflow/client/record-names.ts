@@ -1,6 +1,7 @@
 // The names under which a workflow type keeps records in the store. The workers that register the type own them.
 import type { WorkflowKey, WorkflowVersion } from '../../ports/workflow-store.js';
 import { CONTROLLER_FORMAT_VERSION } from '../events/controller-record.js';
+import { CALLBACK_KEY_RECORD_PREFIX } from '../intake/callback-keys.js';
 import { TRIGGER_RECORD_PREFIX } from '../intake/trigger-forwarding.js';
 import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
 import { SCHEDULE_RECORD_PREFIX } from '../schedules/schedule-state.js';
@@ -16,10 +17,12 @@ export function isInternalRecord({ name }: WorkflowKey): boolean {
 /** Includes the limiters of types without limits, which release their queues after a deploy removes the limits. */
 export function controllerRecordVersions(workflows: readonly string[]): WorkflowVersion[] {
   return workflows.flatMap((workflow) =>
-    [SCHEDULE_RECORD_PREFIX, LIMITER_RECORD_PREFIX, START_ORDER_RECORD_PREFIX].map((prefix) => ({
-      name: prefix + workflow,
-      version: CONTROLLER_FORMAT_VERSION,
-    })),
+    [SCHEDULE_RECORD_PREFIX, LIMITER_RECORD_PREFIX, START_ORDER_RECORD_PREFIX, CALLBACK_KEY_RECORD_PREFIX].map(
+      (prefix) => ({
+        name: prefix + workflow,
+        version: CONTROLLER_FORMAT_VERSION,
+      }),
+    ),
   );
 }
 

@@ -9,7 +9,7 @@ import {
 } from '../../core/records/workflow-journal.js';
 import type { ProgressCommand, WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { describeWait } from '../replay/command.js';
+import { describeWait, waitFlagsOf, type WaitFlags } from '../replay/command.js';
 import { truncateToBytes } from '../../core/base/text.js';
 import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE } from '../define/triggers.js';
 import { SCHEDULE_ID_SEARCH_ATTRIBUTE } from '../schedules/schedule-state.js';
@@ -46,10 +46,8 @@ export function workflowTimeline({ record, journal }: WorkflowHistory): string {
   return [timelineTitle(record), '', ...formatColumns(lines, record.runStartedMs)].join('\n');
 }
 
-type WithIsCondition = Pick<WorkflowWait, 'isCondition'>;
-
 /** An event of a command, or a finished line. */
-type TimelineItem = (WorkflowProgress & WithIsCondition) | (Line & { readonly kind: 'line' });
+type TimelineItem = (WorkflowProgress & WaitFlags) | (Line & { readonly kind: 'line' });
 
 function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal']): readonly TimelineItem[] {
   const progress = new JournalProgressMapper();
@@ -71,7 +69,9 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
       return [line(['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`])];
     if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
       return [line(['timed out', describeTimeout(entry.timeoutMs, entry.graceMs)])];
-    const flag: WithIsCondition = 'at' in entry && awaits.get(entry.at) === 'condition' ? { isCondition: true } : {};
+    const entryAwaits = 'at' in entry ? awaits.get(entry.at) : undefined;
+    if (entryAwaits === 'token') return [];
+    const flag = waitFlagsOf(entryAwaits);
     return progress.toProgressEvents(record, [entry]).flatMap((plain) => {
       const event = { ...plain, ...flag };
       if ('at' in event && !reusedCommands.has(event.at)) {
@@ -221,8 +221,8 @@ function lineOf(progress: WorkflowProgress, atMs: number): Line | [] {
   }
 }
 
-function formatSubject({ command, name, isCondition }: ProgressCommand & WithIsCondition): string {
-  return describeWait({ command, name, isCondition });
+function formatSubject({ command, name, isCondition, isCallback }: ProgressCommand & WaitFlags): string {
+  return describeWait({ command, name, isCondition, isCallback });
 }
 
 function formatDetail(progress: Extract<WorkflowProgress, ProgressCommand>): string {
@@ -267,7 +267,7 @@ function describeCommandRequest({ command, untilMs, atMs }: Extract<WorkflowProg
   }
 }
 
-function describeCompletion(progress: Extract<WorkflowProgress, { kind: 'completed' }> & WithIsCondition): string {
+function describeCompletion(progress: Extract<WorkflowProgress, { kind: 'completed' }> & WaitFlags): string {
   const { command, attempt, durationMs, lateMs = 0, timedOut } = progress;
   const took = formatDuration(durationMs);
   const late = lateMs > 0 ? `, ${formatDuration(lateMs)} late` : '';
@@ -276,6 +276,7 @@ function describeCompletion(progress: Extract<WorkflowProgress, { kind: 'complet
     case 'sleep':
       return `finished${late}`;
     case 'signal':
+      if (progress.isCallback === true) return `answered after ${took}`;
       return `${progress.isCondition === true ? 'met' : 'received'} after ${took}`;
     case 'publish':
       return 'queued for publishing';

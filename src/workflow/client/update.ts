@@ -44,6 +44,8 @@ export interface UpdateCall {
 export type RunSender = Pick<EventSender, 'send'> & { readonly address?: RunAddress };
 
 interface TimedCall extends UpdateCall {
+  /** Names the call in errors. */
+  readonly what: string;
   readonly startedMs: number;
 }
 
@@ -59,7 +61,7 @@ export async function executeUpdate(host: ClientHost, sender: RunSender, given: 
   const { key, name, options } = given;
   assertValidOptions('update', UPDATE_OPTIONS, options);
   const what = `update ${JSON.stringify(name)}`;
-  const call = { ...given, startedMs: host.clock.elapsedMs() };
+  const call = { ...given, what, startedMs: host.clock.elapsedMs() };
   const snapshot = await readTargetRun(host, call, sender.address ?? {});
   const schemas = schemasOf(host, call, snapshot.record.version);
   const input = await validateValue(schemas.input, call.input);
@@ -140,13 +142,15 @@ function isForNextRun(snapshot: WorkflowSnapshot, policy: IdReusePolicy | undefi
   return requests.length > 0 && !mayNeedUpdate;
 }
 
+export function storedAnswersIn({ journal, inbox }: WorkflowSnapshot): readonly UpdateAnswer[] {
+  const carried = itemsOfKind(inbox.map(decodeEvent), 'answers').flatMap(({ answers }) => answers);
+  return [...journal.flatMap(updateAnswersIn), ...carried];
+}
+
 function storedAnswerOf(snapshot: WorkflowSnapshot, name: string, updateId: string): UpdateAnswer | undefined {
-  const carried = itemsOfKind(snapshot.inbox.map(decodeEvent), 'answers').flatMap(({ answers }) => answers);
   const event = { kind: 'signal', name: signalNameForUpdate(name), eventId: updateId } as const;
   const ids = [storedEventId(event), releasedEventId(event)];
-  return [...snapshot.journal.flatMap(updateAnswersIn), ...carried].find(
-    (each) => each.name === name && ids.includes(each.id),
-  );
+  return storedAnswersIn(snapshot).find((each) => each.name === name && ids.includes(each.id));
 }
 
 /** @throws if no answer can come */
@@ -173,13 +177,13 @@ function awaitAnswer(host: ClientHost, call: TimedCall, updateId: string, startI
 }
 
 /** Reads the store after local progress, and otherwise at growing intervals. Keeps waiting while the store is down. */
-async function pollWorkflow<T>(
+export async function pollWorkflow<T>(
   host: ClientHost,
-  { key, name, options: { timeoutMs = DEFAULT_TIMEOUT_MS }, startedMs }: TimedCall,
+  { key, what: call, options: { timeoutMs = DEFAULT_TIMEOUT_MS }, startedMs }: Omit<TimedCall, 'name' | 'input'>,
   remedy: string,
   find: (snapshot: WorkflowSnapshot) => T | undefined,
 ): Promise<T> {
-  const what = `update ${JSON.stringify(name)} of workflow ${describeKey(key)}`;
+  const what = `${call} of workflow ${describeKey(key)}`;
   for (;;) {
     const waitedMs = host.clock.elapsedMs() - startedMs;
     const pauseMs = Math.min(Math.max(MIN_POLL_INTERVAL_MS, waitedMs / 5), host.scanIntervalMs, timeoutMs - waitedMs);

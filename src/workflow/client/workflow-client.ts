@@ -65,6 +65,7 @@ import { forkWorkflow, readWorkflow, retryWorkflow, type ForkOptions, type Retry
 import { storedEventId } from '../events/event-ids.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { startRequestId } from '../events/start-requests.js';
+import { resolveCallback, type ResolveOptions, type ResolveOutcome } from './resolve.js';
 import { RunTracker } from './run-handle.js';
 import { Schedules } from '../schedules/schedules.js';
 import { executeUpdate, type RunSender, type UpdateCall, type UpdateOptions } from './update.js';
@@ -363,6 +364,17 @@ export class WorkflowClient {
   ): Promise<UpdateResult<W, N>> {
     const key = validateWorkflowKey(this.#host, workflow, id);
     return (await this.runUpdate(this.#sender, { key, name, input, options })) as UpdateResult<W, N>;
+  }
+
+  /**
+   * Answers the `flow.callback` that issued the token, and waits until a worker has recorded the outcome.
+   * @throws WorkflowError WORKFLOW_VALUE_INVALID if the callback's schema rejects the value; the callback stays open
+   * @throws PulseworkError CALL_TIMED_OUT, ALREADY_CLOSED: the answer may still be accepted
+   * @example
+   * if ((await workflows.resolve(token, { approved: true })) === 'gone') console.log('the request has expired');
+   */
+  resolve(token: string, value?: unknown, options: ResolveOptions = {}): Promise<ResolveOutcome> {
+    return resolveCallback(this.#host, this.#sender, token, value, options);
   }
 
   /** Every update passes through here, so that `testRuntime` can run its clock meanwhile. @internal */

@@ -43,7 +43,7 @@ export interface WorkflowOptions<
         readonly retired?: readonly string[] | undefined;
       }
     | undefined;
-  /** Topics whose messages start or signal the workflow; see `startOn` and `signalOn`. @default none */
+  /** Topics whose messages reach the workflow; see `startOn`, `signalOn` and `resolveOn`. @default none */
   readonly triggers?: readonly WorkflowTrigger<NoInfer<StandardSchemaV1.InferInput<I>>>[] | undefined;
   /**
    * The topics of the workflow's `flow.publish` calls and remote steps, for `pulsework provision` and `doctor`. Publishing

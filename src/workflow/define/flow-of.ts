@@ -46,6 +46,22 @@ export interface FlowOf<W> extends FullFlow, WorkflowTypeBrand<W> {
   continueAsNew<Given>(input: ContinueAsNewInput<W> | Given): Promise<never>;
 }
 
+export interface CallbackOptions<S extends StandardSchemaV1 | undefined = undefined> {
+  /** Schema for the answer. An answer that does not match is rejected, and the callback stays open. @default unchecked */
+  readonly payload?: S;
+  /** Lets a `resolveOn` trigger answer the callback, for example by a payment provider's id. @default only the token */
+  readonly key?: string | undefined;
+  /** Closes the callback this long after the call. Its result is then `undefined`. @default none */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** An open callback. It takes one answer, whether or not the code is awaiting `result`. */
+export interface Callback<T> {
+  /** Pass it to `workflows.resolve`. It is safe in a URL, and whoever has it can answer. */
+  readonly token: string;
+  readonly result: Promise<T>;
+}
+
 /**
  * `FlowOf<W>` with every method that a workflow receives. Later releases add methods to this type, so do not implement
  * it by hand. The other flow types stay as they are, so that their test doubles keep compiling.
@@ -64,6 +80,22 @@ export interface ExtendedFlow<W = unknown> extends FlowOf<W> {
     run: (item: Item, context: RunningStep) => R,
     options?: MapOptions<Exclude<Awaited<R>, Outcome>>,
   ): Promise<Exclude<Awaited<R>, Outcome>[]>;
+  /**
+   * Opens a callback, which `workflows.resolve` answers by its token, or a `resolveOn` trigger by its key.
+   *
+   * @example
+   * const { token, result } = await flow.callback('approval', { payload: Approval, timeoutMs: days(2) });
+   * await flow.step('ask', () => mail.send(`https://example.com/approvals/${token}`));
+   * const approval = await result;
+   */
+  callback<S extends StandardSchemaV1 | undefined = undefined>(
+    name: string,
+    options: CallbackOptions<S> & { readonly timeoutMs: number },
+  ): Promise<Callback<SignalPayload<S> | undefined>>;
+  callback<S extends StandardSchemaV1 | undefined = undefined>(
+    name: string,
+    options?: CallbackOptions<S>,
+  ): Promise<Callback<SignalPayload<S>>>;
   /** Whether the history has grown so large that the workflow should call `continueAsNew`. The answer is recorded. */
   shouldContinue(): boolean;
 }

@@ -1,4 +1,4 @@
-// Declares the topics whose messages start or signal a workflow.
+// Declares the topics whose messages start or signal a workflow, or answer its callbacks.
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -34,11 +34,26 @@ export interface SignalOnOptions<P> extends TriggerOptions<P> {
   readonly eventId?: ((message: Delivery<P>) => string) | undefined;
 }
 
+export interface ResolveOnOptions<P> {
+  /** The name that the workflow gives to `flow.callback`. */
+  readonly callback: string;
+  /** Returns the `key` of the callback, or undefined to ignore the message. */
+  readonly key: (message: Delivery<P>) => string | undefined;
+  /** @default `pulsework-callback-<workflow name>-<callback name>` */
+  readonly subscription?: string | undefined;
+  /** Where a new subscription starts. @default as for handlers */
+  readonly initialPosition?: InitialPosition | undefined;
+}
+
 /** An item of a workflow's `triggers`. `In` is the input with which it starts the workflow. */
 export type WorkflowTrigger<In = unknown> = { readonly topic: Topic<never> } & (
   | ({ readonly kind: 'start' } & StartOnOptions<unknown, In>)
   | ({ readonly kind: 'signal' } & SignalOnOptions<unknown>)
+  /** Its `id` returns undefined, because the message names no workflow. */
+  | ({ readonly kind: 'callback' } & ResolveOnOptions<unknown> & Pick<TriggerOptions<unknown>, 'id'>)
 );
+
+export type CallbackTrigger = Extract<WorkflowTrigger, { readonly kind: 'callback' }>;
 
 /** A topic without a schema is checked only at runtime. */
 type DefaultTriggerInput<S> = unknown extends PayloadOf<S> ? never : PayloadOf<S>;
@@ -72,17 +87,38 @@ export function signalOn<S extends Topic<never> | string>(
   return { ...(options as SignalOnOptions<unknown>), kind: 'signal', topic: topicOf(source) };
 }
 
+/**
+ * Answers the workflow's callbacks that have a message's key with the payload of that message. A message that arrives
+ * before its callback is kept for 24 hours.
+ * @example
+ * const triggers = [resolveOn(payments, { callback: 'payment', key: ({ payload }) => payload.paymentId })];
+ */
+export function resolveOn<S extends Topic<never> | string>(
+  source: S,
+  options: ResolveOnOptions<PayloadOf<S>>,
+): WorkflowTrigger<never> {
+  const check = checkSource('resolveOn', source);
+  check.options(options, ['callback', 'key', 'subscription', 'initialPosition']);
+  check.required(options, { callback: 'the name of a callback', key: 'a function from the message to the key' });
+  check.nonEmptyString('callback', options.callback);
+  check.function('key', options.key);
+  check.throwIfAny();
+  return { ...(options as ResolveOnOptions<unknown>), kind: 'callback', topic: topicOf(source), id: () => undefined };
+}
+
 /** Checks the `triggers` option of a workflow against its declared `signals`. */
 export function checkTriggers(triggers: unknown, signals: unknown, check: OptionChecker): void {
   if (triggers === undefined) return;
   if (!Array.isArray(triggers) || !triggers.every(isTrigger))
-    return check.problem('"triggers" must be an array of results of startOn() and signalOn()');
+    return check.problem('"triggers" must be an array of results of startOn(), signalOn() and resolveOn()');
   for (const trigger of triggers) {
     const about = `the trigger on topic ${JSON.stringify(trigger.topic.name)}`;
     if (trigger.kind === 'signal' && signals !== undefined && !Object.hasOwn(Object(signals) as object, trigger.signal))
       check.problem(`${about} sends the signal ${JSON.stringify(trigger.signal)}; declare it in "signals"`);
     const first = triggers.find((other) => sharesSubscription(trigger, other)) ?? trigger;
-    if (first.topic.schema !== trigger.topic.schema || first.initialPosition !== trigger.initialPosition)
+    if (callbackOf(first) !== callbackOf(trigger))
+      check.problem(`${about} shares a subscription with another trigger; give each callback its own "subscription"`);
+    else if (first.topic.schema !== trigger.topic.schema || first.initialPosition !== trigger.initialPosition)
       check.problem(
         `${about} shares a subscription with another trigger; give both the same topic() and "initialPosition", or set "subscription"`,
       );
@@ -90,16 +126,28 @@ export function checkTriggers(triggers: unknown, signals: unknown, check: Option
 }
 
 export function sharesSubscription(a: WorkflowTrigger, b: WorkflowTrigger): boolean {
-  return a.topic.name === b.topic.name && a.subscription === b.subscription;
+  if (a.topic.name !== b.topic.name || a.subscription !== b.subscription) return false;
+  return a.subscription !== undefined || callbackOf(a) === callbackOf(b);
+}
+
+function callbackOf(trigger: WorkflowTrigger): string | undefined {
+  return trigger.kind === 'callback' ? trigger.callback : undefined;
 }
 
 function isTrigger(value: unknown): value is WorkflowTrigger {
   const given = (value ?? {}) as Partial<WorkflowTrigger>;
-  return (given.kind === 'start' || given.kind === 'signal') && isTopic(given.topic);
+  return (given.kind === 'start' || given.kind === 'signal' || given.kind === 'callback') && isTopic(given.topic);
 }
 
 function topicOf(source: Topic<never> | string): Topic<never> {
   return typeof source === 'string' ? topic(source) : source;
+}
+
+function checkSource(caller: string, source: unknown): OptionChecker {
+  const check = new OptionChecker(caller);
+  if (typeof source !== 'string' && !isTopic(source))
+    check.problem(`the first argument must be a topic() or its name, got ${describeValue(source)}`);
+  return check;
 }
 
 function checkTrigger(
@@ -109,9 +157,7 @@ function checkTrigger(
   functions: readonly string[],
   others: readonly string[] = [],
 ): OptionChecker {
-  const check = new OptionChecker(caller);
-  if (typeof source !== 'string' && !isTopic(source))
-    check.problem(`the first argument must be a topic() or its name, got ${describeValue(source)}`);
+  const check = checkSource(caller, source);
   check.options(options, ['id', 'subscription', 'initialPosition', ...functions, ...others]);
   check.required(options, { id: 'a function from the message to the workflow id' });
   for (const name of ['id', ...functions]) check.function(name, Reflect.get(options, name));

@@ -28,7 +28,7 @@ export type InboxItem =
   | UpdateRequest
   | ({ readonly kind: 'answers' } & CarriedUpdateAnswers)
   | ({ readonly kind: 'permit' } & PermitGrant)
-  | { readonly kind: 'marker'; readonly sentMs: number; readonly deadlinesMs?: number }
+  | { readonly kind: 'marker'; readonly sentMs: number; readonly deadlinesMs?: number; readonly callbackKey?: string }
   | { readonly kind: 'child-ended'; readonly eventId: string; readonly end: ChildResult }
   | { readonly kind: 'step-done'; readonly reply: StepDonePayload }
   | StartItem

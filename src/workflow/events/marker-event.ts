@@ -3,6 +3,7 @@
 // which older releases store and then ignore.
 import type { EventMessage } from './event-message.js';
 import { MARKER_EVENT_ID_PREFIX } from '../../ports/workflow-state.js';
+import type { WorkflowEvent } from '../../ports/workflow-store.js';
 
 /** The time of a marker that only wakes the workflow on the worker that receives it. It is not stored. */
 export const WAKE_ONLY_MARKER_TIME = -1;
@@ -29,6 +30,12 @@ export function createBarrierMarkerEvent(
     eventId: MARKER_EVENT_ID_PREFIX + unique,
     payload: { run: 0, at: 0, sentMs, deadlinesMs },
   };
+}
+
+/** Tells a workflow to read the events for the key of one of its callbacks. It is stored directly, and proves nothing. */
+export function createCallbackMarker(callbackKey: string, unique: string): WorkflowEvent {
+  const payload = { run: 0, at: 0, sentMs: WAKE_ONLY_MARKER_TIME, callbackKey };
+  return { kind: 'child-ended', eventId: MARKER_EVENT_ID_PREFIX + unique, payload };
 }
 
 /** Returns when a marker was sent, or undefined for any other event. */

@@ -1,12 +1,15 @@
 // Updates travel as signals with reserved names, so every store can hold them.
-import { minutes } from '../../core/base/options.js';
+import { hours, minutes } from '../../core/base/options.js';
 import { noteOf, type JournalEntry, type UpdateAnswer } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
+import { isAnswerName } from './callback-tokens.js';
 
 const UPDATE_SIGNAL_PREFIX = 'pulsework/update/';
 /** `continueAsNew` empties the journal. This signal takes recent answers to the next run, for callers that still wait. */
 export const CARRIED_ANSWERS_SIGNAL_NAME = 'pulsework/answers';
 const MAX_CARRIED_ANSWER_AGE_MS = minutes(10);
+/** The sender of a webhook may repeat it hours later. */
+const MAX_CARRIED_CALLBACK_AGE_MS = hours(24);
 const MAX_CARRIED_ANSWERS = 1_000;
 
 interface NamedEvent {
@@ -41,12 +44,19 @@ export function createAnswerCarryOverEvent(
   run: number,
   nowMs: number,
 ): WorkflowEvent | undefined {
-  const answers = all.filter(({ atMs }) => atMs > nowMs - MAX_CARRIED_ANSWER_AGE_MS).slice(-MAX_CARRIED_ANSWERS);
+  const isRecent = ({ name, atMs }: UpdateAnswer): boolean =>
+    atMs > nowMs - (isAnswerName(name) ? MAX_CARRIED_CALLBACK_AGE_MS : MAX_CARRIED_ANSWER_AGE_MS);
+  const answers = all.filter(isRecent).slice(-MAX_CARRIED_ANSWERS);
   if (answers.length === 0) return undefined;
   return { kind: 'signal', name: CARRIED_ANSWERS_SIGNAL_NAME, eventId: `answers-${run}`, payload: { run, answers } };
 }
 
+/** The result of a callback stands for the answer to the update that brought it. */
 export function updateAnswersIn(entry: JournalEntry): readonly UpdateAnswer[] {
+  if (entry.kind === 'completed' && entry.eventId?.startsWith(UPDATE_SIGNAL_PREFIX) === true) {
+    const [name = ''] = entry.eventId.slice(UPDATE_SIGNAL_PREFIX.length).split('/');
+    return [{ id: entry.eventId, name, atMs: entry.keptMs ?? entry.atMs }];
+  }
   const note = noteOf(entry);
   return note?.kind === 'answers' ? note.answers : [];
 }

@@ -1,10 +1,9 @@
 // Consumes a workflow's event topic. Stores each event in the inbox and wakes the workflow; never runs steps.
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
-import { toError } from '../../core/base/errors.js';
 import { hours, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
-import { defer, dependencyDown, poison, retry, success, type Outcome } from '../../core/outcome/outcome.js';
+import { defer, poison, success, type Outcome } from '../../core/outcome/outcome.js';
 import type { WorkflowCodec } from '../../core/records/workflow-codec.js';
 import {
   EVENT_SUBSCRIPTION,
@@ -16,7 +15,7 @@ import {
 } from '../events/event-message.js';
 import { WAKE_ONLY_MARKER_TIME, barrierMarkerSentMs } from '../events/marker-event.js';
 import { storePublishedEvent } from './call-receipts.js';
-import { deadLetterReason, isStoreDown, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
+import { deadLetterReason, outcomeOfStoreError, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
 import { messageIdentityOf } from './trigger-events.js';
 
 const NEWER_FORMAT_RETRY_MS = seconds(30);
@@ -103,8 +102,7 @@ async function handle(
       }
     }
   } catch (error) {
-    if (!(await isStoreDown(error, deps))) return retry(toError(error));
-    return dependencyDown(`workflow store ${deps.storeName}`, { reason: toError(error) });
+    return outcomeOfStoreError(error, deps);
   }
   deps.wake({ name, id }, kind === 'terminate');
   return success();

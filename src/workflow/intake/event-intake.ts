@@ -1,6 +1,7 @@
 // Validates an event and writes it to the store. Shared by the event topic, callers and the relay.
 import { PulseworkError, isPermanentError, toError, type ErrorCode } from '../../core/base/errors.js';
 import type { MessageProperties } from '../../core/message/properties.js';
+import { dependencyDown, retry, type Outcome } from '../../core/outcome/outcome.js';
 import type { StepDonePayload } from '../../core/records/step-address.js';
 import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
@@ -101,6 +102,12 @@ export async function isStoreDown(error: unknown, deps: IntakeDependencies): Pro
   } catch {
     return true;
   }
+}
+
+/** The outcome for a message whose event could not be stored. */
+export async function outcomeOfStoreError(error: unknown, deps: IntakeDependencies): Promise<Outcome> {
+  if (!(await isStoreDown(error, deps))) return retry(toError(error));
+  return dependencyDown(`workflow store ${deps.storeName}`, { reason: toError(error) });
 }
 
 /** Replaces the unacceptable result of a child or remote step with a failure, because the workflow is waiting for it. */

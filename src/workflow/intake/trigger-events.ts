@@ -83,7 +83,7 @@ function mergeIntoSignalWithStart(events: readonly EventMessage[]): EventMessage
 /** @throws the errors of the trigger's functions */
 export function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | undefined {
   const id = trigger.id(message);
-  if (id === undefined) return undefined;
+  if (id === undefined || trigger.kind === 'callback') return undefined;
   requireString('id', id);
   if (trigger.kind === 'signal') {
     const eventId = (trigger.eventId ?? messageIdentityOf)(message);
@@ -124,7 +124,7 @@ function causeOf(message: Delivery): string | undefined {
   return `${messageIdentityOf(message)}/${properties[FIRST_PUBLISH_TIME_PROPERTY] ?? publishTimeMs}`;
 }
 
-function requireString(name: string, value: unknown): void {
+export function requireString(name: string, value: unknown): void {
   if (typeof value !== 'string' || value === '')
     throw new TypeError(
       `the "${name}" function of a trigger must return a non-empty string, got ${describeValue(value)}`,

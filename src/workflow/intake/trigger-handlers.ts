@@ -3,7 +3,7 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import { toError } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
-import { dependencyDown, poison, retry, skip, success, defer, type Outcome } from '../../core/outcome/outcome.js';
+import { poison, skip, success, defer, type Outcome } from '../../core/outcome/outcome.js';
 import { undecodableFallbacks } from '../../runtime/base/undecodable-fallbacks.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
@@ -11,7 +11,8 @@ import { triggerSignalsByHandler } from '../../runtime/status/handler-identity.j
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { eventTopicName } from '../events/event-message.js';
 import { withoutCodec } from '../events/stored-records.js';
-import { isStoreDown, type IntakeDependencies } from './event-intake.js';
+import { createCallbackHandlers } from './callback-triggers.js';
+import { outcomeOfStoreError, type IntakeDependencies } from './event-intake.js';
 import { ForwardingBacklogs } from './forwarding-backlog.js';
 import { applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import { planForwarding, forwardMessage, triggerRecordKey, type ForwardingPlan } from './trigger-forwarding.js';
@@ -35,7 +36,7 @@ export function createTriggerHandlers(
   redact: Redact | undefined,
   lag?: TriggerLagTracker,
 ): HandlerDefinition[] {
-  return triggerSubscriptionsOf(versions).map((shared) => {
+  const handlers = triggerSubscriptionsOf(versions).map((shared) => {
     const group = shared.versions.flatMap(({ triggers }) => triggers);
     const backlogs = new ForwardingBacklogs();
     const readPlan = shareReads(() => planForwarding(name, shared, backlogs, deps()));
@@ -70,6 +71,7 @@ export function createTriggerHandlers(
     triggerSignalsByHandler.set(definition, signals);
     return definition;
   });
+  return [...handlers, ...createCallbackHandlers(name, versions, deps, redact, lag)];
 }
 
 /** Concurrent callers share a read, but never one that began before their call. */
@@ -157,9 +159,4 @@ async function areOwnRuns(name: string, ids: readonly string[], deps: IntakeDepe
 
 function encodedOf(message: Delivery): ArrivedMessage {
   return HandlerDelivery.recordAndRunOf(message).record.message;
-}
-
-async function outcomeOfStoreError(error: unknown, deps: IntakeDependencies): Promise<Outcome> {
-  if (!(await isStoreDown(error, deps))) return retry(toError(error));
-  return dependencyDown(`workflow store ${deps.storeName}`, { reason: toError(error) });
 }

@@ -36,7 +36,7 @@ export interface VersionEvents extends VersionTriggers {
 export function triggerSubscriptionsOf(versions: readonly DeclaredWorkflow[]): readonly TriggerSubscription[] {
   const firstByName = new Map<string, WorkflowTrigger>();
   for (const [i, workflow] of versions.entries())
-    for (const trigger of workflow.options.triggers ?? []) {
+    for (const trigger of triggersById(workflow)) {
       const name = handlerNameOf(workflow, trigger);
       if (!firstByName.has(name) && (i === 0 || trigger.kind === 'signal')) firstByName.set(name, trigger);
     }
@@ -45,9 +45,14 @@ export function triggerSubscriptionsOf(versions: readonly DeclaredWorkflow[]): r
     first,
     versions: versions.map((workflow) => ({
       workflow,
-      triggers: (workflow.options.triggers ?? []).filter((trigger) => handlerNameOf(workflow, trigger) === name),
+      triggers: triggersById(workflow).filter((trigger) => handlerNameOf(workflow, trigger) === name),
     })),
   }));
+}
+
+/** The triggers of callbacks have handlers of their own. */
+function triggersById({ options: { triggers = [] } }: DeclaredWorkflow): readonly WorkflowTrigger[] {
+  return triggers.filter(({ kind }) => kind !== 'callback');
 }
 
 export function handlerNameOf(

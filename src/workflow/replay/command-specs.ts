@@ -83,6 +83,13 @@ export interface SleepWork {
   readonly endsGracePeriod?: true;
 }
 
+export interface CallbackSpec {
+  readonly token: string;
+  /** The name of the update that answers the callback. */
+  readonly answerName: string;
+  readonly key: string | undefined;
+}
+
 export interface SignalWork {
   readonly command: 'signal';
   readonly schema: StandardSchemaV1 | undefined;
@@ -90,6 +97,9 @@ export interface SignalWork {
   readonly condition?: () => boolean;
   /** Set by `flow.handlersFinished`. Its condition counts only once no event in the inbox can be applied. */
   readonly drainsInbox?: true;
+  /** Set by the calls that wait for something else than one signal. */
+  readonly awaits?: 'token' | 'callback';
+  readonly callback?: CallbackSpec;
   readonly timeoutMs: number | undefined;
 }
 

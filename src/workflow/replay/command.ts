@@ -161,15 +161,30 @@ export function describeCommand({ kind, name }: { readonly kind: CommandKind; re
   return `${KIND_LABELS[kind] ?? kind} ${JSON.stringify(name)}`;
 }
 
-const CALL_BY_AWAITS = { start: 'flow.startChild()', result: 'result()', condition: 'flow.condition()' } as const;
+const CALL_BY_AWAITS = {
+  start: 'flow.startChild()',
+  result: 'result()',
+  condition: 'flow.condition()',
+  token: 'flow.callback()',
+  callback: 'flow.callback()',
+} as const;
 
 /** Names the call behind a child or signal command. */
 export function describeCall(kind: CommandKind, awaits: CommandEntry['awaits']): string {
   return awaits === undefined ? `flow.${kind}()` : CALL_BY_AWAITS[awaits];
 }
 
+export type WaitFlags = Pick<WorkflowWait, 'isCondition' | 'isCallback'>;
+
+/** Marks the `signal` commands that read no signal. */
+export function waitFlagsOf(awaits: CommandEntry['awaits']): WaitFlags | undefined {
+  if (awaits === 'condition') return { isCondition: true };
+  return awaits === 'token' || awaits === 'callback' ? { isCallback: true } : undefined;
+}
+
 /** Formats a wait for messages, for example `condition "paid"`. */
-export function describeWait({ command, name, isCondition, limiter }: WorkflowWait): string {
+export function describeWait({ command, name, isCondition, isCallback, limiter }: WorkflowWait): string {
   if (limiter !== undefined) return name;
+  if (isCallback === true) return `callback ${JSON.stringify(name)}`;
   return isCondition === true ? `condition ${JSON.stringify(name)}` : describeCommand({ kind: command, name });
 }

@@ -3,7 +3,8 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
-import { SCHEDULED_MS } from '../define/flow-of.js';
+import { SCHEDULED_MS, type CallbackOptions } from '../define/flow-of.js';
+import { openCallback } from './callbacks.js';
 import {
   checkWorkflowHandleArguments,
   buildChildCommand,
@@ -83,6 +84,8 @@ export function createFlow(execution: FlowExecution): Flow {
       issueCommand(execution, name, () => ({ command: 'sleep', until: validateDeadline(name, clampToZero(until)) })),
     signal: (name: string, options: { payload?: StandardSchemaV1; timeoutMs?: number | undefined } = {}) =>
       issueCommand(execution, name, () => buildSignalWaitCommand(execution, name, options)),
+    callback: (name: string, options?: CallbackOptions<never>) =>
+      callOrBlock(execution, () => openCallback(execution, name, options)),
     child: (workflow: unknown, input: unknown, options: ChildStartOptions = {}) =>
       issueCommand(execution, workflowNameOf(workflow) ?? '', () =>
         buildChildCommand(execution, workflow, input, options),
@@ -248,12 +251,18 @@ function waitForCondition(
   return linkToParts(execution, [wait], isMet);
 }
 
-/** Issues a command. Invalid arguments block the workflow, because no retry or compensation can fix them. */
 function issueCommand(execution: FlowExecution, name: string, createWork: () => WorkflowCommandSpec): Promise<unknown> {
-  try {
+  return callOrBlock(execution, () => {
     if (!isNonEmptyString(name)) throw new TypeError(`the name must be a non-empty string, got ${describeValue(name)}`);
     const command = execution.issue(name, createWork());
     return command.isWait ? linkToParts(execution, [command], command.promise) : command.promise;
+  });
+}
+
+/** Invalid arguments block the workflow, because no retry or compensation can fix them. */
+function callOrBlock(execution: FlowExecution, call: () => Promise<unknown>): Promise<unknown> {
+  try {
+    return call();
   } catch (error) {
     return blockWorkflow(execution, `invalid flow call: ${toError(error).message}`);
   }

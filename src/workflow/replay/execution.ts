@@ -49,6 +49,7 @@ import { buildAttemptEndEntry, type AttemptEnd, type TimeAndRandom } from './ste
 import { JournalFormat, type ReplayRule } from './journal-format.js';
 import { rememberUnstorableResult, findUnstorableResult } from './unstorable-results.js';
 import type { WorkflowMethod } from '../define/definition.js';
+import { updateAnswersIn } from '../events/update-events.js';
 import { deepCopyData } from '../define/plain-value.js';
 import {
   replayDivergedError,
@@ -479,7 +480,7 @@ export class Execution {
     const command = this.#commandList.add(name, work);
     command.scope = scope;
     command.turn = this.turn;
-    if (command.isCleanup) this.#format.require(5);
+    if (command.isCleanup || (work.command === 'signal' && work.awaits !== undefined)) this.#format.require(5);
     if (command.isCleanup && this.#cancellation.isPendingDelivery) this.#cancellation.deferUntilSettled(command);
     this.resultsFromEarlierRun?.issued(command);
     return command;
@@ -724,6 +725,7 @@ export class Execution {
 
   #completeCommand(command: Command, entry: Extract<JournalEntry, { kind: 'completed' }>): Promise<void> | undefined {
     if (isStep(command)) command.onCompleted();
+    if (command.awaits === 'callback') this.updates.recorded(updateAnswersIn(entry));
     if (entry.parsed === undefined && command.resultSchema === undefined)
       return this.#deliverResult(command, entry, readStoredValue(entry.value));
     return this.values.read(entry).then((checked) => this.#deliverResult(command, entry, checked));

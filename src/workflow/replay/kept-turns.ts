@@ -276,7 +276,9 @@ export class KeptTurns implements EarlierRun {
   /** Returns the earlier command that a request repeats, or else the candidates on the path that the code has left. */
   #findEarlier(request: Request): readonly EarlierCommand[] {
     const isRequested = ({ command, name, awaits }: EarlierCommand): boolean =>
-      command === request.command && name === request.name && (command !== 'child' || awaits === request.awaits);
+      command === request.command &&
+      name === request.name &&
+      (awaits === request.awaits || (command !== 'child' && (awaits ?? request.awaits) === 'condition'));
     const expected = this.#expected.find(isRequested);
     if (expected !== undefined) return [expected];
     return this.#certainTurnsLeft > 0 ? [] : this.#bypassedCommands().filter(isRequested);

@@ -159,7 +159,7 @@ function resultEvent(entry: Result, { command, name, awaits }: CommandEntry, pla
     return { ...about, result: { kind: 'failed', at, atMs, keptMs, error: entry.error, ...foreign } };
   }
   const { isStopped: _isStopped, place: _place, ...result } = entry;
-  if (command !== 'signal' || awaits === 'condition' || entry.timedOut === true)
+  if (command !== 'signal' || awaits !== undefined || entry.timedOut === true)
     return { ...about, result: { ...result, keptMs } };
   const { eventId, value, parsed } = entry;
   return { key, place, message: { kind: 'signal', eventId, name, value, parsed, keptMs } };

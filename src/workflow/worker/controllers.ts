@@ -1,5 +1,6 @@
 // The controllers that a worker runs for each of its workflow types.
 import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { CALLBACK_KEY_RECORD_PREFIX, createKeyLogController } from '../intake/callback-keys.js';
 import {
   TRIGGER_RECORD_PREFIX,
   createTriggerController,
@@ -22,6 +23,8 @@ export function createControllerActivation(
 ): AnyControllerActivation | undefined {
   if (key.name.startsWith(TRIGGER_RECORD_PREFIX))
     return new ControllerActivation(key, deps, createTriggerController(key, deps), () => false);
+  if (key.name.startsWith(CALLBACK_KEY_RECORD_PREFIX))
+    return new ControllerActivation(key, deps, createKeyLogController(key, deps), () => true);
   if (key.name.startsWith(SCHEDULE_RECORD_PREFIX))
     return new ControllerActivation(key, deps, createScheduleController(key, deps), isScheduleDeleted);
   if (key.name.startsWith(LIMITER_RECORD_PREFIX))

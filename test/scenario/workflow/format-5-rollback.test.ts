@@ -149,3 +149,60 @@ describe.skipIf(!hasCommit('e8249abd')).each(Object.entries(CASES))('a run with 
     expect([(await read()).record.status, steps]).toEqual(['completed', ['charge', 'ship home']]);
   });
 });
+
+describe.skipIf(!hasCommit('e8249abd'))('a run with callbacks', () => {
+  it('receives the answers and events that arrive while only release 1.1.0 runs, or both releases', async () => {
+    const old = await (released ??= releasedPackage('e8249abd'));
+    const clock = new FakeClock();
+    const broker = new EmbeddedBroker({ clock });
+    const store = workflow.memoryWorkflowStore();
+    await store.open();
+    const tokens: string[] = [];
+    const addRuntime = async (release: typeof current) => {
+      const logger = core.consoleLogger({ level: 'silent' });
+      const runtime = await release.Runtime.start({ transport: embedded({ broker }), clock, handlers: [], logger });
+      onTestFinished(async () => void (await Promise.all([runtime.close(), clock.advanceBy(1_000)])));
+      return runtime;
+    };
+    const job = (release: typeof current) =>
+      release.defineWorkflow({
+        name: 'job',
+        version: 1,
+        input: z.null(),
+        signals: {},
+        triggers: [
+          release.startOn('events', { id: () => undefined, input: () => null }),
+          ...(release === old ? [] : [release.resolveOn('events', { callback: 'paid', key: ({ key }) => key })]),
+        ],
+        async run(flow) {
+          if (release === old) return flow.sleep('old', minutes(1));
+          const { token, result } = await flow.callback('approved');
+          await flow.step('ask', () => tokens.push(token));
+          const paid = (key: string) => flow.callback('paid', { key }).then((each) => each.result);
+          return flow.all([result, paid('first'), paid('second')]);
+        },
+      });
+    const addWorker = async (release: typeof current) => {
+      const runtime = await addRuntime(release);
+      await release.Workflows.start({ runtime, store, definitions: [job(release)] });
+      return runtime;
+    };
+    const within = async <T>(work: Promise<T>) => (await Promise.all([work, clock.advanceBy(minutes(1))]))[0];
+    const runtime = await addRuntime(current);
+    const client = await workflow.WorkflowClient.connect({ runtime, store, contracts: [job(current)] });
+    const publish = (key: string) => within(runtime.publisher(core.topic('events')).publish(key, { key }));
+    const upgraded = await addWorker(current);
+    await within(client.start('job', { id: 'a', input: null }));
+    await within(upgraded.drain());
+
+    await addWorker(old);
+    await publish('first');
+    await expect(within(client.resolve(tokens[0]!, 'yes'))).rejects.toMatchObject({ code: 'CALL_TIMED_OUT' });
+    await addWorker(current);
+    await publish('second');
+    await clock.advanceBy(minutes(11));
+
+    expect((await store.get(KEY))?.result).toEqual(['yes', 'first', 'second']);
+    expect(await client.resolve(tokens[0]!, 'no')).toBe('repeated');
+  });
+});

@@ -1,4 +1,4 @@
-// Sleeps, signal waits and conditions. They have no side effects, so anything may stop them.
+// Sleeps, signal waits, callbacks and conditions. They have no side effects, so anything may stop them.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { CommandEntry, JournalEntry, JournalError } from '../../../core/records/workflow-journal.js';
 import { stepFailedError } from '../../define/recorded-error.js';
@@ -9,7 +9,7 @@ import {
   type RunCloseAction,
   type ScopeStopAction,
 } from '../command.js';
-import type { SignalWork, SleepWork } from '../command-specs.js';
+import type { CallbackSpec, SignalWork, SleepWork } from '../command-specs.js';
 
 abstract class WaitCommand<Work> extends Command {
   readonly work: Work;
@@ -75,20 +75,28 @@ export class SignalCommand extends WaitCommand<SignalWork> {
   readonly kind = 'signal';
 
   entryFields(atMs: number): Partial<CommandEntry> {
-    const { timeoutMs, condition } = this.work;
+    const { timeoutMs } = this.work;
+    const { awaits } = this;
     return {
       ...(timeoutMs !== undefined && { dueMs: atMs + timeoutMs }),
-      ...(condition !== undefined && { awaits: 'condition' }),
+      ...(awaits !== undefined && { awaits }),
     };
   }
 
   override get awaits(): CommandEntry['awaits'] {
-    return this.work.condition === undefined ? undefined : 'condition';
+    return this.work.condition === undefined ? this.work.awaits : 'condition';
   }
 
   override get resultSchema(): StandardSchemaV1 | undefined {
     return this.work.schema;
   }
+}
+
+export type CallbackCommand = SignalCommand & { readonly work: { readonly callback: CallbackSpec } };
+
+/** Whether the command is a callback that an answer can still reach. */
+export function isOpenCallback(command: Command): command is CallbackCommand {
+  return command.awaits === 'callback' && command.state === 'open' && command.stopReason === undefined;
 }
 
 /** In journal formats 1 to 3, a patch is a command that settles at once. */

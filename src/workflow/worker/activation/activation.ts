@@ -14,6 +14,7 @@ import type { Command } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
+import { isOpenCallback } from '../../replay/commands/waits.js';
 import { Execution } from '../../replay/execution.js';
 import type { RunEnding } from '../../replay/run-state.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
@@ -21,6 +22,7 @@ import { ActivationLog } from './activation-log.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import { ActivationReporter } from './activation-reporter.js';
 import { ActivationWriter } from './activation-writer.js';
+import { callbacksWithKey, newTokenEntry, registerCallbacks, takeKeyEvent } from './callbacks.js';
 import { WriteReplaced } from './failing-write.js';
 import { LimiterClient } from './limiter-client.js';
 import { Inbox, type AppliedItem } from './inbox.js';
@@ -469,7 +471,7 @@ export class Activation {
       .filter(isChild)
       .find((command) => childStartResendAtMs(command, execution) <= environment.nowMs);
     if (child !== undefined) return this.#startChild(child).then(() => true);
-    const due = this.#nextEndedWait(environment);
+    const due = newTokenEntry(execution, environment.nowMs) ?? this.#nextEndedWait(environment);
     if (due !== undefined) await this.#recordEntry(due);
     return due !== undefined;
   }
@@ -521,6 +523,7 @@ export class Activation {
   async #applyEvent(applied: AppliedItem): Promise<void> {
     const { item, seq, entry, commandsToResend = [], isKeptForNextRun } = applied;
     if (applied.rejection !== undefined) await this.#storeRejection(applied.rejection);
+    if (item.kind === 'marker' && item.callbackKey !== undefined) await this.#answerCallbacks(item.callbackKey);
     this.#logEventProblems(applied);
     if (isKeptForNextRun !== true) this.#writer.pending.consumedInboxSeqs.push(seq);
     if (item.kind === 'marker') this.#timeoutBarrier.onBarrierMarkerReceived(item.sentMs, item.deadlinesMs);
@@ -529,6 +532,17 @@ export class Activation {
       await this.#sendRemoteStep(applied.expiredStep, applied.expiredStep.step.remote);
     for (const child of commandsToResend) await this.#startChild(child);
     if (entry !== undefined) await this.#recordEntry(entry);
+  }
+
+  async #answerCallbacks(keyId: string): Promise<void> {
+    for (const wait of callbacksWithKey(this.#execution, keyId)) {
+      // The code must receive entries in the order of the journal.
+      while (this.#unappliedEntries.length > 0) await this.#applyNextResult();
+      if (this.#execution.isOver || !isOpenCallback(wait)) continue;
+      if (!this.#writer.pending.isEmpty) await this.#writer.write(this.#currentStatus());
+      const entry = await takeKeyEvent(wait, this.#execution, this.#writer.context);
+      if (entry !== undefined) await this.#recordEntry(entry);
+    }
   }
 
   #logEventProblems({ item, lateStep, resultProblem, dropReason }: AppliedItem): void {
@@ -568,6 +582,8 @@ export class Activation {
     const { settler, unrecordedCommands } = execution;
     if (settler.stepsToAbort.length > 0)
       for (const command of settler.stepsToAbort.splice(0)) this.#steps.stop(command);
+    const callbacks = unrecordedCommands.filter(isOpenCallback);
+    if (callbacks.length > 0 && (await registerCallbacks(callbacks, execution, this.#writer.context))) this.wake();
     const nowMs = this.#nowMs;
     const hasMessages = settler.childrenToCancel.length > 0 || unrecordedCommands.some(sendsMessage);
     const messages = hasMessages

@@ -8,6 +8,7 @@ import {
   type UpdateRequest,
 } from '../../../core/records/workflow-journal.js';
 import type { InboxEvent, WorkflowRecord } from '../../../ports/workflow-store.js';
+import { isAnswerName } from '../../events/callback-tokens.js';
 import type { ChildResult } from '../../events/event-message.js';
 import { decodeEventFor, itemsOfKind, outlivesRun, type InboxItem } from '../../events/inbox-item.js';
 import { isAnswerFor } from '../../events/run-identity.js';
@@ -17,6 +18,7 @@ import { orAccepted } from '../../replay/accepted-values.js';
 import type { Command } from '../../replay/command.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
+import { isOpenCallback } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
 import { RejectedUpdates } from './rejected-updates.js';
@@ -205,6 +207,7 @@ function effectOf(
     case 'start':
       return effectOfStarts(item.startIds, execution, atMs);
     case 'marker':
+      return effectOfMarker(item.callbackKey, execution);
     case 'pause':
     case 'retry-now':
     case 'misaddressed':
@@ -213,6 +216,11 @@ function effectOf(
     case 'terminate':
       return undefined;
   }
+}
+
+/** The events for a callback wait until a retry has received its kept results. */
+function effectOfMarker(callbackKey: string | undefined, execution: Execution): InboxEffect | undefined {
+  return callbackKey !== undefined && execution.resultsFromEarlierRun?.isActive === true ? undefined : {};
 }
 
 function effectOfCarriedAnswers(
@@ -276,6 +284,7 @@ async function effectOfUpdate(
   atMs: number,
 ): Promise<InboxEffect | undefined> {
   const { id, name, value } = update;
+  if (isAnswerName(name)) return effectOfCallbackAnswer(update, execution, atMs);
   if (execution.updates.has(id)) return {};
   if (!execution.acceptsUpdates || execution.resultsFromEarlierRun?.isActive === true) return undefined;
   const { updates = {}, version } = execution.workflow.options;
@@ -289,6 +298,29 @@ async function effectOfUpdate(
   const verdict = await execution.validate(parsed, atMs);
   if (typeof verdict === 'object') return { rejection: { id, name, atMs, ...verdict, rejected: true } };
   return { entry: createNoteEntry({ ...parsed, ...(verdict === 'accepted' && { isValidated: true }) }, atMs) };
+}
+
+/** An answer that the callback does not take is rejected like an update, which is how its caller learns of it. */
+async function effectOfCallbackAnswer(
+  { id, name, value }: UpdateRequest,
+  execution: Execution,
+  atMs: number,
+): Promise<InboxEffect | undefined> {
+  if (execution.resultsFromEarlierRun?.isActive === true) return undefined;
+  const reject = (message: string, code?: string): InboxEffect => ({
+    rejection: { id, name, atMs, error: { name: 'Error', message, code }, rejected: true },
+  });
+  const wait = execution.open.filter(isOpenCallback).find(({ work }) => work.callback.answerName === name);
+  if (wait === undefined) return reject('the callback is closed');
+  const checked = await execution.parse(wait.resultSchema, value);
+  if ('problem' in checked)
+    return reject(
+      `callback ${JSON.stringify(wait.name)} rejected the answer: ${checked.problem}`,
+      'WORKFLOW_VALUE_INVALID',
+    );
+  return {
+    entry: { kind: 'completed', at: wait.at, atMs, eventId: id, ...(value !== undefined && { value }), ...checked },
+  };
 }
 
 async function effectOfChildResult(

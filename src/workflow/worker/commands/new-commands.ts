@@ -11,7 +11,7 @@ import {
 import type { OutgoingRow } from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import { validateStoredValue } from '../../define/runnable-workflow.js';
-import type { Command } from '../../replay/command.js';
+import { waitFlagsOf, type Command } from '../../replay/command.js';
 import type { ChildWorkflowSpec } from '../../replay/command-specs.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
 import { PublishCommand } from '../../replay/commands/publish.js';
@@ -335,7 +335,7 @@ export function describeWaits(
     return {
       command: kind,
       name,
-      ...(awaits === 'condition' && { isCondition: true }),
+      ...waitFlagsOf(awaits),
       ...(untilMs !== undefined && Number.isFinite(untilMs) && { untilMs }),
     };
   });

@@ -1,0 +1,80 @@
+// Gives callbacks their tokens, and the events that a topic has for their keys.
+import type { JournalEntry } from '../../../core/records/workflow-journal.js';
+import { createToken, workflowOfToken } from '../../events/callback-tokens.js';
+import { signalNameForUpdate } from '../../events/update-events.js';
+import { KeyLog, keyIdOf, type KeyWaiter } from '../../intake/callback-keys.js';
+import { isOpenCallback, type CallbackCommand } from '../../replay/commands/waits.js';
+import type { Execution } from '../../replay/execution.js';
+import type { WriteContext } from './activation-writer.js';
+
+/** Only an activation creates tokens, so a query never shows one that is not recorded. */
+export function newTokenEntry({ runnable, record }: Execution, atMs: number): JournalEntry | undefined {
+  const command = runnable.find(({ awaits }) => awaits === 'token');
+  return command && { kind: 'completed', at: command.at, atMs, value: createToken(record) };
+}
+
+export function callbacksWithKey({ open }: Execution, keyId: string): readonly CallbackCommand[] {
+  return open.filter(isOpenCallback).filter((wait) => keyIdOfWait(wait) === keyId);
+}
+
+/** Call before the commands are recorded, so that a crash repeats it. @returns whether an event is waiting */
+export async function registerCallbacks(
+  waits: readonly CallbackCommand[],
+  { resultsFromEarlierRun }: Execution,
+  context: WriteContext,
+): Promise<boolean> {
+  const { name: workflow, id } = context.lease.key;
+  let hasEvents = false;
+  for (const wait of waits) {
+    // A retry or fork has kept the result of this callback.
+    if (resultsFromEarlierRun?.wasRunning(wait) === true) continue;
+    const { token, key } = wait.work.callback;
+    if (key !== undefined)
+      hasEvents = (await withLog(wait, context, (log, waiter) => log.addWaiter(waiter))) || hasEvents;
+    else if (workflowOfToken(token)?.id !== id)
+      context.deps.logger.warn(
+        'workflow fork has copied the token of a callback, which answers only the original; fork again with "from" set to the callback',
+        { workflow, id, callback: wait.name },
+      );
+  }
+  return hasEvents;
+}
+
+/** Takes the first event that the callback accepts. Its command must be durable, so that a replay finds that event. */
+export async function takeKeyEvent(
+  wait: CallbackCommand,
+  execution: Execution,
+  context: WriteContext,
+): Promise<JournalEntry | undefined> {
+  const { deps, lease } = context;
+  for (const event of await withLog(wait, context, (log, waiter) => log.eventsFor(waiter))) {
+    const { value } = event;
+    const checked = await execution.parse(wait.resultSchema, value);
+    if ('problem' in checked) {
+      const fields = { workflow: lease.key.name, id: lease.key.id, callback: wait.name, reason: checked.problem };
+      deps.logger.warn('workflow callback ignores an event with its key: it does not match the schema', fields);
+      continue;
+    }
+    await withLog(wait, context, (log, waiter) => log.take(event, waiter));
+    const eventId = `${signalNameForUpdate(wait.work.callback.answerName)}/${event.eventId}`;
+    const answer = { eventId, ...(value !== undefined && { value }), ...checked };
+    return { kind: 'completed', at: wait.at, atMs: deps.clock.now(), ...answer };
+  }
+  return undefined;
+}
+
+function keyIdOfWait({ name, work: { callback } }: CallbackCommand): string | undefined {
+  return callback.key === undefined ? undefined : keyIdOf(name, callback.key);
+}
+
+function withLog<T>(
+  wait: CallbackCommand,
+  { deps, lease }: WriteContext,
+  call: (log: KeyLog, waiter: KeyWaiter) => Promise<T>,
+): Promise<T> {
+  const { name, id, seed } = lease.record;
+  const waiter = { id, seed, answerName: wait.work.callback.answerName };
+  return lease.withRetries('matching a callback with its events', (store) =>
+    call(new KeyLog(store, name, keyIdOfWait(wait) ?? '', deps.clock.now()), waiter),
+  );
+}
