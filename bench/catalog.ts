@@ -7,6 +7,7 @@ import { orderingBenchmark } from './runtime/ordering-benchmark.js';
 import { orderingWireBenchmark } from './wire/ordering-wire-benchmark.js';
 import { recoveryBenchmark } from './broker/recovery-benchmark.js';
 import { relayBenchmarks } from './outbox/relay-benchmark.js';
+import { routingBenchmark } from './runtime/routing-benchmark.js';
 import { runtimeBenchmark } from './runtime/runtime-benchmark.js';
 import { startupBenchmark } from './package/startup-benchmark.js';
 import { tableBenchmark } from './wire/table-benchmark.js';
@@ -39,6 +40,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...latencyBenchmarks,
   memoryBenchmark,
   runtimeBenchmark,
+  routingBenchmark,
   orderingBenchmark,
   telemetryBenchmark,
   heldBenchmark,

@@ -7,7 +7,10 @@ import {
   type CheckedDecorator,
   type HandlerFunction,
   type HandlerOptions,
+  type MatchedPayload,
+  type PayloadMatch,
   type PayloadOf,
+  type PropertyMatch,
   type Source,
   type SourceCodec,
   type SourcePayload,
@@ -23,6 +26,16 @@ export interface SubscribeOptions extends HandlerOptions {
    * or one per message.
    */
   readonly batch?: BatchOptions | undefined;
+  /**
+   * Receives only the messages with this property value, such as `{ type: 'paid' }`. To match a payload field, use `when`.
+   * @default every message
+   */
+  readonly whenProperty?: PropertyMatch | undefined;
+  /**
+   * With `when` or `whenProperty`, the name of the handler that the methods form together. Set it on each of them.
+   * @default `<class>@<first topic>`
+   */
+  readonly name?: string | undefined;
 }
 
 /** Options for a method that handles one message at a time. */
@@ -68,6 +81,22 @@ export function Subscribe<const S extends Source, T = unknown>(
   source: S,
   options: BatchSubscribeOptions & SourceCodec<T>,
 ): BatchDecorator<PayloadOf<S, T>>;
+/** Subscribes a method to the payloads that match `when`, for a name or a pattern with a schema. */
+export function Subscribe<
+  Schema extends StandardSchemaV1,
+  const When extends PayloadMatch<StandardSchemaV1.InferOutput<Schema>>,
+>(
+  source: string | { readonly pattern: RegExp },
+  options: SingleMessageOptions & SourcePayload<Schema> & { readonly payload: Schema; readonly when: When },
+): SingleMessageDecorator<MatchedPayload<StandardSchemaV1.InferOutput<Schema>, When>>;
+/**
+ * Subscribes a method to the payloads that match `when`, such as `{ type: 'paid' }`. The methods of a class that do so
+ * for one source and subscription form one handler, and must have the same options.
+ */
+export function Subscribe<const S extends Source, const When extends PayloadMatch<PayloadOf<S, T>>, T = unknown>(
+  source: S,
+  options: SingleMessageOptions & SourceCodec<T> & { readonly when: When },
+): SingleMessageDecorator<MatchedPayload<PayloadOf<S, T>, When>>;
 export function Subscribe<Schema extends StandardSchemaV1>(
   source: string | { readonly pattern: RegExp },
   options: SingleMessageOptions & SourcePayload<Schema> & { readonly payload: Schema },
@@ -79,7 +108,11 @@ export function Subscribe<const S extends Source, T = unknown>(
 // The compiler reports the last overload when none matches, so this one accepts every valid combination of options.
 export function Subscribe<const S extends Source>(
   source: S,
-  options?: SubscribeOptions & (S extends string | { readonly pattern: RegExp } ? SourcePayload : SourceCodec),
+  options?: SubscribeOptions & { readonly when?: PayloadMatch<PayloadOf<S>> | undefined } & (S extends
+      | string
+      | { readonly pattern: RegExp }
+      ? SourcePayload
+      : SourceCodec),
 ): CheckedDecorator<HandlerFunction<PayloadOf<S>> | BatchHandlerFunction<PayloadOf<S>>>;
 export function Subscribe(source: Source, options: SubscribeOptions & SourcePayload = {}): unknown {
   return (target: object, method: string | symbol | object, descriptor?: unknown): void => {

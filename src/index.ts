@@ -37,6 +37,8 @@ export type { Table, TableOptions } from './core/handler/table.js';
 export type { BatchHandlerFunction, BatchLimits, BatchOptions, BatchOutcome } from './core/handler/batch-handler.js';
 export type { DeliveryPauseOptions } from './core/handler/delivery-pause.js';
 export type { FairnessMessage, FairnessOptions } from './core/handler/fairness.js';
+export type { EventType, MatchedPayload, PayloadMatch, PropertyMatch } from './core/handler/routing.js';
+export type { RoutingExplanation } from './runtime/explain/routing.js';
 export { HANDLER_CLASS, defineHandler } from './core/handler/handler-definition.js';
 export type { WorkflowCodec } from './core/records/workflow-codec.js';
 export { aesGcmCodec } from './system/aes-gcm-codec.js';

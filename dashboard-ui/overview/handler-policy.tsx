@@ -46,6 +46,7 @@ export function Settings({ policy, sources, outputs, retryTopics, deadLetterTopi
           ['Concurrency', `${formatCount(policy.concurrency)} per worker`],
           ['Sources', topics(sources)],
           ['Tables', topics(policy.tables ?? [])],
+          ['Routes', policy.routing && routes(policy.routing)],
           ['Outputs', topics(outputs)],
           ['Retry topics', topics(retryTopics)],
           ['Dead letter topics', topics(deadLetterTopics)],
@@ -53,6 +54,14 @@ export function Settings({ policy, sources, outputs, retryTopics, deadLetterTopi
       />
     </Card>
   );
+}
+
+function routes(routing: NonNullable<HandlerDetail['policy']['routing']>): JSX.Element[] {
+  const lines = routing.routes.map(
+    ({ types, method }) => `${routing.name} = ${types.join(', ')}${method === undefined ? '' : ` → ${method}`}`,
+  );
+  const others = routing.unmatched === 'skip' ? 'Other types are skipped' : 'Other types fail';
+  return [...lines, others].map((line) => <div key={line}>{line}</div>);
 }
 
 function joined(texts: readonly string[]): string | undefined {

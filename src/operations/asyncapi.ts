@@ -4,6 +4,7 @@ import { toError } from '../core/base/errors.js';
 import { textCodec, type Codec } from '../core/message/codec.js';
 import { isScalableTopic, localName } from '../core/message/topic-name.js';
 import type { PayloadReader } from '../runtime/base/payload.js';
+import { explainRouting, formatRouteLines } from '../runtime/explain/routing.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
 import { planApplication } from './application-plan.js';
 import { resolveFullTopicName, type PulseworkConfig } from './config.js';
@@ -46,6 +47,13 @@ export function asyncApiDocument(
 function addHandler(document: AsyncApiBuilder, plan: HandlerPlan): void {
   const { name, spec, patternReader, retry } = plan;
   const sources = patternReader === undefined ? spec.topics : [String(spec.pattern)];
+  const routing = explainRouting(plan);
+  const routes = routing && {
+    description: formatRouteLines(routing)
+      .map((line) => `- ${line}`)
+      .join('\n'),
+    'x-pulsework-routing': routing,
+  };
   for (const source of sources) {
     if (patternReader !== undefined) document.declareTopic(source, patternReader);
     document.addOperation(
@@ -55,6 +63,7 @@ function addHandler(document: AsyncApiBuilder, plan: HandlerPlan): void {
       plan.isBroadcast
         ? 'Receives each message in every running worker, without a durable subscription.'
         : `Consumes with the ${spec.type} subscription "${spec.subscription}".`,
+      routes,
     );
     if (retry !== undefined) {
       const topic = (patternReader && retry.spec.topics[0]) ?? retry.topicFor(source);
@@ -91,10 +100,22 @@ class AsyncApiBuilder {
     this.channels.set(id, channel);
   }
 
-  addOperation(handler: string, action: 'send' | 'receive', topic: string, summary: string): void {
+  addOperation(
+    handler: string,
+    action: 'send' | 'receive',
+    topic: string,
+    summary: string,
+    details?: JsonObject,
+  ): void {
     const channel = this.#channelId(topic);
     const id = this.#uniqueId(`${handler} ${action} ${topic}`, `${handler}.${action}.${channel}`);
-    this.operations.set(id, { action, channel: { $ref: `#/channels/${channel}` }, title: handler, summary });
+    this.operations.set(id, {
+      action,
+      channel: { $ref: `#/channels/${channel}` },
+      title: handler,
+      summary,
+      ...details,
+    });
   }
 
   #channelId(topic: string): string {

@@ -158,7 +158,7 @@ export interface RuntimeView {
   isStarting?(): boolean;
 }
 
-/** A handler, as plugins see it. */
+/** A handler, as plugins see it. A handler with `when` is listed once for each route, with the same name. */
 export interface HandlerInfo extends Pick<HandlerDefinition, 'name' | 'declaredBy'> {
   readonly isBatch: boolean;
 }

@@ -1,4 +1,5 @@
 // Hooks for tracing and metrics integrations to observe messages and attach context to them.
+import type { EventType } from '../core/handler/routing.js';
 import type { DeadLetterCause, Failure } from '../core/outcome/failure-report.js';
 import type { EncodedMessage, MessageKey } from '../core/message/message.js';
 import type { MessageId } from '../core/message/message-id.js';
@@ -67,6 +68,8 @@ export interface RunObserver {
   readonly logFields?: LogFields | undefined;
   /** Calls `run` in the context of this handler run and returns its result. */
   within<T>(run: () => T): T;
+  /** Called before a route with `when` or `whenProperty` runs. @param method undefined without decorators. */
+  routed?(type: EventType, method: string | undefined): void;
   /** Called when the acknowledgement is sent. */
   startAcknowledge?(): CallObserver | undefined;
   /**

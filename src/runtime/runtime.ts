@@ -591,11 +591,13 @@ export class Runtime {
       logger,
       transport: transport.name,
       handlers: () =>
-        this.#startPlan.plans.map(({ name, definition: { declaredBy }, batch }) => ({
-          name,
-          declaredBy,
-          isBatch: batch !== undefined,
-        })),
+        this.#startPlan.plans.flatMap(({ name, definition, batch }) =>
+          (definition.routes ?? [definition]).map(({ declaredBy }) => ({
+            name,
+            declaredBy,
+            isBatch: batch !== undefined,
+          })),
+        ),
       health: () => this.health(),
       outboxHealth: () => this.outboxHealth(),
       tableHealth: () => this.tableHealth(),

@@ -33,6 +33,10 @@ export function deriveAvro(validator: unknown, name: string): unknown {
     path: 'payload',
     defaultTypeName: name,
   });
+  if (others.length > 0 && ![record, ...others].includes('null'))
+    throw new TypeError(
+      "the validator must describe an object, because a Pulsar schema cannot be a union; put the union in a field, as in z.object({ event: z.discriminatedUnion('type', [...]) }), and route with when: { event: { type: 'paid' } }",
+    );
   if (others.length > 0 || avroTypeNameOf(record ?? '') !== 'record')
     throw new TypeError('the validator must describe an object');
   return record;

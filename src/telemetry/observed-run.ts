@@ -1,4 +1,5 @@
 // Forwards run events to optional metrics and spans. Metrics come first, because a span processor may throw.
+import type { EventType } from '../core/handler/routing.js';
 import type { LogFields } from '../ports/logger.js';
 import type {
   BatchObserver,
@@ -48,6 +49,10 @@ export class ObservedRun implements RunObserver {
 
   within<T>(run: () => T): T {
     return this.span === undefined ? run() : this.span.runInContext(run);
+  }
+
+  routed(type: EventType, method: string | undefined): void {
+    this.span?.setRoute(type, method);
   }
 
   startAcknowledge(): CallObserver | undefined {

@@ -1,5 +1,6 @@
 // The span of one run, from the start of the handler until settlement finishes or first fails.
 import { SpanStatusCode, context as contextApi, isSpanContextValid, type Context, type Span } from '@opentelemetry/api';
+import type { EventType } from '../core/handler/routing.js';
 import { errorMessage } from '../core/outcome/failure-report.js';
 import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields } from '../ports/logger.js';
@@ -45,6 +46,12 @@ export class ProcessSpan {
 
   runInContext<T>(run: () => T): T {
     return contextApi.with(this.context, run);
+  }
+
+  setRoute(type: EventType, method: string | undefined): void {
+    if (!this.#trackedSpan.isOpen) return;
+    this.#span.setAttribute(names.EVENT_TYPE, String(type));
+    if (method !== undefined) this.#span.setAttribute(names.METHOD, method);
   }
 
   /** @param errorType undefined where the run was no error. */

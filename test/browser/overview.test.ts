@@ -45,6 +45,15 @@ async function confirm(page: Page, key: string, name: string): Promise<void> {
   await page.getByRole('dialog').waitFor({ state: 'hidden' });
 }
 
+it('the view of a handler lists its routes', async (context) => {
+  const routes = ['created', ['paid', 'refunded']].map((type) => defineHandler({ ...base, when: { type } }));
+  const { plugin } = await start(routes);
+  const page = await browser.open(context, plugin, '/');
+  await page.getByRole('link', { name: 'charge' }).first().press('Enter');
+  await page.getByText('type = paid, refunded').waitFor();
+  expect(await page.getByText('Other types fail').count()).toBe(1);
+});
+
 it('an operator releases one blocked key, skips the message of another, and pauses and resumes the handler by keyboard', async (context) => {
   const handled: unknown[] = [];
   let isBroken = true;

@@ -42,8 +42,9 @@ it('every option declared in the source has sample values for the option combina
     );
 
   expect(missing).toEqual([]);
-  // These two describe the application, and are not options.
+  // Only overloads declare `when`. The others describe the application, and are not options.
   expect([...Object.keys(LEVELS), ...ALWAYS_SET].filter((path) => !declared.has(path))).toEqual([
+    'handler.when',
     'topic.partitions',
     'step.remote',
   ]);

@@ -101,6 +101,7 @@ const CHANGES: Record<keyof HandlerOptions | 'batch', Settings & { base?: Settin
   deadLetter: { deadLetter: 'block' },
   onDeadLetter: { onDeadLetter: 'block-key', base: ORDERED },
   orderedNegativeAck: { orderedNegativeAck: 'disabled', base: ORDERED },
+  unmatched: { unmatched: 'skip' },
   deadLetterTopic: { deadLetterTopic: 'failed-orders' },
   deadLetterSubscription: { deadLetterSubscription: 'operators' },
   onDeadLetterRefused: { onDeadLetterRefused: { fallbackTopic: 'rejected-letters' } },

@@ -12,7 +12,8 @@ import type { MissingOutcomeMessage, TypeCheckResult } from './method-checks.js'
 import type { EncodedMessage } from '../message/message.js';
 import type { ErrorRule, Outcome } from '../outcome/outcome.js';
 import type { Redact } from '../outcome/redaction.js';
-import { OptionChecker } from '../base/options.js';
+import type { MatchedPayload, PayloadMatch, PropertyMatch } from './routing.js';
+import { OptionChecker, withoutUndefined } from '../base/options.js';
 import type { RedeliveryPolicyOptions } from '../outcome/redelivery-policy.js';
 import type { DeadLetterChoice } from '../outcome/settlement.js';
 import type {
@@ -168,6 +169,12 @@ export interface HandlerOptions {
    * @default 'best-effort'
    */
   readonly orderedNegativeAck?: OrderedNegativeAckMode | undefined;
+  /**
+   * With `when` or `whenProperty`, the action for an event type that has no route. `fail` is a permanent failure, which
+   * dead-letters the message by default. `skip` acknowledges it. A message without a type always fails.
+   * @default 'fail'
+   */
+  readonly unmatched?: 'fail' | 'skip' | undefined;
   /** Name of the dead letter topic. @default `<topic>-<subscription>-DLQ` */
   readonly deadLetterTopic?: string | undefined;
   /**
@@ -244,6 +251,12 @@ export interface HandlerDefinitionOptions<S extends Source, P> extends HandlerOp
   readonly source: S;
   /** The subscription's name. */
   readonly subscription: string;
+  /**
+   * Receives only the messages with this property value, such as `{ type: 'paid' }`. Definitions with the same name and
+   * subscription are the routes of one handler. To match a payload field, use `when`.
+   * @default every message
+   */
+  readonly whenProperty?: PropertyMatch | undefined;
   readonly batch?: undefined;
   readonly handle: HandlerFunction<P>;
 }
@@ -283,7 +296,15 @@ export interface HandlerDefinition {
   readonly handle: HandlerFunction<never> | BatchHandlerFunction<never>;
   /** The class and method, if the handler has decorators. Plugins use them to find their own decorators' metadata. */
   readonly declaredBy?: { readonly handlerClass: HandlerClass; readonly method: string | symbol } | undefined;
+  /** The payload field and values that `handle` receives. */
+  readonly when?: object | undefined;
+  /** The message property and values that `handle` receives. */
+  readonly whenProperty?: PropertyMatch | undefined;
+  /** The definitions that were merged into this one. They replace its `handle`. @internal */
+  readonly routes?: readonly RouteDefinition[] | undefined;
 }
+
+export type RouteDefinition = Pick<HandlerDefinition, 'when' | 'whenProperty' | 'handle' | 'declaredBy'>;
 
 /**
  * The compiler infers the result of a function without parameters only once, against the first overload. A promise chain
@@ -306,6 +327,7 @@ interface AnyHandlerOptions<S extends Source, T, Schema, Batch, Handle> extends 
 > {
   readonly payload?: (S extends string | { readonly pattern: RegExp } ? Schema : never) | undefined;
   readonly codec?: Codec<T> | undefined;
+  readonly when?: PayloadMatch<PayloadOf<S, NoInfer<T>>> | undefined;
   // The first branch lets the compiler infer `Batch`, and the second rejects unknown limits.
   readonly batch?: (Batch extends undefined ? Batch : BatchOptions) | undefined;
   readonly handle: TypeCheckedHandlerFunction<
@@ -325,6 +347,28 @@ export function defineHandler<Schema extends StandardSchemaV1>(
 /** Declares a batch handler. `handle` returns one outcome for the batch or one per delivery. */
 export function defineHandler<const S extends Source, T = unknown>(
   options: BatchHandlerDefinitionOptions<S, PayloadOf<S, NoInfer<T>>> & SourceCodec<T>,
+): HandlerDefinition;
+/** Declares a route for a source that is a name or a pattern, with a schema. */
+export function defineHandler<
+  Schema extends StandardSchemaV1,
+  const When extends PayloadMatch<StandardSchemaV1.InferOutput<Schema>>,
+>(
+  options: SingleHandlerOptions<
+    string | { readonly pattern: RegExp },
+    NoInfer<MatchedPayload<StandardSchemaV1.InferOutput<Schema>, When>>
+  > &
+    SourcePayload<Schema> & { readonly payload: Schema; readonly when: When },
+): HandlerDefinition;
+/**
+ * Declares a route, which receives only the payloads that match `when`. Routes with the same name and subscription form
+ * one handler, and must have the same source and options.
+ * @example
+ * const shared = { name: 'orders', source: events, subscription: 'billing' };
+ * const paid = defineHandler({ ...shared, when: { type: 'paid' }, handle: ({ payload }) => book(payload.cents) });
+ */
+export function defineHandler<const S extends Source, const When extends PayloadMatch<PayloadOf<S, T>>, T = unknown>(
+  options: SingleHandlerOptions<S, NoInfer<MatchedPayload<PayloadOf<S, T>, When>>> &
+    SourceCodec<T> & { readonly when: When },
 ): HandlerDefinition;
 /** Declares a handler whose source is a name or a pattern, with a schema. */
 export function defineHandler<Schema extends StandardSchemaV1>(
@@ -359,12 +403,14 @@ export function defineHandler<
 >(options: AnyHandlerOptions<S, T, Schema, Batch, Handle>): HandlerDefinition;
 export function defineHandler(given: object): HandlerDefinition {
   const options = given as (HandlerDefinitionOptions<Source, never> | BatchHandlerDefinitionOptions<Source, never>) &
-    SourcePayload;
+    SourcePayload &
+    Pick<HandlerDefinition, 'when'>;
   const check = new OptionChecker('defineHandler');
   check.object('options', options, '{ name, source, subscription, handle }');
   check.throwIfAny();
-  const { name, source, subscription, batch, handle, payload, codec, ...rest } = options;
-  return { kind: 'handler', name, source, subscription, payload, codec, options: rest, batch, handle };
+  const { name, source, subscription, batch, handle, payload, codec, when, whenProperty, ...rest } = options;
+  const match = withoutUndefined({ when, whenProperty });
+  return { kind: 'handler', name, source, subscription, payload, codec, options: rest, batch, handle, ...match };
 }
 
 /** The key under which decorators store class metadata for the runtime. @advanced */
@@ -375,7 +421,12 @@ export interface HandlerMethod {
   readonly method: string | symbol;
   readonly source: Source;
   readonly options: HandlerOptions &
-    SourcePayload & { readonly subscription?: string | undefined; readonly batch?: BatchOptions | undefined };
+    SourcePayload &
+    Pick<HandlerDefinition, 'when' | 'whenProperty'> & {
+      readonly name?: string | undefined;
+      readonly subscription?: string | undefined;
+      readonly batch?: BatchOptions | undefined;
+    };
 }
 
 /**

@@ -10,6 +10,7 @@ import { databaseFindings } from './database-findings.js';
 import { adminFailureFinding, createFinding, optionalIfSkipped, type Finding } from './finding.js';
 import { producerLimitFindings } from './producer-limit-findings.js';
 import { inactiveDeletionFinding, retentionFindings } from './retention-checks.js';
+import { routingFindings } from './routing-findings.js';
 import { schemaFinding } from './schema-findings.js';
 import { tableFindings } from './table-findings.js';
 import { PolicyReader, type TopicPolicies } from './topic-policies.js';
@@ -84,6 +85,7 @@ export async function diagnose(
   for (const use of unconsumedRetryTopics(uses)) await doctor.checkLeftoverRetries(use);
   return [
     ...doctor.report(),
+    ...routingFindings(plans),
     ...(await producerLimitFindings(
       config,
       uses.map(({ topic }) => topic),

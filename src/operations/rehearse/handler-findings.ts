@@ -3,12 +3,13 @@ import { defaultIdempotencyScope } from '../../runtime/effects/idempotency-key.j
 import { deadLetterTopics } from '../../runtime/plan/destination-warnings.js';
 import { isRetryIndexTopic } from '../../runtime/plan/former-retry-topics.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import { classicName, idempotencyScopeOf } from '../../runtime/status/handler-identity.js';
+import { PER_TYPE_SCOPE_SUFFIX, classicName, idempotencyScopeOf } from '../../runtime/status/handler-identity.js';
 import { CONTROL_SUBSCRIPTION } from '../../runtime/status/status-messages.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 import type { Inspection } from '../messages/inspection.js';
 import { acceptNameOf } from './acceptance.js';
 import { BROADCASTS, readsSource, type LiveSubscription, type LiveSubscriptions } from './live-subscriptions.js';
+import { routeFindings } from './route-findings.js';
 import { counted } from './tally.js';
 import type { RehearsalFinding } from './types.js';
 import type { TypeOwner } from './workflow-findings.js';
@@ -31,7 +32,9 @@ export async function handlerFindings(
     for (const topic of plan.isBroadcast ? [] : topics) {
       const own = findSubscription(live, plan, topic);
       const ofTopic =
-        own === undefined ? [await newSubscriptionFinding(plan, topic, live, countRetained)] : scopeFindings(plan, own);
+        own === undefined
+          ? [await newSubscriptionFinding(plan, topic, live, countRetained)]
+          : [...scopeFindings(plan, own), ...routeFindings(plan, own)];
       for (const found of ofTopic)
         if (found !== undefined && !findings.some(({ message }) => message === found.message)) findings.push(found);
     }
@@ -226,13 +229,18 @@ function scopeFindings(plan: HandlerPlan, { subscription, consumers }: LiveSubsc
   const defaultScope = defaultIdempotencyScope(subscription, plan.name);
   // Without a worker's status, only a new name shows that the default scope changes.
   const changed = consumers.find(({ handler = plan.name, idempotencyScope: reported }) =>
-    reported === undefined ? scope === defaultScope && handler !== plan.name : reported !== '' && reported !== scope,
+    reported === undefined
+      ? scope?.replace(PER_TYPE_SCOPE_SUFFIX, '') === defaultScope && handler !== plan.name
+      : reported !== '' && reported !== scope,
   );
   if (scope !== undefined && changed !== undefined) {
     const { handler = plan.name, idempotencyScope: before = defaultIdempotencyScope(subscription, handler) } = changed;
     const change = handler === plan.name ? `"${plan.name}"` : `renaming "${handler}" to "${plan.name}"`;
     const message = `${change} changes its idempotency scope from "${before}" to "${scope}", so duplicates of finished messages would run again`;
-    return [{ check, status: 'error', message, fix: `set scope: '${before}' in "idempotent" or "effects"` }];
+    const fix = before.endsWith(PER_TYPE_SCOPE_SUFFIX)
+      ? `keep the routes and the name '${handler}', and set no "scope"`
+      : `set scope: '${before}' in "idempotent" or "effects"`;
+    return [{ check, status: 'error', message, fix }];
   }
   const findings: RehearsalFinding[] = [];
   if (scope !== undefined && consumers.length > 0 && consumers.every((each) => each.idempotencyScope === undefined)) {

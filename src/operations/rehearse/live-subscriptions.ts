@@ -11,7 +11,7 @@ import {
   type RetryIndexRecord,
 } from '../../runtime/plan/former-retry-topics.js';
 import { classicName } from '../../runtime/status/handler-identity.js';
-import type { HandlerIdentity, TriggerSignal } from '../../runtime/status/report-types.js';
+import type { HandlerIdentity, ReportedRouting, TriggerSignal } from '../../runtime/status/report-types.js';
 import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
 import { namespaceOf } from '../doctor/topic-uses.js';
 import type { Inspection } from '../messages/inspection.js';
@@ -35,6 +35,7 @@ export interface LiveConsumer {
   readonly worker: string;
   /** Empty without `idempotent` and `effects`. Undefined unless the worker's status says. */
   readonly idempotencyScope?: string | undefined;
+  readonly routing?: ReportedRouting | undefined;
   /** For the handler of a workflow's triggers. Undefined unless the worker's status says. */
   readonly signals?: readonly TriggerSignal[] | undefined;
 }
@@ -81,8 +82,8 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
     const names = report.handlers.map(({ consumerName = '' }) => CONSUMER_NAME_PATTERN.exec(consumerName)?.[2]);
     const worker = names.find((name) => name !== undefined) ?? report.id;
     for (const reported of isMissing ? [] : report.handlers) {
-      const { handler, subscription, consumerName = '', idempotencyScope, signals } = reported;
-      const consumer = { handler, worker, idempotencyScope, signals };
+      const { handler, subscription, consumerName = '', idempotencyScope, signals, routing } = reported;
+      const consumer = { handler, worker, idempotencyScope, signals, routing };
       reportedNames.set(consumer, consumerName);
       for (const topic of await reportedTopics(reported, inspection))
         entryOf(topic, reported.isBroadcast === true ? BROADCASTS : subscription).consumers.push(consumer);

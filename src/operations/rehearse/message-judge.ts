@@ -7,6 +7,7 @@ import { DecodeFailure } from '../../runtime/base/payload.js';
 import { composeReceiveHooks, type RestorePayload } from '../../runtime/hooks/receive-hooks.js';
 import { HandlerRun } from '../../runtime/invoke/handler-run.js';
 import { PayloadDecoder } from '../../runtime/invoke/payload-decoder.js';
+import { SkippedMessage } from '../../runtime/invoke/router.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { DeliveryRecord } from '../../runtime/state/delivery-record.js';
@@ -54,6 +55,7 @@ export function createMessageJudge(
       return { kind: 'rejected', cause: `the schema threw: ${toError(error).message}` };
     }
     if (payload instanceof DecodeFailure) return { kind: 'rejected', cause: payload.error.message };
+    if (payload instanceof SkippedMessage) return undefined;
     const cause = await checkIntake?.(decoder.createDelivery(record, payload, run), message);
     return cause === undefined ? undefined : { kind: 'rejected', cause };
   };

@@ -25,6 +25,18 @@ export class DecodeFailure {
   }
 }
 
+/** A payload that was decoded, but that its schema rejects. */
+export class SchemaMismatch extends DecodeFailure {
+  readonly value: unknown;
+  readonly issues: readonly StandardSchemaV1.Issue[];
+
+  constructor(value: unknown, issues: readonly StandardSchemaV1.Issue[]) {
+    super(`payload does not match its schema: ${formatValidationIssues(issues)}`);
+    this.value = value;
+    this.issues = issues;
+  }
+}
+
 /** Returns the validated payload, a PayloadWithRoundedIntegers or a DecodeFailure. Asynchronous only if the schema is. */
 export function decodePayload(message: EncodedPayload, { codec, schema, tombstones }: PayloadReader): unknown {
   const { payload: bytes } = message;
@@ -61,7 +73,10 @@ function copyForCodec(message: EncodedPayload, codec: Codec): EncodedPayload {
 }
 
 function validate(value: unknown, schema: StandardSchemaV1 | undefined): unknown {
-  return schema === undefined ? value : andThen(schema['~standard'].validate(value), unwrapValidationResult);
+  if (schema === undefined) return value;
+  return andThen(schema['~standard'].validate(value), (result) =>
+    result.issues === undefined ? result.value : new SchemaMismatch(value, result.issues),
+  );
 }
 
 function valueIfSyncAndValid(result: unknown): unknown {
@@ -77,12 +92,6 @@ export function andThen<T, R>(value: T | PromiseLike<T>, next: (value: T) => R):
 /** A schema may return any thenable. */
 export function isPromiseLike<T>(value: T | PromiseLike<T>): value is PromiseLike<T> {
   return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
-}
-
-function unwrapValidationResult(result: StandardSchemaV1.Result<unknown>): unknown {
-  return result.issues === undefined
-    ? result.value
-    : new DecodeFailure(`payload does not match its schema: ${formatValidationIssues(result.issues)}`);
 }
 
 /** `customer.email: Invalid email; items.0.quantity: Too small`. */

@@ -35,7 +35,8 @@ export interface EffectsOptions<Tx extends object, P = unknown> {
   readonly key?: ((delivery: Delivery<P>) => string) | undefined;
   /**
    * The namespace of the keys. Before renaming a handler, set this to its current default to keep its records.
-   * @default `<subscription>/<handler>`
+   * With `when`, set the handler's `name` instead, because an explicit scope is shared by all event types.
+   * @default `<subscription>/<handler>`, separate for each event type
    */
   readonly scope?: string | undefined;
 }

@@ -1,6 +1,7 @@
 // Builds the storage key for `idempotent()` and `effects()`.
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
+import { EVENT_TYPE, type EventType } from '../../core/handler/routing.js';
 import { RoundedKeyError, roundedIntegersByDelivery, keyUsesRoundedInteger } from '../base/rounded-integers.js';
 import { replaySuffix } from '../base/replay-marks.js';
 
@@ -31,7 +32,10 @@ export function buildIdempotencyKey<P>(maker: string, options: KeyOptions<P>, de
   const rounded = roundedIntegersByDelivery.get(delivery);
   if (rounded !== undefined && keyUsesRoundedInteger(delivery, rounded, options.key))
     throw new RoundedKeyError(maker, rounded);
-  return `${scope}\t${key}${replaySuffix(delivery)}`;
+  // Routes often use one entity's id as their key. An explicit scope can continue that of a handler without routes.
+  const type =
+    options.scope === undefined ? (delivery as { readonly [EVENT_TYPE]?: EventType })[EVENT_TYPE] : undefined;
+  return `${scope}\t${key}${type === undefined ? '' : `\ttype ${String(type)}`}${replaySuffix(delivery)}`;
 }
 
 function invalidKeyError(maker: string, rule: string, cause?: unknown): PulseworkError {

@@ -58,7 +58,8 @@ export interface IdempotentOptions<P = unknown> {
   readonly leaseMs?: number | undefined;
   /**
    * The namespace of the keys. Before renaming a handler, set this to its current default to keep its records.
-   * @default `<subscription>/<handler>`
+   * With `when`, set the handler's `name` instead, because an explicit scope is shared by all event types.
+   * @default `<subscription>/<handler>`, separate for each event type
    */
   readonly scope?: string | undefined;
 }

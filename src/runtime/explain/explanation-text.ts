@@ -4,6 +4,7 @@ import type { RedeliveryStrategy } from '../../core/outcome/settlement.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { HandlerExplanation, WaitExplanation } from './explanation-types.js';
+import { formatRouteLines } from './routing.js';
 
 type ExplanationData = Omit<HandlerExplanation, 'text'>;
 
@@ -24,6 +25,7 @@ export function formatExplanation(explained: ExplanationData, crashesAs?: string
     ['from', explained.from],
     ['subscription', [`${subscription}, ${type}, ${formatConcurrency(explained)} at a time`]],
     ['tables', tables.map((topic) => `${topic}, which must have caught up before a message runs`)],
+    ['routes', formatRouteLines(explained.routing)],
     ['to', formatOutputTopicLines(explained)],
     ['order', [explained.orderingPromise]],
     ['errors', formatErrorRuleLines(explained)],

@@ -3,6 +3,7 @@ import type { BatchLimits } from '../../core/handler/batch-handler.js';
 import type { OnDeadLetter } from '../../core/handler/handler-definition.js';
 import type { DeadLetterChoice, RedeliveryStrategy } from '../../core/outcome/settlement.js';
 import type { OrderedNegativeAckMode, Ordering } from '../../core/message/subscription-spec.js';
+import type { RoutingExplanation } from './routing.js';
 import type { TopologyEntry } from './topology.js';
 
 /** The delay between a failed delivery and its retry. */
@@ -30,6 +31,8 @@ export interface HandlerExplanation extends TopologyEntry {
   readonly concurrency: number;
   /** Undefined unless this is a batch handler. */
   readonly batch: BatchLimits | undefined;
+  /** Omitted without `when` or `whenProperty`. */
+  readonly routing?: RoutingExplanation | undefined;
   readonly ordering: Ordering;
   /** The ordering guarantee, in one sentence. */
   readonly orderingPromise: string;

@@ -12,6 +12,7 @@ import { crashConsequences } from './crash-consequences.js';
 import { formatExplanation } from './explanation-text.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js';
+import { explainRouting } from './routing.js';
 import { topologyOf } from './topology.js';
 import type { ExplanationSettings, HandlerExplanation, WaitExplanation } from './explanation-types.js';
 
@@ -38,6 +39,7 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationSettings): H
     ...topology,
     concurrency: plan.concurrency,
     batch: plan.batch,
+    ...(plan.routing && { routing: explainRouting(plan) }),
     ordering: plan.ordering,
     orderingPromise: describeOrderingGuarantee(plan),
     transactionTimeoutMs: plan.transactional?.timeoutMs,

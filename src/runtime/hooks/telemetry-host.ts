@@ -1,6 +1,7 @@
 // Calls telemetry hooks and logs their errors. Without telemetry, every hook is a no-op.
 import { redactedError } from '../../core/outcome/redacted-error.js';
 import { catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
+import type { EventType } from '../../core/handler/routing.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { copyKey } from '../../core/message/copy-bytes.js';
 import {
@@ -102,6 +103,10 @@ export class TelemetryHost {
     if (batch === undefined) return run();
     for (const [i, record] of records.entries()) record.observe(this.contain('startBatch', () => batch.runs[i]));
     return this.#runBatchWithObserver(batch, run, plan);
+  }
+
+  routed(observer: RunObserver, type: EventType, method: string | undefined): void {
+    this.contain('routed', () => observer.routed?.(type, method));
   }
 
   settled(observer: RunObserver | undefined, report: SettlementReport): void {

@@ -24,6 +24,7 @@ import type { AckTimeouts } from './ack-timeouts.js';
 import type { StuckSlotDetector } from './stuck-slot-detector.js';
 import { HandlerRun, HandlerDelivery, type RequestCall } from './handler-run.js';
 import { OutcomeRules } from './outcome-rules.js';
+import { SkippedMessage } from './router.js';
 import type { RunTimeouts } from './run-timeouts.js';
 import { PayloadDecoder } from './payload-decoder.js';
 import { resultAfterStop } from '../../core/outcome/stop-reason.js';
@@ -78,7 +79,7 @@ export class HandlerInvoker {
     const decoder = new PayloadDecoder(plan, options.logger, plugins.payloadRestorerFor(plan.name, plan.plugins));
 
     // From the innermost layer to the outermost.
-    const innermost = handlerOrBatchJoiner(plan, decoder);
+    const innermost = plan.routing === undefined ? handlerOrBatchJoiner(plan, decoder) : routeCaller(telemetry);
     let handle: HandleDelivery = plugins.wrapHandler(innermost, plan.plugins);
     if (options.isCurrentDeliveryEnabled) handle = withDeliveryContext(handle);
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
@@ -212,6 +213,7 @@ function withDecoding(
       if (fallback === undefined || record.message.unreadable !== undefined) return rejection;
       return fallback(decoder.createDelivery(record, undefined, run), rejection);
     }
+    if (payload instanceof SkippedMessage) return payload.outcome;
     // The run was interrupted during decoding, so the handler must not start.
     if (run.interruption !== undefined) throw run.interruption;
     run.begin();
@@ -284,6 +286,17 @@ function withBatchTiming(step: InvocationStage, { plan, telemetry, clock }: Hand
     };
     const result = step(record, run);
     return isPromise(result) ? result.then(ended) : ended(result);
+  };
+}
+
+/** Calls the route that the decoder chose. */
+function routeCaller(telemetry: TelemetryHost): HandlerFunction<unknown> {
+  return (delivery) => {
+    const { record, run } = HandlerDelivery.recordAndRunOf(delivery);
+    if (run.route === undefined) throw new Error('the run has no route');
+    const { type, method, handle } = run.route;
+    if (record.observer !== undefined) telemetry.routed(record.observer, type, method);
+    return handle(delivery);
   };
 }
 

@@ -2,6 +2,8 @@
 // handlers read `signal` and it costs more than the rest of a run.
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
+import type { HandlerFunction } from '../../core/handler/handler-definition.js';
+import { EVENT_TYPE, type EventType } from '../../core/handler/routing.js';
 import { WAIT_UNTIMED } from '../../core/handler/untimed-wait.js';
 import { copyToOwnBuffer } from '../../core/message/copy-bytes.js';
 import { formatSortablePosition, type MessageId } from '../../core/message/message-id.js';
@@ -37,7 +39,15 @@ export type EndClaim = (isRecorded: boolean) => Promise<void>;
 
 export type RequestCall = (request: CallRequest) => void;
 
+export interface ChosenRoute {
+  readonly type: EventType;
+  readonly method: string | undefined;
+  readonly handle: HandlerFunction<unknown>;
+}
+
 export class HandlerRun {
+  /** Set while the message is decoded, if the handler has routes. */
+  route: ChosenRoute | undefined;
   /** Undefined unless the run belongs to a batch. */
   readonly requestCall: RequestCall | undefined;
   #abortController: AbortController | undefined;
@@ -243,6 +253,10 @@ export class HandlerDelivery implements Delivery {
 
   get signal(): AbortSignal {
     return this.#run.readSignal();
+  }
+
+  get [EVENT_TYPE](): EventType | undefined {
+    return this.#run.route?.type;
   }
 
   [WAIT_UNTIMED](wait: Promise<void>): Promise<void> {

@@ -3,7 +3,7 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
 import { findByOrigin } from '../../core/message/origin.js';
 import type { Logger } from '../../ports/logger.js';
-import { DecodeFailure, andThen, decodePayload, type PayloadReader } from '../base/payload.js';
+import { DecodeFailure, andThen, decodePayload, isPromiseLike, type PayloadReader } from '../base/payload.js';
 import {
   LOSSLESS_CODEC_HINT,
   PayloadWithRoundedIntegers,
@@ -13,11 +13,13 @@ import type { RestorePayload } from '../hooks/receive-hooks.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { HandlerDelivery, type HandlerRun } from './handler-run.js';
+import { Router } from './router.js';
 
 export class PayloadDecoder {
   readonly #plan: HandlerPlan;
   readonly #logger: Logger;
   readonly #restorePayload: RestorePayload | undefined;
+  readonly #router: Router | undefined;
   #restoredBytesByRun: WeakMap<HandlerRun, number> | undefined;
   #hasWarnedOfRoundedIntegers = false;
 
@@ -25,12 +27,25 @@ export class PayloadDecoder {
     this.#restorePayload = restorePayload;
     this.#plan = plan;
     this.#logger = logger;
+    this.#router = plan.routing && new Router(plan.routing, plan.unmatched === 'skip');
   }
 
-  /** Returns a DecodeFailure or the input of `createDelivery`. Returns a promise only if a plugin or the validator does. */
+  /**
+   * Returns a DecodeFailure, a SkippedMessage or the input of `createDelivery`. Returns a promise only if a plugin or the
+   * validator does.
+   */
   decode(record: DeliveryRecord, run: HandlerRun): unknown {
     const { message } = record;
     if (message.unreadable !== undefined) return new DecodeFailure(message.unreadable);
+    const router = this.#router;
+    if (router === undefined) return this.#decodeReadable(record, run);
+    const decoded = router.routeByProperty(message, run) ?? this.#decodeReadable(record, run);
+    if (!isPromiseLike(decoded)) return router.routeByPayload(decoded, run);
+    return Promise.resolve(decoded).then((value) => router.routeByPayload(value, run));
+  }
+
+  #decodeReadable(record: DeliveryRecord, run: HandlerRun): unknown {
+    const { message } = record;
     if (this.#restorePayload === undefined)
       return this.#checkSize(message) ?? decodePayload(message, this.#readerFor(record));
     return this.#checkSize(message) ?? this.#restoreAndDecode(record, run, this.#restorePayload);

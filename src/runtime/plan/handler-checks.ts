@@ -32,8 +32,19 @@ const batchOptionSpec = option.nested(BATCH_OPTIONS, '{} (all defaults)');
 
 /** The option names to suggest for a misspelling. */
 const OPTION_NAMES_BY_STYLE: Readonly<Record<HandlerDeclarationStyle, readonly string[]>> = {
-  function: ['name', 'source', 'subscription', 'handle', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES],
-  method: ['subscription', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES],
+  function: [
+    'name',
+    'source',
+    'subscription',
+    'handle',
+    'batch',
+    'payload',
+    'codec',
+    ...HANDLER_OPTION_NAMES,
+    'when',
+    'whenProperty',
+  ],
+  method: ['subscription', 'batch', 'payload', 'codec', ...HANDLER_OPTION_NAMES, 'when', 'whenProperty'],
 };
 
 const VALID_SOURCES_TEXT = 'a topic(), an array of topics, a topic name or { pattern }';

@@ -22,6 +22,7 @@ import type { Plugin } from '../../ports/plugin.js';
 import { startFailedError } from '../base/lifecycle.js';
 import { RunScope, type MessageScope } from './message-scope.js';
 import { looksMinified, withStableIdempotencyScope } from './minified-classes.js';
+import { isRoute } from './routes.js';
 import { singletonGate } from './singleton-gate.js';
 
 /** The class passed to a resolver, typed so that `new handlerClass(bank)` compiles. It may be abstract. @advanced */
@@ -188,7 +189,7 @@ function createClassHandlers(
       ...createMethodDefinition(handlerName(name ?? handlerClass.name, each, methods), defaults, each, handle),
       declaredBy: { handlerClass, method },
     };
-    return isMinified ? withStableIdempotencyScope(definition, method) : definition;
+    return isMinified && !isRoute(definition) ? withStableIdempotencyScope(definition, method) : definition;
   });
   const bind = (resolved: object): void => {
     instance = validateInstance(handlerClass, resolved, methods);
@@ -241,10 +242,21 @@ function validateInstance(
 }
 
 /** `Class.method`, plus the source if the method has several subscriptions. */
-function handlerName(className: string, { method, source }: HandlerMethod, methods: readonly HandlerMethod[]): string {
+function handlerName(
+  className: string,
+  { method, source, options }: HandlerMethod,
+  methods: readonly HandlerMethod[],
+): string {
+  if (isRoute(options)) return options.name ?? routedHandlerName(className, source);
   const name = `${className}.${String(method)}`;
   if (methods.filter((other) => other.method === method).length === 1) return name;
   return `${name}@${typeof source === 'string' ? source : isTopic(source) ? source.name : 'several'}`;
+}
+
+/** The name is part of ids and keys, so it must not change when a method or a further topic is added. */
+function routedHandlerName(className: string, source: HandlerMethod['source']): string {
+  const [first]: unknown[] = [source].flat();
+  return `${className}@${typeof first === 'string' ? first : isTopic(first) ? first.name : 'pattern'}`;
 }
 
 function assertInstanceHasMethod(
@@ -263,7 +275,9 @@ function createMethodDefinition(
   { source, options }: HandlerMethod,
   handle: (delivery: unknown) => unknown,
 ): HandlerDefinition {
-  const { payload, codec, subscription, batch, ...own } = options;
+  const { payload, codec, subscription, batch, when, whenProperty, ...own } = options;
+  // Without a route, it stays and is reported as an unknown option.
+  if (isRoute(options)) delete own.name;
   const { subscription: classSubscription, ...shared } = defaults;
   return {
     kind: 'handler',
@@ -280,6 +294,7 @@ function createMethodDefinition(
       redelivery: mergedOptions(shared.redelivery, own.redelivery),
     },
     handle: handle as HandlerFunction<never>,
+    ...withoutUndefined({ when, whenProperty }),
   };
 }
 

@@ -63,6 +63,7 @@ export const HANDLER_OPTIONS = {
   deadLetter: option.oneOf(DEAD_LETTER_CHOICES, { default: 'publish' }),
   onDeadLetter: option.oneOf(['continue', 'block-key'], { default: 'continue' }),
   orderedNegativeAck: option.oneOf(ORDERED_NEGATIVE_ACK_MODES, { default: 'best-effort' }),
+  unmatched: option.oneOf(['fail', 'skip'], { default: 'fail' }),
   deadLetterTopic: option.nonEmptyString(),
   deadLetterSubscription: option.custom((check, name, value) => {
     if (value !== false) check.nonEmptyString(name, value);

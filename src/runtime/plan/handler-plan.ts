@@ -31,6 +31,7 @@ import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js
 import { subscribedOptionsOf } from './broadcast-options.js';
 import { HANDLER_OPTIONS, type ResolvedHandlerOptions } from './handler-options.js';
 import { planTables, type TablePlan } from './table-plans.js';
+import { planRouting, type RoutingPlan } from './routes.js';
 
 /** The queue size of Pulsar's own clients. A broker drops non-persistent messages for a consumer without permits. */
 const NON_PERSISTENT_PREFETCH = 1_000;
@@ -72,6 +73,8 @@ export interface HandlerPlan extends Omit<ResolvedHandlerOptions, OptionNameRepl
   readonly outputCodecs: ReadonlyMap<string, Codec>;
   /** A BatchHandlerFunction where there is a `batch`. */
   readonly handle: HandlerFunction<never> | BatchHandlerFunction<never>;
+  /** If set, its routes replace `handle`. */
+  readonly routing: RoutingPlan | undefined;
   /** Undefined unless this is a batch handler. */
   readonly batch: BatchLimits | undefined;
   /** Deliveries in the HandlerInvoker at a time, so that `concurrency` runs of full batches are possible. */
@@ -146,6 +149,7 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     topicTemplate: spec.pattern?.source.replaceAll('\\/', '/'),
     patternReader: spec.pattern && payloadReader(definition),
     handle: definition.handle,
+    routing: planRouting(definition),
     concurrency,
     batch,
     maxInFlight,

@@ -9,6 +9,17 @@ export function looksMinified(className: string): boolean {
   return className.length <= 3;
 }
 
+/** Stands for the method in the scope of a handler with routes, because their methods come and go. */
+export const ROUTED_METHODS = '*';
+
+/** Whether the handler is named after a minified class. */
+export function hasMinifiedName({ name, declaredBy }: HandlerDefinition): boolean {
+  const className = declaredBy?.handlerClass.name;
+  // The name is not validated yet.
+  if (className === undefined || typeof (name as unknown) !== 'string') return false;
+  return looksMinified(className) && name.split(/[.@]/)[0] === className;
+}
+
 /** The source is part of the scope, because classes on different topics may share a subscription and a method name. */
 export function stableScopeOf({ subscription, source }: HandlerDefinition, method: string | symbol): string {
   return `${subscription}/${String(method)}@${sourceName(source)}`;

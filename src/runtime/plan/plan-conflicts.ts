@@ -51,7 +51,7 @@ export function checkPatternConflicts(plans: readonly HandlerPlan[], check: Opti
 
 function describeSharedSubscription(one: string, other: string, subscription: string, source: string): string {
   const subject = `handlers ${JSON.stringify(one)} and ${JSON.stringify(other)}`;
-  return `${subject} both use subscription ${JSON.stringify(subscription)} on ${source}; give one of them another subscription name`;
+  return `${subject} both use subscription ${JSON.stringify(subscription)} on ${source}; to divide its messages by type, make them routes of one handler with "when", or give one another subscription name if both need every message`;
 }
 
 /** Detects retry and dead letter topics that loop back into the handler. */

@@ -21,6 +21,7 @@ import {
   type RuntimeOptions,
 } from './runtime-options.js';
 import { attachPlugins } from './handler-plugins.js';
+import { findRouteProblems, groupRoutes, mergeRoutes } from './routes.js';
 import { scalableTopicProblems } from './scalable-topic-checks.js';
 import { checkTables, planAllTables, type TablePlan } from './table-plans.js';
 
@@ -99,9 +100,10 @@ export function planHandlers(
   const { definitions, classes } = collectHandlers(handlers, hasResolver, problems);
   const methods = new Set(classes.flatMap((handlers) => handlers.definitions));
   const plans: HandlerPlan[] = [];
-  for (const definition of definitions) {
-    const style = methods.has(definition) ? 'method' : 'function';
-    const own = findHandlerProblems(definition, { style, ...context, transport });
+  for (const group of groupRoutes(definitions)) {
+    const style = methods.has(group[0]) ? 'method' : 'function';
+    const definition = mergeRoutes(group);
+    const own = [...findHandlerProblems(definition, { style, ...context, transport }), ...findRouteProblems(group)];
     problems.push(...own);
     // Valid handlers are still checked for conflicts when another is invalid.
     if (own.length === 0) plans.push(planHandler(definition, { ...context, capabilities: transport.capabilities }));

@@ -138,6 +138,12 @@ export class HandlerActivity implements RunListener {
       ...(plan.isBroadcast && { isBroadcast: true }),
       idempotencyScope: idempotencyScopeOf(plan) ?? '',
       signals: triggerSignalsByHandler.get(plan.definition),
+      ...(plan.routing && {
+        routing: {
+          types: plan.routing.routes.flatMap(({ types }) => types),
+          skipsUnmatched: plan.unmatched === 'skip',
+        },
+      }),
       health: {
         ...{ state, pausedBy, dependenciesDown, running, blocked, oldestRunMs },
         reason: shown(reason),

@@ -2,7 +2,7 @@
 import type { HandlerDefinition } from '../../core/handler/handler-definition.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { defaultIdempotencyScope } from '../effects/idempotency-key.js';
-import { looksMinified, stableScopeOf } from '../plan/minified-classes.js';
+import { ROUTED_METHODS, hasMinifiedName, stableScopeOf } from '../plan/minified-classes.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { HandlerIdentity, TriggerSignal } from './report-types.js';
 
@@ -21,14 +21,25 @@ export function handlerIdentityOf({ name, spec }: HandlerPlan): HandlerIdentity 
   };
 }
 
+/** Ends the reported scope if each event type has its own keys. */
+export const PER_TYPE_SCOPE_SUFFIX = ', per event type';
+
 /** The scope of the handler's `idempotent` or `effects` records. Undefined without these options. */
-export function idempotencyScopeOf({ name, spec, idempotent, effects, definition }: HandlerPlan): string | undefined {
+export function idempotencyScopeOf({
+  name,
+  spec,
+  idempotent,
+  effects,
+  definition,
+  routing,
+}: HandlerPlan): string | undefined {
   const guard = idempotent ?? effects;
   if (guard === undefined || guard.scope !== undefined) return guard?.scope;
-  const { handlerClass, method = '' } = definition.declaredBy ?? {};
-  const isMinified =
-    handlerClass !== undefined && looksMinified(handlerClass.name) && name.split('.')[0] === handlerClass.name;
-  return isMinified ? stableScopeOf(definition, method) : defaultIdempotencyScope(spec.subscription, name);
+  const method = routing === undefined ? (definition.declaredBy?.method ?? '') : ROUTED_METHODS;
+  const scope = hasMinifiedName(definition)
+    ? stableScopeOf(definition, method)
+    : defaultIdempotencyScope(spec.subscription, name);
+  return routing === undefined ? scope : scope + PER_TYPE_SCOPE_SUFFIX;
 }
 
 export function isSameHandler(a: HandlerIdentity, b: HandlerIdentity): boolean {

@@ -1,5 +1,6 @@
 // The status that a worker reports about itself. It contains only JSON values, and its texts are redacted.
 import type { OutboxHealth, StallHealth, SubscriptionHealth, TableHealth } from '../../ports/runtime-view.js';
+import type { EventType } from '../../core/handler/routing.js';
 import type { CountedOutcome, OutcomeCounts } from '../hooks/outcome-counter.js';
 
 export interface LatencySummary {
@@ -60,6 +61,11 @@ export type ReportedHealth = Pick<
   'state' | 'reason' | 'warning' | 'pausedBy' | 'dependenciesDown' | 'running' | 'blocked' | 'fullKey' | 'oldestRunMs'
 >;
 
+export interface ReportedRouting {
+  readonly types: readonly EventType[];
+  readonly skipsUnmatched: boolean;
+}
+
 export interface HandlerReport extends HandlerIdentity {
   /** Pulsework 1.0 does not send it. */
   readonly consumerName?: string | undefined;
@@ -69,6 +75,8 @@ export interface HandlerReport extends HandlerIdentity {
   readonly signals?: readonly TriggerSignal[] | undefined;
   /** True for a broadcast, whose `subscription` does not exist on the broker. Otherwise omitted. */
   readonly isBroadcast?: boolean | undefined;
+  /** Omitted if the handler has no routes. @internal */
+  readonly routing?: ReportedRouting | undefined;
   readonly health: ReportedHealth;
   /** Since the worker started. */
   readonly totals: OutcomeCounts;

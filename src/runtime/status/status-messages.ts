@@ -1,6 +1,7 @@
 // The topics of the status channel and the format of their messages. Any producer can write to these topics, so a
 // reader checks every field.
 import { seconds } from '../../core/base/options.js';
+import { isEventType } from '../../core/handler/routing.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { ZERO_OUTCOME_COUNTS } from '../hooks/outcome-counter.js';
 import type { OperatorCommand, WorkerReport } from './report-types.js';
@@ -62,6 +63,7 @@ const isHandlerReport = objectGuard({
   idempotencyScope: optional(isString),
   signals: optional(listOf(objectGuard({ workflow: isString, version: isNumber, signal: isString }))),
   isBroadcast: optional(isBoolean),
+  routing: optional(objectGuard({ types: listOf(isEventType), skipsUnmatched: isBoolean })),
   health: objectGuard({
     state: isString,
     reason: optional(isString),

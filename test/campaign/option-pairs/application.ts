@@ -184,7 +184,9 @@ function billing({ style, row }: Application, services: Services, surroundings: 
 
   // Every second option that `@Handler` accepts goes to the class, and the others go to the method.
   const entries = Object.entries(options).filter(([, value]) => value !== undefined);
-  const onClass = entries.filter(([name], at) => at % 2 === 0 && !['batch', 'payload', 'codec'].includes(name));
+  const onClass = entries.filter(
+    ([name], at) => at % 2 === 0 && !['batch', 'payload', 'codec', 'when', 'whenProperty'].includes(name),
+  );
   const onMethod = entries.filter((entry) => !onClass.includes(entry));
   const subscribe = Subscribe(source as string, Object.fromEntries(onMethod)) as MethodDecorator;
 

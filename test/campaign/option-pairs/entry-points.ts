@@ -126,7 +126,13 @@ function virtualDeployment(
         const { row } = application;
         const input = Readable.from([Buffer.from(ndjson(texts))]);
         const target = { topic: deployedName(row, 'orders'), declaration: topicsOf(row).orders };
-        const { failure } = await publishJson({ transport, ...target, input, keyField: 'text' });
+        const { failure } = await publishJson({
+          transport,
+          ...target,
+          input,
+          keyField: 'text',
+          properties: { kind: 'order' },
+        });
         if (failure !== undefined) throw failure.error;
       }),
     deadLetters: (queue: LetterQueue) =>
@@ -167,7 +173,8 @@ export const throughTestKit: EntryPoint = async (application) => {
     ...virtualDeployment(application, surroundings, kit.broker, kit.clock),
     hooks: () => surroundings.hooks,
     async publish(texts) {
-      for (const text of texts) await kit.publish(topicsOf(row).orders, { text }, { key: text });
+      for (const text of texts)
+        await kit.publish(topicsOf(row).orders, { text }, { key: text, properties: { kind: 'order' } });
     },
     deadLetters: () => Promise.resolve(kit.deadLetters('orders')),
     stop: () => kit.close(),

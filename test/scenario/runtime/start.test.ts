@@ -96,7 +96,7 @@ describe('option validation at start', () => {
       handlers: [handler('a', { subscription: 's' }), handler('b', { subscription: 's' })],
     });
     expect(problems).toEqual([
-      'handlers "a" and "b" both use subscription "s" on persistent://public/default/orders; give one of them another subscription name',
+      'handlers "a" and "b" both use subscription "s" on persistent://public/default/orders; to divide its messages by type, make them routes of one handler with "when", or give one another subscription name if both need every message',
     ]);
   });
 

@@ -54,6 +54,7 @@ const everyOption = {
   deadLetter: 'block',
   onDeadLetter: 'block-key',
   orderedNegativeAck: 'required',
+  unmatched: 'skip',
   deadLetterTopic: 'graveyard',
   deadLetterSubscription: 'keepers',
   onDeadLetterRefused: { fallbackTopic: 'last-resort' },

@@ -63,9 +63,9 @@ describe('a handler that subscribes to a topic pattern', () => {
     const named = defineHandler({ name: 'other', source: 'orders-eu', subscription: 's', handle });
     const elsewhere = defineHandler({ name: 'elsewhere', source: 'orders-us', subscription: 'own', handle });
     expect(problemsOf(handler(/orders-.+/), named, elsewhere, handler(/orders-.+/, { name: 'again' }))).toEqual([
-      'handlers "other" and "h" both use subscription "s" on persistent://public/default/orders-eu; give one of them another subscription name',
-      'handlers "h" and "again" both use subscription "s" on pattern /public\\/default\\/orders-.+/; give one of them another subscription name',
-      'handlers "other" and "again" both use subscription "s" on persistent://public/default/orders-eu; give one of them another subscription name',
+      'handlers "other" and "h" both use subscription "s" on persistent://public/default/orders-eu; to divide its messages by type, make them routes of one handler with "when", or give one another subscription name if both need every message',
+      'handlers "h" and "again" both use subscription "s" on pattern /public\\/default\\/orders-.+/; to divide its messages by type, make them routes of one handler with "when", or give one another subscription name if both need every message',
+      'handlers "other" and "again" both use subscription "s" on persistent://public/default/orders-eu; to divide its messages by type, make them routes of one handler with "when", or give one another subscription name if both need every message',
     ]);
   });
 });
