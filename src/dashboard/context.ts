@@ -8,6 +8,7 @@ import type { Logger } from '../ports/logger.js';
 import type { Transport } from '../ports/transport.js';
 import type { RuntimeInternals } from '../runtime/runtime.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
+import { allPlansOf } from '../runtime/plan/start-checks.js';
 import type { DashboardOptions } from './dashboard-options.js';
 
 export interface DashboardContext extends RuntimeInternals {
@@ -56,7 +57,7 @@ export function openDashboardContext(
     readOnly,
     traceUrl,
     signal: closing.signal,
-    getHandlerPlans: () => configuredPlans ?? internals.startPlan().plans,
+    getHandlerPlans: () => configuredPlans ?? allPlansOf(internals.startPlan()),
     getOrCreateService: <T>(create: (context: DashboardContext) => T): T => {
       if (!services.has(create)) services.set(create, create(context));
       return services.get(create) as T;

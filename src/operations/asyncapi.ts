@@ -8,6 +8,7 @@ import { explainRouting, formatRouteLines } from '../runtime/explain/routing.js'
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
 import { planApplication } from './application-plan.js';
 import { resolveFullTopicName, type PulseworkConfig } from './config.js';
+import { resolveSelection } from './selection.js';
 import { WorkflowHandlers } from './workflow-handlers.js';
 
 type JsonObject = Record<string, unknown>;
@@ -35,6 +36,10 @@ export function asyncApiDocument(
       if (!topics.has(topic)) document.declareTopic(topic, output);
       document.addOperation(name, 'send', topic, 'Publishes outgoing messages.');
     }
+  const selection = resolveSelection(config);
+  const others = new Set<unknown>(selection && [...selection.otherConsumers, ...selection.others.workflows]);
+  for (const operation of document.operations.values())
+    if (others.has(operation['title'])) operation['x-pulsework-runs-elsewhere'] = true;
   return {
     asyncapi: '3.0.0',
     info,

@@ -16,6 +16,12 @@ export interface PulseworkConfig extends Omit<RuntimeOptions, 'transport' | 'han
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
   /** The options of `Workflows.start` without the runtime. @default no workflows */
   readonly workflows?: Omit<WorkflowsOptions, 'runtime'> | undefined;
+  /**
+   * The handlers, handler classes and workflows that this process runs, by name. An empty array runs none. The process
+   * can still publish and control every workflow.
+   * @default all of them
+   */
+  readonly only?: readonly string[] | undefined;
   /** Client options that take precedence over the `PULSAR_*` variables. The address comes from `PULSAR_URL`. */
   readonly connection?: Omit<WireOptions, 'serviceUrl'> | undefined;
   /** Options of the health endpoint of `pulsework run`, or false for none. @default 127.0.0.1:8081 */
@@ -28,7 +34,7 @@ export interface PulseworkConfig extends Omit<RuntimeOptions, 'transport' | 'han
   readonly onStop?: (() => unknown) | undefined;
 }
 
-const CONFIG_ONLY_OPTION_NAMES = ['workflows', 'connection', 'health', 'references', 'onStart', 'onStop'];
+const CONFIG_ONLY_OPTION_NAMES = ['workflows', 'only', 'connection', 'health', 'references', 'onStart', 'onStop'];
 export const CONFIG_OPTION_NAMES: readonly string[] = [
   ...RUNTIME_OPTION_NAMES.filter((name) => name !== 'transport'),
   ...CONFIG_ONLY_OPTION_NAMES,
@@ -63,6 +69,7 @@ export function defineConfig(config: PulseworkConfig): PulseworkConfig {
   if (check.object('connection', connection) && 'serviceUrl' in connection)
     check.problem('remove "connection.serviceUrl"; set PULSAR_URL or pass --url');
   if (health !== false) check.object('health', health, '{ port: 9000 }');
+  checkOnlyOption(config.only, check);
   checkReferencesOption(config.references, check);
   for (const name of ['topics', 'onStart', 'onStop'] as const) check.function(name, config[name]);
   const problem = namespaceProblem(namespace);
@@ -83,7 +90,12 @@ export function resolveFullTopicName(config: PulseworkConfig, name: string): str
   return createTopicNameResolver(config.topics ?? ((same) => same), config.namespace ?? DEFAULT_NAMESPACE)(name);
 }
 
+function checkOnlyOption(only: unknown, check: OptionChecker): void {
+  if (only !== undefined && !(Array.isArray(only) && only.every((name) => typeof name === 'string')))
+    check.problem('"only" must be an array of handler and workflow names, or [] to run none');
+}
+
 export function runtimeOptionsOf(config: PulseworkConfig, transport: RuntimeOptions['transport']): RuntimeOptions {
-  const { workflows, connection, health, references, onStart, onStop, handlers = [], ...options } = config;
+  const { workflows, only, connection, health, references, onStart, onStop, handlers = [], ...options } = config;
   return { ...options, handlers, transport };
 }

@@ -8,10 +8,12 @@ import { consoleLogger } from '../system/console-logger.js';
 import { systemEnvironment } from '../system/environment.js';
 import { safeLogger } from '../reporting/safe-logger.js';
 import { systemClock } from '../system/system-clock.js';
+import { OTHER_WORKFLOWS } from '../workflow/base/workflows-options.js';
 import { WorkflowsRef } from '../workflow/workflows-ref.js';
 import { Workflows } from '../workflow/workflows.js';
 import { defineConfig, runtimeOptionsOf, type PulseworkConfig } from './config.js';
 import { bindRuntimeAndWorkflowsRefs } from './references.js';
+import { resolveSelection } from './selection.js';
 
 export interface RunningApplication {
   readonly runtime: Runtime;
@@ -61,6 +63,7 @@ export async function assembleApplication(
   { hasCrashed, ...hooks }: Host = {},
 ): Promise<RunningApplication> {
   const { resolve } = defineConfig(config);
+  const selection = resolveSelection(config);
   // The explicit clock keeps the virtual time of another test from failing this startup.
   const references = {
     runtime: new RuntimeRef({ clock: systemClock }),
@@ -71,6 +74,7 @@ export async function assembleApplication(
   let isClosed = false;
   const steps: ApplicationLifecycleHooks = {
     ...hooks,
+    otherHandlers: selection?.otherConsumers,
     async beforeOpen() {
       await bindRuntimeAndWorkflowsRefs(config, {
         runtime: () => references.runtime.get(),
@@ -83,7 +87,8 @@ export async function assembleApplication(
     async beforeHandlersStart(runtime) {
       references.runtime.set(runtime);
       if (config.workflows === undefined) return;
-      workflows = await Workflows.start({ ...config.workflows, resolve: config.workflows.resolve ?? resolve, runtime });
+      const options = { ...config.workflows, [OTHER_WORKFLOWS]: selection?.others.workflows };
+      workflows = await Workflows.start({ ...options, resolve: options.resolve ?? resolve, runtime });
       references.workflows.set(workflows);
     },
     async afterClose() {

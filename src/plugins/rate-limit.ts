@@ -70,7 +70,7 @@ class RateLimit implements Plugin {
 
   onStart(runtime: RuntimeControl): void {
     this.#clock = runtime.clock;
-    const known = runtime.health().map(({ handler }) => handler);
+    const known = runtime.handlers?.().map(({ name }) => name) ?? runtime.health().map(({ handler }) => handler);
     const missing = [...(this.#limitedHandlerNames ?? [])].filter((handler) => !known.includes(handler));
     if (missing.length === 0) return;
     const check = new OptionChecker('rateLimit');

@@ -165,7 +165,10 @@ export interface HandlerInfo extends Pick<HandlerDefinition, 'name' | 'declaredB
 
 /** Passed to a plugin's `onStart`. */
 export interface RuntimeControl extends RuntimeView {
-  /** The handlers that have started. The runtime always provides this method; tests may omit it. */
+  /**
+   * The handlers that have started, and those that `only` leaves to other processes. The runtime always provides this
+   * method; tests may omit it.
+   */
   handlers?(): readonly HandlerInfo[];
   /** See `Runtime.drain`. Do not await it inside a hook, because it waits for the hook. */
   drain(): Promise<unknown>;

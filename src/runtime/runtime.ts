@@ -44,7 +44,7 @@ import {
   type TransactionWork,
 } from './publish/runtime-transactions.js';
 import { Shutdown } from './base/shutdown.js';
-import { planAdditionalHandlers, planStart, type StartPlan } from './plan/start-checks.js';
+import { allPlansOf, planAdditionalHandlers, planStart, type StartPlan } from './plan/start-checks.js';
 import { withConnectedStores, type ConnectStore } from './plan/store-connections.js';
 import { redactAndTruncate } from './status/display-text.js';
 import { StatusReporter } from './status/status-reporter.js';
@@ -108,6 +108,8 @@ export interface ApplicationLifecycleHooks {
   /** Runs after everything is closed, also if startup fails. After `drainHandlers`, the publishers are still open. */
   readonly afterClose?: () => Promise<void>;
   readonly connectStore?: ConnectStore | undefined;
+  /** The names of the handlers that other processes run. */
+  readonly otherHandlers?: ReadonlySet<string> | undefined;
 }
 
 const INTERNALS: unique symbol = Symbol('pulsework.runtime-internals');
@@ -135,7 +137,8 @@ export class Runtime {
 
   /** For `startApplication`. @internal */
   static async startWithHooks(options: RuntimeOptions, steps: ApplicationLifecycleHooks): Promise<Runtime> {
-    const runtime = new Runtime(withConnectedStores(planStart(options), steps.connectStore), options.resolve, steps);
+    const plan = planStart(options, steps.otherHandlers);
+    const runtime = new Runtime(withConnectedStores(plan, steps.connectStore), options.resolve, steps);
     await runtime.#reportAsStartingDuring(() => runtime.#start());
     return runtime;
   }
@@ -196,7 +199,10 @@ export class Runtime {
     this.#telemetry = new TelemetryHost(plan.options.telemetry, logger);
     const parts = { calls: this.#calls, plugins: this.#plugins, telemetry: this.#telemetry };
     const extensionConsumes = (topic: string): boolean =>
-      this.#startPlan.plans.slice(plan.plans.length).some(({ spec }) => subscribesTo(spec, topic));
+      [
+        ...this.#startPlan.plans.slice(plan.plans.length),
+        ...this.#startPlan.otherPlans.slice(plan.otherPlans.length),
+      ].some(({ spec }) => subscribesTo(spec, topic));
     const audience = Object.assign(createEncodingContext(plan), { extensionConsumes });
     this.#publishers = new Publishers(transport, { ...parts, clock, audience });
     this.#tables = new Tables(plan.tables, {
@@ -591,7 +597,7 @@ export class Runtime {
       logger,
       transport: transport.name,
       handlers: () =>
-        this.#startPlan.plans.flatMap(({ name, definition, batch }) =>
+        allPlansOf(this.#startPlan).flatMap(({ name, definition, batch }) =>
           (definition.routes ?? [definition]).map(({ declaredBy }) => ({
             name,
             declaredBy,

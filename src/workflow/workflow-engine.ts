@@ -22,9 +22,9 @@ import { StepSlots } from './base/step-slots.js';
 import { ExecutionCache } from './base/execution-cache.js';
 import type { OutboxRowBuilderOptions } from './base/outbox-row-builder.js';
 import type { InstantiatedWorkflows } from './define/workflow-plans.js';
-import type { RunnableWorkflow } from './define/runnable-workflow.js';
+import type { DeclaredWorkflow, RunnableWorkflow } from './define/runnable-workflow.js';
 import { createControllerActivation } from './worker/controllers.js';
-import { controllerRecordVersions } from './client/record-names.js';
+import { controllerRecordVersions, recordNamesOf } from './client/record-names.js';
 import { createQueryTask } from './worker/query-task.js';
 import { createTriggerHandlers } from './intake/trigger-handlers.js';
 import { HeldTimeouts } from './intake/held-timeouts.js';
@@ -74,14 +74,16 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly stepSlots: StepSlots;
   readonly pausedTypes: PausedTypes = new PausedTypes(
     (what, call) => this.storeOnce(what, call),
-    () => this.names.forEach((name) => this.trouble.onTypePauseRead(name, this.pausedTypes.has(name))),
+    () => this.ownNames.forEach((name) => this.trouble.onTypePauseRead(name, this.pausedTypes.has(name))),
   );
   readonly trouble: TroubleMonitor;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutboxRowBuilderOptions;
   readonly handlers: RuntimeExtension['handlers'];
+  /** Every workflow type of the application. */
   readonly names: readonly string[];
+  readonly ownNames: readonly string[];
   readonly registered: readonly WorkflowVersion[];
   readonly changes: ActivationDependencies['changes'];
   readonly endNotifier: WorkflowEndNotifier;
@@ -92,6 +94,9 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly #context: ExtensionContext;
   readonly #store: WorkflowStore;
   readonly #instantiatedWorkflows: InstantiatedWorkflows;
+  /** The definitions that `only` leaves to other processes. They serve to validate and route events. */
+  readonly #otherWorkflows: readonly RunnableWorkflow[];
+  readonly #otherRecordNames: ReadonlySet<string>;
   readonly #timedStoreCalls: TimedCalls;
   readonly #storeStalls: OperationStalls;
   readonly #activationScheduler: ActivationScheduler;
@@ -141,14 +146,23 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     // The heartbeat also detects events that other workers append to an active workflow's inbox.
     this.heartbeatMs = Math.min(leaseMs / RENEWALS_PER_LEASE, scanIntervalMs);
     this.owner = `${environment.host}:${environment.processId}-${this.newSeed()}`;
-    this.names = [...new Set(instantiatedWorkflows.workflows.map(({ name }) => name))];
+    this.ownNames = [...new Set(instantiatedWorkflows.workflows.map(({ name }) => name))];
+    this.#otherWorkflows = options.otherWorkflows.map(withoutCode);
+    const otherNames = [...new Set(options.otherWorkflows.map(({ name }) => name))];
+    this.#otherRecordNames = new Set(otherNames.flatMap(recordNamesOf));
+    this.names = [...this.ownNames, ...otherNames];
+    if (otherNames.length > 0 && options.store.name === 'memory' && transport.name !== 'embedded')
+      logger.warn(
+        'other processes cannot run the workflows that "only" leaves out, because the store is in memory; use postgresWorkflowStore() or sqliteWorkflowStore()',
+        { workflows: otherNames },
+      );
     const versions = instantiatedWorkflows.workflows.map(({ name, options: { version } }) => ({ name, version }));
     const triggerRecords = instantiatedWorkflows.workflows
       .filter(hasTriggerRecord)
       .map(({ name, options: { version } }) => ({ name: TRIGGER_RECORD_PREFIX + name, version }));
     this.registered = [
       ...versions,
-      ...controllerRecordVersions(this.names),
+      ...controllerRecordVersions(this.ownNames),
       ...triggerRecords,
       ...versions.map(queryRecordVersionOf),
     ];
@@ -185,16 +199,15 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       probe: new BrokerProbe(transport, clock),
       publish: (pending) => this.directEventWriter.relay(pending),
     });
-    const { names } = this;
     this.#countPoller = new WorkflowCountPoller({
       store: (what, call) => this.storeOnce(what, call),
       clock,
       logger,
       telemetry: this.telemetry,
-      names,
+      names: this.ownNames,
     });
     this.#activationScheduler = this.#createActivationScheduler();
-    this.handlers = names.flatMap((name) => this.#createHandlers(name));
+    this.handlers = this.names.flatMap((name) => this.#createHandlers(name));
   }
 
   #createActivationScheduler(): ActivationScheduler {
@@ -205,7 +218,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       this.#outboxRelay.wake();
       this.#countPoller.refreshIfDue();
       this.pausedTypes.expire(this.#activationScheduler.isBusy);
-      const limited = this.names.filter((name) => this.newest(name)?.options.limits !== undefined);
+      const limited = this.ownNames.filter((name) => this.newest(name)?.options.limits !== undefined);
       const order = this.capabilities.listsNewestFirst === true ? 'newest' : 'oldest';
       // The scan reports an outage of the store.
       this.trouble.checkQueues(limited, order, (what, call) => this.storeOnce(what, call)).catch(() => undefined);
@@ -222,7 +235,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
 
   #createHandlers(name: string): RuntimeExtension['handlers'] {
     const triggers = this.versions(name).flatMap(({ options }) => options.triggers ?? []);
-    if (triggers.some(({ kind }) => kind !== 'start'))
+    if (!this.runsElsewhere(name) && triggers.some(({ kind }) => kind !== 'start'))
       this.#heldTimeoutsByWorkflow.set(
         name,
         new HeldTimeouts(
@@ -251,6 +264,15 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     return plan && new DeadLetterPublisher({ ...services, plan, maxMessageBytes: transport.maxMessageBytes });
   }
 
+  get #isClientOnly(): boolean {
+    return this.ownNames.length === 0 && this.#otherWorkflows.length > 0;
+  }
+
+  /** Whether `only` leaves a workflow type, or the type that an internal record serves, to other processes. */
+  runsElsewhere(name: string): boolean {
+    return this.#otherRecordNames.has(name);
+  }
+
   get storeName(): string {
     return this.#options.store.name;
   }
@@ -268,8 +290,9 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   }
 
   start(): void {
+    if (this.#isClientOnly) return;
     this.logger.info('workflows started; workflows held by a stopped worker resume when their leases expire', {
-      workflows: this.names,
+      workflows: this.ownNames,
       store: this.#options.store.name,
       leaseMs: this.leaseMs,
     });
@@ -280,7 +303,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   async drain(): Promise<void> {
     this.#upkeep.stop();
     await this.#activationScheduler.drain();
-    await this.#outboxRelay.drain();
+    if (!this.#isClientOnly) await this.#outboxRelay.drain();
   }
 
   interrupt(reason: Error): void {
@@ -348,7 +371,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
 
   /** The newest first. */
   versions(name: string): readonly RunnableWorkflow[] {
-    const own = this.#instantiatedWorkflows.workflows.filter((workflow) => workflow.name === name);
+    const all = this.runsElsewhere(name) ? this.#otherWorkflows : this.#instantiatedWorkflows.workflows;
+    const own = all.filter((workflow) => workflow.name === name);
     return own.toSorted((a, b) => b.options.version - a.options.version);
   }
 
@@ -394,12 +418,17 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   }
 
   wake(key: WorkflowKey, terminates: boolean): void {
+    if (this.runsElsewhere(key.name)) {
+      // An internal record has no event topic, so it waits for a worker's scan.
+      if (this.names.includes(key.name)) this.dispatch(key, terminates);
+      return;
+    }
     this.#activationScheduler.wake(key, terminates);
     if (isQueryNotification(key)) this.#activationScheduler.wake(queryRecordKeyOf(key));
   }
 
   dispatch(key: WorkflowKey, terminates: boolean): void {
-    if (!this.names.includes(key.name) || !this.#activationScheduler.wakeUnlessBusy(key, terminates))
+    if (!this.ownNames.includes(key.name) || !this.#activationScheduler.wakeUnlessBusy(key, terminates))
       void this.#barrierMarkerPublisher.send(key, WAKE_ONLY_MARKER_TIME);
   }
 
@@ -416,6 +445,11 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   onPauseChanged(handler: string, isPaused: boolean): void {
     for (const { lag } of this.#heldTimeoutsByWorkflow.values()) lag.onPauseChanged(handler, isPaused);
   }
+}
+
+function withoutCode({ name, options }: DeclaredWorkflow): RunnableWorkflow {
+  const message = `this process does not run workflow ${JSON.stringify(name)}; add it to "only"`;
+  return { name, options, method: () => Promise.reject(new PulseworkError('ILLEGAL_STATE', message)) };
 }
 
 function withDeterminismGuard(

@@ -69,10 +69,12 @@ export class Workflows extends WorkflowClient {
 
   private constructor({ runtime }: Pick<WorkflowsOptions, 'runtime'>, machine: WorkflowEngine) {
     super(runtime, machine, (call) =>
-      runQuery(machine, call).catch((error: unknown) => {
-        if (error instanceof MissingReleaseError) return runQueryOnWorker(machine, call);
-        throw error;
-      }),
+      machine.runsElsewhere(call.key.name)
+        ? runQueryOnWorker(machine, call)
+        : runQuery(machine, call).catch((error: unknown) => {
+            if (error instanceof MissingReleaseError) return runQueryOnWorker(machine, call);
+            throw error;
+          }),
     );
     this.#engine = machine;
   }

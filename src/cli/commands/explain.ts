@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { planApplication } from '../../operations/application-plan.js';
 import { asyncApiDocument } from '../../operations/asyncapi.js';
 import { resolveFullTopicName } from '../../operations/config.js';
+import { describeSelection, resolveSelection } from '../../operations/selection.js';
 import { WorkflowHandlers } from '../../operations/workflow-handlers.js';
 import { explain } from '../../runtime/explain.js';
 import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
@@ -42,7 +43,10 @@ export function addExplainCommand(program: Command, cli: Cli): void {
       );
       const status = config.status ? { statusTopic, controlTopic } : undefined;
       const channel = status ? [`status: reports on ${statusTopic}, commands on ${controlTopic}`] : [];
-      cli.printResult({ handlers, workflows, status, ...(tables.length > 0 && { tables }) }, () =>
+      const selection = resolveSelection(config);
+      const only = selection && { selected: selection.selected, others: selection.others };
+      if (selection !== undefined) channel.push(`only: ${describeSelection(selection)}`);
+      cli.printResult({ handlers, workflows, only, status, ...(tables.length > 0 && { tables }) }, () =>
         cli.out.printMultiline([text, '', ...flows, ...copies, ...channel].join('\n').trim()),
       );
     });

@@ -1,5 +1,5 @@
 // `pulsework run`: a production worker.
-import { Option, type Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { PulseworkConfig } from '../../operations/config.js';
 import { assembleApplication } from '../../operations/start-application.js';
@@ -16,6 +16,7 @@ import { readManifest } from '../manifest.js';
 import { StartupSignals, flushTelemetryAtExit, whenLogFails } from '../worker-stop.js';
 
 interface RunOptions {
+  readonly only?: readonly string[];
   readonly health: boolean;
   readonly healthPort?: number;
   readonly healthHost?: string;
@@ -36,10 +37,12 @@ export function addRunCommand(program: Command, cli: Cli): void {
       examples: [
         'PULSAR_URL=pulsar://broker:6650 pulsework run --health-host 0.0.0.0',
         'pulsework run src/billing.ts --pretty',
+        'pulsework run --only Billing,checkout',
       ],
       hasJsonOption: false,
     })
     .argument('[modules...]', 'files whose exported handlers replace those of the config')
+    .option('--only <names>', 'run only these handlers and workflows, separated by commas, or "none"', parseOnly)
     .option('--health-port <port>', `the port of the health probes (default: ${DEFAULT_HEALTH_PORT})`, parsePort)
     .option('--health-host <address>', 'the address of the health endpoint (default: 127.0.0.1)')
     .option('--no-health', 'serve no health endpoint')
@@ -48,6 +51,14 @@ export function addRunCommand(program: Command, cli: Cli): void {
     .addOption(new Option('--dev-dashboard [port]').argParser(parsePort).hideHelp())
     .addOption(new Option('--dev-rehearsal').hideHelp())
     .action((modules: string[], options: RunOptions) => run(cli, modules, options));
+}
+
+/** An empty value is rejected, because an unset variable must not start a worker that runs nothing. */
+function parseOnly(text: string, previous: readonly string[] = []): readonly string[] {
+  if (text === 'none') return previous;
+  const names = text.split(',').map((name) => name.trim());
+  if (names.includes('')) throw new InvalidArgumentError('Pass names separated by commas, or "none".');
+  return [...previous, ...names];
 }
 
 async function run(cli: Cli, modules: readonly string[], options: RunOptions): Promise<void> {
@@ -87,7 +98,8 @@ async function startWorker(
     await hooks.onStart?.();
     if (options.devRehearsal === true) await (await import('../dev-rehearsal.js')).rehearseLocalRuns(cli, config);
   };
-  const worker = { ...config, ...hooks, onStart, plugins, logger, status, drainDeadlineMs };
+  const only = options.only ?? config.only;
+  const worker = { ...config, ...hooks, only, onStart, plugins, logger, status, drainDeadlineMs };
   const { runtime } = await assembleApplication(worker, await cli.transport({}), { standsBy: true }).catch(
     (error: unknown) => {
       // A signal drained the runtime while the workflows were starting.

@@ -29,6 +29,15 @@ const MESSAGE_HOOKS = [
   'onDeadLettered',
 ] as const;
 
+/** Marks a handler that a running worker knows, but has not set up. */
+export const RUNS_ELSEWHERE: unique symbol = Symbol('pulsework.runs-elsewhere');
+export const RUNS_ELSEWHERE_REASON: string =
+  'the "only" option leaves the handler to other processes; use the pulsework command or "pulsework dashboard"';
+
+export function runsElsewhere({ definition }: HandlerPlan): boolean {
+  return Reflect.get(definition, RUNS_ELSEWHERE) === true;
+}
+
 export class LocalHandlers {
   readonly #config: PulseworkConfig;
   readonly #options: RuntimeOptions;
@@ -56,8 +65,9 @@ export class LocalHandlers {
   }
 
   /** Returns the reason if the handler cannot run in this process. */
-  reasonCannotRun({ name }: HandlerPlan): string | undefined {
-    if (this.#workflows.store?.name !== 'memory' || !this.#workflows.has(name)) return undefined;
+  reasonCannotRun(plan: HandlerPlan): string | undefined {
+    if (runsElsewhere(plan)) return RUNS_ELSEWHERE_REASON;
+    if (this.#workflows.store?.name !== 'memory' || !this.#workflows.has(plan.name)) return undefined;
     return 'the workflow store is in memory, so a worker might never see the event; redrive via "source"';
   }
 

@@ -6,6 +6,7 @@ import type { ClusterInspector } from '../../transports/wire/cluster/cluster-ins
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
 import { resolveFullTopicName, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
+import { describeSelection, resolveSelection } from '../selection.js';
 import { databaseFindings } from './database-findings.js';
 import { adminFailureFinding, createFinding, optionalIfSkipped, type Finding } from './finding.js';
 import { producerLimitFindings } from './producer-limit-findings.js';
@@ -55,6 +56,7 @@ export async function diagnose(
 ): Promise<readonly Finding[]> {
   const { plans, tables, topics } = planApplication(config);
   planStart(runtimeOptionsOf(config, transport));
+  const selection = resolveSelection(config);
   const doctor = new Doctor(transport);
   try {
     await transport.client.inspector.connect([
@@ -92,6 +94,15 @@ export async function diagnose(
       transport.client.inspector,
     )),
     ...(await databaseFindings(config, plans)),
+    ...(selection === undefined
+      ? []
+      : [
+          {
+            check: 'topics',
+            status: 'ok',
+            message: `the whole application was checked, but with "only" ${describeSelection(selection)}`,
+          } as const,
+        ]),
   ];
 }
 

@@ -10,7 +10,7 @@ import { replayProperties, suppressionListeners, type SuppressionCause } from '.
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { PulseworkConfig } from '../config.js';
 import type { HandlerOperation } from '../dead-letters/handler-operation.js';
-import { LocalHandlers } from '../dead-letters/local-handlers.js';
+import { LocalHandlers, RUNS_ELSEWHERE_REASON, runsElsewhere } from '../dead-letters/local-handlers.js';
 import type { Inspection } from './inspection.js';
 import { readOpenLetters, type OpenLetter, type OpenLetterLookup } from './open-letters.js';
 import { readRange, type TimeRange } from './topic-range.js';
@@ -77,6 +77,7 @@ export class Replay implements HandlerOperation {
       throw new ConfigurationError([
         `"${plan.name}" is a broadcast, and a replay runs in this process, not in the workers; publish the messages again`,
       ]);
+    if (runsElsewhere(plan)) throw new ConfigurationError([RUNS_ELSEWHERE_REASON]);
     if (this.#handlers.reasonCannotRun(plan) !== undefined)
       throw new ConfigurationError(['the workflow store is in the memory of a worker, so a replay cannot reach it']);
     if (plan.ordering !== 'none' || ['exclusive', 'failover'].includes(plan.spec.type))

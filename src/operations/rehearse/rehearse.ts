@@ -8,6 +8,7 @@ import { EVENT_SUBSCRIPTION } from '../../workflow/events/event-message.js';
 import { defineConfig, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { dateOption } from '../dead-letters/query.js';
 import { Inspection } from '../messages/inspection.js';
+import { resolveSelection } from '../selection.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
 import { withAcceptance } from './acceptance.js';
 import { handlerFindings, ownerOfWorkflowType } from './handler-findings.js';
@@ -66,6 +67,8 @@ export async function rehearseSupervised(
   const application = runtimeOptionsOf(defineConfig(config), transport);
   const { declaredWorkflows: declared, allHandlers } = new WorkflowHandlers(config.workflows, config.workflowCodec);
   const start = planStart({ ...application, handlers: [...application.handlers, ...allHandlers] });
+  // An unknown name in `only` would fail the start. The rehearsal covers the whole application anyway.
+  resolveSelection(config);
   if (!('listTopics' in transport))
     throw new ConfigurationError([
       `the ${transport.name} transport cannot browse messages; use wire() from pulsework/wire`,

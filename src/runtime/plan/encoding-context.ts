@@ -2,10 +2,12 @@
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { CreationHooks } from '../base/creation-hooks.js';
 import { encodingContextByOutbox, type EncodingContext } from '../base/payload-encoder.js';
-import type { StartPlan } from './start-checks.js';
+import { allPlansOf, type StartPlan } from './start-checks.js';
 
 /** Also attaches the result to the runtime's outbox, which encodes messages by itself. */
-export function createEncodingContext({ plans, plugins, fullName, options }: StartPlan): EncodingContext {
+export function createEncodingContext(start: StartPlan): EncodingContext {
+  const { plugins, fullName, options } = start;
+  const plans = allPlansOf(start);
   const audience: EncodingContext = {
     logger: options.logger,
     workflowCodec: options.workflowCodec,

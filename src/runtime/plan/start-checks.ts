@@ -30,6 +30,10 @@ export interface StartPlan {
   readonly options: ResolvedRuntimeOptions;
   readonly plans: readonly HandlerPlan[];
   readonly tables: readonly TablePlan[];
+  /** The handlers that `only` leaves to other processes. They are validated, but not in `plans`. */
+  readonly otherPlans: readonly HandlerPlan[];
+  /** Their names, including those of handlers that are added later. */
+  readonly otherHandlers: ReadonlySet<string>;
   readonly classes: readonly ClassHandlers[];
   readonly plugins: readonly Plugin[];
   readonly fullName: (name: string) => string;
@@ -38,7 +42,7 @@ export interface StartPlan {
 }
 
 /** @throws ConfigurationError with every problem found. */
-export function planStart(given: RuntimeOptions): StartPlan {
+export function planStart(given: RuntimeOptions, otherHandlers: ReadonlySet<string> = new Set()): StartPlan {
   const ownProblems = runtimeOptionProblems(given);
   if (typeof (given as unknown) !== 'object' || (given as unknown) === null) throw new ConfigurationError(ownProblems);
   const { handlers, transport, plugins = [], topics } = given as Partial<RuntimeOptions>;
@@ -58,16 +62,27 @@ export function planStart(given: RuntimeOptions): StartPlan {
   const hasResolver = given.resolve !== undefined;
   const { namespace } = options;
   const context = { fullName, namespace, redelivery, transport, consumerName, hasResolver };
-  const { plans, classes, problems: handlersProblems } = planHandlers(handlers, context);
-  problems.push(...handlersProblems);
+  const planned = planHandlers(handlers, context);
+  problems.push(...planned.problems);
+  const [plans, otherPlans] = splitPlans(planned.plans, otherHandlers);
+  const classes = planned.classes.filter(({ definitions }) => definitions.some(({ name }) => !otherHandlers.has(name)));
   const tableCheck = new OptionChecker('runtime');
   checkTables(options.tables, context, tableCheck);
   problems.push(...tableCheck.problems);
   const { ordered, problems: pluginProblems } = orderPlugins(options.plugins);
   problems.push(...pluginProblems);
   const attached = attachPlugins(plans, ordered, problems);
+  const others = { otherPlans: attachPlugins(otherPlans, ordered, problems).plans, otherHandlers };
   if (problems.length > 0) throw new ConfigurationError(problems);
-  return { options, ...attached, tables: planAllTables(options.tables, plans, fullName), classes, fullName, context };
+  return {
+    options,
+    ...attached,
+    ...others,
+    tables: planAllTables(options.tables, plans, fullName),
+    classes,
+    fullName,
+    context,
+  };
 }
 
 /**
@@ -78,11 +93,22 @@ export function planAdditionalHandlers(
   plan: StartPlan,
   handlers: RuntimeOptions['handlers'],
 ): { readonly plan: StartPlan; readonly added: readonly HandlerPlan[] } {
-  const { plans: added, problems } = planHandlers(handlers, plan.context);
+  const { plans: planned, problems } = planHandlers(handlers, plan.context);
+  const [added, others] = splitPlans(planned, plan.otherHandlers);
+  const otherPlans = [...plan.otherPlans, ...others];
   const plans = [...plan.plans, ...added];
-  const all = [...problems, ...conflictsBetween(plans)];
+  const all = [...problems, ...conflictsBetween([...plans, ...otherPlans])];
   if (all.length > 0) throw new ConfigurationError([...new Set(all)]);
-  return { plan: { ...plan, plans }, added };
+  return { plan: { ...plan, plans, otherPlans }, added };
+}
+
+/** The handlers of the whole application, whichever process runs them. */
+export function allPlansOf({ plans, otherPlans }: StartPlan): readonly HandlerPlan[] {
+  return otherPlans.length === 0 ? plans : [...plans, ...otherPlans];
+}
+
+function splitPlans(plans: readonly HandlerPlan[], others: ReadonlySet<string>): [HandlerPlan[], HandlerPlan[]] {
+  return [plans.filter(({ name }) => !others.has(name)), plans.filter(({ name }) => others.has(name))];
 }
 
 export interface HandlerPlanningContext extends Omit<PlanContext, 'capabilities'> {

@@ -57,6 +57,8 @@ export interface ActivationDependencies extends ExecutionDependencies {
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
   readonly outgoing: OutboxRowBuilderOptions;
+  /** The types in `names` that this process runs. */
+  readonly ownNames: readonly string[];
   workflowFor(record: Pick<WorkflowRecord, 'name' | 'version'>): RunnableWorkflow | undefined;
   /** Returns the registered versions, newest first. */
   versions(name: string): readonly RunnableWorkflow[];

@@ -95,6 +95,9 @@ export const MIN_CACHED_ENTRIES_TEST_HOOK: unique symbol = Symbol('pulsework.min
 /** Test hook that replaces the runtime's `random`. A constant would make ids differ from one test run to the next. */
 export const RANDOM_TEST_HOOK: unique symbol = Symbol('pulsework.random');
 
+/** Carries the names of the workflows that a config's `only` leaves to other processes. */
+export const OTHER_WORKFLOWS: unique symbol = Symbol('pulsework.other-workflows');
+
 export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions, typeof WORKFLOWS_OPTION_RULES> {
   readonly random: (() => number) | undefined;
   /** Overrides the system guard. */
@@ -102,12 +105,15 @@ export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions,
   /** Overrides the execution cache's minimum journal length. */
   readonly minJournalEntriesToCache: number | undefined;
   readonly uninstantiatedWorkflows: readonly UninstantiatedWorkflow[];
+  /** This process controls them like a client. They are not in `uninstantiatedWorkflows`. */
+  readonly otherWorkflows: readonly UninstantiatedWorkflow[];
   readonly stepStubs: StepStubs;
 }
 
 /** @throws ConfigurationError listing every problem in the options and definitions */
 export function resolveWorkflowsOptions(
   options: WorkflowsOptions & {
+    readonly [OTHER_WORKFLOWS]?: readonly string[] | undefined;
     readonly [RANDOM_TEST_HOOK]?: (() => number) | undefined;
     readonly [STEP_STUBS_TEST_HOOK]?: StepStubs | undefined;
     readonly [DETERMINISM_GUARD_TEST_HOOK]?: NondeterminismDetector | undefined;
@@ -127,9 +133,11 @@ export function resolveWorkflowsOptions(
       `the "idReuse" option of "${reusable.name}"`,
       'capabilities.keepsEventIds',
     );
+  const others = options[OTHER_WORKFLOWS] ?? [];
   return {
     ...withDefaults(WORKFLOWS_OPTION_RULES, options as WorkflowsOptions),
-    uninstantiatedWorkflows: unbound,
+    uninstantiatedWorkflows: unbound.filter(({ name }) => !others.includes(name)),
+    otherWorkflows: unbound.filter(({ name }) => others.includes(name)),
     random: options[RANDOM_TEST_HOOK],
     minJournalEntriesToCache: options[MIN_CACHED_ENTRIES_TEST_HOOK],
     globalGuard: options[DETERMINISM_GUARD_TEST_HOOK],

@@ -29,7 +29,7 @@ const ABANDONED_RECORD_AGE_MS = days(1);
 
 type Dependencies = Pick<
   ActivationDependencies,
-  'storeOnce' | 'clock' | 'logger' | 'names' | 'wake' | 'turn' | 'versions'
+  'storeOnce' | 'clock' | 'logger' | 'ownNames' | 'wake' | 'turn' | 'versions'
 > &
   DeadLetterDependencies & {
     readonly retentionMs: number;
@@ -48,7 +48,7 @@ export class StoreUpkeep {
 
   /** Call with each scan. Never rejects. */
   async runIfDue(): Promise<void> {
-    const { clock, logger, names } = this.#deps;
+    const { clock, logger, ownNames: names } = this.#deps;
     const nowMs = clock.now();
     if (nowMs < this.#nextPassMs) return;
     this.#nextPassMs = Infinity;
@@ -74,7 +74,7 @@ export class StoreUpkeep {
   }
 
   async #purgeFinished(nowMs: number): Promise<void> {
-    const { names: own, retentionMs } = this.#deps;
+    const { ownNames: own, retentionMs } = this.#deps;
     // Nothing reads a page that has ended, and older releases do not mark its type.
     const names = [...own.flatMap(recordNamesOf), WAITER_PAGE_RECORD_NAME];
     const pass = {

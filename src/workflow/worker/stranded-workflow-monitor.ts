@@ -77,7 +77,7 @@ export class StrandedWorkflowMonitor {
     const nowMs = deps.clock.now();
     this.#nextOverdueCheckMs = nowMs + OVERDUE_THRESHOLD_MS;
     const stranded = new Set<string>();
-    for (const name of deps.names) {
+    for (const name of deps.ownNames) {
       const question = { names: [name], beforeMs: nowMs - OVERDUE_THRESHOLD_MS, limit: PAGE_SIZE };
       for (const { id } of await deps.storeOnce('listing overdue workflows', (store) => store.due(question))) {
         const needed = await this.#findNeededWorker({ name, id });

@@ -83,9 +83,12 @@ export function buildConfig({ style, row }: Application, surroundings: Surroundi
   const handlers = [billing({ style, row }, services, surroundings, database)];
   if (row['handler.onDeadLetter'] === 'block-key') handlers.push(operator(services[0]));
   if (has(row, 'step.remote')) handlers.push(packer(row));
+  const className = has(row, 'class.name') ? 'Payments' : 'Billing';
+  const names = handlers.map((each) => (typeof each === 'function' ? className : each.name));
   return {
     ...options,
     handlers,
+    only: when('runtime.only', workflows === undefined ? names : [...names, 'ship']),
     resolve: resolver('runtime.resolve'),
     outbox: when('runtime.outbox', database?.outbox),
     random: when('runtime.random', surroundings.random),

@@ -183,6 +183,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'runtime.random': BUILT,
   'runtime.workflowCodec': set(() => testCodec()),
   'runtime.health': [false, { port: 0 }],
+  'runtime.only': BUILT,
   'runtime.onStart': BUILT,
   'runtime.onStop': BUILT,
 

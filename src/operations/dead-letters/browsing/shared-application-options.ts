@@ -1,12 +1,13 @@
 // Lets a redrive use parts of an application that is already running, without starting or closing them.
 import type { Logger } from '../../../ports/logger.js';
 import type { StartPlan } from '../../../runtime/plan/start-checks.js';
+import { RUNS_ELSEWHERE } from '../local-handlers.js';
 import type { DeadLettersOptions } from '../types.js';
 
 const NO_LIFECYCLE_HOOKS = { onStart: undefined, onDrain: undefined, onClose: undefined };
 
 /** The handlers keep the worker's class instances, workflow engine, plugins and telemetry. */
-export function optionsFromRunningWorker({ options, plans }: Pick<StartPlan, 'options' | 'plans'>): DeadLettersOptions {
+export function optionsFromRunningWorker({ options, plans, otherPlans }: StartPlan): DeadLettersOptions {
   const { environment, plugins, telemetry, logger, ...others } = options;
   return {
     ...others,
@@ -15,8 +16,9 @@ export function optionsFromRunningWorker({ options, plans }: Pick<StartPlan, 'op
     plugins: plugins.map((plugin) => withOverriddenMembers(plugin, NO_LIFECYCLE_HOOKS)),
     // Telemetry must have at least one hook.
     telemetry: telemetry && withOverriddenMembers(telemetry, { ...NO_LIFECYCLE_HOOKS, onStart: () => undefined }),
-    handlers: plans.map(({ definition, plugins: own }) => ({
+    handlers: [...plans, ...otherPlans].map(({ definition, plugins: own }, at) => ({
       ...definition,
+      [RUNS_ELSEWHERE]: at >= plans.length,
       options: {
         ...definition.options,
         plugins: own?.map((plugin) => withOverriddenMembers(plugin, NO_LIFECYCLE_HOOKS)),
