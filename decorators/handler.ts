@@ -1,9 +1,9 @@
 // The `@Handler` class decorator.
-import type { HandlerClass, HandlerOptions } from '../src/index.js';
+import type { HandlerClass, HandlerOptions, HandlerType, SubscriptionType } from '../src/index.js';
 import { recordDefaults } from './class-record.js';
 
 /** Defaults for all handler methods in a class. `@Subscribe` can override each option. */
-export interface HandlerClassDefaults extends HandlerOptions {
+export interface HandlerClassDefaults<Type extends HandlerType = SubscriptionType> extends HandlerOptions<Type> {
   /** The subscription name for methods that do not set their own. */
   readonly subscription?: string | undefined;
   /** Replaces the class name in handler names. Set it if a bundler renames classes. @default the class name */
@@ -34,6 +34,7 @@ export interface HandlerClassDefaults extends HandlerOptions {
  * }
  * ```
  */
-export function Handler(defaults: HandlerClassDefaults = {}): (handlerClass: HandlerClass) => void {
-  return (handlerClass, context?: ClassDecoratorContext) => recordDefaults(handlerClass, defaults, context?.metadata);
+export function Handler(defaults: HandlerClassDefaults<HandlerType> = {}): (handlerClass: HandlerClass) => void {
+  return (handlerClass, context?: ClassDecoratorContext) =>
+    recordDefaults(handlerClass, defaults as HandlerClassDefaults, context?.metadata);
 }

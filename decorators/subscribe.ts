@@ -7,6 +7,7 @@ import {
   type CheckedDecorator,
   type HandlerFunction,
   type HandlerOptions,
+  type HandlerType,
   type MatchedPayload,
   type PayloadMatch,
   type PayloadOf,
@@ -14,11 +15,12 @@ import {
   type Source,
   type SourceCodec,
   type SourcePayload,
+  type SubscriptionType,
 } from '../src/index.js';
 import { recordMethod } from './class-record.js';
 
 /** Options for one handler method. Omitted options come from the class's `@Handler`. */
-export interface SubscribeOptions extends HandlerOptions {
+export interface SubscribeOptions<Type extends HandlerType = SubscriptionType> extends HandlerOptions<Type> {
   /** The subscription name. @default the name set in `@Handler` */
   readonly subscription?: string | undefined;
   /**
@@ -39,8 +41,8 @@ export interface SubscribeOptions extends HandlerOptions {
 }
 
 /** Options for a method that handles one message at a time. */
-type SingleMessageOptions = SubscribeOptions & { readonly batch?: undefined };
-type BatchSubscribeOptions = SubscribeOptions & { readonly batch: BatchOptions };
+type SingleMessageOptions = SubscribeOptions<HandlerType> & { readonly batch?: undefined };
+type BatchSubscribeOptions = SubscribeOptions<HandlerType> & { readonly batch: BatchOptions };
 
 /**
  * Decorates instance methods that accept a `Delivery<Payload>` (or nothing) and always return an Outcome. The
@@ -108,13 +110,14 @@ export function Subscribe<const S extends Source, T = unknown>(
 // The compiler reports the last overload when none matches, so this one accepts every valid combination of options.
 export function Subscribe<const S extends Source>(
   source: S,
-  options?: SubscribeOptions & { readonly when?: PayloadMatch<PayloadOf<S>> | undefined } & (S extends
+  options?: SubscribeOptions<HandlerType> & { readonly when?: PayloadMatch<PayloadOf<S>> | undefined } & (S extends
       | string
       | { readonly pattern: RegExp }
       ? SourcePayload
       : SourceCodec),
 ): CheckedDecorator<HandlerFunction<PayloadOf<S>> | BatchHandlerFunction<PayloadOf<S>>>;
-export function Subscribe(source: Source, options: SubscribeOptions & SourcePayload = {}): unknown {
+export function Subscribe(source: Source, given: object = {}): unknown {
+  const options: SubscribeOptions & SourcePayload = given;
   return (target: object, method: string | symbol | object, descriptor?: unknown): void => {
     if (typeof method === 'object') {
       const context = method as ClassMemberDecoratorContext;

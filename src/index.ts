@@ -54,6 +54,7 @@ export type {
   HandlerFunction,
   HandlerMethod,
   HandlerOptions,
+  HandlerType,
   OnDeadLetter,
   PayloadOf,
   RefusalChoice,

@@ -198,7 +198,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
   #readinessReply(): Reply {
     const subscriptions = this.#runtime?.health() ?? [];
     // The trouble of single workflows must not take a worker out of service.
-    const stalls = (this.#runtime?.stalls?.() ?? []).filter(({ kind }) => kind !== 'workflow');
+    const stalls = (this.#runtime?.stalls?.() ?? []).filter(({ subkind }) => subkind !== 'workflow');
     const otherCauses = new Set(stalls.map(({ reason }) => reason));
     for (const { state, reason = '' } of subscriptions) if (state === 'degraded') otherCauses.delete(reason);
     const phase = this.#phase();

@@ -2,8 +2,16 @@
 import type { StallHealth } from './runtime-view.js';
 import type { Stall } from './transport.js';
 
+/** The kind that logs and metrics show. */
+export type ExactStallKind = StallHealth['kind'] | NonNullable<StallHealth['subkind']>;
+
+export function exactKindOf({ kind, subkind }: StallHealth): ExactStallKind {
+  return subkind ?? kind;
+}
+
 /** A `Stall` with the additions that only the runtime's own parts use. */
-export interface RuntimeStall extends Omit<Stall, 'kind'>, Pick<StallHealth, 'kind' | 'handler'> {
+export interface RuntimeStall extends Omit<Stall, 'kind'>, Pick<StallHealth, 'handler'> {
+  readonly kind: ExactStallKind;
   /** What the operation waits for, such as `the broker`. Stalls of one kind and dependency are logged together. */
   readonly dependency?: string | undefined;
   /** Replaces the default grace period. */

@@ -127,14 +127,19 @@ export interface TableHealth {
 /** A condition that has stopped progress for at least 5 seconds. */
 export interface StallHealth extends Omit<Stall, 'kind' | 'error'> {
   /**
-   * A kind of `Stall`, or one that only the runtime detects. Later versions may add kinds.
-   * - `paused`: a subscription is paused for any reason except `operator`.
+   * A kind of `Stall`, or one that only the runtime detects.
+   * - `paused`: a subscription is paused for any reason except `operator`, or the work that `subkind` names waits.
    * - `slow-call`: a call to the transport or a store has not returned for 8 seconds.
+   */
+  readonly kind: Stall['kind'] | 'paused' | 'slow-call';
+  /**
+   * Set for a `paused` stall that is not about a subscription. Logs and metrics show it as the kind. Later versions may
+   * add values.
    * - `missing-release`: a workflow has waited a minute for a worker with its version, patch or journal format.
    * - `workflow`: a step hangs or keeps failing, a schedule has missed ticks, or the queue of a limit is long.
    * - `table`: a table lags, is reloading or has reached its memory limit.
    */
-  readonly kind: Stall['kind'] | 'paused' | 'slow-call' | 'missing-release' | 'workflow' | 'table';
+  readonly subkind?: 'missing-release' | 'workflow' | 'table' | undefined;
   /** Name of the affected handler, if known. */
   readonly handler?: string | undefined;
   /** The most recent cause. */

@@ -4,7 +4,7 @@ import { PollingLoop } from '../core/base/timers.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { StallHealth } from '../ports/runtime-view.js';
-import type { RuntimeStall, StallReporter } from '../ports/operation-stall-tracker.js';
+import type { ExactStallKind, RuntimeStall, StallReporter } from '../ports/operation-stall-tracker.js';
 import { SUMMARY_INTERVAL_MS, outageCodeOf, maskVariableText } from './outage-logger.js';
 
 /** Longer than a topic unload, and short enough to report a stall within 10 s, detection included. */
@@ -56,6 +56,7 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
     return [...this.#reportedStalls].map((entry) => {
       return {
         ...identifyingFieldsOf(entry.stall),
+        ...publicKindOf(entry.stall.kind),
         reason: entry.stall.error.message,
         durationMs: this.#durationMs(entry),
       };
@@ -153,11 +154,18 @@ function causeKeyOf({ kind, dependency, error }: RuntimeStall): string {
   return `${kind} ${dependency ?? (isOutage ? '' : maskVariableText(error.message))}`;
 }
 
+/** Programs switch over `StallHealth.kind`, so its values are fixed. */
+function publicKindOf(kind: ExactStallKind): Pick<StallHealth, 'kind' | 'subkind'> {
+  return kind === 'missing-release' || kind === 'workflow' || kind === 'table'
+    ? { kind: 'paused', subkind: kind }
+    : { kind };
+}
+
 function identifyingFieldsOf({
   kind,
   handler,
   topic,
   subscription,
-}: RuntimeStall): Omit<StallHealth, 'reason' | 'durationMs'> {
+}: RuntimeStall): Pick<RuntimeStall, 'kind' | 'handler' | 'topic' | 'subscription'> {
   return { kind, handler, topic, subscription };
 }

@@ -4,7 +4,7 @@ import { withoutPartition } from '../core/message/topic-name.js';
 import { subscribesTo } from '../core/message/topic-pattern.js';
 import type { Clock } from '../ports/clock.js';
 import type { PauseReason, StallHealth } from '../ports/runtime-view.js';
-import type { RuntimeStall } from '../ports/operation-stall-tracker.js';
+import { exactKindOf, type RuntimeStall } from '../ports/operation-stall-tracker.js';
 import type { SubscriptionState } from '../ports/transport.js';
 import type { StallRegistry } from '../reporting/stall-registry.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
@@ -73,7 +73,7 @@ export class SubscriptionStalls {
   /** Why the handler is stalled. A pause or a slow call is often the symptom of another stall, which takes precedence. */
   get stallReason(): string | undefined {
     const stalls = this.#registry.list().filter((stall, _, all) => this.#isAffectedBy(stall, all));
-    return (stalls.find(({ kind }) => kind !== 'paused' && kind !== 'slow-call') ?? stalls[0])?.reason;
+    return (stalls.find((stall) => !['paused', 'slow-call'].includes(exactKindOf(stall))) ?? stalls[0])?.reason;
   }
 
   onSubscriptionStateChanged({ topic, state, isFinished = false }: SubscriptionState): void {
@@ -138,10 +138,10 @@ export class SubscriptionStalls {
     return !isReportedByHandler && ![...this.#peers].some((peer) => peer.#publishesTo(topic));
   }
 
-  #isAffectedBy({ kind, handler, subscription, topic }: StallHealth, stalls: readonly StallHealth[]): boolean {
+  #isAffectedBy({ kind, subkind, handler, subscription, topic }: StallHealth, stalls: readonly StallHealth[]): boolean {
     const { name, spec, retry } = this.#plan;
-    if (kind === 'missing-release' || kind === 'workflow') return false;
-    if (kind === 'table') return this.#plan.tables.some((table) => table.topic === topic);
+    if (subkind === 'missing-release' || subkind === 'workflow') return false;
+    if (subkind === 'table') return this.#plan.tables.some((table) => table.topic === topic);
     if (handler !== undefined) return handler === name;
     if (subscription === undefined)
       return topic === undefined || (kind !== 'publish' && kind !== 'slow-call') || this.#mayNeedOutput(topic, stalls);

@@ -32,7 +32,7 @@ const PAUSE_REASON_SET: Readonly<Record<PauseReason, true>> = {
 };
 const PAUSE_REASON_NAMES = Object.keys(PAUSE_REASON_SET) as readonly PauseReason[];
 
-const ZERO_STALL_COUNTS: Readonly<Record<StallHealth['kind'], number>> = {
+const ZERO_STALL_COUNTS: Readonly<Record<NonNullable<StallHealth['kind' | 'subkind']>, number>> = {
   connection: 0,
   publish: 0,
   'unacked-limit': 0,
@@ -87,7 +87,8 @@ export class HealthGauges {
     for (const attributes of this.#runtimeAttributeSets) {
       const counts = { ...ZERO_STALL_COUNTS };
       const sources = [...this.#sources].filter((source) => source.attributes === attributes);
-      for (const { kind } of sources.flatMap(({ runtime }) => runtime.stalls?.() ?? [])) counts[kind] += 1;
+      for (const { kind, subkind } of sources.flatMap(({ runtime }) => runtime.stalls?.() ?? []))
+        counts[subkind ?? kind] += 1;
       for (const [kind, count] of Object.entries(counts))
         result.observe(instrument, count, { ...attributes, [STALL_KIND]: kind });
     }

@@ -119,7 +119,7 @@ it.each([
   await stayDown(fleet, hours(3.5));
   await fleet.advanceBy(minutes(2));
   expect(stalls(fleet)).toMatchObject(
-    Array(count).fill({ kind: 'workflow', reason: expect.stringMatching(/hourly.*tick|tick.*hourly/) }),
+    Array(count).fill({ subkind: 'workflow', reason: expect.stringMatching(/hourly.*tick|tick.*hourly/) }),
   );
 
   await fleet.advanceBy(minutes(10));

@@ -95,7 +95,7 @@ it('no order sees a price that was deleted during a broker outage', async () => 
   await placeOrders(fleet);
   await fleet.advanceBy(minutes(5));
   expect(healthOf(fleet)).toMatchObject(fleet.workers.map(() => ({ state: 'stale', keys: 1 })));
-  expect(fleet.worker(1).runtime.stalls()).toContainEqual(expect.objectContaining({ kind: 'table' }));
+  expect(fleet.worker(1).runtime.stalls()).toContainEqual(expect.objectContaining({ subkind: 'table' }));
   endOutage();
   await fleet.advanceBy(minutes(1));
 

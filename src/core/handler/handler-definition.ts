@@ -84,10 +84,16 @@ export interface DeadLetterRefusal {
   readonly originId: string;
 }
 
-/** Handler options. Options passed to `@Handler` are defaults for the methods of the class. */
-export interface HandlerOptions {
+/** Every value of a handler's `type` option. @advanced */
+export type HandlerType = SubscriptionType | 'broadcast';
+
+/**
+ * Handler options. Options passed to `@Handler` are defaults for the methods of the class.
+ * @typeParam Type the allowed values of `type`. The options of a broadcast are `HandlerOptions<'broadcast'>`.
+ */
+export interface HandlerOptions<Type extends HandlerType = SubscriptionType> {
   /** The Pulsar subscription type, or `broadcast` to deliver each message to every running worker. @default 'shared' */
-  readonly type?: SubscriptionType | 'broadcast' | undefined;
+  readonly type?: Type | undefined;
   /**
    * Where a new subscription starts. A broadcast begins here at every start.
    * @default 'earliest', which includes messages sent before the first start; 'latest' for a broadcast
@@ -245,7 +251,11 @@ export interface HandlerPlugin {
 /** Handles one delivery. It must return an outcome. */
 export type HandlerFunction<P> = (delivery: Delivery<P>) => Outcome | Promise<Outcome>;
 
-export interface HandlerDefinitionOptions<S extends Source, P> extends HandlerOptions {
+export interface HandlerDefinitionOptions<
+  S extends Source,
+  P,
+  Type extends HandlerType = SubscriptionType,
+> extends HandlerOptions<Type> {
   /** Shown in logs, traces and dead letters. */
   readonly name: string;
   readonly source: S;
@@ -261,10 +271,11 @@ export interface HandlerDefinitionOptions<S extends Source, P> extends HandlerOp
   readonly handle: HandlerFunction<P>;
 }
 
-export interface BatchHandlerDefinitionOptions<S extends Source, P> extends Omit<
-  HandlerDefinitionOptions<S, P>,
-  'batch' | 'handle'
-> {
+export interface BatchHandlerDefinitionOptions<
+  S extends Source,
+  P,
+  Type extends HandlerType = SubscriptionType,
+> extends Omit<HandlerDefinitionOptions<S, P, Type>, 'batch' | 'handle'> {
   /** Passes an array of deliveries to `handle`. With `ordering`, it has at most one per key or partition. */
   readonly batch: BatchOptions;
   readonly handle: BatchHandlerFunction<P>;
@@ -290,6 +301,7 @@ export interface HandlerDefinition {
   readonly subscription: string;
   readonly payload: StandardSchemaV1 | undefined;
   readonly codec: Codec | undefined;
+  /** To recognise a broadcast, read this as `HandlerOptions<HandlerType>`. */
   readonly options: HandlerOptions;
   /** If set, `handle` is a BatchHandlerFunction. */
   readonly batch?: BatchOptions | undefined;
@@ -310,7 +322,10 @@ export type RouteDefinition = Pick<HandlerDefinition, 'when' | 'whenProperty' | 
  * The compiler infers the result of a function without parameters only once, against the first overload. A promise chain
  * then has the result type of a batch handler, which the later overloads must accept.
  */
-interface SingleHandlerOptions<S extends Source, P> extends Omit<HandlerDefinitionOptions<S, P>, 'handle'> {
+interface SingleHandlerOptions<S extends Source, P> extends Omit<
+  HandlerDefinitionOptions<S, P, HandlerType>,
+  'handle'
+> {
   readonly handle: HandlerFunction<P> | (() => Promise<BatchOutcome>);
 }
 
@@ -322,7 +337,7 @@ type TypeCheckedHandlerFunction<Handle, Expected extends (...args: never[]) => u
     : TypeCheckResult<Handle, Expected, MissingOutcomeMessage, never>['type'];
 
 interface AnyHandlerOptions<S extends Source, T, Schema, Batch, Handle> extends Omit<
-  HandlerDefinitionOptions<S, never>,
+  HandlerDefinitionOptions<S, never, HandlerType>,
   'batch' | 'handle'
 > {
   readonly payload?: (S extends string | { readonly pattern: RegExp } ? Schema : never) | undefined;
@@ -341,12 +356,16 @@ interface AnyHandlerOptions<S extends Source, T, Schema, Batch, Handle> extends 
 
 /** Declares a batch handler whose source is a name or a pattern, with a schema. */
 export function defineHandler<Schema extends StandardSchemaV1>(
-  options: BatchHandlerDefinitionOptions<string | { readonly pattern: RegExp }, StandardSchemaV1.InferOutput<Schema>> &
+  options: BatchHandlerDefinitionOptions<
+    string | { readonly pattern: RegExp },
+    StandardSchemaV1.InferOutput<Schema>,
+    HandlerType
+  > &
     SourcePayload<Schema> & { readonly payload: Schema },
 ): HandlerDefinition;
 /** Declares a batch handler. `handle` returns one outcome for the batch or one per delivery. */
 export function defineHandler<const S extends Source, T = unknown>(
-  options: BatchHandlerDefinitionOptions<S, PayloadOf<S, NoInfer<T>>> & SourceCodec<T>,
+  options: BatchHandlerDefinitionOptions<S, PayloadOf<S, NoInfer<T>>, HandlerType> & SourceCodec<T>,
 ): HandlerDefinition;
 /** Declares a route for a source that is a name or a pattern, with a schema. */
 export function defineHandler<

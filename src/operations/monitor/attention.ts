@@ -1,5 +1,6 @@
 // Lists the problems of an application, most serious first.
 import { localName } from '../../core/message/topic-name.js';
+import { exactKindOf, type ExactStallKind } from '../../ports/operation-stall-tracker.js';
 import type { StallHealth } from '../../ports/runtime-view.js';
 import type { KnownWorker } from '../workers/worker-status-watcher.js';
 import type { ReadResult } from './cached-read.js';
@@ -36,7 +37,7 @@ export interface AttentionInputs {
   readonly redactText: (text: string) => string;
 }
 
-const STALL_TITLES: Readonly<Record<StallHealth['kind'], string>> = {
+const STALL_TITLES: Readonly<Record<ExactStallKind, string>> = {
   connection: 'The broker connection is down',
   publish: 'Publishing is stalled',
   'unacked-limit': 'Unacknowledged messages are blocking delivery',
@@ -72,7 +73,9 @@ function buildStallItems(
   { redactText, workerScope, workers }: AttentionInputs,
 ): AttentionItem[] {
   const items = Object.entries(STALL_TITLES).flatMap(([kind, title]): AttentionItem | [] => {
-    const [first, ...others] = new Set(stalls.filter((stall) => stall.kind === kind).map(({ reason }) => reason));
+    const [first, ...others] = new Set(
+      stalls.filter((stall) => exactKindOf(stall) === kind).map(({ reason }) => reason),
+    );
     if (first === undefined) return [];
     const cause = redactText(first) + (others.length === 0 ? '' : ` (and ${others.length} more)`);
     return {
@@ -89,7 +92,7 @@ function buildStallItems(
 
 function shareOfStalledWorkers(workers: readonly KnownWorker[], kind: string): WorkerShare | undefined {
   const affected = workers.filter(
-    ({ isMissing, report }) => !isMissing && report.stalls.some((stall) => stall.kind === kind),
+    ({ isMissing, report }) => !isMissing && report.stalls.some((stall) => exactKindOf(stall) === kind),
   ).length;
   return affected === workers.length ? undefined : { affected, total: workers.length };
 }

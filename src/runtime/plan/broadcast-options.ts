@@ -1,12 +1,8 @@
 // A broadcast handler runs like an Exclusive one whose subscription is private to its process. This file rejects the
 // options that need a shared or durable subscription.
 import type { OptionChecker } from '../../core/base/options.js';
-import type { HandlerDefinition, HandlerOptions } from '../../core/handler/handler-definition.js';
-import type { SubscriptionType } from '../../core/message/subscription-spec.js';
+import type { HandlerDefinition, HandlerOptions, HandlerType } from '../../core/handler/handler-definition.js';
 import { checkTransportHasReaders, type ReaderSupport } from './table-plans.js';
-
-/** Handler options whose type is one of Pulsar's. */
-export type SubscribedOptions = HandlerOptions & { readonly type?: SubscriptionType | undefined };
 
 const SHARED_STORE_REASON = 'only the first worker would run the handler';
 const NO_DEAD_LETTERS_REASON = 'every worker would publish its own dead letter';
@@ -32,12 +28,16 @@ const REJECTED_VALUES = [
 
 const REJECTED_CONSUMER_OPTIONS = ['priorityLevel', 'subscriptionProperties', 'replicateSubscriptionState'] as const;
 
+export function isBroadcast({ type }: HandlerOptions<HandlerType>): boolean {
+  return type === 'broadcast';
+}
+
 export function checkBroadcast(
   { options, source }: HandlerDefinition,
   transport: ReaderSupport,
   check: OptionChecker,
 ): void {
-  if (options.type !== 'broadcast') return;
+  if (!isBroadcast(options)) return;
   const reject = (what: string, reason: string): void =>
     check.problem(`"${what}" cannot be used with type "broadcast", because ${reason}; remove it`);
   checkTransportHasReaders('type "broadcast"', transport, check);
@@ -51,8 +51,8 @@ export function checkBroadcast(
 }
 
 /** The options that the pipeline runs with. For a broadcast, they omit those that `checkBroadcast` rejects. */
-export function subscribedOptionsOf(options: HandlerOptions): SubscribedOptions {
-  if (options.type !== 'broadcast') return options as SubscribedOptions;
+export function subscribedOptionsOf(options: HandlerOptions): HandlerOptions {
+  if (!isBroadcast(options)) return options;
   const kept = Object.entries(options).filter(([name]) => !Object.hasOwn(REASON_BY_REJECTED_OPTION, name));
   const { initialPosition = 'latest' } = options;
   return {

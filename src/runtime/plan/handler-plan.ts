@@ -28,7 +28,7 @@ import type { PayloadReader } from '../base/payload.js';
 import type { Effects } from '../effects/effects.js';
 import type { Idempotency } from '../effects/idempotent.js';
 import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js';
-import { subscribedOptionsOf } from './broadcast-options.js';
+import { isBroadcast, subscribedOptionsOf } from './broadcast-options.js';
 import { HANDLER_OPTIONS, type ResolvedHandlerOptions } from './handler-options.js';
 import { planTables, type TablePlan } from './table-plans.js';
 import { planRouting, type RoutingPlan } from './routes.js';
@@ -143,7 +143,7 @@ export function planHandler(definition: HandlerDefinition, context: PlanContext)
     name,
     definition,
     spec,
-    isBroadcast: definition.options.type === 'broadcast',
+    isBroadcast: isBroadcast(definition.options),
     tables: planTables(options.tables, fullName),
     readers,
     topicTemplate: spec.pattern?.source.replaceAll('\\/', '/'),

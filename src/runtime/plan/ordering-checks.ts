@@ -4,11 +4,10 @@ import type { OptionChecker } from '../../core/base/options.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Transport } from '../../ports/transport.js';
-import type { SubscribedOptions } from './broadcast-options.js';
 import type { HandlerPlan } from './handler-plan.js';
 
 export function checkOrdering(
-  options: SubscribedOptions,
+  options: HandlerOptions,
   transport: Pick<Transport, 'name' | 'capabilities'>,
   check: OptionChecker,
 ): void {

@@ -112,7 +112,13 @@ const isWorkerReport = objectGuard({
   controlError: optional(isString),
   handlers: listOf(isHandlerReport),
   stalls: listOf(
-    objectGuard({ kind: isString, reason: isString, subscription: optional(isString), durationMs: isNumber }),
+    objectGuard({
+      kind: isString,
+      subkind: optional(isString),
+      reason: isString,
+      subscription: optional(isString),
+      durationMs: isNumber,
+    }),
   ),
   outbox: optional(
     objectGuard({

@@ -75,7 +75,9 @@ it('a table whose validator is slower than its topic reports its lag', async () 
   await kit.advanceBy(seconds(10));
   // The first measurement covers only the first message, and the next one begins a second after it.
   expect(kit.runtime.tableHealth()[0]?.lagMs).toBe(seconds(8));
-  expect(kit.runtime.stalls()).toMatchObject([{ kind: 'table', reason: expect.stringContaining('lags behind') }]);
+  expect(kit.runtime.stalls()).toMatchObject([
+    { kind: 'paused', subkind: 'table', reason: expect.stringContaining('lags behind') },
+  ]);
   await kit.advanceBy(seconds(60));
 
   expect([kit.runtime.tableHealth()[0]?.lagMs, kit.runtime.stalls()]).toEqual([0, []]);
