@@ -57,7 +57,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => 
 
 const payment = runtime.publisher(payments);
 await payment.publish({ card: '4111111111111111', amountCents: 4_200 }, { key: 'payment 1, fine' });
-await payment.publish({ card: '4111111111111111', amountCents: 250_000 }, { key: 'payment 2, gateway busy' });
+await payment.publish({ card: '4111111111111111', amountCents: 250_000 }, { key: 'payment 2, card locked' });
 await payment.publish({ card: '4000000000000002', amountCents: 990 }, { key: 'payment 3, card declined' });
 await runtime
   .publisher(mails)

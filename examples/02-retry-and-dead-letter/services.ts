@@ -13,10 +13,10 @@ class CardDeclined extends Error {
   override readonly name = 'CardDeclined';
 }
 
-class GatewayBusy extends Error {
-  override readonly name = 'GatewayBusy';
+class CardLocked extends Error {
+  override readonly name = 'CardLocked';
   constructor(readonly retryAfterMs: number) {
-    super(`the gateway is busy for ${retryAfterMs} ms`);
+    super(`the card is locked for ${retryAfterMs} ms`);
   }
 }
 
@@ -28,13 +28,13 @@ class MailServerDown extends Error {
 export class Billing {
   /** The first matching rule sets the outcome. Unmatched errors are retried. */
   @Subscribe(payments, {
-    onError: [on(CardDeclined, poison), on(GatewayBusy, (error) => retryAfter(error.retryAfterMs, error))],
+    onError: [on(CardDeclined, poison), on(CardLocked, (error) => retryAfter(error.retryAfterMs, error))],
     // Keep card numbers out of the dead letter's error properties.
     redact: [/\b\d{16}\b/],
   })
   charge({ payload, attempt }: Delivery<z.infer<typeof Payment>>): Outcome {
     if (payload.card === '4000000000000002') throw new CardDeclined(`card ${payload.card} was declined`);
-    if (payload.amountCents > 100_000 && attempt === 1) throw new GatewayBusy(150);
+    if (payload.amountCents > 100_000 && attempt === 1) throw new CardLocked(150);
     return success();
   }
 }

@@ -1,10 +1,10 @@
-// Runs the service with a carrier that is busy once and rejects one address. The tests are in services.test.ts.
+// Runs the service with a carrier that delays one order and rejects one address. The tests are in services.test.ts.
 import { consoleLogger } from 'pulsework';
 import { defineConfig, startApplication } from 'pulsework/operations';
 import { startFailed, topics, transport } from '../broker.js';
 import {
   AddressUnknown,
-  CarrierBusy,
+  RouteClosed,
   Notices,
   Shipping,
   orders,
@@ -23,7 +23,7 @@ let asked = 0;
 const carrier: Carrier = {
   async book({ id, address }) {
     asked += 1;
-    if (asked === 1) throw new CarrierBusy(200);
+    if (asked === 1) throw new RouteClosed(200);
     if (address === 'Atlantis') throw new AddressUnknown(`unknown address ${address}`);
     return `T-${id}`;
   },

@@ -2,7 +2,7 @@
 import { minutes, seconds } from 'pulsework';
 import { testRuntime, type TestRuntime } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import { AddressUnknown, CarrierBusy, Notices, Shipping, orders, parcels, type Carrier } from './services.js';
+import { AddressUnknown, RouteClosed, Notices, Shipping, orders, parcels, type Carrier } from './services.js';
 
 /** Starts the service with the given carrier and collects the customer notifications. */
 async function start(book: Carrier['book']): Promise<{ service: TestRuntime; told: readonly string[] }> {
@@ -26,11 +26,11 @@ it('the service books a parcel and notifies the customer', async () => {
   await service.close();
 });
 
-it('the service retries a busy carrier only after the requested delay', async () => {
+it('the service retries a closed route only after the requested delay', async () => {
   let asked = 0;
   const { service } = await start(async () => {
     asked += 1;
-    if (asked < 3) throw new CarrierBusy(minutes(10));
+    if (asked < 3) throw new RouteClosed(minutes(10));
     return 'T-2';
   });
   await service.publish(orders, { id: 'A-2', address: 'Bergen' });

@@ -24,14 +24,14 @@ export const parcels = topic('parcels', { payload: Parcel });
 
 export class AddressUnknown extends Error {}
 
-export class CarrierBusy extends Error {
-  constructor(readonly freeAfterMs: number) {
-    super('the carrier is at capacity');
+export class RouteClosed extends Error {
+  constructor(readonly opensAfterMs: number) {
+    super('the route to this address is closed');
   }
 }
 
 export interface Carrier {
-  /** The tracking number. @throws AddressUnknown, CarrierBusy */
+  /** The tracking number. @throws AddressUnknown, RouteClosed */
   book(order: Order): Promise<string>;
 }
 
@@ -45,7 +45,7 @@ export class Shipping {
 
   @Subscribe(orders, {
     publishes: [parcels],
-    onError: [on(AddressUnknown, poison), on(CarrierBusy, (error) => retryAfter(error.freeAfterMs, error))],
+    onError: [on(AddressUnknown, poison), on(RouteClosed, (error) => retryAfter(error.opensAfterMs, error))],
   })
   async ship({ payload: order }: Delivery<Order>): Promise<Outcome> {
     const trackingNumber = await this.carrier.book(order);

@@ -124,7 +124,7 @@ function createRetryOutcome(failure: Failure, cause: DeadLetterCause, backoff?: 
 /**
  * Retries the message after `delayMs` milliseconds (0 or more). Counts as an attempt.
  * @example
- * if (response.status === 429) return retryAfter(seconds(30), 'rate limited');
+ * if (response.status === 423) return retryAfter(seconds(30), 'the account is locked');
  */
 export function retryAfter(delayMs: number, reason?: string | Error): RetryAfter {
   return { [OUTCOME_BRAND]: true, kind: 'retry-after', delayMs, failure: failureOf(reason ?? 'retry requested') };
@@ -296,7 +296,7 @@ export interface ErrorRule {
  * Maps errors of `errorClass` and its subclasses to an outcome. The first matching rule wins.
  * @throws ConfigurationError unless the arguments are an error class and a function.
  * @example
- * const onError = [on(CardDeclined, poison), on(RateLimited, (error) => retryAfter(seconds(30), error))];
+ * const onError = [on(CardDeclined, poison), on(CardLocked, (error) => retryAfter(seconds(30), error))];
  */
 export function on<E extends Error>(
   errorClass: abstract new (...args: never[]) => E,
