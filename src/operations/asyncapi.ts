@@ -37,7 +37,9 @@ export function asyncApiDocument(
       document.addOperation(name, 'send', topic, 'Publishes outgoing messages.');
     }
   const selection = resolveSelection(config);
-  const others = new Set<unknown>(selection && [...selection.otherConsumers, ...selection.others.workflows]);
+  const others = new Set<unknown>(
+    selection && [...selection.otherConsumers.map(({ name }) => name), ...selection.others.workflows],
+  );
   for (const operation of document.operations.values())
     if (others.has(operation['title'])) operation['x-pulsework-runs-elsewhere'] = true;
   return {

@@ -17,7 +17,7 @@ export interface Selection {
   /** Left to other processes. */
   readonly others: Parts;
   /** The other handlers, and the consumers of the other workflows' events and triggers. */
-  readonly otherConsumers: ReadonlySet<string>;
+  readonly otherConsumers: readonly HandlerPlan[];
 }
 
 /** Undefined without `only`. @throws ConfigurationError if a name is unknown, or the application is invalid. */
@@ -40,10 +40,11 @@ export function resolveSelection(config: PulseworkConfig): Selection | undefined
   });
   const others = partsWhere(false);
   const definitions = workflows?.definitions.filter((each) => others.workflows.includes(workflowNameOf(each) ?? ''));
-  const { allHandlers } = new WorkflowHandlers(
-    workflows && definitions?.length ? { ...workflows, definitions } : undefined,
-  );
-  const otherConsumers = new Set([...others.handlers, ...allHandlers.map(({ name }) => name)]);
+  const otherWorkflows = workflows && definitions?.length ? { ...workflows, definitions } : undefined;
+  const otherConsumers = [
+    ...plans.filter(({ name }) => others.handlers.includes(name)),
+    ...planApplication({ ...config, handlers: [], workflows: otherWorkflows }).plans,
+  ];
   return { selected: partsWhere(true), others, otherConsumers };
 }
 
@@ -58,14 +59,19 @@ export function describeSelection({ selected, others }: Selection): string {
 }
 
 /** The name of a class selects all of its handlers. */
-function namesOf({ name, definition: { declaredBy } }: HandlerPlan): readonly string[] {
-  if (declaredBy === undefined) return [name];
-  const handlerClass: { readonly name: string; readonly [HANDLER_CLASS]?: HandlerClassDefinition } =
-    declaredBy.handlerClass;
+function namesOf({ name, definition }: HandlerPlan): readonly string[] {
+  const classes = (definition.routes ?? [definition]).flatMap(({ declaredBy }) => declaredBy?.handlerClass ?? []);
+  return [...classes.map(classNameOf), name];
+}
+
+function classNameOf(handlerClass: {
+  readonly name: string;
+  readonly [HANDLER_CLASS]?: HandlerClassDefinition;
+}): string {
   const options: HandlerClassDefinition['defaults'] & { readonly name?: string | undefined } = {
     ...handlerClass[HANDLER_CLASS]?.defaults,
   };
-  return [options.name ?? handlerClass.name, name];
+  return options.name ?? handlerClass.name;
 }
 
 function listOf(names: readonly string[]): string {

@@ -25,6 +25,7 @@ import {
 } from './extension.js';
 import { startupLogFields } from './explain/explanation-text.js';
 import type { HandlerResolver } from './plan/handler-classes.js';
+import type { HandlerPlan } from './plan/handler-plan.js';
 import { openSubscription } from './receive/joined-subscription.js';
 import { STANDBY_SUBSCRIPTION, isSubscriptionBusy } from './receive/standby.js';
 import { warnAboutSharedScopes } from './plan/scope-warnings.js';
@@ -108,8 +109,8 @@ export interface ApplicationLifecycleHooks {
   /** Runs after everything is closed, also if startup fails. After `drainHandlers`, the publishers are still open. */
   readonly afterClose?: () => Promise<void>;
   readonly connectStore?: ConnectStore | undefined;
-  /** The names of the handlers that other processes run. */
-  readonly otherHandlers?: ReadonlySet<string> | undefined;
+  /** The handlers that other processes run. */
+  readonly otherHandlers?: readonly HandlerPlan[] | undefined;
 }
 
 const INTERNALS: unique symbol = Symbol('pulsework.runtime-internals');

@@ -2,7 +2,7 @@
 import 'reflect-metadata';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { RuntimeRef, hours, minutes, seconds, success, topic, type Delivery } from 'pulsework';
+import { RuntimeRef, defineHandler, hours, minutes, seconds, success, table, topic, type Delivery } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { embedded } from 'pulsework/embedded';
 import { PulseworkModule } from 'pulsework/nestjs';
@@ -175,6 +175,85 @@ it('a rehearsal of the API release does not take the work of the workers for rem
   expect(whole).toMatchObject({ ok: true, checked: { runs: 1 } });
   expect(await rehearseWith([])).toEqual(whole);
   await expect(rehearseWith(['Biling'])).rejects.toThrow('no handler or workflow is named "Biling"');
+});
+
+it.each([true, false])('a rehearsal reports the removal of a handler that runs alone (status: %s)', async (status) => {
+  const handler = (name: string, source: string) =>
+    defineHandler({ name, source, subscription: name, handle: () => success() });
+  const [charge, mail] = [handler('charge', 'orders'), handler('mail', 'mails')];
+  const fleet = await startFleet({ handlers: [charge, mail], only: ['charge'], status });
+  await fleet.startService({ handlers: [charge, mail], only: ['mail'], status });
+  // Another application has the same names, on other topics.
+  await fleet.startService({ handlers: [handler('charge', 'a'), handler('mail', 'b')], only: ['mail'], status });
+  await fleet.advanceBy(seconds(10));
+  const { findings } = await fleet.operate((config, transport) => rehearse(config, transport), { handlers: [charge] });
+  expect(findings.map(({ message }) => message)).toEqual([
+    expect.stringContaining('no handler would consume subscription "mail" on persistent://public/default/mails'),
+  ]);
+});
+
+it('a rehearsal reports the removal of a workflow that runs alone and has a waiting run', async () => {
+  const { release } = createShop();
+  const fleet = await startFleet(release(['Billing', 'shipping']));
+  await fleet.startService(release(['checkout']));
+  await fleet.publish(carts, 'A-1');
+  await fleet.settled();
+  const withoutCheckout = (process: FleetProcess) => {
+    const { workflows, ...config } = release(undefined)(process);
+    return { ...config, workflows: { ...workflows, definitions: workflows.definitions.slice(1) } };
+  };
+  const { findings } = await fleet.operate((config, transport) => rehearse(config, transport), withoutCheckout);
+  expect(findings).toContainEqual(
+    expect.objectContaining({ status: 'error', check: 'versions', message: expect.stringContaining('checkout') }),
+  );
+});
+
+it('routes, their table and a broadcast run only in the processes that name them', async () => {
+  const events = topic<{ type: string }>('events');
+  const priceChanges = topic<number>('prices');
+  const ran: string[] = [];
+  const release =
+    (only: string[]) =>
+    ({ name }: FleetProcess) => {
+      const prices = table(priceChanges);
+      const record = (what: string) => {
+        ran.push(`${name.split('-')[0]} ${what}`);
+        return success();
+      };
+
+      @Handler({ subscription: 'billing', tables: [prices] })
+      class Orders {
+        @Subscribe(events, { when: { type: 'created' } })
+        open() {
+          return record('opened');
+        }
+
+        @Subscribe(events, { when: { type: 'paid' } })
+        book() {
+          return record(`booked ${prices.get('tea')}`);
+        }
+      }
+
+      @Handler({ subscription: 'sockets', type: 'broadcast', unmatched: 'skip' })
+      class Sockets {
+        @Subscribe(events, { when: { type: 'paid' } })
+        push() {
+          return record('pushed');
+        }
+      }
+
+      return { handlers: [Orders, Sockets], only };
+    };
+  const fleet = await startFleet(release(['Orders@events']));
+  const apis = [await fleet.startService(release(['Sockets'])), await fleet.startService(release(['Sockets']))];
+  await fleet.publish(priceChanges, 250, { key: 'tea' });
+  await fleet.settled();
+  for (const type of ['created', 'paid']) await fleet.publish(events, { type });
+  await fleet.settled();
+  expect(ran.toSorted()).toEqual(['service pushed', 'service pushed', 'worker booked 250', 'worker opened']);
+  expect([fleet.worker(1), ...apis].map(({ runtime }) => runtime.tableHealth().length)).toEqual([1, 0, 0]);
+  expect(problems(fleet)).toEqual([]);
+  await expect(fleet.startService(release(['Orders.book']))).rejects.toThrow('known handlers: Orders, Orders@events');
 });
 
 it('an unknown name fails the start and lists the known names', async () => {

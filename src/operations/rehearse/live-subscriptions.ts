@@ -10,6 +10,7 @@ import {
   retryIndexTopic,
   type RetryIndexRecord,
 } from '../../runtime/plan/former-retry-topics.js';
+import { readMarks, subscriptionMarksOf } from '../../runtime/plan/subscription-marks.js';
 import { classicName } from '../../runtime/status/handler-identity.js';
 import type { HandlerIdentity, ReportedRouting, TriggerSignal } from '../../runtime/status/report-types.js';
 import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
@@ -180,8 +181,8 @@ export function readsSource({ spec }: HandlerPlan, topic: string): boolean {
 }
 
 /**
- * Applications can share topics, so a worker belongs to this one if they share a subscription. If none does, every
- * subscription may have been renamed, and a handler's name decides.
+ * Applications can share topics, so a worker belongs to this one if they share a subscription, even one that its `only`
+ * leaves to other processes. If none does, every subscription may have been renamed, and a handler's name decides.
  */
 function findOwnWorkers(all: readonly LiveSubscription[], { start: { plans } }: Inspection): ReadonlySet<string> {
   const workersWhere = (
@@ -195,13 +196,16 @@ function findOwnWorkers(all: readonly LiveSubscription[], { start: { plans } }: 
   const sharing = workersWhere(
     (plan, live) => plan.spec.subscription === live.subscription && readsSource(plan, live.topic),
   );
-  if (sharing.length > 0) return new Set(sharing);
-  return new Set(
-    workersWhere(
-      (plan, { topic, subscription }, handler) =>
-        plan.name === handler && (readsSource(plan, topic) || plan.spec.subscription === subscription),
-    ),
+  const marks = new Set(plans.flatMap(subscriptionMarksOf));
+  const marked = all
+    .flatMap(({ consumers }) => consumers.map(({ worker }) => worker))
+    .filter((worker) => readMarks(worker).some((mark) => marks.has(mark)));
+  if (sharing.length > 0) return new Set([...sharing, ...marked]);
+  const named = workersWhere(
+    (plan, { topic, subscription }, handler) =>
+      plan.name === handler && (readsSource(plan, topic) || plan.spec.subscription === subscription),
   );
+  return new Set([...named, ...marked]);
 }
 
 /** The running release may report its status even if the new one does not. */

@@ -23,6 +23,7 @@ import {
 import { attachPlugins } from './handler-plugins.js';
 import { findRouteProblems, groupRoutes, mergeRoutes } from './routes.js';
 import { scalableTopicProblems } from './scalable-topic-checks.js';
+import { marksSuffixOf } from './subscription-marks.js';
 import { checkTables, planAllTables, type TablePlan } from './table-plans.js';
 
 /** The validated startup configuration. */
@@ -41,8 +42,11 @@ export interface StartPlan {
   readonly context: HandlerPlanningContext;
 }
 
-/** @throws ConfigurationError with every problem found. */
-export function planStart(given: RuntimeOptions, otherHandlers: ReadonlySet<string> = new Set()): StartPlan {
+/**
+ * @param elsewhere the handlers that `only` leaves to other processes, including those of workflows.
+ * @throws ConfigurationError with every problem found.
+ */
+export function planStart(given: RuntimeOptions, elsewhere: readonly HandlerPlan[] = []): StartPlan {
   const ownProblems = runtimeOptionProblems(given);
   if (typeof (given as unknown) !== 'object' || (given as unknown) === null) throw new ConfigurationError(ownProblems);
   const { handlers, transport, plugins = [], topics } = given as Partial<RuntimeOptions>;
@@ -57,13 +61,14 @@ export function planStart(given: RuntimeOptions, otherHandlers: ReadonlySet<stri
   const problems = [...ownProblems];
   const fullName = createTopicNameResolver(options.topics, options.namespace);
   const { environment, redelivery } = options;
-  const suffix = Math.floor(environment.random() * 0x7fffffff).toString(36);
+  const suffix = Math.floor(environment.random() * 0x7fffffff).toString(36) + marksSuffixOf(elsewhere);
   const consumerName = (handler: string): string => `${handler}@${environment.host}:${environment.processId}-${suffix}`;
   const hasResolver = given.resolve !== undefined;
   const { namespace } = options;
   const context = { fullName, namespace, redelivery, transport, consumerName, hasResolver };
   const planned = planHandlers(handlers, context);
   problems.push(...planned.problems);
+  const otherHandlers = new Set(elsewhere.map(({ name }) => name));
   const [plans, otherPlans] = splitPlans(planned.plans, otherHandlers);
   const classes = planned.classes.filter(({ definitions }) => definitions.some(({ name }) => !otherHandlers.has(name)));
   const tableCheck = new OptionChecker('runtime');
