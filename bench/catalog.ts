@@ -27,6 +27,7 @@ import { shareBenchmark } from './worker/share-benchmark.js';
 import { throughputBenchmarks } from './worker/throughput-benchmark.js';
 import { chainBenchmarks } from './workflow/chain-benchmarks.js';
 import { rehearseBenchmark } from './workflow/rehearse-benchmark.js';
+import { streamBenchmark } from './workflow/stream-benchmark.js';
 import { workflowBenchmark } from './workflow/workflow-benchmark.js';
 import { workflowSleepersBenchmark } from './workflow/workflow-sleepers-benchmark.js';
 
@@ -58,6 +59,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...chainBenchmarks,
   workflowBenchmark,
   workflowSleepersBenchmark,
+  streamBenchmark,
   rehearseBenchmark,
   startupBenchmark,
 ];

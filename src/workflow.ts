@@ -2,10 +2,11 @@
 export { Workflow, defineWorkflow } from './workflow/define/define-workflow.js';
 export { Query, Signal, Update } from './workflow/define/decorated-methods.js';
 export { workflowContract } from './workflow/define/definition.js';
-export type { Callback, CallbackOptions, ExtendedFlow, FlowOf } from './workflow/define/flow-of.js';
+export type { Callback, CallbackOptions, ExtendedFlow, ExtendedStep, FlowOf } from './workflow/define/flow-of.js';
 export type {
   DeclaredQueries,
   DeclaredSignals,
+  DeclaredStreams,
   DeclaredUpdates,
   QueryOptions,
   QuerySchemas,
@@ -58,9 +59,12 @@ export type { ForkOptions, RetryWorkflowOptions } from './workflow/client/rerun.
 export type { ResolveOptions, ResolveOutcome } from './workflow/client/resolve.js';
 export type { UpdateOptions } from './workflow/client/update.js';
 export type {
+  ExtendedHandle,
   HandleOf,
   ResultOptions,
   SignalSendOptions,
+  StreamEvent,
+  StreamOptions,
   WorkflowHandle,
   WorkflowHistory,
 } from './workflow/client/workflow-handle.js';
@@ -109,6 +113,9 @@ export type {
   OutgoingRequest,
   OutgoingRow,
   RestoredWorkflow,
+  StoredStreamBatch,
+  StreamBatch,
+  StreamRange,
   TakenOutgoing,
   WorkflowChange,
   WorkflowChanges,

@@ -56,5 +56,13 @@ function createRejectingStore(): WorkflowStore {
     'the workflow store is in the memory of the worker; use sqliteWorkflowStore() or postgresWorkflowStore()';
   const reject = (): Promise<never> => Promise.reject(new PulseworkError('NOT_SUPPORTED', message));
   const methods = Object.fromEntries(WORKFLOW_STORE_METHODS.map((name) => [name, reject]));
-  return { ...methods, name: 'memory', open: async () => undefined, close: async () => undefined } as WorkflowStore;
+  // The check at start passes, and a reader fails when it reads the workflow's record.
+  const readStream: WorkflowStore['readStream'] = async () => [];
+  return {
+    ...methods,
+    name: 'memory',
+    open: async () => undefined,
+    close: async () => undefined,
+    readStream,
+  } as WorkflowStore;
 }

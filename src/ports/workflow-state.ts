@@ -71,6 +71,11 @@ export function mayRestore(existing: WorkflowState | undefined, replacesSeed: st
   return existing?.seed === replacesSeed && (existing === undefined || hasEnded(existing.status));
 }
 
+/** A retry goes on with the streams of the run that it replaces. A new start under a reused id does not. */
+export function keepsStreamBatches(restored: WorkflowState): boolean {
+  return restored.retries !== undefined;
+}
+
 /** Applies the `versions` filter of a request. */
 export function matchesVersionFilter(
   { name, version }: WorkflowVersion,

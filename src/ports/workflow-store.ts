@@ -183,6 +183,29 @@ export interface TakenOutgoing extends OutgoingRow {
   readonly key: WorkflowKey;
 }
 
+/** The chunks of one write to a workflow's streams. A store keeps it as JSON, and reads none of its fields. @advanced */
+export interface StreamBatch {
+  /** Distinguishes batches that have had the same position, as after a database restore. */
+  readonly id: string;
+  /** Identifies the start of the workflow. */
+  readonly start: string;
+  readonly run: number;
+  readonly items: unknown;
+}
+
+/** @advanced */
+export interface StoredStreamBatch extends StreamBatch {
+  /** The position among the batches of the workflow. A positive integer that increases, possibly with gaps. */
+  readonly seq: number;
+}
+
+/** @advanced */
+export interface StreamRange {
+  /** Inclusive. */
+  readonly fromSeq: number;
+  readonly limit: number;
+}
+
 /** The workflow's state after a write. @advanced */
 export type WorkflowChange =
   | {
@@ -212,6 +235,8 @@ export interface WorkflowWrite {
   readonly consumed: readonly number[];
   readonly outgoing: readonly OutgoingRow[];
   readonly change: WorkflowChange;
+  /** Added to the batches that `readStream` returns, whatever the change is. Requires that method. @default none */
+  readonly streamBatches?: readonly StreamBatch[] | undefined;
   /** Replaces all search attributes. Requires the `updatesAttributes` capability. @default unchanged */
   readonly attributes?: Readonly<Record<string, string>> | undefined;
   /**
@@ -288,12 +313,14 @@ export interface WorkflowNews {
   readonly isAnnounced?: boolean | undefined;
   /** The `seq` of the newest event, or 0. Consumed events may count. */
   readonly inboxSeq: number;
+  /** The version of the latest write. A store with `readStream` reports it after each write of stream batches. */
+  readonly writeVersion?: number | undefined;
 }
 
 /** Reports changes made by any process. Reports only reduce latency: they may be repeated, late or lost. @advanced */
 export interface WorkflowChanges {
   /**
-   * Calls `listener` after the workflow ends or receives an event.
+   * Calls `listener` after the workflow ends, receives an event or writes to a stream.
    * @param intervalMs the delay that the caller accepts, for stores that poll; 0 if it waits for an answer
    * @returns the function that stops watching. Calling it twice is allowed.
    */
@@ -438,6 +465,11 @@ export interface WorkflowStore {
   restore?(workflow: RestoredWorkflow): Promise<boolean>;
   /** Deletes an ended workflow, but not its unsent messages. Returns false if it is unfinished or does not exist. */
   delete?(key: WorkflowKey): Promise<boolean>;
+  /**
+   * Returns the stream batches of a workflow in write order, or none if it does not exist. Required for streams. `purge`
+   * and `delete` remove the batches with their workflow. So does `restore`, unless the new record has `retries`.
+   */
+  readStream?(key: WorkflowKey, range: StreamRange): Promise<readonly StoredStreamBatch[]>;
 }
 
 /** The store methods at which crash tests inject failures. */

@@ -40,7 +40,7 @@ export class Workflows extends WorkflowClient {
     let opened: { close(): Promise<void> }[] = [resolver];
     try {
       const bound = await instantiateWorkflows(resolved.uninstantiatedWorkflows, resolver);
-      const withStoreTime = await openStore(resolved.runtime, resolved.store);
+      const withStoreTime = await openStore(resolved.runtime, resolved.store, bound.workflows);
       opened.push(resolved.store);
       let machine!: WorkflowEngine;
       await addExtension((context) => {

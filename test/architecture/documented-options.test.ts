@@ -59,6 +59,7 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     replayHistory: ['ReplayHistoryOptions'],
     workflowCrashes: ['CrashScenario', 'CrashOptions'],
   },
+  'workflow-streams': { Reading: ['StreamOptions'] },
   'workflow-schedules': {
     'Schedule options': ['ScheduleOptions'],
     'Trigger options': ['StartOnOptions', 'SignalOnOptions'],

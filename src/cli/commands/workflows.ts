@@ -24,6 +24,7 @@ import { readAllText } from '../../operations/json-input.js';
 import { toJson } from '../../operations/json-text.js';
 import { addBulkCommands } from '../workflow-bulk-commands.js';
 import { addPurgeCommand } from '../workflow-purge-command.js';
+import { addStreamCommand } from '../workflow-stream-command.js';
 import { openWorkflowClient, openStoreOnlyWorkflowClient } from '../workflow-client.js';
 import { addPauseCommands } from '../workflow-pause-commands.js';
 import { redactText } from '../../core/outcome/redaction.js';
@@ -49,6 +50,7 @@ const DEFAULT_LIST_LIMIT = 50;
 export function addWorkflowsCommand(program: Command, cli: Cli): void {
   const group = program.command('workflows').description('inspect and control workflows');
   addReadCommands(group, cli);
+  addStreamCommand(group, cli);
   addSendCommands(group, cli);
   addRepairCommands(group, cli);
   addBulkCommands(group, cli);

@@ -1,6 +1,6 @@
 // Gives notes, patches and inputs their own types. The store holds them as format markers, which look like commands
 // so that every release can read them.
-import type { JournalEntry, JournalNote, ParsedValue, CommandEntry } from './workflow-journal.js';
+import type { JournalEntry, JournalNote, ParsedValue, CommandEntry, StreamWriter } from './workflow-journal.js';
 
 type MarkerContent =
   | { readonly kind: 'note'; readonly note: JournalNote }
@@ -15,6 +15,7 @@ type MarkerContent =
   | { readonly kind: 'input'; readonly parsed: ParsedValue | undefined }
   | { readonly kind: 'rejected-step'; readonly name: string }
   | { readonly kind: 'extended-timeout'; readonly at: number; readonly dueMs: number }
+  | ({ readonly kind: 'streamed' } & StreamWriter)
   | { readonly kind: 'format' };
 
 /** `format` is the journal format that a worker must know to replay the entry. */
@@ -38,6 +39,7 @@ export function decodeMarker(entry: JournalEntry): Marker | undefined {
   if (entry.rejectedStep !== undefined) return { kind: 'rejected-step', name: entry.rejectedStep, format, atMs };
   if (entry.extendedStep !== undefined)
     return { kind: 'extended-timeout', at: entry.extendedStep, dueMs: entry.dueMs ?? atMs, format, atMs };
+  if (entry.streamed !== undefined) return { kind: 'streamed', ...entry.streamed, format, atMs };
   return { kind: 'format', format, atMs };
 }
 

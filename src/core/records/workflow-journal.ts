@@ -83,6 +83,8 @@ export type JournalEntry =
       readonly rejectedStep?: string | undefined;
       /** Set only on a format marker: the `at` of a remote step whose timeout an outage has moved to `dueMs`. */
       readonly extendedStep?: number | undefined;
+      /** Set only on a format marker, which is stored with the first chunks of a step or turn. */
+      readonly streamed?: StreamWriter | undefined;
     }
   /**
    * A step attempt is starting. Its result is unknown until a later entry records it. `sent` marks a remote step, whose
@@ -188,6 +190,25 @@ export const JOURNAL_FORMAT_VERSION = 5;
 export const INITIAL_JOURNAL_FORMAT = 4;
 
 export type CommandEntry = Extract<JournalEntry, { kind: 'command' }>;
+
+/** The step whose `at` is `step`, or else the workflow code in `turn`, has written to `stream`. */
+export interface StreamWriter {
+  readonly stream: string;
+  readonly step?: number | undefined;
+  readonly turn?: number | undefined;
+}
+
+/** The chunks that one step or the workflow code of an earlier run has written to a stream. */
+export interface EarlierChunks {
+  readonly stream: string;
+  /** The id, start and run under which they are stored. */
+  readonly id: string;
+  readonly start: string;
+  readonly run: number;
+  /** The `at` of the step in that run, and its place across retries. Absent for the workflow code. */
+  readonly step?: number | undefined;
+  readonly place?: number | undefined;
+}
 
 /** The output of a schema. Since format 4, its absence means that the code received the value as it is stored. */
 export interface ParsedValue {
@@ -343,6 +364,7 @@ export interface RunOrigin extends ReleasedRetryPlan {
   readonly turns?: readonly KeptTurn[] | undefined;
   /** The patches of the earlier run that its definition declared. */
   readonly declaredPatches?: readonly Pick<CommandEntry, 'name' | 'declared'>[] | undefined;
+  readonly chunks?: readonly EarlierChunks[] | undefined;
   /** Above every place in use. */
   readonly nextPlace: number;
   /** The number of leading turns or results that unchanged code is certain to request. */

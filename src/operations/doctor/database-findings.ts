@@ -77,13 +77,17 @@ function* serverFindings(
   else if (inspection.lacksTables && !inspection.mayMigrate)
     yield problem('error', `the tables are missing or outdated, and the role ${role} may not migrate them`, migrate);
   else if (inspection.lacksIndexes && !inspection.mayMigrate)
-    yield problem('warning', `indexes are missing, and the role ${role} may not create them`, migrate);
+    yield problem(
+      'warning',
+      `optional tables or indexes are missing, and the role ${role} may not create them`,
+      migrate,
+    );
   // This is also the state just before an upgrade, which `--strict` must not prevent.
   else if (inspection.lacksIndexes && !inspection.lacksTables)
     yield {
       ...problem(
         'warning',
-        'indexes are missing, and a worker starts without them if their creation times out',
+        'optional tables or indexes are missing, and a worker starts without them if their creation times out',
         'run "pulsework migrate" while the database is not busy, with a pool that has no short query timeout',
       ),
       isOptional: true,

@@ -7,6 +7,7 @@ import {
   type JournalError,
   type JournalNote,
   type StepHeartbeat,
+  type StreamWriter,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/new-commands.js';
@@ -107,9 +108,23 @@ class SpanBuilder {
     return this.#spans;
   }
 
-  #addCommand({ at, command, name, atMs, dueMs, child, awaits, format, note, admitted, turn }: CommandEntry): void {
+  #addCommand({
+    at,
+    command,
+    name,
+    atMs,
+    dueMs,
+    child,
+    awaits,
+    format,
+    note,
+    admitted,
+    turn,
+    streamed,
+  }: CommandEntry): void {
     if (admitted) this.#addEvent('waited for its limits', atMs, { startMs: this.#record.runStartedMs });
     if (note !== undefined) this.#addNote(note, atMs);
+    if (streamed !== undefined) this.#addStreamWriter(streamed, atMs);
     // Among the format markers, only a patch has a turn.
     if (format !== undefined && turn === undefined) return;
     // Whoever sees a token can answer its callback.
@@ -118,6 +133,11 @@ class SpanBuilder {
     const state = kind === 'child' ? 'running' : 'waiting';
     if (kind === 'patched') this.#addEvent(name, atMs, { kind });
     else this.#openSpan(at, { kind, name, at, childId: child, startMs: atMs, dueMs, state, attempts: [] });
+  }
+
+  #addStreamWriter({ stream, step = -1 }: StreamWriter, atMs: number): void {
+    const writer = this.#spanByCommandOrUpdateId.get(step)?.name ?? 'the workflow';
+    this.#addEvent(`${writer} wrote to stream ${stream}`, atMs);
   }
 
   #addNote(note: JournalNote, atMs: number): void {

@@ -12,6 +12,8 @@ import type {
   NewWorkflow,
   OutgoingRequest,
   RestoredWorkflow,
+  StoredStreamBatch,
+  StreamRange,
   TakenOutgoing,
   WorkflowChanges,
   WorkflowNews,
@@ -31,6 +33,7 @@ import {
   isRejectedByNewEvent,
   isCacheCurrent,
   appliesToFork,
+  keepsStreamBatches,
   mayRestore,
 } from '../../ports/workflow-state.js';
 import {
@@ -177,6 +180,8 @@ class MemoryWorkflowStore implements WorkflowStore {
     };
     stored.lastWrite = { leaseEpoch: write.epoch, answer };
     if (hasEnded(stored.state.status)) this.#notifyChangeListeners(key, { ended: true, inboxSeq: 0 });
+    else if (write.streamBatches !== undefined)
+      this.#notifyChangeListeners(key, { ended: false, inboxSeq: 0, writeVersion: answer.writeVersion });
     return answer;
   }
 
@@ -265,6 +270,7 @@ class MemoryWorkflowStore implements WorkflowStore {
     const stored = existing ?? newWorkflow(record, record, record.createdMs);
     stored.state = record;
     stored.journal = [...journal];
+    if (!keepsStreamBatches(record)) stored.streamBatches = [];
     const keptIds = keepsEventIds === true ? eventIdsToKeep(stored.seenEventIds) : [];
     clearInbox(stored);
     for (const id of keptIds) stored.seenEventIds.add(id);
@@ -291,6 +297,13 @@ class MemoryWorkflowStore implements WorkflowStore {
     this.#requireOpen();
     const stored = this.#workflows.get(workflowKeyToString(key));
     return stored !== undefined && hasEnded(stored.state.status) && this.#workflows.delete(workflowKeyToString(key));
+  }
+
+  async readStream(key: WorkflowKey, { fromSeq, limit }: StreamRange): Promise<readonly StoredStreamBatch[]> {
+    this.#requireOpen();
+    const first = Math.max(0, fromSeq - 1);
+    const batches = this.#workflows.get(workflowKeyToString(key))?.streamBatches.slice(first, first + limit) ?? [];
+    return structuredClone(batches).map((batch, index) => ({ ...batch, seq: first + index + 1 }));
   }
 
   #addChangeListener(text: string, listener: (news: WorkflowNews) => void): () => void {

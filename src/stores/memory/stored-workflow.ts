@@ -10,6 +10,7 @@ import {
 import type {
   InboxEvent,
   NewWorkflow,
+  StreamBatch,
   WorkflowFilter,
   WorkflowKey,
   WorkflowRecord,
@@ -23,6 +24,8 @@ export interface StoredWorkflow {
   state: WorkflowState;
   journal: JournalEntry[];
   inbox: InboxEvent[];
+  /** The `seq` of a batch is its index plus one. */
+  streamBatches: StreamBatch[];
   /** Ids of unconsumed events and retained consumed events, in arrival order. */
   readonly seenEventIds: Set<string>;
   /** Infinity if only an event can wake the workflow. */
@@ -66,6 +69,7 @@ export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: numb
     state: createInitialState(key, workflow, nowMs),
     journal: [],
     inbox: [],
+    streamBatches: [],
     seenEventIds: new Set(),
     wakeMs: Infinity,
     leaseEpoch: 0,
@@ -79,11 +83,12 @@ export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: numb
 /** Applies an accepted write. The caller handles the lease and outgoing messages. */
 export function applyWorkflowWrite(
   stored: StoredWorkflow,
-  { change, entries, consumed, nowMs, attributes, keepsInbox }: WorkflowWrite,
+  { change, entries, consumed, nowMs, attributes, keepsInbox, streamBatches = [] }: WorkflowWrite,
 ): void {
   stored.state = applyStateChange(stored.state, change, nowMs);
   if (attributes !== undefined) stored.state = { ...stored.state, attributes };
   stored.journal.push(...entries);
+  stored.streamBatches.push(...streamBatches);
   const consumedSeqs = new Set(consumed);
   stored.inbox = stored.inbox.filter(({ seq }) => !consumedSeqs.has(seq));
   if (change.status === 'continued') {

@@ -128,10 +128,18 @@ export const ADDITIVE_MIGRATIONS: readonly string[] = [
   'CREATE INDEX workflow_name ON workflow (name, status, created_ms)',
   'CREATE INDEX workflow_name_ended ON workflow (name, ended_ms) WHERE ended_ms IS NOT NULL',
   'ALTER TABLE outbox_relay REPLICA IDENTITY FULL',
+  // With the foreign key, the purge of any release removes the batches, and needs no rights on this table.
+  `CREATE TABLE IF NOT EXISTS workflow_stream (
+     workflow bigint NOT NULL REFERENCES workflow ON DELETE CASCADE,
+     seq bigint GENERATED ALWAYS AS IDENTITY,
+     batch text NOT NULL,
+     PRIMARY KEY (workflow, seq)
+   )`,
 ];
 
 /** A store works without these additions, so an upgrade still starts if it lacks DDL privileges or they time out. */
-const OPTIONAL_ADDITION_PATTERN = /^CREATE INDEX |^ALTER TABLE \w+ REPLICA IDENTITY /;
+const OPTIONAL_ADDITION_PATTERN =
+  /^CREATE INDEX |^ALTER TABLE \w+ REPLICA IDENTITY |^CREATE TABLE IF NOT EXISTS workflow_stream /;
 
 /** How many migrations and additions a schema has. */
 export interface SchemaVersion {

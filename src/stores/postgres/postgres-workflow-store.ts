@@ -17,6 +17,8 @@ import type {
   NewWorkflow,
   OutgoingRequest,
   RestoredWorkflow,
+  StoredStreamBatch,
+  StreamRange,
   TakenOutgoing,
   WorkflowEvent,
   WorkflowFilter,
@@ -30,7 +32,7 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
-import { isCacheCurrent, createInitialState } from '../../ports/workflow-state.js';
+import { isCacheCurrent, createInitialState, keepsStreamBatches } from '../../ports/workflow-state.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
 import { createCommandAppender, type QueuedCommand } from './command-appender.js';
 import { readServerTimeMs } from './database-inspection.js';
@@ -59,6 +61,7 @@ import {
 import { WorkflowNotifications } from './workflow-notifications.js';
 import { searchWorkflows } from './workflow-search.js';
 import { WorkflowStatements, type Statement } from './workflow-statements.js';
+import { WorkflowStreamTable, parseStreamBatches } from './workflow-stream-table.js';
 import { workflowLeaseLostError } from '../../core/records/lease-lost.js';
 
 /** A concurrent insert of the same key won. */
@@ -90,6 +93,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   readonly #turn: () => Promise<void>;
   readonly #statements: WorkflowStatements;
   readonly #callBatcher: WorkflowCallBatcher;
+  readonly #streamTable: WorkflowStreamTable;
   readonly #notifications: WorkflowNotifications;
   readonly #appendCommand: WorkflowStore['append'] = createCommandAppender(
     (key, event, times) => this.#appendEvent(key, event, times),
@@ -101,11 +105,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   /** @param turn resolves in the next turn of the real event loop */
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
     this.#notifications = new WorkflowNotifications(database, schema, (key, ended) => this.changes.report(key, ended));
-    this.changes = new PolledWorkflowChanges(
-      database.clock,
-      (keys) => this.#readEndedAndInboxSeq(keys),
-      this.#notifications,
-    );
+    this.changes = new PolledWorkflowChanges(database.clock, (keys) => this.#readNews(keys), this.#notifications);
     this.name = database.name;
     this[STORE_DATABASE_KEY] = database;
     this.#database = database;
@@ -118,6 +118,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     this.#turn = turn;
     this.#statements = new WorkflowStatements(schema);
     this.#callBatcher = new WorkflowCallBatcher(database, schema, turn);
+    this.#streamTable = new WorkflowStreamTable(database, schema);
     this.#openRefCount = new RefCountedResource(`workflow store "${this.name}"`);
   }
 
@@ -310,7 +311,9 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   async restore(workflow: RestoredWorkflow): Promise<boolean> {
     const { record, replacesSeed } = workflow;
-    const statement = restoreStatement(this.#schema, workflow);
+    this.#requireOpen();
+    const isReuse = replacesSeed !== undefined && !keepsStreamBatches(record);
+    const statement = restoreStatement(this.#schema, workflow, isReuse && (await this.#streamTable.isUsable()));
     if (replacesSeed !== undefined) return (await this.#query('restoring a workflow', statement)).length > 0;
     return this.#withAdvisoryLock('forking a workflow', toWorkflowIndexKey(record), async (client) => {
       if ((await queryRows(client, statement)).length === 0) return false;
@@ -323,11 +326,25 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return (await this.#query('deleting a workflow', deleteStatement(this.#schema, key))).length > 0;
   }
 
-  async #readEndedAndInboxSeq(keys: readonly WorkflowKey[]): Promise<readonly (WorkflowNews | undefined)[]> {
+  async readStream(key: WorkflowKey, { fromSeq, limit }: StreamRange): Promise<readonly StoredStreamBatch[]> {
+    this.#requireOpen();
+    await this.#streamTable.requireUsable();
+    const [row] = await this.#runBatched('stream', buildWorkflowCall(key, { from_seq: fromSeq, max_count: limit }));
+    return parseStreamBatches(row);
+  }
+
+  async #readNews(keys: readonly WorkflowKey[]): Promise<readonly (WorkflowNews | undefined)[]> {
     const texts = keys.map(toWorkflowIndexKey);
-    const rows = await this.#query('watching workflows', this.#statements.selectEndedAndInboxSeq(texts));
+    const rows = await this.#query('watching workflows', this.#statements.selectNews(texts));
     const byKey = new Map(
-      rows.map((row) => [row['key'], { ended: row['ended_ms'] !== null, inboxSeq: Number(row['last_event']) }]),
+      rows.map((row) => [
+        row['key'],
+        {
+          ended: row['ended_ms'] !== null,
+          inboxSeq: Number(row['last_event']),
+          writeVersion: Number(row['write_version']),
+        },
+      ]),
     );
     return texts.map((text) => byKey.get(text));
   }

@@ -8,7 +8,7 @@ import { toAttributeIndexKey, toJsonOrNull, newWorkflowColumns, toWorkflowIndexK
 import type { Statement } from './workflow-statements.js';
 import { IS_SINGLE_RUN_ID_SQL } from './workflow-batch-statements.js';
 
-export function restoreStatement(schema: string, workflow: RestoredWorkflow): Statement {
+export function restoreStatement(schema: string, workflow: RestoredWorkflow, dropsStreams: boolean): Statement {
   const { record, journal, inbox = [], replacesSeed, keepsEventIds = false, forgetsEventIds = [] } = workflow;
   const values: unknown[] = [];
   const put = (value: unknown, type: string): string => `$${values.push(value)}::${type}`;
@@ -46,6 +46,7 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow): St
   // Counting the old events deletes them first, which frees their ids for the new inbox.
   const text = `WITH target AS (${stored} RETURNING number, last_event),
     old_entries AS (${deleteWorkflowRowsSql(`${table}_entry`)}),
+    ${dropsStreams ? `old_batches AS (${deleteWorkflowRowsSql(`${table}_stream`)}),` : ''}
     old_events AS (${deleteWorkflowRowsSql(`${table}_event`)} AND ${isForgotten} RETURNING 1),
     remembered AS (UPDATE ${table}_event SET event = NULL
       WHERE workflow = (SELECT number FROM target) AND event IS NOT NULL AND NOT ${isForgotten}),

@@ -15,9 +15,15 @@ const IS_PRUNED_SQL = `(e.seq <= w.edge OR (${IS_SINGLE_RUN_ID_SQL} AND e.seq < 
 
 /** A group skips locked workflows, so that it neither deadlocks nor waits for one of them. A single call waits. */
 export type LockedRowPolicy = 'skip' | 'wait';
-export type BatchableOperation = 'start' | 'append' | 'acquire' | 'write' | 'inbox' | 'get' | 'read';
+export type BatchableOperation = 'start' | 'append' | 'acquire' | 'write' | 'inbox' | 'get' | 'read' | 'stream';
 
-const OPTIONAL_WRITE_CLAUSES: readonly OptionalWriteClause[] = ['events', 'continued', 'outgoing', 'attributes'];
+const OPTIONAL_WRITE_CLAUSES: readonly OptionalWriteClause[] = [
+  'events',
+  'continued',
+  'outgoing',
+  'attributes',
+  'stream',
+];
 /** With `IS NULL`, stale statistics can make the planner read the whole index of unfinished workflows. */
 const IS_UNFINISHED_SQL = 'num_nulls(w.ended_ms) = 1';
 /**
@@ -43,6 +49,7 @@ export class WorkflowBatchStatements {
   readonly #eventsTable: string;
   readonly #signalsTable: string;
   readonly #outgoingMessagesTable: string;
+  readonly #streamTable: string;
   readonly #sqlCache: Map<string, string> = new Map();
 
   constructor(schema: string) {
@@ -53,6 +60,7 @@ export class WorkflowBatchStatements {
     this.#eventsTable = table('workflow_event');
     this.#signalsTable = table('workflow_signal');
     this.#outgoingMessagesTable = table('workflow_outgoing');
+    this.#streamTable = table('workflow_stream');
   }
 
   sqlFor(operation: BatchableOperation, calls: readonly WorkflowCall[], locked: LockedRowPolicy): string {
@@ -84,6 +92,11 @@ export class WorkflowBatchStatements {
         return `SELECT key, ${RECORD_COLUMNS}, ${selectJournalSql(this.#journalTable, 'w.number', 'c.max_bytes')},
             ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL}`)}
           FROM ${jsonCallsAsRowsSql('max_bytes float8')} JOIN ${this.#workflowsTable} w USING (key)`;
+      case 'stream':
+        return `SELECT w.key, (SELECT string_agg('[' || seq || ',' || batch || ']', ',' ORDER BY seq) FROM (
+            SELECT seq, batch FROM ${this.#streamTable} WHERE workflow = w.number AND seq >= c.from_seq
+            ORDER BY seq LIMIT c.max_count) page) AS batches
+          FROM ${jsonCallsAsRowsSql('from_seq bigint, max_count bigint')} JOIN ${this.#workflowsTable} w USING (key)`;
       case 'get':
         return `SELECT key, ${RECORD_COLUMNS} FROM ${jsonCallsAsRowsSql()} JOIN ${this.#workflowsTable} USING (key)`;
     }
@@ -147,7 +160,7 @@ export class WorkflowBatchStatements {
     const fields = `epoch bigint, write_version bigint, entries text, consumed bigint[], seen bigint, wake_ms float8,
       status text, waits text, error text, result text, ended_ms float8, run_started_ms float8, input text, seed text,
       version bigint, sender text, message_ids text[], messages text[], beginning text, attributes text[],
-      keeps_inbox boolean, unless_new_event boolean, last_consumed bigint`;
+      keeps_inbox boolean, unless_new_event boolean, last_consumed bigint, batches text[]`;
     const events = `${this.#eventsTable} e WHERE e.workflow = w.number`;
     const handled = `CASE WHEN c.seen IS NOT NULL AND NOT EXISTS (
         SELECT 1 FROM ${events} AND e.event IS NOT NULL AND e.seq > c.seen AND e.seq <> ALL (c.consumed))
@@ -202,6 +215,10 @@ export class WorkflowBatchStatements {
             WHERE a.workflow = w.number AND a.attribute <> ALL (w.attributes)),
           indexed AS (INSERT INTO ${this.#attributesTable} (attribute, workflow)
             SELECT a, w.number FROM written w, unnest(w.attributes) a ON CONFLICT DO NOTHING)`;
+      case 'stream':
+        return `streamed AS (INSERT INTO ${this.#streamTable} (workflow, batch)
+          SELECT w.number, b.batch FROM written w, unnest(w.batches) WITH ORDINALITY AS b (batch, place)
+          ORDER BY w.number, b.place)`;
       case 'outgoing':
         return `sends AS (INSERT INTO ${this.#outgoingMessagesTable} (workflow, key, message_id, message)
           SELECT w.number, w.sender, m.id, m.message

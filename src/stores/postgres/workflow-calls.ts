@@ -21,7 +21,7 @@ import {
 } from './workflow-rows.js';
 
 /** The optional parts of the write statement. */
-export type OptionalWriteClause = 'events' | 'continued' | 'outgoing' | 'attributes';
+export type OptionalWriteClause = 'events' | 'continued' | 'outgoing' | 'attributes' | 'stream';
 
 export interface WorkflowCall extends GroupedCall {
   readonly neededWriteClauses?: Readonly<Record<OptionalWriteClause, boolean>>;
@@ -67,7 +67,7 @@ export function buildAcquireLeaseCall(key: WorkflowKey, request: AcquireRequest)
 
 /** @param beginning the current value of that column, if the write replaces the attributes in it */
 export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning: string = '{}'): WorkflowCall {
-  const { change, consumed, entries, outgoing, release, attributes, keepsInbox, unlessNewEvent } = write;
+  const { change, consumed, entries, outgoing, release, attributes, keepsInbox, unlessNewEvent, streamBatches } = write;
   const continued = change.status === 'continued';
   const ends = !continued && hasEnded(change.status);
   const call = buildWorkflowCall(key, {
@@ -81,6 +81,7 @@ export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning
     keeps_inbox: keepsInbox,
     unless_new_event: unlessNewEvent,
     wake_ms: ends ? undefined : release?.wakeMs?.toString(),
+    batches: streamBatches?.map((batch) => JSON.stringify(batch)),
     ...changedColumns(change, write.nowMs),
     ...(attributes !== undefined && {
       beginning: JSON.stringify({ ...(JSON.parse(beginning) as object), attributes }),
@@ -97,6 +98,7 @@ export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning
     continued,
     outgoing: outgoing.length > 0,
     attributes: attributes !== undefined,
+    stream: streamBatches !== undefined,
   };
   return { key: call.key, argumentsJson: call.argumentsJson, neededWriteClauses: parts };
 }

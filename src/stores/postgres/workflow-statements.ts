@@ -118,9 +118,9 @@ export class WorkflowStatements {
     return { text, values };
   }
 
-  selectEndedAndInboxSeq(keys: readonly string[]): Statement {
+  selectNews(keys: readonly string[]): Statement {
     return {
-      text: `SELECT key, ended_ms, last_event FROM ${this.workflowsTable} WHERE key = ANY ($1::text[])`,
+      text: `SELECT key, ended_ms, last_event, write_version FROM ${this.workflowsTable} WHERE key = ANY ($1::text[])`,
       values: [keys],
     };
   }

@@ -1,12 +1,12 @@
 // Options of `Workflows.start` whose steps are watched, and some of them replaced.
 import type { Command } from '../../workflow/replay/command.js';
-import type { RunningStep } from '../../workflow/define/definition.js';
+import type { ExtendedStep } from '../../workflow/define/flow-of.js';
 import { STEP_STUBS_TEST_HOOK, type StepStubs, type WorkflowsOptions } from '../../workflow/base/workflows-options.js';
 import type { StepRunTracker } from './step-run-tracker.js';
 
 export function withStepStubs<Options extends Omit<WorkflowsOptions, 'runtime'>>(
   options: Options,
-  stubs: Readonly<Record<string, (context: RunningStep) => unknown>> = {},
+  stubs: Readonly<Record<string, (context: ExtendedStep) => unknown>> = {},
   ledger: StepRunTracker,
 ): Options {
   const stubFor: StepStubs = ({ name, id }, command) => {
@@ -18,7 +18,7 @@ export function withStepStubs<Options extends Omit<WorkflowsOptions, 'runtime'>>
     return (context) => {
       const { idempotencyKey, attempt } = context;
       ledger.recordRun({ workflow: name, id, step, attempt, idempotencyKey });
-      return work(context);
+      return work(context as ExtendedStep);
     };
   };
   return { ...options, [STEP_STUBS_TEST_HOOK]: stubFor };

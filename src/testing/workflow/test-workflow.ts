@@ -31,15 +31,15 @@ import type {
 } from '../../workflow/define/contract-types.js';
 import {
   workflowNameOf,
-  type RunningStep,
   type WorkflowInput,
   type WorkflowReference,
   type WorkflowResult,
 } from '../../workflow/define/definition.js';
+import type { ExtendedStep } from '../../workflow/define/flow-of.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { DeterminismGuard } from '../../workflow/define/determinism.js';
 import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
-import type { SignalSendOptions, HandleOf, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
+import type { SignalSendOptions, ExtendedHandle, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { readDefinitions, type DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/client/rerun.js';
 import type { ResolveOptions, ResolveOutcome } from '../../workflow/client/resolve.js';
@@ -59,7 +59,7 @@ import { StepRunTracker, type StepRunRecord } from './step-run-tracker.js';
 import { withStepStubs } from './stubbed-workflows.js';
 
 /** Step stubs by step name. Name a compensation `undo NAME`. `undefined` is a valid result. */
-export type WorkflowStepStubs = Readonly<Record<string, (context: RunningStep) => unknown>>;
+export type WorkflowStepStubs = Readonly<Record<string, (context: ExtendedStep) => unknown>>;
 
 export interface TestWorkflowOptions {
   /** As for `Workflows.start`. @default `new WorkflowClass()` */
@@ -166,7 +166,10 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#stepRunTracker.invariantViolations;
   }
 
-  async start<W extends WorkflowReference>(workflow: W, options: StartOptions<WorkflowInput<W>>): Promise<HandleOf<W>> {
+  async start<W extends WorkflowReference>(
+    workflow: W,
+    options: StartOptions<WorkflowInput<W>>,
+  ): Promise<ExtendedHandle<W>> {
     const handle = await this.#advanceUntilSettled(this.workflows.start(workflow, options));
     await this.settled();
     return handle;
@@ -186,7 +189,7 @@ export class WorkflowTest implements AsyncDisposable {
   signalWithStart<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
     options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
-  ): Promise<HandleOf<W>> {
+  ): Promise<ExtendedHandle<W>> {
     return this.#advanceUntilSettled(this.workflows.signalWithStart<W, N, Given>(workflow, options));
   }
 
@@ -212,7 +215,7 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#advanceUntilSettled(this.workflows.retry(workflow, id, options));
   }
 
-  fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<HandleOf<W>> {
+  fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<ExtendedHandle<W>> {
     return this.#advanceUntilSettled(this.workflows.fork(workflow, id, options));
   }
 

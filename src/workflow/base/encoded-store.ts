@@ -5,6 +5,7 @@ import { decodeValue, encodeValue, isEncoded, type WorkflowCodec } from '../../c
 import type { JournalEntry, JournalError, WorkflowWait, Acceptance } from '../../core/records/workflow-journal.js';
 import type {
   RestoredWorkflow,
+  StoredStreamBatch,
   WorkflowEvent,
   WorkflowRecord,
   WorkflowSnapshot,
@@ -37,6 +38,7 @@ export function withPayloadCodec(
   const encoder = codec && new PayloadEncoder(codec);
   const restore = store.restore?.bind(store);
   const remove = store.delete?.bind(store);
+  const readStream = store.readStream?.bind(store);
   const wrapped: WorkflowStore = {
     name: store.name,
     open: () => store.open(),
@@ -75,6 +77,9 @@ export function withPayloadCodec(
     list: async (filter) =>
       (await store.list(filter)).map(withoutInputAcceptance).map(decoder.decodeRecordOrKeepEncoded),
     ...(remove !== undefined && { delete: remove }),
+    ...(readStream !== undefined && {
+      readStream: async (key, range) => (await readStream(key, range)).map(decoder.decodeStreamBatch),
+    }),
     ...(restore !== undefined && {
       restore: (workflow) => restore(encoder?.encodeSnapshot(workflow) ?? workflow),
     }),
@@ -155,6 +160,9 @@ class PayloadEncoder {
       entries: write.entries.map(this.#encodeJournalEntry),
       outgoing,
       change: this.encodeRecordPayloads(write.change),
+      ...(write.streamBatches && {
+        streamBatches: write.streamBatches.map((batch) => ({ ...batch, items: this.#encodeValue(batch.items) })),
+      }),
     };
   }
 
@@ -205,6 +213,17 @@ class PayloadDecoder {
     events.map((event) =>
       isEncoded(event.payload) || event.accepted ? mapEventPayloads(event, this.#decodeValue) : event,
     );
+
+  /** Decodes on access, because readers skip the batches of other runs, whose key may have been retired. */
+  readonly decodeStreamBatch = (batch: StoredStreamBatch): StoredStreamBatch => {
+    const decode = this.#decodeValue;
+    return {
+      ...batch,
+      get items() {
+        return decode(batch.items);
+      },
+    };
+  };
 
   readonly decodeSnapshot = <T extends WorkflowSnapshot>(snapshot: T | undefined): T | undefined =>
     snapshot && {

@@ -6,14 +6,17 @@ import { TimedCalls } from '../../runtime/base/timed-calls.js';
 import { createStoreSyncedClock } from '../../runtime/base/store-clock.js';
 import type { ExtensionContext } from '../../runtime/extension.js';
 import { internalsOf, type Runtime } from '../../runtime/runtime.js';
+import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
+import { unsupportedByStoreError } from '../define/workflow-errors.js';
 
 /**
  * @returns a function that gives an extension the store's time in place of the runtime's clock
- * @throws PulseworkError CALL_TIMED_OUT, ILLEGAL_STATE, or the store's error
+ * @throws PulseworkError CALL_TIMED_OUT, ILLEGAL_STATE, NOT_SUPPORTED, or the store's error
  */
 export async function openStore(
   runtime: Runtime,
   store: WorkflowStore,
+  workflows: readonly DeclaredWorkflow[],
 ): Promise<(context: ExtensionContext) => ExtensionContext> {
   let calls: TimedCalls | undefined;
   let options!: ExtensionContext['options'];
@@ -28,7 +31,10 @@ export async function openStore(
       const stop = async (): Promise<void> => cancel();
       return { handlers: [], start: () => undefined, drain: stop, close: stop, interrupt: cancel, destroy: cancel };
     });
-    const open = (): Promise<Clock> => opening.then(() => createStoreSyncedClock(store, options.clock, options.logger));
+    const open = (): Promise<Clock> =>
+      opening
+        .then(() => requireStreamSupport(store, workflows))
+        .then(() => createStoreSyncedClock(store, options.clock, options.logger));
     const clock = await (calls as TimedCalls).run(`opening the workflow store "${store.name}"`, open);
     return (context) => ({ ...context, options: { ...context.options, clock } });
   } catch (error) {
@@ -39,4 +45,13 @@ export async function openStore(
   } finally {
     cancel();
   }
+}
+
+/** Tries a read, because a store may have the method and still lack its table. */
+async function requireStreamSupport(store: WorkflowStore, workflows: readonly DeclaredWorkflow[]): Promise<void> {
+  const name = workflows.find(({ options }) => Object.keys(options.streams ?? {}).length > 0)?.name;
+  if (name === undefined) return;
+  if (store.readStream === undefined)
+    throw unsupportedByStoreError(store.name, `the "streams" option of "${name}"`, 'readStream');
+  await store.readStream({ name, id: 'startup check' }, { fromSeq: 0, limit: 1 });
 }

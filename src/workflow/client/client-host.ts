@@ -33,7 +33,7 @@ export async function connectClientHost(
   store: WorkflowStore,
   declared: readonly DeclaredWorkflow[],
 ): Promise<ClientHost> {
-  const withStoreTime = await openStore(runtime, store);
+  const withStoreTime = await openStore(runtime, store, declared);
   const { addExtension } = internalsOf(runtime);
   let host: StandaloneClientHost | undefined;
   await addExtension((context) => (host = new StandaloneClientHost(store, declared, withStoreTime(context)))).catch(

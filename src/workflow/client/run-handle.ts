@@ -11,7 +11,8 @@ import { withoutCodec } from '../events/stored-records.js';
 import { followProgress } from './follow.js';
 import { findAddressedRun } from '../intake/addressed-run.js';
 import { hasReceipt } from '../intake/call-receipts.js';
-import { awaitWorkflowResult, type HandleOf } from './workflow-handle.js';
+import { readStream } from './stream-reader.js';
+import { awaitWorkflowResult, type ExtendedHandle } from './workflow-handle.js';
 
 /** Keeps track of the run that took a start. */
 export class RunTracker {
@@ -38,7 +39,7 @@ export class RunTracker {
   readonly send: EventSender['send'] = (key, event) => this.#sender.send(key, { ...event, ...this.#address });
 
   /** Restricts a handle whose events go through `send` to this run. */
-  restrict<W>(handle: HandleOf<W>): HandleOf<W> {
+  restrict<W>(handle: ExtendedHandle<W>): ExtendedHandle<W> {
     const before =
       <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
       (...args: Args): Promise<Result> => {
@@ -52,6 +53,7 @@ export class RunTracker {
       ...handle,
       result: (options = {}) =>
         awaitWorkflowResult(this.#host, this.#key, options, () => this.#findUnlessReplaced()) as never,
+      stream: (name, options) => readStream(this.#host, this.#key, name, options, () => this.#findUnlessReplaced()),
       describe: () => this.#find(),
       query: around(handle.query.bind(handle)),
       history: around(() => handle.history()),

@@ -3,8 +3,11 @@ import { formatDuration } from '../../core/base/format-duration.js';
 import { decodeMarker } from '../../core/records/decoded-entry.js';
 import {
   hasEnded,
+  isCommandEntry,
+  type CommandEntry,
   type JournalError,
   type JournalNote,
+  type StreamWriter,
   type WorkflowWait,
 } from '../../core/records/workflow-journal.js';
 import type { ProgressCommand, WorkflowProgress } from '../../ports/workflow-progress.js';
@@ -53,6 +56,7 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
   const progress = new JournalProgressMapper();
   const reusedCommands = new Set(journal.flatMap((entry) => ('keptMs' in entry ? entry.at : [])));
   const awaits = new Map(journal.flatMap((entry) => ('awaits' in entry ? [[entry.at, entry.awaits] as const] : [])));
+  const commands = journal.filter(isCommandEntry);
   return journal.flatMap((entry): readonly TimelineItem[] => {
     const line = ([subject, detail]: readonly [string, string]): TimelineItem => ({
       kind: 'line',
@@ -65,6 +69,7 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
     if (marker?.kind === 'patch') return [line([`patch ${JSON.stringify(marker.name)}`, 'taken'])];
     if (marker?.kind === 'rejected-step')
       return [line([`step ${JSON.stringify(marker.name)}`, 'rejected by the cancellation'])];
+    if (marker?.kind === 'streamed') return [line(describeStreamWriter(marker, commands))];
     if (marker?.kind === 'extended-timeout')
       return [line(['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`])];
     if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
@@ -86,6 +91,14 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
       return event.kind === 'asked' ? [] : line([formatSubject(event), 'kept from the earlier run']);
     });
   });
+}
+
+function describeStreamWriter(
+  { stream, step = -1 }: StreamWriter,
+  commands: readonly CommandEntry[],
+): [string, string] {
+  const command = commands[step];
+  return [`stream ${JSON.stringify(stream)}`, `written by ${command ? describeWait(command) : 'the workflow'}`];
 }
 
 function describeTimeout(timeoutMs: number, graceMs: number | undefined): string {

@@ -54,7 +54,7 @@ import {
   awaitWorkflowResult,
   type ResultOptions,
   type SignalSendOptions,
-  type HandleOf,
+  type ExtendedHandle,
   type WorkflowHandle,
   type WorkflowHistory,
 } from './workflow-handle.js';
@@ -66,6 +66,7 @@ import { storedEventId } from '../events/event-ids.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { startRequestId } from '../events/start-requests.js';
 import { resolveCallback, type ResolveOptions, type ResolveOutcome } from './resolve.js';
+import { readStream } from './stream-reader.js';
 import { RunTracker } from './run-handle.js';
 import { Schedules } from '../schedules/schedules.js';
 import { executeUpdate, type RunSender, type UpdateCall, type UpdateOptions } from './update.js';
@@ -215,7 +216,10 @@ export class WorkflowClient {
    * const handle = await workflows.start(checkout, { id: 'order-1', input: { orderId: 'order-1' } });
    * const receipt = await handle.result();
    */
-  async start<W extends WorkflowReference>(workflow: W, options: StartOptions<WorkflowInput<W>>): Promise<HandleOf<W>> {
+  async start<W extends WorkflowReference>(
+    workflow: W,
+    options: StartOptions<WorkflowInput<W>>,
+  ): Promise<ExtendedHandle<W>> {
     const key = this.#resolveKeyForStart(workflow, options);
     const event = await this.#buildStartEvent(key, options);
     const sent = await this.#sender.send(key, event);
@@ -234,7 +238,7 @@ export class WorkflowClient {
   async signalWithStart<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
     options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
-  ): Promise<HandleOf<W>> {
+  ): Promise<ExtendedHandle<W>> {
     const key = this.#resolveKeyForStart(workflow, options, SIGNAL_WITH_START_OPTIONS);
     const [start, signal] = await Promise.all([
       this.#buildStartEvent(key, options),
@@ -248,29 +252,29 @@ export class WorkflowClient {
   }
 
   /** Returns a handle to whichever workflow has the id, regardless of where or when it was started. */
-  handle<W extends WorkflowReference>(workflow: W, id: string): HandleOf<W> {
+  handle<W extends WorkflowReference>(workflow: W, id: string): ExtendedHandle<W> {
     return this.#createHandle(validateWorkflowKey(this.#host, workflow, id), this.#sender);
   }
 
   /** Returns a handle that does not reach a later workflow with the same id. @internal */
-  handleOfRecord(record: WorkflowRecord): HandleOf<string> {
+  handleOfRecord(record: WorkflowRecord): ExtendedHandle {
     return this.#handleOfRun({ name: record.name, id: record.id }, { startId: startIdOf(record) });
   }
 
-  #handleOfStart<W>(key: WorkflowKey, event: StartEvent, { startId, publishedCallId }: SendResult): HandleOf<W> {
+  #handleOfStart<W>(key: WorkflowKey, event: StartEvent, { startId, publishedCallId }: SendResult): ExtendedHandle<W> {
     if (event.hasHandle !== true) return this.#createHandle(key, this.#sender);
     const signal = signalOfStartEvent(event);
     const requestId = signal === undefined ? startRequestId(event.eventId ?? '') : storedEventId(signal);
     return this.#handleOfRun(key, { startId, requestId, requestMs: this.#host.clock.now() }, publishedCallId);
   }
 
-  #handleOfRun<W>(key: WorkflowKey, address: RunAddress, pendingCallId?: string): HandleOf<W> {
+  #handleOfRun<W>(key: WorkflowKey, address: RunAddress, pendingCallId?: string): ExtendedHandle<W> {
     const run = new RunTracker(this.#host, this.#sender, key, address, pendingCallId);
     const handle = run.restrict(this.#createHandle<W>(key, run));
     return { ...handle, events: (options = {}) => run.follow(validateEventsOptions(options).signal) };
   }
 
-  #createHandle<W>(key: WorkflowKey, sender: RunSender): HandleOf<W> {
+  #createHandle<W>(key: WorkflowKey, sender: RunSender): ExtendedHandle<W> {
     const { id } = key;
     const signal: WorkflowHandle['signal'] = (name, payload, options) =>
       this.#sendSignal(sender, key, name, payload, options);
@@ -291,6 +295,7 @@ export class WorkflowClient {
       describe: () => this.describe(key.name, id),
       history: () => this.history(key.name, id),
       timeline: async () => workflowTimeline(await this.history(key.name, id)),
+      stream: (name, options) => readStream(this.#host, key, name, options),
       events: (options = {}) => followProgress(this.#host, key, validateEventsOptions(options).signal),
     };
   }
@@ -399,7 +404,7 @@ export class WorkflowClient {
    * Like `retry`, but starts a copy under a new id. The original may have any status and does not change.
    * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE if the new id belongs to an unrelated workflow
    */
-  async fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<HandleOf<W>> {
+  async fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<ExtendedHandle<W>> {
     const copy = copyArgument(options);
     await forkWorkflow(this.#host, validateWorkflowKey(this.#host, workflow, id), copy);
     return this.handle(workflow, copy.id);

@@ -11,8 +11,10 @@ import type {
   QueryName,
   NamedQueryTypes,
   QueryOptions,
+  ReadChunk,
   SignalInput,
   SignalName,
+  StreamName,
   UpdateInput,
   UpdateName,
   UpdateResult,
@@ -43,6 +45,21 @@ export interface SignalSendOptions {
   /** Deduplicates the signal. Reuse the id when you retry a send. @default a new id for each call */
   readonly eventId?: string | undefined;
 }
+
+export interface StreamOptions {
+  /** The `cursor` of the last event that was received. @default the stream is read from its beginning */
+  readonly after?: string | undefined;
+  /** Ends the iteration. @default it ends with the workflow, or on `break` */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** A chunk, or a `reset` that withdraws all earlier chunks with the same `source`. */
+export type StreamEvent<Chunk = unknown> = {
+  /** Pass it as `after` to continue behind this event. It is safe in a URL, a header and a server-sent event's id. */
+  readonly cursor: string;
+  /** Identifies the step that wrote the chunk, or the workflow code of one run. */
+  readonly source: string;
+} & ({ readonly kind: 'chunk'; readonly value: Chunk } | { readonly kind: 'reset' });
 
 /** Controls and inspects one workflow. */
 export interface WorkflowHandle<Out = unknown> {
@@ -97,6 +114,27 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
   retry(options?: RetryWorkflowOptions): Promise<void>;
   fork(options: ForkOptions): Promise<HandleOf<W>>;
   delete(): Promise<boolean>;
+}
+
+/**
+ * `HandleOf<W>` with every method that a client's handles have. Later releases add methods to this type, so do not
+ * implement it by hand.
+ */
+export interface ExtendedHandle<W = string> extends HandleOf<W> {
+  /**
+   * Yields the past and future chunks of a stream, whichever worker writes them. Ends after the last chunk of an ended
+   * workflow, or when `signal` aborts. Keeps waiting while the store is down.
+   * @throws ConfigurationError for an invalid cursor; WorkflowError WORKFLOW_VALUE_INVALID for an undeclared stream
+   * @throws while iterating: WorkflowError WORKFLOW_NOT_FOUND if the workflow or the cursor's chunk is gone;
+   * PulseworkError ALREADY_CLOSED if the runtime closes
+   * @example
+   * for await (const event of handle.stream('tokens', { after: lastEventId })) send(event.cursor, event);
+   */
+  stream<N extends string>(
+    name: StreamName<W, N>,
+    options?: StreamOptions,
+  ): AsyncIterableIterator<StreamEvent<ReadChunk<W, N>>>;
+  fork(options: ForkOptions): Promise<ExtendedHandle<W>>;
 }
 
 /** The shortest interval between reads after a store error, or if the store does not report changes. */

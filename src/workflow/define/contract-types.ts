@@ -20,6 +20,8 @@ export interface QuerySchemas {
 }
 
 export type DeclaredSignals = Readonly<Record<string, StandardSchemaV1>>;
+/** @advanced */
+export type DeclaredStreams = Readonly<Record<string, StandardSchemaV1>>;
 /** A bare schema is the schema of the result. */
 export type DeclaredQueries = Readonly<Record<string, QuerySchemas | StandardSchemaV1>>;
 
@@ -131,6 +133,22 @@ export type ReceivedSignalPayload<W, N> = SignalAndQueryTypesOf<W, N>['received'
 
 export type QueryName<W, N extends string> = SignalAndQueryTypesOf<W>['queryName'] | NonLiteralName<N>;
 export type NamedQueryTypes<W, N> = SignalAndQueryTypesOf<W, N>['query'];
+
+interface StreamTypes<Streams, N> {
+  readonly name: NamesOf<Streams>;
+  readonly written: SchemaInput<DeclaredSchemaOf<Streams, N>>;
+  readonly read: SignalPayload<DeclaredSchemaOf<Streams, N>>;
+}
+
+type StreamTypesOf<W, N = string> = W extends unknown
+  ? N extends unknown
+    ? StreamTypes<FieldOf<ContractOf<W>, 'streams'>, N>
+    : never
+  : never;
+
+export type StreamName<W, N extends string> = StreamTypesOf<W>['name'] | NonLiteralName<N>;
+export type WrittenChunk<W, N> = StreamTypesOf<W, N>['written'];
+export type ReadChunk<W, N> = StreamTypesOf<W, N>['read'];
 
 export type UpdatesOf<W> =
   ContractOf<W> extends { readonly updates: infer U extends DeclaredUpdates } ? U : DeclaredUpdates;

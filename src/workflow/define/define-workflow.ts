@@ -3,7 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { OptionChecker } from '../../core/base/options.js';
 import { WORKFLOW_METADATA_KEY } from '../../core/handler/class-kinds.js';
 import type { MethodMustReturn, ParameterMustAccept } from '../../core/handler/method-checks.js';
-import type { DeclaredQueries, DeclaredSignals, DeclaredUpdates } from './contract-types.js';
+import type { DeclaredQueries, DeclaredSignals, DeclaredStreams, DeclaredUpdates } from './contract-types.js';
 import { collectDecoratedMethods, withMethodSchemas } from './decorated-methods.js';
 import {
   isContract,
@@ -22,13 +22,21 @@ interface DefinitionOptions<
   S extends DeclaredSignals,
   Q extends DeclaredQueries,
   Returned,
+  T extends DeclaredStreams,
 > extends WorkflowOptions<I, R> {
   readonly name: string;
   readonly signals?: S | undefined;
   readonly queries?: Q | undefined;
   readonly updates?: U | undefined;
+  readonly streams?: T | undefined;
   readonly run: (
-    flow: ExtendedFlow<{ readonly input: I; readonly signals: S; readonly queries: Q; readonly updates: U }>,
+    flow: ExtendedFlow<{
+      readonly input: I;
+      readonly signals: S;
+      readonly queries: Q;
+      readonly updates: U;
+      readonly streams: T;
+    }>,
     input: StandardSchemaV1.InferOutput<I>,
   ) => Promise<Returned>;
 }
@@ -51,14 +59,16 @@ export function defineWorkflow<
   S extends DeclaredSignals = DeclaredSignals,
   Q extends DeclaredQueries = DeclaredQueries,
   Returned extends StandardSchemaV1.InferInput<R> = StandardSchemaV1.InferInput<R>,
+  T extends DeclaredStreams = DeclaredStreams,
 >(
-  options: DefinitionOptions<I, R, U, S, Q, Returned>,
+  options: DefinitionOptions<I, R, U, S, Q, Returned, T>,
 ): WorkflowDefinition<
   StandardSchemaV1.InferInput<I>,
   StandardSchemaV1.InferOutput<R> & (StandardSchemaV1 extends R ? Returned : unknown),
   U,
   S,
-  Q
+  Q,
+  T
 > {
   const check = new OptionChecker('defineWorkflow');
   check.object('options', options, '{ name, version, input, run }');

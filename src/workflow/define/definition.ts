@@ -8,6 +8,7 @@ import type { Topic } from '../../core/message/topic.js';
 import type {
   DeclaredQueries,
   DeclaredSignals,
+  DeclaredStreams,
   DeclaredUpdates,
   OrUnknown,
   QuerySchemas,
@@ -79,6 +80,8 @@ export interface WorkflowOptions<
   readonly queries?: DeclaredQueries | undefined;
   /** Schemas by update name; see `flow.onUpdate`. @default none */
   readonly updates?: DeclaredUpdates | undefined;
+  /** Chunk schemas by stream name; see `step.write`, `flow.write` and `handle.stream`. @default none */
+  readonly streams?: DeclaredStreams | undefined;
 }
 
 /** A workflow's name, version and schemas, without its code. */
@@ -100,14 +103,28 @@ export function workflowContract<C extends WorkflowContract>(contract: C): C {
 export type WorkflowMethod<Input, Result> = (flow: Flow, input: Input) => Promise<Result>;
 
 /** A workflow to register with `Workflows.start`. `start()` accepts `In`, and `result()` returns `Out`. */
-export interface WorkflowDefinition<In = unknown, Out = unknown, U = DeclaredUpdates, S = unknown, Q = unknown> {
+export interface WorkflowDefinition<
+  In = unknown,
+  Out = unknown,
+  U = DeclaredUpdates,
+  S = unknown,
+  Q = unknown,
+  T = unknown,
+> {
   readonly kind: 'workflow';
   readonly name: string;
   readonly options: WorkflowOptions;
   readonly run: WorkflowMethod<never, unknown>;
   /** For type inference only; never set at runtime. */
   readonly types?:
-    | { readonly input: In; readonly result: Out; readonly updates?: U; readonly signals?: S; readonly queries?: Q }
+    | {
+        readonly input: In;
+        readonly result: Out;
+        readonly updates?: U;
+        readonly signals?: S;
+        readonly queries?: Q;
+        readonly streams?: T;
+      }
     | undefined;
 }
 

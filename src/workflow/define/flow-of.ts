@@ -8,10 +8,12 @@ import type {
   SignalName,
   SignalPayload,
   ReceivedSignalPayload,
+  StreamName,
   WorkflowTypeBrand,
+  WrittenChunk,
   UpdatesOf,
 } from './contract-types.js';
-import type { SignalOptions, FullFlow, MapOptions, RunningStep } from './definition.js';
+import type { SignalOptions, FullFlow, MapOptions, RunningStep, StepOptions } from './definition.js';
 
 type ReceivedSignal<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : ReceivedSignalPayload<W, N>;
 
@@ -62,11 +64,36 @@ export interface Callback<T> {
   readonly result: Promise<T>;
 }
 
+/** The argument of a step of an `ExtendedFlow`. Later releases add methods to this type, so do not implement it by hand. */
+export interface ExtendedStep<W = unknown> extends RunningStep, WorkflowTypeBrand<W> {
+  /**
+   * Adds a chunk to a stream. The chunk is stored within about 50 ms, and at the latest with the step's result. The
+   * promise waits only while the store is behind, and never rejects.
+   * @throws WorkflowError WORKFLOW_VALUE_INVALID if the stream is not declared, or the chunk is invalid or exceeds 256 KiB
+   */
+  readonly write: <N extends string>(stream: StreamName<W, N>, chunk: WrittenChunk<W, N>) => Promise<void>;
+}
+
+interface ExtendedStepCall<W> {
+  /** Runs a function at least once, and never again after its result is recorded; see `Flow.step`. */
+  <R>(
+    name: string,
+    run: (context: ExtendedStep<W>) => R,
+    options?: StepOptions<Exclude<Awaited<R>, Outcome>>,
+  ): Promise<Exclude<Awaited<R>, Outcome>>;
+}
+
 /**
  * `FlowOf<W>` with every method that a workflow receives. Later releases add methods to this type, so do not implement
  * it by hand. The other flow types stay as they are, so that their test doubles keep compiling.
  */
 export interface ExtendedFlow<W = unknown> extends FlowOf<W> {
+  step: ExtendedStepCall<W> & FullFlow['step'];
+  /**
+   * Adds a chunk to a stream from workflow code. It is stored exactly once, and a replay writes nothing. In a step, call
+   * `step.write` instead.
+   */
+  write<N extends string>(stream: StreamName<W, N>, chunk: WrittenChunk<W, N>): void;
   /**
    * Runs one step for each item, a few at a time, and returns the results in the order of the items. After a step has
    * failed permanently, no further item starts, and the call rejects once the started ones have ended.
@@ -77,7 +104,7 @@ export interface ExtendedFlow<W = unknown> extends FlowOf<W> {
   map<Item, R>(
     name: string,
     items: readonly Item[],
-    run: (item: Item, context: RunningStep) => R,
+    run: (item: Item, context: ExtendedStep<W>) => R,
     options?: MapOptions<Exclude<Awaited<R>, Outcome>>,
   ): Promise<Exclude<Awaited<R>, Outcome>[]>;
   /**

@@ -57,6 +57,7 @@ const WORKFLOW_OPTION_RULES = {
   signals: option.custom((check, name, value) => checkSchemas(name, value, check)),
   queries: option.custom((check, _, value) => checkQueries(value, check)),
   updates: option.custom((check, _, value) => checkUpdates(value, check)),
+  streams: option.custom((check, name, value) => checkSchemas(name, value, check)),
 } satisfies OptionTable<WorkflowOptions>;
 
 /** Adds problems to `check` instead of throwing. */

@@ -29,6 +29,7 @@ import { toStoredValue, deepCopyData } from '../define/plain-value.js';
 import { checkMapArguments, mapSteps, type MapArguments } from './map-steps.js';
 import { HashedValues, type RandomValues } from './run-values.js';
 import { createStepSpec, type StepArgument } from './step-command.js';
+import type { StreamWrites } from './stream-writes.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { checkSchema } from '../define/workflow-plans.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
@@ -51,6 +52,7 @@ interface FlowExecution extends RaceHost {
   readonly cancellationSignal: AbortSignal;
   readonly isInWorkflowCode: boolean;
   readonly updates: Updates;
+  readonly streams: StreamWrites;
   readonly signalHandlers: SignalHandlers;
   readonly resultsFromEarlierRun: EarlierRun | undefined;
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
@@ -119,6 +121,7 @@ export function createFlow(execution: FlowExecution): Flow {
       return mapSteps(flow.step, ...args);
     },
     shouldContinue: () => execution.patches.shouldContinue?.(execution.hasLargeHistory) ?? false,
+    write: (stream: string, chunk: unknown) => writeChunk(execution, stream, chunk),
     race: (entries: Readonly<Record<string, PromiseLike<unknown>>>) => createRace(execution, entries),
     now: () => execution.nowMs,
     random: () => values().random(),
@@ -177,6 +180,11 @@ function runOrBlockOnMisuse(execution: FlowExecution, method: string, call: () =
   } catch (error) {
     execution.block(`invalid flow call: ${toError(error).message}`);
   }
+}
+
+function writeChunk(execution: FlowExecution, stream: string, chunk: unknown): void {
+  if (execution.isInWorkflowCode) runOrBlockOnMisuse(execution, 'write', () => execution.streams.write(stream, chunk));
+  else execution.blockOnMisuse('flow.write() was called inside a step or a query; in a step, call step.write()');
 }
 
 function registerUpdate(

@@ -44,6 +44,7 @@ import { isFailure, type RunEnding } from './run-state.js';
 import { CancellationScopes, type WorkflowAsyncContext } from './scopes.js';
 import { SignalHandlers } from './signal-handlers.js';
 import { SearchAttributes } from './search-attributes.js';
+import { StreamWrites } from './stream-writes.js';
 import { Updates, type Verdict } from './updates.js';
 import { buildAttemptEndEntry, type AttemptEnd, type TimeAndRandom } from './step-end.js';
 import { JournalFormat, type ReplayRule } from './journal-format.js';
@@ -93,6 +94,7 @@ export class Execution {
   readonly updates: Updates;
   readonly values: ReceivedValues = new ReceivedValues(this, () => this.#deps.logger);
   readonly attributes: SearchAttributes;
+  readonly streams: StreamWrites = new StreamWrites(this);
   /** Set in a retry or fork. */
   origin: RunOrigin | undefined;
   /** The number of events that the code has received. */
@@ -302,6 +304,7 @@ export class Execution {
     this.#rules = this.has('recordsDecisions') ? currentRules(this, journal) : this.#releasedRules(journal);
     this.#rules.randomValues.beginTurn(0, this.#rules.keptTurns?.turn);
     this.updates.expectAnswersOf(journal);
+    this.streams.expect(journal);
     const input = await this.values.readInput(journal);
     if ('problem' in input) {
       this.problem = replayDivergedError(`the recorded workflow input does not match the schema: ${input.problem}`);
@@ -604,6 +607,7 @@ export class Execution {
 
   #applyMarker(marker: Marker): Promise<void> | undefined {
     if (marker.kind === 'rejected-step') this.#cancellation.recordedRejections += 1;
+    if (marker.kind === 'streamed') this.streams.onRecorded(marker);
     if (marker.kind === 'extended-timeout') {
       const step = this.commands[marker.at];
       if (isStep(step)) step.onTimeoutExtended(marker.dueMs);

@@ -15,6 +15,7 @@ import {
 import type { RestoredWorkflow, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import { createSignalWithStartEvent } from '../events/start-requests.js';
+import { findEarlierChunks } from './earlier-chunks.js';
 import { JournalFormat } from './journal-format.js';
 import { findInputEntry } from './parsed-values.js';
 import { recordedPatches } from './patches.js';
@@ -148,6 +149,7 @@ function buildFirstEntries(
 function buildOrigin({ record, journal }: SourceRun, { turns, certain }: RetryPlan, isRecorded: boolean): RunOrigin {
   const earlier = readRunOrigin(journal);
   const declaredPatches = recordedPatches(journal).filter(({ declared }) => declared !== undefined);
+  const chunks = findEarlierChunks({ record, journal });
   return {
     kind: 'origin',
     id: record.id,
@@ -156,6 +158,7 @@ function buildOrigin({ record, journal }: SourceRun, { turns, certain }: RetryPl
     startedMs: turns.some(isReused) ? (earlier?.startedMs ?? record.runStartedMs) : undefined,
     turns,
     ...(declaredPatches.length > 0 && { declaredPatches }),
+    ...(chunks.length > 0 && { chunks }),
     nextPlace: (earlier?.nextPlace ?? 0) + journal.length,
     certain,
     seeds: isRecorded ? (earlier?.seeds ?? []) : countedSeedsOf(record, earlier),

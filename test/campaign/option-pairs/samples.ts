@@ -201,6 +201,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'workflow.signals': set(() => ({ packed: z.string() })),
   'workflow.queries': set(() => ({ stage: z.string() })),
   'workflow.updates': set(() => ({ address: { input: z.string(), result: z.string() } })),
+  'workflow.streams': set(() => ({ progress: z.string() })),
   'workflow.timeoutMs': [3_600_000],
   'workflow.graceMs': [60_000],
   'workflow.idReuse': ['after-failure', 'after-end'],

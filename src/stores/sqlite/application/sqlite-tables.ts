@@ -126,6 +126,15 @@ const ADDITIVE_TABLE_MIGRATIONS: AdditiveMigrations = {
   pulsework_workflow_created_repair: `UPDATE pulsework_workflow SET created_ms = json_extract(state, '$.createdMs')
     WHERE CASE WHEN instr(state, '"runOffset":') AND json_valid(state)
       THEN created_ms <> json_extract(state, '$.createdMs') END`,
+  // With the trigger, the purge of an older release also removes the batches.
+  pulsework_workflow_stream: `CREATE TABLE pulsework_workflow_stream (
+      seq INTEGER PRIMARY KEY,
+      workflow INTEGER NOT NULL,
+      batch TEXT NOT NULL
+    );
+    CREATE INDEX pulsework_workflow_stream_workflow ON pulsework_workflow_stream (workflow, seq);
+    CREATE TRIGGER pulsework_workflow_stream_removal AFTER DELETE ON pulsework_workflow
+    BEGIN DELETE FROM pulsework_workflow_stream WHERE workflow = old.number; END`,
 };
 
 /** Leaves all other tables untouched. */

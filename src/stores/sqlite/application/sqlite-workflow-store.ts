@@ -11,6 +11,7 @@ import {
   matchesVersionFilter,
   isRejectedByNewEvent,
   isCacheCurrent,
+  keepsStreamBatches,
   mayRestore,
   createInitialState,
 } from '../../../ports/workflow-state.js';
@@ -24,6 +25,8 @@ import type {
   NewWorkflow,
   OutgoingRequest,
   RestoredWorkflow,
+  StoredStreamBatch,
+  StreamRange,
   TakenOutgoing,
   WorkflowChanges,
   WorkflowEvent,
@@ -68,7 +71,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
     this.#options = options;
     this.#openRefCount = new RefCountedResource(`workflow store "${this.name}"`);
     this.changes = new PolledWorkflowChanges(options.clock, (keys) =>
-      this.#read((statements) => keys.map((key) => statements.readEndedAndInboxSeq(key))),
+      this.#read((statements) => keys.map((key) => statements.readNews(key))),
     );
   }
 
@@ -251,6 +254,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
         statements.setCreationTime(row.number, record.createdMs);
         statements.replaceAttributes(row.number, record.attributes);
         statements.removeJournalEntries(row.number);
+        if (!keepsStreamBatches(record)) statements.removeStreamBatches(row.number);
         if (keepsEventIds === true) statements.clearInboxKeepingEventIds(row.number, MAX_CONSUMED_EVENT_IDS, except);
         else statements.removeEvents(row.number);
       }
@@ -270,6 +274,10 @@ export class SqliteWorkflowStore implements WorkflowStore {
       statements.remove(row.number);
       return true;
     });
+  }
+
+  readStream(key: WorkflowKey, range: StreamRange): Promise<readonly StoredStreamBatch[]> {
+    return this.#read((statements) => statements.readStreamBatches(key, range));
   }
 
   async #write<T>(act: (statements: WorkflowStatements) => T): Promise<T> {
@@ -321,6 +329,7 @@ function applyWrite(
   } else statements.addJournalEntries(number, write.entries);
   if (isOver && write.keepsInbox !== true) statements.removeEvents(number);
   statements.addOutgoingMessages(key, write.outgoing);
+  statements.addStreamBatches(number, write.streamBatches ?? []);
   const released = writeEndsLease(state, release, (seen) => statements.readNewestInboxSeq(number) > seen);
   const writeVersion = row.writeVersion + 1;
   const lease = released

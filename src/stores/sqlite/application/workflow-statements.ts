@@ -9,6 +9,9 @@ import type {
   InboxEvent,
   OutgoingRequest,
   OutgoingRow,
+  StoredStreamBatch,
+  StreamBatch,
+  StreamRange,
   TakenOutgoing,
   WorkflowFilter,
   WorkflowKey,
@@ -68,10 +71,12 @@ export class WorkflowStatements {
     return row && parseWorkflowRow(row);
   }
 
-  readEndedAndInboxSeq({ name, id }: WorkflowKey): WorkflowNews | undefined {
-    const sql = 'SELECT number, ended_ms FROM pulsework_workflow WHERE name = ? AND id = ?';
+  readNews({ name, id }: WorkflowKey): WorkflowNews | undefined {
+    const sql = 'SELECT number, ended_ms, write_version FROM pulsework_workflow WHERE name = ? AND id = ?';
     const row = this.#prepareCached(sql).get(toStorableText(name), toStorableText(id));
-    return row && { ended: row['ended_ms'] !== null, inboxSeq: this.readNewestInboxSeq(Number(row['number'])) };
+    if (row === undefined) return undefined;
+    const inboxSeq = this.readNewestInboxSeq(Number(row['number']));
+    return { ended: row['ended_ms'] !== null, inboxSeq, writeVersion: Number(row['write_version']) };
   }
 
   /** @returns the new row's number */
@@ -165,6 +170,23 @@ export class WorkflowStatements {
 
   removeJournalEntries(number: number): void {
     this.#prepareCached('DELETE FROM pulsework_workflow_entry WHERE workflow = ?').run(number);
+  }
+
+  addStreamBatches(number: number, batches: readonly StreamBatch[]): void {
+    const sql = 'INSERT INTO pulsework_workflow_stream (workflow, batch) VALUES (?, ?)';
+    for (const batch of batches) this.#prepareCached(sql).run(number, JSON.stringify(batch));
+  }
+
+  readStreamBatches({ name, id }: WorkflowKey, { fromSeq, limit }: StreamRange): readonly StoredStreamBatch[] {
+    const sql = `SELECT seq, batch FROM pulsework_workflow_stream
+      WHERE workflow = (SELECT number FROM pulsework_workflow WHERE name = ? AND id = ?) AND seq >= ? ORDER BY seq LIMIT ?`;
+    return this.#prepareCached(sql)
+      .all(toStorableText(name), toStorableText(id), fromSeq, limit)
+      .map((row) => ({ ...(JSON.parse(String(row['batch'])) as StreamBatch), seq: Number(row['seq']) }));
+  }
+
+  removeStreamBatches(number: number): void {
+    this.#prepareCached('DELETE FROM pulsework_workflow_stream WHERE workflow = ?').run(number);
   }
 
   hasEvent(number: number, eventId: string): boolean {

@@ -18,6 +18,7 @@ import {
 import { pluck } from '../transport/expectations.js';
 import { expectEqual, expectThat, expectRejectedWithCode } from './workflow-store-expectations.js';
 import { LEASE_CASES } from './workflow-store-lease-cases.js';
+import { STREAM_CASES } from './workflow-store-stream-cases.js';
 import { OPTIONAL_METHOD_CASES } from './workflow-store-optional-cases.js';
 import { QUERY_AND_RETENTION_CASES } from './workflow-store-reading-cases.js';
 
@@ -245,4 +246,5 @@ export const workflowStoreCases: readonly (WorkflowStoreCase & Pick<CaseTitleFie
   ...LEASE_CASES,
   ...QUERY_AND_RETENTION_CASES,
   ...OPTIONAL_METHOD_CASES,
+  ...STREAM_CASES,
 ].map(withStableTitle);

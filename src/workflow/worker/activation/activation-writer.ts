@@ -1,4 +1,5 @@
 // Writes an activation's pending changes under its lease, and tells the relay and the listeners of each write.
+import { toStreamBatches } from '../../events/stream-items.js';
 import { updateAnswersIn } from '../../events/update-events.js';
 import type { WorkflowChange, WorkflowEvent, WorkflowWrite, WriteAnswer } from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
@@ -47,6 +48,7 @@ export class ActivationWriter {
         consumed,
         outgoing,
         ...(attributes && { attributes }),
+        ...this.#streamBatchesOf(batch),
         ...options,
       };
       const answer = await lease.write(write, onFailure);
@@ -65,6 +67,12 @@ export class ActivationWriter {
       // Wake the relay even after an error, because the write may have succeeded.
       if (batch.outgoing.length > 0) deps.onOutgoing();
     }
+  }
+
+  #streamBatchesOf({ streamItems }: PendingWrite): Pick<WorkflowWrite, 'streamBatches'> | undefined {
+    const { deps, lease } = this.context;
+    if (streamItems.length === 0) return undefined;
+    return { streamBatches: toStreamBatches(streamItems, lease.record, deps.newSeed()) };
   }
 
   async appendToOwnInbox(event: WorkflowEvent): Promise<void> {

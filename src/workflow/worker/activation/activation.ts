@@ -21,6 +21,7 @@ import type { TimeAndRandom } from '../../replay/step-end.js';
 import { ActivationLog } from './activation-log.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import { ActivationReporter } from './activation-reporter.js';
+import { ActivationStreams } from './activation-streams.js';
 import { ActivationWriter } from './activation-writer.js';
 import { callbacksWithKey, newTokenEntry, registerCallbacks, takeKeyEvent } from './callbacks.js';
 import { WriteReplaced } from './failing-write.js';
@@ -99,6 +100,7 @@ export class Activation {
   /** Entries in the batch that the execution has not received yet. */
   readonly #unappliedEntries: JournalEntry[] = [];
   readonly #steps: RunningSteps;
+  readonly #streams: ActivationStreams;
   #writer!: ActivationWriter;
   #limiterClient: LimiterClient | undefined;
   #execution!: Execution;
@@ -123,6 +125,14 @@ export class Activation {
       onAttemptEnd: () => this.#signalWorkAvailable(),
       onHeartbeat: () => this.wake(),
       onStopIgnored: (command, reason) => this.#log.logStopIgnored(command, reason),
+      withStreams: (command, work) => this.#streams.withWrite(command, work),
+    });
+    this.#streams = new ActivationStreams(deps.clock, this.#lease, {
+      execution: () => this.#execution,
+      pending: () => this.#writer.pending,
+      isRunning: (command) => this.#steps.has(command),
+      record: (marker) => this.#recordSilently(marker),
+      onDue: () => this.#signalWorkAvailable(),
     });
     this.#log = new ActivationLog(key, deps.logger);
     this.#outboxRowBuilder = new OutboxRowBuilder(
@@ -166,6 +176,7 @@ export class Activation {
           new WorkflowError('WORKFLOW_LEASE_LOST', message),
         );
       this.#steps.releaseSlots(0);
+      this.#streams.close();
       this.#reporter.close();
     }
   }
@@ -278,6 +289,7 @@ export class Activation {
     const waits = open === undefined ? record.waits : this.#steps.describeWaits(open);
     const change = pausedStatus({ ...record, waits }, this.#inbox.isPaused ? 'workflow' : 'type');
     if (this.#steps.isEmpty) return this.#releaseLease(change, this.#wakeMsAfterPause, { kind: 'pausing' });
+    this.#streams.collectFromSteps();
     await this.#writer.write(change);
     await this.#nextWakeUp();
     await this.#fetchInbox();
@@ -421,8 +433,16 @@ export class Activation {
     if (execution.turn !== turn || this.#unappliedEntries.length > 0) return RUNNING_PHASE;
     if (!this.#steps.isEmpty) await this.#waitForWork();
     else if (!execution.isOver) return this.#suspend();
-    if (this.#inboxReadTracker.beginReadIfNeeded(this.#inbox.lastSeenSeq)) await this.#readInbox();
+    if (this.#beginReadAfterWait()) await this.#readInbox();
     return RUNNING_PHASE;
+  }
+
+  /** Skips the inbox read before a batch of chunks, which would double the store calls of a stream. */
+  #beginReadAfterWait(): boolean {
+    const { lastSeenSeq } = this.#inbox;
+    const hasOnlyChunks = this.#streams.isDue && !this.#steps.hasFinishedAttempt;
+    if (hasOnlyChunks && !this.#inboxReadTracker.hasNews(lastSeenSeq)) return false;
+    return this.#inboxReadTracker.beginReadIfNeeded(lastSeenSeq);
   }
 
   get #hasPendingCancellation(): boolean {
@@ -437,6 +457,7 @@ export class Activation {
   }
 
   #recordFinishedAttempt(): JournalEntry | undefined {
+    this.#streams.collectFromSteps();
     const entry = this.#steps.takeFinishedAttempt(this.#execution);
     if (entry === undefined) return undefined;
     this.#addToPendingWrite(entry);
@@ -507,7 +528,7 @@ export class Activation {
     if (input.kind === 'event') await this.#applyEvent(input);
     else if (input.entry !== undefined) {
       if (input.kind === 'deadline') this.#log.logDeadline(input.entry);
-      await this.#recordEntry(input.entry);
+      await this.#recordInput(input.entry);
     }
     if (input.entry?.kind === 'cancelled') this.#steps.cancelAll();
     return true;
@@ -566,6 +587,11 @@ export class Activation {
     await this.#recordEntry(entry);
   }
 
+  #recordInput(entry: JournalEntry): Promise<void> {
+    if (!isKeptResult(entry)) return this.#recordEntry(entry);
+    return this.#streams.copyKeptChunks(entry).then(() => this.#recordEntry(entry));
+  }
+
   #recordEntry(given: JournalEntry): Promise<void> {
     const entry = this.#execution.annotate(given);
     this.#addToPendingWrite(entry);
@@ -590,6 +616,7 @@ export class Activation {
       ? await buildNewMessages(execution, this.#outboxRowBuilder, this.#deps, nowMs)
       : undefined;
     for (const each of buildNewEntries(execution, unrecordedCommands, nowMs)) this.#recordSilently(each);
+    this.#streams.collectFromCode();
     if (messages === undefined) return;
     this.#writer.pending.outgoing.push(...messages.outboxRows);
     const results = messages.immediateResultEntries;
@@ -686,6 +713,7 @@ export class Activation {
 
   /** Waits for a wake-up or the next due time. */
   async #waitForWork(): Promise<void> {
+    this.#streams.collectFromSteps();
     const isNewlyBlocked = this.#execution.problem !== undefined && !this.#hasLoggedBlockedWorkflow;
     if (!this.#writer.pending.isEmpty || this.#steps.heartbeats.hasUnsavedHeartbeat || isNewlyBlocked)
       await this.#writer.write(this.#currentStatus());
@@ -712,6 +740,7 @@ export class Activation {
 
   /** Releases a workflow that can only wait. */
   async #suspend(): Promise<ActivationPhase> {
+    this.#streams.collectFromSteps();
     this.#log.warnOfIgnoredPatches(this.#execution);
     const wakeMs = nextWakeMs(this.#execution, this.#timeoutBarrier.timersDelayedUntilMs);
     // More work became due in the meantime. Keep the lease unless the worker is shutting down.
@@ -794,6 +823,7 @@ export class Activation {
 
   /** The only way in which a run ends. @param rejections how often new events have rejected this write */
   async #writeRunEnd(end: WorkflowEndWrite, rejections = 0): Promise<ActivationPhase> {
+    this.#streams.collectFromSteps();
     const writer = new RunEndWriter(this.#writer, this.#inbox, this.#log);
     const released = await (end.change.status === 'continued'
       ? writer.continueAsNew(end.change, this.#execution)

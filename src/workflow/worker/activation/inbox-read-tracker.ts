@@ -30,9 +30,14 @@ export class InboxReadTracker {
     this.#isNextReadForced = true;
   }
 
+  /** Whether an event after `seenSeq` is known or announced. */
+  hasNews(seenSeq: number): boolean {
+    return this.#isNextReadForced || this.#inboxSeqAtLastWrite > Math.max(seenSeq, this.#lastReadSeq);
+  }
+
   /** @returns whether the caller must now read the events after `seenSeq` */
   beginReadIfNeeded(seenSeq: number): boolean {
-    const hasNews = this.#isNextReadForced || this.#inboxSeqAtLastWrite > Math.max(seenSeq, this.#lastReadSeq);
+    const hasNews = this.hasNews(seenSeq);
     this.#isNextReadForced = false;
     this.#lastReadSeq = this.#inboxSeqAtLastWrite;
     return hasNews || this.#clock.elapsedMs() > this.#skipReadsUntilMs;

@@ -1,5 +1,6 @@
 // Collects the changes for an activation's next store write. Nothing outside the worker depends on them yet.
 import { noteOf, type JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { StreamItem } from '../../events/stream-items.js';
 import type { WorkflowProgress } from '../../../ports/workflow-progress.js';
 import type { OutgoingRow, WorkflowWrite } from '../../../ports/workflow-store.js';
 
@@ -7,13 +8,14 @@ export class PendingWrite {
   entries: JournalEntry[] = [];
   consumedInboxSeqs: number[] = [];
   outgoing: OutgoingRow[] = [];
+  streamItems: StreamItem[] = [];
   /** Reported to listeners after the write. */
   progress: WorkflowProgress[] = [];
   /** Set once a timer has fired while the workflow waited for `signals`. `before` lacks the timer and all that followed. */
   stateBeforeTimerFired: { readonly before: PendingWrite; readonly signals: Set<string> } | undefined;
 
   get isEmpty(): boolean {
-    return this.entries.length + this.consumedInboxSeqs.length + this.outgoing.length === 0;
+    return this.entries.length + this.consumedInboxSeqs.length + this.outgoing.length + this.streamItems.length === 0;
   }
 
   /** The search attributes after these entries, if they changed. */
@@ -32,6 +34,7 @@ export class PendingWrite {
     copy.entries = [...this.entries];
     copy.consumedInboxSeqs = [...this.consumedInboxSeqs];
     copy.outgoing = [...this.outgoing];
+    copy.streamItems = [...this.streamItems];
     copy.progress = [...this.progress];
     return copy;
   }

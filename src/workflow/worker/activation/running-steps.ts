@@ -1,5 +1,6 @@
 // The local step attempts of one activation: starts and aborts them, and collects their ends.
 import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
+import type { RunningStep } from '../../define/definition.js';
 import { workflowCancelledError } from '../../define/workflow-errors.js';
 import { idempotencyKeyOf } from '../../events/workflow-ids.js';
 import type { Command } from '../../replay/command.js';
@@ -25,6 +26,8 @@ interface StepListener {
   /** Called when a heartbeat should be written. */
   onHeartbeat(): void;
   onStopIgnored(command: StepCommand, reason: StopReason): void;
+  /** Adds `write` to the argument of a step function. */
+  withStreams(command: StepCommand, work: (context: RunningStep) => unknown): (context: RunningStep) => unknown;
 }
 
 export class RunningSteps {
@@ -88,7 +91,10 @@ export class RunningSteps {
     );
     this.#runs.set(command, run);
     this.#deps.trouble.onStepAlive(execution.record, command);
-    const work = this.#deps.stubFor(execution.record, command) ?? command.step.run ?? (() => undefined);
+    const work = this.#listener.withStreams(
+      command,
+      this.#deps.stubFor(execution.record, command) ?? command.step.run ?? (() => undefined),
+    );
     run.start(
       this.#reporter.wrapWithObserver(command, withPlugins(this.#deps.aroundStep, execution, command, work)),
       idempotencyKeyOf(execution, command.at),
