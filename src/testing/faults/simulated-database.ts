@@ -64,15 +64,18 @@ export class SimulatedDatabase {
     return interceptMethods(target, (method, call, args) => {
       if (processClock.hasCrashed) return new Promise(() => undefined);
       const isLost = this.#isDown || (release !== undefined && !this.#processByRelease.has(release));
-      if (release !== undefined && ['end', 'commit', 'rollback'].includes(method))
-        this.#processByRelease.delete(release);
+      if (release !== undefined && ['end', 'rollback'].includes(method)) this.#processByRelease.delete(release);
       if (isLost || LOCAL_METHODS.has(method)) this.polls.keepPolling();
       // The test keeps a store open, because a crashed process would never close it.
       if (method === 'close' || (method === 'open' && !isLost && target === this.#workflowStore))
         return Promise.resolve();
       if (LOCAL_METHODS.has(method)) return call();
       if (isLost) return Promise.reject(new PulseworkError('STORE_FAILED', 'simulated database outage'));
-      return this.#observe(method, call, args).then((result) => this.#guardLock(method, result, processClock));
+      return this.#observe(method, call, args).then((result) => {
+        // A crash during the commit must still release the lock.
+        if (release !== undefined && method === 'commit') this.#processByRelease.delete(release);
+        return this.#guardLock(method, result, processClock);
+      });
     });
   }
 
