@@ -8,6 +8,8 @@ export interface StoreDatabase {
   readonly name: string;
   /** Identifies the connection pool, which several stores may share. */
   readonly pool: object;
+  /** The most connections that the pool opens, if its driver says. */
+  readonly poolSize?: number | undefined;
   /**
    * Creates or migrates the tables, and grants `role` the rights that a worker needs.
    * @returns whether the tables changed

@@ -16,7 +16,8 @@ import { ActivationScheduler } from './worker/activation-scheduler.js';
 import type { StepCommand } from './replay/commands/step.js';
 import { createEventHandler } from './intake/event-handler.js';
 import { createDeterminismGuardFactory, type RunWithDeterminismGuard } from './define/determinism.js';
-import type { RunningStep } from './define/definition.js';
+import { StepEffectStores } from './base/step-effect-stores.js';
+import type { StepStub } from './base/step-plugins.js';
 import { historyLimitsFor, type HistoryLimits } from './base/history-limits.js';
 import { StepSlots } from './base/step-slots.js';
 import { ExecutionCache } from './base/execution-cache.js';
@@ -72,6 +73,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly skippedRecords: SkippedRecords = new SkippedRecords();
   readonly historyLimits: HistoryLimits;
   readonly stepSlots: StepSlots;
+  readonly effectStores: StepEffectStores;
   readonly pausedTypes: PausedTypes = new PausedTypes(
     (what, call) => this.storeOnce(what, call),
     () => this.ownNames.forEach((name) => this.trouble.onTypePauseRead(name, this.pausedTypes.has(name))),
@@ -193,6 +195,15 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.#timedStoreCalls = new TimedCalls(clock, callTimeoutMs, context.stalls);
     const expiryMs = scanIntervalMs + STORE_STALL_EXPIRY_MARGIN_MS;
     this.#storeStalls = new OperationStalls({ clock, stalls: context.stalls, scope: { kind: 'storage' }, expiryMs });
+    this.effectStores = new StepEffectStores({
+      clock,
+      logger,
+      calls: this.#timedStoreCalls,
+      stalls: this.#storeStalls,
+      codec: workflowCodec,
+      retentionMs: options.retentionMs,
+      connect: options.connectEffectStore,
+    });
     this.#outboxRelay = new WorkflowOutboxRelay({
       deps: this,
       stalls: context.stalls,
@@ -328,6 +339,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   #stopAllWork(): void {
     this.#activationScheduler.abandon();
     this.#storeStalls.close();
+    this.effectStores.close();
     this.#outboxRelay.close();
     this.feed.close();
     this.#countPoller.close();
@@ -390,7 +402,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     return randomSeed(this.idRandom);
   }
 
-  stubFor(workflow: WorkflowKey, command: StepCommand): ((context: RunningStep) => unknown) | undefined {
+  stubFor(workflow: WorkflowKey, command: StepCommand): StepStub | undefined {
     return this.#options.stepStubs(workflow, command);
   }
 

@@ -1,7 +1,7 @@
 // The recipes of docs/guides/workflow-recipes.md on three workers.
 import { days, minutes, poison, seconds } from 'pulsework';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
-import { WorkflowError, defineWorkflow, scheduledTime } from 'pulsework/workflow';
+import { WorkflowError, defineWorkflow, scheduledTime, type RunningStep } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { crashAll } from './events.js';
@@ -89,6 +89,10 @@ describe('retry a child', () => {
   async function startProvisioning(failures: number) {
     const created = new Set<string>();
     const deleted = new Set<string>();
+    const create = ({ idempotencyKey }: RunningStep) => {
+      created.add(idempotencyKey);
+      return idempotencyKey;
+    };
     const release =
       (attempts: number) =>
       ({ sleep }: FleetProcess) =>
@@ -98,7 +102,7 @@ describe('retry a child', () => {
             version: 1,
             input: z.string(),
             async run(flow) {
-              await flow.step('create', ({ idempotencyKey }) => created.add(idempotencyKey) && idempotencyKey, {
+              await flow.step('create', create, {
                 compensate: (key) => deleted.add(key),
               });
               await flow.step('start', async () => {

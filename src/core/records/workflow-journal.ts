@@ -98,6 +98,8 @@ export type JournalEntry =
       readonly sent?: true | undefined;
       /** When the request of a remote step with a compensation expires. A deploy may change the step's timeout. */
       readonly expiresMs?: number | undefined;
+      /** Set if the attempt has a transaction. The effect store keeps the record of its commit at least until then. */
+      readonly recordedUntilMs?: number | undefined;
     }
   /** An attempt failed and will be retried. If `spent`, it counts towards `maxDeliveries`. */
   | {
@@ -303,6 +305,26 @@ export interface EarlierCommand extends PreviousRunCommand, Pick<CommandEntry, '
   readonly wasRunning?: true | undefined;
   /** The last heartbeat value of the failed step. */
   readonly progress?: unknown;
+  readonly effects?: EarlierEffects | undefined;
+}
+
+/** The writes that a transactional step may have left in earlier runs, although it has no result to keep. */
+export interface EarlierEffects {
+  /** The latest comes first. */
+  readonly transactions: readonly EarlierTransaction[];
+  /** The result that stands if none of them has committed, because the step's compensation did not finish. */
+  readonly result?: { readonly value?: unknown } | undefined;
+}
+
+export interface EarlierTransaction {
+  /** The key of its record in the effect store. */
+  readonly key: string;
+  /** Set if the journal has no end for the attempt: when its record may expire. */
+  readonly untilMs?: number | undefined;
+  /** It belongs to the step's compensation. */
+  readonly isUndo?: true | undefined;
+  /** It belongs to the workflow that this one is a fork of. */
+  readonly isShared?: true | undefined;
 }
 
 /** An event that the code of an earlier run received, and what the code did then. */

@@ -347,7 +347,7 @@ function hasTimedOut(interruption: Error | undefined): interruption is Pulsework
   return interruption instanceof PulseworkError && interruption.code === 'HANDLER_TIMED_OUT';
 }
 
-async function rollBackIfStarted(answer: EffectAnswer<object>): Promise<void> {
+export async function rollBackIfStarted(answer: EffectAnswer<object>): Promise<void> {
   if (answer.kind === 'begun') await answer.transaction.rollback();
 }
 

@@ -65,6 +65,11 @@ export class PostgresDatabase implements StoreDatabase {
     return this.#options.pool;
   }
 
+  get poolSize(): number | undefined {
+    const pool: PgPool = this.pool;
+    return pool.options?.max;
+  }
+
   async migrate(role: string | undefined): Promise<boolean> {
     const { schema } = this.#options;
     try {
@@ -92,7 +97,7 @@ export class PostgresDatabase implements StoreDatabase {
           inspectDatabase(connection, { schema, name: this.name, clock }),
         )),
         sharesSessions: await this.isBehindSessionSharingPooler(),
-        poolSize: pool.options?.max,
+        poolSize: this.poolSize,
         lacksErrorListener: pool.listenerCount?.('error') === 0,
       };
     } catch (error) {

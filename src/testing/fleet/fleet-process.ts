@@ -4,12 +4,13 @@ import { deferred } from '../../core/base/waits.js';
 import type { PulseworkConfig } from '../../operations/config.js';
 import { assembleApplication, type RunningApplication } from '../../operations/start-application.js';
 import type { Clock } from '../../ports/clock.js';
+import type { EffectStore } from '../../ports/effect-store.js';
 import type { LogFields, LogLineLevel, Logger } from '../../ports/logger.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { Transport } from '../../ports/transport.js';
 import { memoryAttemptStore, type AttemptMemory } from '../../stores/memory/memory-attempt-store.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
-import { DETERMINISM_GUARD_TEST_HOOK } from '../../workflow/base/workflows-options.js';
+import { DETERMINISM_GUARD_TEST_HOOK, EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
 import { planTestRuntime, type TestConfig } from '../runtime/test-runtime-options.js';
@@ -129,6 +130,7 @@ export class SimulatedProcess {
       store: this.connectStore(world.workflowStore),
       resolve: workflowResolver === given.resolve ? resolve : shareResolver(workflowResolver, this.#clock),
       [DETERMINISM_GUARD_TEST_HOOK]: guard,
+      [EFFECT_STORE_TEST_HOOK]: (store: EffectStore<object>) => this.connectStore(store),
     };
     return {
       ...plan.config,

@@ -1,5 +1,6 @@
 // Options of `Workflows.start` whose steps are watched, and some of them replaced.
 import type { Command } from '../../workflow/replay/command.js';
+import type { RunningStep } from '../../workflow/define/definition.js';
 import type { ExtendedStep } from '../../workflow/define/flow-of.js';
 import { STEP_STUBS_TEST_HOOK, type StepStubs, type WorkflowsOptions } from '../../workflow/base/workflows-options.js';
 import type { StepRunTracker } from './step-run-tracker.js';
@@ -15,11 +16,12 @@ export function withStepStubs<Options extends Omit<WorkflowsOptions, 'runtime'>>
     // Steps that a handler executes are still sent to that handler.
     const work = own ?? command.step.run;
     if (work === undefined) return undefined;
-    return (context) => {
+    const run = (context: RunningStep): unknown => {
       const { idempotencyKey, attempt } = context;
       ledger.recordRun({ workflow: name, id, step, attempt, idempotencyKey });
       return work(context as ExtendedStep);
     };
+    return Object.assign(run, { replacesFunction: own !== undefined });
   };
   return { ...options, [STEP_STUBS_TEST_HOOK]: stubFor };
 }

@@ -9,6 +9,7 @@ import { isTopic, type Topic } from '../../core/message/topic.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import { planApplication } from '../../operations/application-plan.js';
 import { startApplication } from '../../operations/start-application.js';
+import type { EffectStore } from '../../ports/effect-store.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Telemetry } from '../../ports/telemetry.js';
 import type { DueWorkflow, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
@@ -46,12 +47,13 @@ import type { ResolveOptions, ResolveOutcome } from '../../workflow/client/resol
 import type { UpdateOptions } from '../../workflow/client/update.js';
 import type { SignalWithStartOptions, StartOptions } from '../../workflow/client/workflow-client.js';
 import type { Workflows } from '../../workflow/workflows.js';
-import { DETERMINISM_GUARD_TEST_HOOK } from '../../workflow/base/workflows-options.js';
+import { DETERMINISM_GUARD_TEST_HOOK, EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import { deadLetterReasons } from './dead-letter-reasons.js';
 import { hasMessageInProgress, hasPendingTimer, hasPromisingPoll, onlyRepeatsRequests } from './pending-work.js';
 import { findNextDueWorkflow } from './next-due.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
+import { SimulatedDatabase } from '../faults/simulated-database.js';
 import { LastWarningRecorder, describeUnfinishedWorkflow } from './unfinished-workflow.js';
 import { readTopic } from '../runtime/read-topic.js';
 import { advanceForStalledCalls, settleDuringQueriesAndUpdates } from '../runtime/workflow-calls.js';
@@ -400,6 +402,7 @@ export class WorkflowTest implements AsyncDisposable {
     this.#declaredWorkflows = readDefinitions(definitions, true, new OptionChecker('testWorkflow'));
     this.#options = options;
     const clock = new CrashableClock(this.clock);
+    const database = new SimulatedDatabase(this.clock);
     const inner = embedded({ broker: this.broker });
     const transport = new Proxy(inner, {
       get: (target, name) => {
@@ -419,6 +422,7 @@ export class WorkflowTest implements AsyncDisposable {
       definitions,
       determinismGuard,
       [DETERMINISM_GUARD_TEST_HOOK]: guard,
+      [EFFECT_STORE_TEST_HOOK]: (store: EffectStore<object>) => database.connect(store, clock),
     };
     const given = { ...shared, scanIntervalMs: STORE_SCAN_INTERVAL_MS };
     const config = {
@@ -435,6 +439,7 @@ export class WorkflowTest implements AsyncDisposable {
     );
     const end = (): void => {
       clock.crash();
+      database.disconnect(clock);
       releaseGlobals();
       void inner.close();
     };

@@ -5,12 +5,14 @@ import { describeValue, toError } from '../../core/base/errors.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker, minutes, seconds } from '../../core/base/options.js';
 import { deferred } from '../../core/base/waits.js';
+import type { EffectStore } from '../../ports/effect-store.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowRecord, type WorkflowStore } from '../../ports/workflow-store.js';
 import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { Runtime } from '../../runtime/runtime.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { consoleLogger } from '../../system/console-logger.js';
+import { EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../workflow/events/event-message.js';
 import { workflowNameOf, type WorkflowReference } from '../../workflow/define/definition.js';
 import { toStoredValue } from '../../workflow/define/plain-value.js';
@@ -20,7 +22,9 @@ import type { DefinitionOrClass } from '../../workflow/define/workflow-plans.js'
 import { bindRuntimeAndWorkflowsRefs } from '../../operations/references.js';
 import { WorkflowsRef } from '../../workflow/workflows-ref.js';
 import { Workflows } from '../../workflow/workflows.js';
-import { CrashWorld, type Cut } from '../faults/crash-world.js';
+import { CrashWorld, type Cut, type StartService } from '../faults/crash-world.js';
+import { CrashableClock } from '../faults/crashable-clock.js';
+import { SimulatedDatabase } from '../faults/simulated-database.js';
 import { FAULTS, type CountedCall, type Fault } from '../faults/faulty-transport.js';
 import { deadLetterReasons } from './dead-letter-reasons.js';
 import { StepRunTracker, type StepRunRecord } from './step-run-tracker.js';
@@ -123,7 +127,7 @@ async function runScenarioWithFault(
   const values = new SeededRandomValues('workflow crashes');
   const random = (): number => values.next(0) / 2 ** 32;
   const names = scenario.definitions.map((definition) => workflowNameOf(definition) ?? '');
-  const world: CrashWorld = new CrashWorld(cut ?? { at: 0, fault: 'throws' }, async (transport, wrap) => {
+  const startService: StartService = async (transport, wrap) => {
     const logger = consoleLogger({ level: 'silent' });
     const { definitions, handlers = [] } = scenario;
     const store = wrap<WorkflowStore>(kept, WORKFLOW_STORE_METHODS);
@@ -135,15 +139,21 @@ async function runScenarioWithFault(
     const resolve = withConstructorFallback(given.resolve, handlers);
     const runtime = await Runtime.start({ transport, handlers, resolve, logger, random });
     running.resolve(runtime);
+    const { clock } = transport;
+    const hooks = clock instanceof CrashableClock && {
+      [EFFECT_STORE_TEST_HOOK]: (effects: EffectStore<object>) => database.connect(effects, clock),
+    };
     // Startup never resolves if the process crashes during it.
-    void Workflows.start(withStepStubs({ ...given, runtime }, scenario.steps, ledger)).then(
+    void Workflows.start(withStepStubs({ ...given, runtime, ...hooks }, scenario.steps, ledger)).then(
       (started) => workflows.set(started),
       (error: unknown) => {
         if (cut === undefined) ledger.invariantViolations.push(`the worker did not start: ${toError(error).message}`);
       },
     );
     return runtime;
-  });
+  };
+  const world = new CrashWorld(cut ?? { at: 0, fault: 'throws' }, startService, () => database.disconnect());
+  const database: SimulatedDatabase = new SimulatedDatabase(world.clock);
   for (const name of names) world.broker.createSubscription(eventTopicName(name), EVENT_SUBSCRIPTION);
   await world.start();
   for (const [index, event] of scenario.events.entries()) {

@@ -11,16 +11,16 @@ import type {
 } from '../../ports/workflow-store.js';
 import type { StepCommand } from '../replay/commands/step.js';
 import type { ExecutionDependencies } from '../replay/execution.js';
-import type { RunningStep } from '../define/definition.js';
 import type { ExecutionCache } from './execution-cache.js';
 import type { SkippedRecords } from './handover.js';
 import type { HistoryLimits } from './history-limits.js';
+import type { StepEffectStores } from './step-effect-stores.js';
 import type { StepSlots } from './step-slots.js';
 import type { OutboxRowBuilderOptions } from './outbox-row-builder.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import type { PatchPresence } from './patch-presence.js';
 import type { ProgressFeed } from './progress-feed.js';
-import type { AroundStep } from './step-plugins.js';
+import type { AroundStep, StepStub } from './step-plugins.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
 import type { TimerTimes } from '../events/marker-event.js';
 import type { PausedTypes } from './pauses.js';
@@ -52,6 +52,7 @@ export interface ActivationDependencies extends ExecutionDependencies {
   readonly skippedRecords: SkippedRecords;
   readonly historyLimits: HistoryLimits;
   readonly stepSlots: StepSlots;
+  readonly effectStores: StepEffectStores;
   readonly pausedTypes: PausedTypes;
   readonly trouble: TroubleMonitor;
   readonly feed: ProgressFeed;
@@ -66,7 +67,7 @@ export interface ActivationDependencies extends ExecutionDependencies {
   newest(name: string): RunnableWorkflow | undefined;
   newSeed(): string;
   /** Returns the test stub for a step, if any. */
-  stubFor(workflow: WorkflowKey, command: StepCommand): ((context: RunningStep) => unknown) | undefined;
+  stubFor(workflow: WorkflowKey, command: StepCommand): StepStub | undefined;
   /** Undefined if no plugin wraps steps. */
   readonly aroundStep?: AroundStep | undefined;
   /** Undefined if no plugin has `onWorkflowStatus`. */

@@ -97,9 +97,13 @@ export class Lease {
     return whole === undefined ? acquired : { ...acquired, journal: whole.journal, omittedJournalBytes: undefined };
   }
 
+  get isHeld(): boolean {
+    return !this.#isLost && this.#deps.clock.now() < this.#expiresAtMs;
+  }
+
   /** @throws WorkflowError WORKFLOW_LEASE_LOST */
   assertHeld(): void {
-    if (!this.#isLost && this.#deps.clock.now() < this.#expiresAtMs) return;
+    if (this.isHeld) return;
     this.markLost();
     throw this.#leaseLostError();
   }

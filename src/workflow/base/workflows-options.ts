@@ -18,7 +18,8 @@ import { resolverOptionSpec } from '../../runtime/plan/runtime-options.js';
 import { internalsOf, type Runtime } from '../../runtime/runtime.js';
 import type { StepCommand } from '../replay/commands/step.js';
 import { DETERMINISM_GUARD_MODES, type DeterminismGuard } from '../define/determinism.js';
-import type { RunningStep } from '../define/definition.js';
+import type { EffectStore } from '../../ports/effect-store.js';
+import type { StepStub } from './step-plugins.js';
 import { readDefinitions, type DefinitionOrClass, type UninstantiatedWorkflow } from '../define/workflow-plans.js';
 
 export interface WorkflowsOptions {
@@ -84,10 +85,13 @@ const WORKFLOWS_OPTION_RULES = {
 export const DEFAULT_WORKFLOWS_OPTIONS = defaultsOf(WORKFLOWS_OPTION_RULES);
 
 /** Returns a stub for a step, or undefined to run the real step. */
-export type StepStubs = (workflow: WorkflowKey, step: StepCommand) => ((context: RunningStep) => unknown) | undefined;
+export type StepStubs = (workflow: WorkflowKey, step: StepCommand) => StepStub | undefined;
+type ConnectEffectStore = (store: EffectStore<object>) => EffectStore<object>;
 
 /** Test hook that replaces the global guard. Symbols keep test hooks out of the public options. */
 export const DETERMINISM_GUARD_TEST_HOOK: unique symbol = Symbol('pulsework.global-guard');
+/** Test hook that puts the effect stores of steps behind a simulated connection. */
+export const EFFECT_STORE_TEST_HOOK: unique symbol = Symbol('pulsework.effect-store');
 /** Test hook that stubs steps. */
 export const STEP_STUBS_TEST_HOOK: unique symbol = Symbol('pulsework.step-stubs');
 /** Test hook that sets the minimum journal length for caching a waiting workflow. */
@@ -108,6 +112,7 @@ export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions,
   /** This process controls them like a client. They are not in `uninstantiatedWorkflows`. */
   readonly otherWorkflows: readonly UninstantiatedWorkflow[];
   readonly stepStubs: StepStubs;
+  readonly connectEffectStore: ConnectEffectStore | undefined;
 }
 
 /** @throws ConfigurationError listing every problem in the options and definitions */
@@ -115,6 +120,7 @@ export function resolveWorkflowsOptions(
   options: WorkflowsOptions & {
     readonly [OTHER_WORKFLOWS]?: readonly string[] | undefined;
     readonly [RANDOM_TEST_HOOK]?: (() => number) | undefined;
+    readonly [EFFECT_STORE_TEST_HOOK]?: ConnectEffectStore | undefined;
     readonly [STEP_STUBS_TEST_HOOK]?: StepStubs | undefined;
     readonly [DETERMINISM_GUARD_TEST_HOOK]?: NondeterminismDetector | undefined;
     readonly [MIN_CACHED_ENTRIES_TEST_HOOK]?: number | undefined;
@@ -141,6 +147,7 @@ export function resolveWorkflowsOptions(
     random: options[RANDOM_TEST_HOOK],
     minJournalEntriesToCache: options[MIN_CACHED_ENTRIES_TEST_HOOK],
     globalGuard: options[DETERMINISM_GUARD_TEST_HOOK],
+    connectEffectStore: options[EFFECT_STORE_TEST_HOOK],
     stepStubs: options[STEP_STUBS_TEST_HOOK] ?? (() => undefined),
   };
 }

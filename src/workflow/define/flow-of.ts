@@ -14,6 +14,8 @@ import type {
   UpdatesOf,
 } from './contract-types.js';
 import type { SignalOptions, FullFlow, MapOptions, RunningStep, StepOptions } from './definition.js';
+import type { Logger } from '../../ports/logger.js';
+import type { TransactionalStep, TransactionalStepOptions } from './transactional-step.js';
 
 type ReceivedSignal<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : ReceivedSignalPayload<W, N>;
 
@@ -75,6 +77,12 @@ export interface ExtendedStep<W = unknown> extends RunningStep, WorkflowTypeBran
 }
 
 interface ExtendedStepCall<W> {
+  /** Runs a function in a database transaction. Its result commits together with its writes, so they happen once. */
+  <R, Tx extends object>(
+    name: string,
+    run: (context: ExtendedStep<W> & TransactionalStep<Tx>) => R,
+    options: TransactionalStepOptions<Exclude<Awaited<R>, Outcome>, Tx>,
+  ): Promise<Exclude<Awaited<R>, Outcome>>;
   /** Runs a function at least once, and never again after its result is recorded; see `Flow.step`. */
   <R>(
     name: string,
@@ -94,6 +102,18 @@ export interface ExtendedFlow<W = unknown> extends FlowOf<W> {
    * `step.write` instead.
    */
   write<N extends string>(stream: StreamName<W, N>, chunk: WrittenChunk<W, N>): void;
+  /**
+   * Writes to the worker's logger, with the fields `workflow` and `id`. It is silent while the code is replayed, which
+   * includes queries and rehearsals.
+   */
+  readonly log: Logger;
+  /** Runs each item in a database transaction of its own. */
+  map<Item, R, Tx extends object>(
+    name: string,
+    items: readonly Item[],
+    run: (item: Item, context: ExtendedStep<W> & TransactionalStep<Tx>) => R,
+    options: TransactionalStepOptions<Exclude<Awaited<R>, Outcome>, Tx> & Pick<MapOptions<never>, 'concurrency'>,
+  ): Promise<Exclude<Awaited<R>, Outcome>[]>;
   /**
    * Runs one step for each item, a few at a time, and returns the results in the order of the items. After a step has
    * failed permanently, no further item starts, and the call rejects once the started ones have ended.

@@ -3,6 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { MessageOptions } from '../../core/message/message.js';
 import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import type { Topic } from '../../core/message/topic.js';
+import type { EffectStore } from '../../ports/effect-store.js';
 import type { Compensation, RunningStep } from '../define/definition.js';
 
 export interface RemoteStepSpec {
@@ -16,6 +17,8 @@ export interface RemoteStepSpec {
 export interface ResolvedStepPolicy {
   readonly policy: RedeliveryPolicy;
   readonly heartbeatTimeoutMs?: number | undefined;
+  /** Set on a transactional step, and on its local compensation. */
+  readonly effects?: EffectStore<object> | undefined;
   readonly timeoutMs: number | undefined;
 }
 

@@ -37,6 +37,7 @@ import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import type { EarlierRun } from './earlier-run.js';
 import type { Patches } from './patches.js';
 import type { UpdateHandler, Updates } from './updates.js';
+import type { WorkflowLog } from './workflow-log.js';
 import { linkToParts, race, type RaceHost } from './races.js';
 
 /** The part of an execution that a `Flow` uses. */
@@ -53,6 +54,7 @@ interface FlowExecution extends RaceHost {
   readonly isInWorkflowCode: boolean;
   readonly updates: Updates;
   readonly streams: StreamWrites;
+  readonly log: WorkflowLog;
   readonly signalHandlers: SignalHandlers;
   readonly resultsFromEarlierRun: EarlierRun | undefined;
   setAttributes(changes: Readonly<Record<string, string | undefined>>): void;
@@ -123,6 +125,7 @@ export function createFlow(execution: FlowExecution): Flow {
     shouldContinue: () => execution.patches.shouldContinue?.(execution.hasLargeHistory) ?? false,
     write: (stream: string, chunk: unknown) => writeChunk(execution, stream, chunk),
     race: (entries: Readonly<Record<string, PromiseLike<unknown>>>) => createRace(execution, entries),
+    log: execution.log.createLogger(),
     now: () => execution.nowMs,
     random: () => values().random(),
     uuid: () => values().uuid(),

@@ -47,6 +47,8 @@ import { SearchAttributes } from './search-attributes.js';
 import { StreamWrites } from './stream-writes.js';
 import { Updates, type Verdict } from './updates.js';
 import { buildAttemptEndEntry, type AttemptEnd, type TimeAndRandom } from './step-end.js';
+import { isRerun } from './kept-turns.js';
+import { WorkflowLog } from './workflow-log.js';
 import { JournalFormat, type ReplayRule } from './journal-format.js';
 import { rememberUnstorableResult, findUnstorableResult } from './unstorable-results.js';
 import type { WorkflowMethod } from '../define/definition.js';
@@ -95,6 +97,7 @@ export class Execution {
   readonly values: ReceivedValues = new ReceivedValues(this, () => this.#deps.logger);
   readonly attributes: SearchAttributes;
   readonly streams: StreamWrites = new StreamWrites(this);
+  readonly log: WorkflowLog = new WorkflowLog(this);
   /** Set in a retry or fork. */
   origin: RunOrigin | undefined;
   /** The number of events that the code has received. */
@@ -247,6 +250,12 @@ export class Execution {
   /** True while the method runs; false inside a step or after awaiting a non-flow promise. */
   get isInWorkflowCode(): boolean {
     return this.#isInWorkflowCode;
+  }
+
+  /** Whether the journal has a command that the code has yet to issue, or the turn repeats one of an earlier run. */
+  get isRepeatingWork(): boolean {
+    const kept = this.#rules?.keptTurns?.turn;
+    return this.commands.length < this.#commandList.recorded.length || (kept !== undefined && !isRerun(kept));
   }
 
   /** Number of entries applied. */
@@ -764,6 +773,7 @@ export class Execution {
     this.promises.run(act);
     await this.#deps.turn();
     this.#isInWorkflowCode = false;
+    this.log.flush();
     const intercepted = this.#cancellation.takeCommandsToReject();
     if (intercepted.length > 0) return this.#runCodeUntilItWaits(() => intercepted.forEach(rejectAsCancelled));
     const { isCodeCutOff } = this.#commandList;

@@ -187,6 +187,7 @@ export class KeptTurns implements EarlierRun {
     if (doubt !== undefined) return this.#blockOnDoubt(doubt, command);
     command.place = earlier.place;
     if (command instanceof StepCommand && index >= 0) command.keptProgress = earlier.progress;
+    if (command instanceof StepCommand && others.length === 0) command.earlierEffects = earlier.effects;
     this.#commandByPlace.set(earlier.place, command);
     if (index >= 0) this.#expected.splice(index, 1);
     else this.#rejoinAt(earlier.place);

@@ -15,6 +15,7 @@ import {
   type UpdateRequest,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { withEarlierEffects } from './earlier-effects.js';
 import { findFailurePoint, type FailurePoint } from './failure-point.js';
 import { hasEffect, isRerun } from './kept-turns.js';
 import { inferUndoneSteps } from './released/released-turns.js';
@@ -49,7 +50,7 @@ export function planRetry(run: Run, from: string | number | undefined): RetryPla
   const certain = selectReceived(received, point, answers, selection);
   if (from === undefined) selectInherited(inherited, received, selection);
 
-  const turns = withoutCompensatedResults([...kept.values()], journal, placeOf);
+  const turns = withEarlierEffects(withoutCompensatedResults([...kept.values()], journal, placeOf), run, placeOf);
   const firstRerun = turns.findIndex(isRerun);
   const running = new Set(commandsRunningAt(journal, point.index).map(placeOf));
   const keepsProgress =
@@ -287,7 +288,7 @@ function markTurns(
     const isHandler = turn.message !== undefined && turn.place === undefined;
     const leadsToRetry = turn.commands.some(({ place }) => places.retried.has(place));
     const commands = turn.commands
-      .filter(({ place }) => !places.rerunByFrom.has(place))
+      .filter(({ place, effects }) => effects !== undefined || !places.rerunByFrom.has(place))
       .map((command) => (places.running.has(command.place) ? { ...command, wasRunning: true as const } : command));
     const isOpen =
       turn.message?.kind !== 'update' &&

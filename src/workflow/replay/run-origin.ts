@@ -16,6 +16,7 @@ import type { RestoredWorkflow, WorkflowRecord, WorkflowSnapshot } from '../../p
 import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import { createSignalWithStartEvent } from '../events/start-requests.js';
 import { findEarlierChunks } from './earlier-chunks.js';
+import { withEffectsOfFork } from './earlier-effects.js';
 import { JournalFormat } from './journal-format.js';
 import { findInputEntry } from './parsed-values.js';
 import { recordedPatches } from './patches.js';
@@ -102,7 +103,7 @@ function toTurnsOfFork(turns: readonly KeptTurn[], original: WorkflowRecord): re
     ...turn,
     ...(turn.isOpen !== true && index < lastReused + Number(turn.place === undefined) && { seed, counted }),
     result: markAsShared(turn, original),
-    commands: turn.commands.map(({ child: _child, ...command }) => command),
+    commands: turn.commands.map(({ child: _child, ...command }) => withEffectsOfFork(command, original)),
   }));
 }
 

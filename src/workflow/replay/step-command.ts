@@ -2,9 +2,11 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue } from '../../core/base/errors.js';
 import type { MessageOptions } from '../../core/message/message.js';
+import { checkOptions, option } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { checkRedeliveryPolicy, resolveRedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import { isTopic, topic as topicNamed, type Topic } from '../../core/message/topic.js';
+import type { EffectStore } from '../../ports/effect-store.js';
 import type { ResolvedCompensation, ResolvedStepPolicy, RemoteStepSpec, StepSpec } from './command-specs.js';
 import type { RunningStep, StepOptions, StepPolicy } from '../define/definition.js';
 import { deepCopyData } from '../define/plain-value.js';
@@ -27,24 +29,30 @@ export type StepArgument = ((context: RunningStep) => unknown) | RemoteStepArgum
 
 export type CompensationArgument = NonNullable<StepOptions<never>['compensate']> | RemoteCompensationArgument;
 
+type StepOptionsArgument = StepOptions<never> & { readonly effects?: EffectStore<object> | undefined };
+
 const DEFAULT_POLICY = resolveRedeliveryPolicy(undefined);
+const EFFECTS_OPTION = { effects: option.methods(['open', 'begin'], 'e.g. postgresEffects({ pool })') };
 
 /** @throws ConfigurationError listing every problem */
-export function createStepSpec(name: string, work: StepArgument, options?: StepOptions<never>): StepSpec {
+export function createStepSpec(name: string, work: StepArgument, options?: StepOptionsArgument): StepSpec {
   if (options === undefined && typeof work === 'function')
     return { run: work, policy: DEFAULT_POLICY, timeoutMs: undefined, compensate: undefined };
   return createCheckedStepSpec(name, work, options);
 }
 
-function createCheckedStepSpec(name: string, work: StepArgument, options: StepOptions<never> = {}): StepSpec {
+function createCheckedStepSpec(name: string, work: StepArgument, options: StepOptionsArgument = {}): StepSpec {
   const check = new OptionChecker(`step ${JSON.stringify(name)}`);
   if (typeof work !== 'function') checkRemoteStep(work, check);
-  check.options(options, ['redelivery', 'timeoutMs', 'heartbeatTimeoutMs', 'compensate', 'onCancel']);
+  check.options(options, ['redelivery', 'timeoutMs', 'heartbeatTimeoutMs', 'compensate', 'onCancel', 'effects']);
   if (typeof work !== 'function' && options.heartbeatTimeoutMs !== undefined)
     check.problem('a remote step cannot send heartbeats; use "timeoutMs" instead of "heartbeatTimeoutMs"');
   check.oneOf('onCancel', options.onCancel, ['stop', 'rerun', 'finish']);
   checkPolicy(options, check);
-  const { compensate } = options;
+  const { compensate, effects } = options;
+  if (effects !== undefined) checkOptions(EFFECTS_OPTION, { effects }, check);
+  if (effects !== undefined && typeof work !== 'function')
+    check.problem('a remote step has no transaction on this worker; give its handler the "effects" option instead');
   if (compensate !== undefined) checkCompensation(compensate, check);
   check.throwIfAny();
   const input = typeof work === 'function' ? undefined : deepCopyData(work.input);
@@ -54,7 +62,8 @@ function createCheckedStepSpec(name: string, work: StepArgument, options: StepOp
     rerunsOnCancel: options.onCancel === 'rerun' || options.onCancel === 'finish',
     isCleanup: options.onCancel === 'finish',
     ...resolveStepPolicy(options),
-    compensate: compensate === undefined ? undefined : resolveCompensation(compensate),
+    effects,
+    compensate: compensate === undefined ? undefined : resolveCompensation(compensate, effects),
   };
 }
 
@@ -102,9 +111,12 @@ function resolveStepPolicy({ redelivery, timeoutMs, heartbeatTimeoutMs }: StepPo
   return { policy: resolveRedeliveryPolicy(redelivery), timeoutMs, heartbeatTimeoutMs };
 }
 
-export function resolveCompensation(compensate: CompensationArgument): ResolvedCompensation {
-  if (typeof compensate === 'function') return { run: compensate, ...resolveStepPolicy({}) };
-  if (!('topic' in compensate)) return { run: compensate.run, ...resolveStepPolicy(compensate) };
+export function resolveCompensation(
+  compensate: CompensationArgument,
+  effects?: EffectStore<object>,
+): ResolvedCompensation {
+  if (typeof compensate === 'function') return { run: compensate, effects, ...resolveStepPolicy({}) };
+  if (!('topic' in compensate)) return { run: compensate.run, effects, ...resolveStepPolicy(compensate) };
   const remote = (done: never): RemoteStepSpec =>
     createRemoteStepSpec(compensate, () => compensate.input(deepCopyData(done)));
   return { remote, ...resolveStepPolicy(compensate) };

@@ -14,11 +14,16 @@ import { findLostGetters } from '../define/lost-getters.js';
 
 /** `interrupted` means that the attempt was aborted and returned no result, so its effects are unknown. */
 export type AttemptEnd =
-  | { readonly kind: 'returned'; readonly value: unknown }
+  /** `isShared` marks the result of a transaction that the original of this fork has committed. */
+  | { readonly kind: 'returned'; readonly value: unknown; readonly isShared?: true | undefined }
   | { readonly kind: 'threw'; readonly error: unknown }
   | { readonly kind: 'timed-out'; readonly error: Error; readonly late?: { readonly value: unknown } | undefined }
   /** `flow` was called outside workflow code during the attempt, so its result may lack the work of that call. */
   | { readonly kind: 'misused-flow' }
+  /** A transactional step may have committed, so even a cancellation must wait for the next attempt. */
+  | { readonly kind: 'in-doubt' }
+  /** The same, but the effect store can no longer tell. */
+  | { readonly kind: 'unverifiable'; readonly error: Error }
   | { readonly kind: 'interrupted' };
 
 export interface TimeAndRandom {
@@ -38,7 +43,10 @@ export function buildAttemptEndEntry(
   const { nowMs: atMs } = environment;
   switch (end.kind) {
     case 'misused-flow':
+    case 'in-doubt':
       return undefined;
+    case 'unverifiable':
+      return { kind: 'stuck', at: command.at, atMs, error: toJournalError(end.error, command.context.redact) };
     case 'interrupted':
       return command.isCancelled
         ? permanentFailureEntry(command, command.stopReason ?? workflowCancelledError(), atMs)
@@ -57,17 +65,29 @@ export function buildAttemptEndEntry(
       return attemptFailedEntry(command, end.error, environment, undefined);
     case 'returned':
       if (isOutcome(end.value)) return toOutcomeEntry(command, end.value, environment);
-      return completedEntry(command, end.value, atMs);
+      return completedEntry(command, end, atMs);
   }
 }
 
-function completedEntry(command: StepCommand, value: unknown, atMs: number): JournalEntry {
+function completedEntry(
+  command: StepCommand,
+  { value, isShared: shared }: Extract<AttemptEnd, { kind: 'returned' }>,
+  atMs: number,
+): JournalEntry {
   const result = toStoredResult(command, value);
   const lostGetters = result.value === undefined ? undefined : findLostGetters(value);
-  return { kind: 'completed', at: command.at, atMs, ...result, ...(lostGetters && { lostGetters }) };
+  return {
+    kind: 'completed',
+    at: command.at,
+    atMs,
+    ...result,
+    ...(lostGetters && { lostGetters }),
+    ...(shared && { shared }),
+  };
 }
 
-function toStoredResult(command: StepCommand, value: unknown): { readonly value?: unknown } {
+/** @throws WorkflowError WORKFLOW_VALUE_INVALID */
+export function toStoredResult(command: StepCommand, value: unknown): { readonly value?: unknown } {
   if (value === undefined || command.kind === 'compensate') return {};
   return { value: toStoredValue(value, `the result of ${describeCommand(command)}`) };
 }

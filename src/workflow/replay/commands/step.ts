@@ -2,7 +2,12 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { minutes, seconds } from '../../../core/base/options.js';
 import { redeliveryDelayMs } from '../../../core/outcome/redelivery-policy.js';
-import type { CommandEntry, JournalEntry, JournalError } from '../../../core/records/workflow-journal.js';
+import type {
+  CommandEntry,
+  EarlierEffects,
+  JournalEntry,
+  JournalError,
+} from '../../../core/records/workflow-journal.js';
 import { stepFailedError } from '../../define/recorded-error.js';
 import {
   Command,
@@ -54,6 +59,11 @@ export class StepCommand extends Command {
   isTimeoutExtended = false;
   /** In a retry, the progress that the step had made when it failed. */
   keptProgress: unknown;
+  /** In a retry or fork, the transactions of earlier runs that may have done the step's work. */
+  earlierEffects: EarlierEffects | undefined;
+  /** Set if an interrupted attempt before the current one may have committed: when its record may expire. */
+  interruptedRecordUntilMs: number | undefined;
+  #recordedUntilMs: number | undefined;
   readonly #work: StepWork;
   #attempts = 0;
   #lastFailureMs = 0;
@@ -165,10 +175,14 @@ export class StepCommand extends Command {
     return this.compensate !== undefined || this.step.rerunsOnCancel === true;
   }
 
-  onAttemptStarted({ attempt, atMs, sent, expiresMs = 0 }: Extract<JournalEntry, { kind: 'attempt' }>): void {
+  onAttemptStarted(entry: Extract<JournalEntry, { kind: 'attempt' }>): void {
+    const { attempt, atMs, sent, expiresMs = 0 } = entry;
     const { remote, timeoutMs } = this.step;
     const interruptions = 'interruptions' in this.attempt ? this.attempt.interruptions + 1 : 0;
     this.#requestsExpireMs = Math.max(expiresMs, this.#isUnanswered ? this.#requestsExpireMs : 0);
+    this.interruptedRecordUntilMs =
+      interruptions === 0 ? undefined : (this.interruptedRecordUntilMs ?? this.#recordedUntilMs);
+    this.#recordedUntilMs = entry.recordedUntilMs;
     this.#attempts = attempt;
     this.#failuresBeforeAttempt = this.failures;
     this.startedMs = atMs;
@@ -251,6 +265,8 @@ export class StepCommand extends Command {
     if (this.attempt.kind !== 'stuck') return;
     this.attempt = READY;
     this.failures = 0;
+    // The step has found nothing there, or the operator has decided that it must run.
+    this.earlierEffects = undefined;
   }
 
   #stopRetries(): void {

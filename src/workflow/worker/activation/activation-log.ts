@@ -38,10 +38,7 @@ export class ActivationLog {
     if (command.stopReason !== undefined && entry.error.message === command.stopReason.message) return;
     if (entry.kind === 'attempt-failed' && entry.isDeferred === true) return;
     const level = entry.kind === 'attempt-failed' ? 'warn' : 'error';
-    const what =
-      entry.kind === 'stuck'
-        ? `workflow is stuck: ${command.kind === 'step' ? 'a step has used up its attempts' : 'a compensation failed permanently'}; fix the cause, then call resume()`
-        : 'workflow step failed';
+    const what = entry.kind === 'stuck' ? describeStuckStep(command, entry.error.code) : 'workflow step failed';
     const { at, attempts: attempt } = command;
     this.#write(level, what, { step: describeCommand(command), at, attempt, reason: entry.error.message });
   }
@@ -139,7 +136,10 @@ export class ActivationLog {
 
   logCrashBackoff(command: StepCommand): void {
     const { attempts, nextMs: untilMs } = command;
-    const what = 'workflow is backing off: a step was interrupted repeatedly and may be crashing its workers';
+    const what =
+      command.step.effects === undefined
+        ? 'workflow is backing off: a step was interrupted repeatedly and may be crashing its workers'
+        : 'workflow is backing off: a transactional step cannot reach its database, or is crashing its workers';
     this.#write('warn', what, { step: describeCommand(command), attempts, untilMs });
   }
 
@@ -225,4 +225,11 @@ export class ActivationLog {
   #write(level: 'info' | 'warn' | 'error', what: string, fields: LogFields): void {
     this.#logger[level](what, { workflow: this.#key.name, id: this.#key.id, ...fields });
   }
+}
+
+function describeStuckStep({ kind, step }: StepCommand, code: string | undefined): string {
+  if (step.effects !== undefined && code === 'STORE_COMMIT_UNKNOWN')
+    return 'workflow is stuck: a step may have committed; check the database, then call resume() or terminate()';
+  const cause = kind === 'step' ? 'a step has used up its attempts' : 'a compensation failed permanently';
+  return `workflow is stuck: ${cause}; fix the cause, then call resume()`;
 }

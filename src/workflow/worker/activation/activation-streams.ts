@@ -1,7 +1,7 @@
 // Adds chunks to the writes of an activation. They share its lease and retries, and are never stored later than the
 // result of their step.
 import { Alarm } from '../../../core/base/timers.js';
-import { deferred, type Deferred } from '../../../core/base/waits.js';
+import { deferred, sleep, type Deferred } from '../../../core/base/waits.js';
 import {
   createFormatVersionEntry,
   type JournalEntry,
@@ -17,6 +17,8 @@ import { KeptChunks } from './kept-chunks.js';
 import type { PendingWrite } from './pending-write.js';
 
 const BATCH_INTERVAL_MS = 50;
+/** The limit matters on SQLite, where the write of the chunks may itself be waiting for the step's transaction. */
+const MAX_BATCHES_BEFORE_COMMIT = 20;
 /** Above this, `step.write` waits for the store. */
 const MAX_BUFFERED_BYTES = 1_024 * 1_024;
 /** Every release reads a marker of this format, and ignores the fields that it does not know. */
@@ -71,6 +73,16 @@ export class ActivationStreams {
       };
       return work(Object.assign(context, { write }));
     };
+  }
+
+  /** Call before a transactional step commits. After a crash, it returns its result without writing again. */
+  async waitUntilStored({ at }: StepCommand): Promise<void> {
+    const source = sourceOf(this.#host.execution().record.run, at);
+    const hasUnstored = (): boolean =>
+      this.#buffer.some(({ step }) => step === at) ||
+      this.#host.pending().streamItems.some((item) => item.source === source);
+    for (let batches = 0; batches < MAX_BATCHES_BEFORE_COMMIT && !this.#isClosed && hasUnstored(); batches++)
+      await sleep(this.#clock, BATCH_INTERVAL_MS);
   }
 
   /** Moves the items of steps to the pending write. */

@@ -126,6 +126,8 @@ export class Activation {
       onHeartbeat: () => this.wake(),
       onStopIgnored: (command, reason) => this.#log.logStopIgnored(command, reason),
       withStreams: (command, work) => this.#streams.withWrite(command, work),
+      waitUntilChunksAreStored: (command) => this.#streams.waitUntilStored(command),
+      holdsLease: () => this.#lease.isHeld,
     });
     this.#streams = new ActivationStreams(deps.clock, this.#lease, {
       execution: () => this.#execution,
@@ -359,6 +361,7 @@ export class Activation {
     // A blocked turn records nothing else, and the schema may reject the input by the time of the fix.
     const input = this.#execution.problem && this.#execution.values.takeInputEntry(this.#nowMs, true);
     if (input !== undefined) this.#addToPendingWrite(input);
+    this.#execution.log.beginWriting(this.#deps.logger);
     await this.#applyEntry(undefined);
     return RECOVERING_PHASE;
   }
@@ -679,10 +682,10 @@ export class Activation {
       // A remote step that cannot be sent advances the method, which can change what may start.
       if (execution.turn !== turn) break;
       if (!this.#isStepDue(command, nowMs) || !which(command)) continue;
-      const { at, attempts, step } = command;
+      const { step } = command;
       if (step.remote === undefined && !this.#steps.tryTakeSlot()) continue;
       starting.push(command);
-      if (step.remote === undefined) this.#recordSilently({ kind: 'attempt', at, attempt: attempts + 1, atMs: nowMs });
+      if (step.remote === undefined) this.#recordSilently(this.#steps.nextAttemptEntry(command, nowMs));
       else await this.#sendRemoteStep(command, step.remote);
     }
     if (starting.length === 0) return;

@@ -4,6 +4,7 @@ import type { RunningStep } from '../../define/definition.js';
 import { workflowCancelledError } from '../../define/workflow-errors.js';
 import { idempotencyKeyOf } from '../../events/workflow-ids.js';
 import type { Command } from '../../replay/command.js';
+import type { StepSpec } from '../../replay/command-specs.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
@@ -13,11 +14,12 @@ import { describeWaits } from '../commands/new-commands.js';
 import { StepHeartbeats } from '../commands/step-heartbeats.js';
 import { withPlugins } from '../../base/step-plugins.js';
 import { StepRun } from '../commands/step-run.js';
+import { TransactionalStepRun } from '../commands/transactional-step-run.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
 
 type Dependencies = Pick<
   ActivationDependencies,
-  'clock' | 'random' | 'stubFor' | 'aroundStep' | 'stepSlots' | 'trouble'
+  'clock' | 'logger' | 'random' | 'effectStores' | 'stubFor' | 'aroundStep' | 'stepSlots' | 'trouble'
 >;
 
 interface StepListener {
@@ -28,6 +30,8 @@ interface StepListener {
   onStopIgnored(command: StepCommand, reason: StopReason): void;
   /** Adds `write` to the argument of a step function. */
   withStreams(command: StepCommand, work: (context: RunningStep) => unknown): (context: RunningStep) => unknown;
+  waitUntilChunksAreStored(command: StepCommand): Promise<void>;
+  holdsLease(): boolean;
 }
 
 export class RunningSteps {
@@ -35,7 +39,7 @@ export class RunningSteps {
   readonly #deps: Dependencies;
   readonly #reporter: ActivationReporter;
   readonly #listener: StepListener;
-  readonly #runs = new Map<StepCommand, StepRun>();
+  readonly #runs = new Map<StepCommand, StepRun | TransactionalStepRun>();
   readonly #finished: { readonly command: StepCommand; readonly end: AttemptEnd }[] = [];
   /** Steps with `onCancel: 'rerun'` that a cancellation has aborted. */
   #rerunning: Set<StepCommand> | undefined;
@@ -78,23 +82,18 @@ export class RunningSteps {
     this.#slotCount = kept;
   }
 
+  /** The entry that must be stored before `start`. */
+  nextAttemptEntry({ at, attempts, step }: StepCommand, atMs: number): JournalEntry {
+    const entry = { kind: 'attempt', at, attempt: attempts + 1, atMs } as const;
+    return step.effects === undefined ? entry : { ...entry, recordedUntilMs: atMs + this.#deps.effectStores.ttlMs };
+  }
+
   start(execution: Execution, command: StepCommand): void {
-    const run = new StepRun(
-      command,
-      this.#deps.clock,
-      (end) => {
-        this.#deps.trouble.onStepEnded(command);
-        this.#finished.push({ command, end: execution.hasMisusedFlow ? { kind: 'misused-flow' } : end });
-        this.#listener.onAttemptEnd();
-      },
-      (reason) => this.#listener.onStopIgnored(command, reason),
-    );
+    const stub = this.#deps.stubFor(execution.record, command);
+    const run = this.#createRun(execution, command, stub?.replacesFunction === true ? undefined : command.step.effects);
     this.#runs.set(command, run);
     this.#deps.trouble.onStepAlive(execution.record, command);
-    const work = this.#listener.withStreams(
-      command,
-      this.#deps.stubFor(execution.record, command) ?? command.step.run ?? (() => undefined),
-    );
+    const work = this.#listener.withStreams(command, stub ?? command.step.run ?? (() => undefined));
     run.start(
       this.#reporter.wrapWithObserver(command, withPlugins(this.#deps.aroundStep, execution, command, work)),
       idempotencyKeyOf(execution, command.at),
@@ -105,6 +104,20 @@ export class RunningSteps {
         this.#listener.onHeartbeat();
       },
     );
+  }
+
+  #createRun(execution: Execution, command: StepCommand, store: StepSpec['effects']): StepRun | TransactionalStepRun {
+    const onEnd = (end: AttemptEnd): void => {
+      this.#deps.trouble.onStepEnded(command);
+      this.#finished.push({ command, end: execution.hasMisusedFlow ? { kind: 'misused-flow' } : end });
+      this.#listener.onAttemptEnd();
+    };
+    const onStopIgnored = (reason: StopReason): void => this.#listener.onStopIgnored(command, reason);
+    if (store === undefined) return new StepRun(command, this.#deps.clock, onEnd, onStopIgnored);
+    const mayCommit = (): boolean => this.#listener.holdsLease() && !execution.hasMisusedFlow;
+    const beforeCommit = (): Promise<void> => this.#listener.waitUntilChunksAreStored(command);
+    const host = { deps: this.#deps, record: execution.record, beforeCommit, mayCommit, onEnd, onStopIgnored };
+    return new TransactionalStepRun(command, store, host);
   }
 
   /** Returns the entry of the oldest finished attempt, unless it stays in doubt or the run has stopped waiting for it. */

@@ -1,0 +1,156 @@
+// A worker's access to the effect stores of transactional steps. Only a step names its store, so each is opened on first
+// use. Calls have a timeout, and their failures are reported as stalls.
+import { PulseworkError, toError } from '../../core/base/errors.js';
+import { days, seconds } from '../../core/base/options.js';
+import { decodeValue, encodeValue, type WorkflowCodec } from '../../core/records/workflow-codec.js';
+import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
+import type { Clock } from '../../ports/clock.js';
+import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
+import type { Logger } from '../../ports/logger.js';
+import type { OperationStalls } from '../../ports/operation-stalls.js';
+import { databaseOf } from '../../ports/store-database.js';
+import type { TimedCalls } from '../../runtime/base/timed-calls.js';
+import { rollBackIfStarted } from '../../runtime/effects/effects.js';
+import { startPurgingExpiredKeys } from '../../runtime/effects/expired-key-purger.js';
+
+/** A record must outlast a pause or an outage of the workers, however short `retentionMs` is. */
+const MIN_RECORD_TTL_MS = days(30);
+const MAX_RECORD_TTL_MS = days(3_650);
+/** How long one `begin` waits for another transaction with its key. */
+const KEY_LOCK_TIMEOUT_MS = seconds(5);
+
+type Store = EffectStore<object>;
+
+/** The stored form of a step's result. */
+export interface StoredResult {
+  readonly value?: unknown;
+}
+
+export interface StepEffectStoresOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly calls: TimedCalls;
+  readonly stalls: OperationStalls;
+  readonly codec: WorkflowCodec | undefined;
+  readonly retentionMs: number;
+  /** The test kit puts the store behind a simulated connection. */
+  readonly connect: ((store: Store) => Store) | undefined;
+}
+
+interface PoolShare {
+  freeCount: number;
+  /** In order of arrival. */
+  readonly waiters: Set<() => void>;
+}
+
+export class StepEffectStores {
+  /** How long the record of a commit is kept. */
+  readonly ttlMs: number;
+  readonly #options: StepEffectStoresOptions;
+  readonly #opened: WeakMap<Store, Promise<Store>> = new WeakMap();
+  readonly #shareByPool: WeakMap<object, PoolShare> = new WeakMap();
+  /** By name, because workflow code may create its store anew in each replay. */
+  readonly #stopPurgingByName: Map<string, () => void> = new Map();
+
+  constructor(options: StepEffectStoresOptions) {
+    this.#options = options;
+    this.ttlMs = Math.min(MAX_RECORD_TTL_MS, Math.max(MIN_RECORD_TTL_MS, options.retentionMs));
+  }
+
+  /**
+   * Waits for one of the connections that steps may hold: half of the pool. The other half serves the rest of the
+   * application, including the queries that the steps themselves send to the pool.
+   * @returns the function that gives the connection back, or undefined if `signal` aborted first
+   */
+  async reserveConnection(store: Store, signal: AbortSignal): Promise<(() => void) | undefined> {
+    const share = this.#shareOf(store);
+    if (share === undefined) return () => undefined;
+    if (share.freeCount > 0) share.freeCount -= 1;
+    else if (!(await waitForTurn(share, signal))) return undefined;
+    return () => {
+      const [next] = share.waiters;
+      if (next === undefined) share.freeCount += 1;
+      else next();
+    };
+  }
+
+  /** @throws the store's error, or PulseworkError CALL_TIMED_OUT */
+  async begin(given: Store, key: string): Promise<EffectAnswer<object>> {
+    const times = { ttlMs: this.ttlMs, waitMs: KEY_LOCK_TIMEOUT_MS };
+    const { calls, stalls } = this.#options;
+    const begin = async (): Promise<EffectAnswer<object>> => (await this.#open(given)).begin(key, times);
+    const name = `the effect store ${given.name}`;
+    try {
+      const answer = await calls.acquire('beginning the transaction of a step', begin, rollBackIfStarted, name);
+      const rule = 'a workflow step waits for another transaction to end';
+      if (answer.kind !== 'busy') stalls.clear(name);
+      else if (answer.remainingMs > 0)
+        stalls.failed(name, new PulseworkError('STORE_LOCKED', `store "${given.name}": ${rule}`));
+      return answer;
+    } catch (error) {
+      // It may be the opening that failed or hangs.
+      this.#opened.delete(given);
+      stalls.failed(name, toError(error));
+      throw error;
+    }
+  }
+
+  /** @throws as `EffectTransaction.commit` */
+  commit(store: Store, transaction: EffectTransaction<object>, outcome: RecordedOutcome): Promise<void> {
+    const commit = (): Promise<void> => transaction.commit(outcome);
+    return this.#options.calls.run('committing the transaction of a step', commit, `the effect store ${store.name}`);
+  }
+
+  /** Stores accept only the outcomes of handlers, so the result travels as the text of one. */
+  toOutcome(result: StoredResult): RecordedOutcome {
+    const { codec } = this.#options;
+    return { version: 1, kind: 'skip', reason: JSON.stringify(codec ? encodeValue(result, codec) : result) };
+  }
+
+  /** @throws PulseworkError STORE_FORMAT_UNKNOWN */
+  toResult(outcome: RecordedOutcome): StoredResult {
+    if (outcome.kind === 'skip') return decodeValue(JSON.parse(outcome.reason), this.#options.codec) as StoredResult;
+    throw new PulseworkError('STORE_FORMAT_UNKNOWN', 'the record of a step has an unsupported kind; upgrade Pulsework');
+  }
+
+  close(): void {
+    for (const stop of this.#stopPurgingByName.values()) stop();
+  }
+
+  #open(given: Store): Promise<Store> {
+    const opened = this.#opened.get(given) ?? this.#openAndPurge(this.#options.connect?.(given) ?? given);
+    this.#opened.set(given, opened);
+    return opened;
+  }
+
+  async #openAndPurge(store: Store): Promise<Store> {
+    await store.open();
+    if (!this.#options.calls.closed && !this.#stopPurgingByName.has(store.name))
+      this.#stopPurgingByName.set(store.name, startPurgingExpiredKeys([store], this.#options));
+    return store;
+  }
+
+  #shareOf(store: Store): PoolShare | undefined {
+    const database = databaseOf(store);
+    if (database?.poolSize === undefined) return undefined;
+    const share = this.#shareByPool.get(database.pool) ?? {
+      freeCount: Math.max(1, Math.floor(database.poolSize / 2)),
+      waiters: new Set(),
+    };
+    this.#shareByPool.set(database.pool, share);
+    return share;
+  }
+}
+
+/** @returns false if `signal` aborted first */
+function waitForTurn({ waiters }: PoolShare, signal: AbortSignal): Promise<boolean> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      waiters.delete(end);
+      signal.removeEventListener('abort', end);
+      resolve(!signal.aborted);
+    };
+    waiters.add(end);
+    signal.addEventListener('abort', end);
+  });
+}
