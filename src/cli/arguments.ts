@@ -27,11 +27,21 @@ export function parseDurationMs(text: string): number {
 /** Parses an age such as `2h`, a date in UTC, or an ISO 8601 time with a zone. */
 export function parsePointInTime(text: string): Date {
   if (DURATION_PATTERN.test(text)) return new Date(Math.max(0, systemClock.now() - parseDurationMs(text)));
+  return parseIsoTime(text, 'an age');
+}
+
+/** Like `parsePointInTime`, but a duration counts forward from now. */
+export function parseFutureTime(text: string): Date {
+  if (DURATION_PATTERN.test(text)) return new Date(systemClock.now() + parseDurationMs(text));
+  return parseIsoTime(text, 'a delay');
+}
+
+function parseIsoTime(text: string, alternative: string): Date {
   const [, day] = ISO_TIME_PATTERN.exec(text) ?? [];
   const time = new Date(text.replace(' ', 'T'));
   // Date turns February 30 into March 2.
   if (day !== undefined && !Number.isNaN(time.getTime()) && new Date(day).toISOString().startsWith(day)) return time;
-  throw new InvalidArgumentError('Use an age such as 2h, or a time with a zone such as 2025-03-01T14:00Z.');
+  throw new InvalidArgumentError(`Use ${alternative} such as 2h, or a time with a zone such as 2025-03-01T14:00Z.`);
 }
 
 /** Returns a parser that collects a repeated `name=value` option. The last value of a name wins, with a warning. */

@@ -61,6 +61,7 @@ function createRejectingStore(): WorkflowStore {
   return {
     ...methods,
     name: 'memory',
+    capabilities: { keepsStartOptions: true },
     open: async () => undefined,
     close: async () => undefined,
     readStream,

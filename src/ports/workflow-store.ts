@@ -12,6 +12,7 @@ import type { RecordedMessage } from '../core/records/recorded-outcome.js';
 import type {
   JournalEntry,
   JournalError,
+  RunStartOptions,
   WorkflowEndStatus,
   WorkflowStatus,
   WorkflowWait,
@@ -31,7 +32,7 @@ export interface WorkflowParent extends WorkflowKey {
 }
 
 /** Facts about a start, which a store copies to the record. */
-interface StartFacts {
+interface StartFacts extends RunStartOptions {
   /** The tick of the schedule that started the workflow, in epoch milliseconds. */
   readonly scheduledMs?: number | undefined;
   /** The `eventId` of the start, if the process that stored it knew no `idReuse` option. */
@@ -106,7 +107,7 @@ export interface WorkflowRecord extends WorkflowKey, StartFacts {
   readonly createdMs: number;
   readonly startRank?: number | undefined;
   readonly startId?: string | undefined;
-  /** When the run began. */
+  /** When the run began or, if it is delayed, when it begins. */
   readonly runStartedMs: number;
   readonly endedMs?: number | undefined;
   /** The result of a completed workflow. */
@@ -329,7 +330,7 @@ export interface WorkflowChanges {
   announce?(key: WorkflowKey): void;
 }
 
-/** A run that begins with a journal: a retry or a fork. @advanced */
+/** A run that begins with a journal: a retry, a fork or a start with options. @advanced */
 export interface RestoredWorkflow {
   /** The complete record. Its status is `running`. */
   readonly record: Omit<WorkflowRecord, 'wakeMs'>;
@@ -345,6 +346,11 @@ export interface RestoredWorkflow {
   readonly keepsEventIds?: boolean | undefined;
   /** Exceptions to `keepsEventIds`. Requires the `forgetsEventIds` capability. @default none */
   readonly forgetsEventIds?: readonly string[] | undefined;
+  /**
+   * The workflow receives every signal that is buffered for its key at `createdMs`, as with `start`. Requires the
+   * `keepsStartOptions` capability. @default a buffered cancellation is dropped
+   */
+  readonly isStart?: boolean | undefined;
 }
 
 /** The optional request fields that a store honours. @advanced */
@@ -355,6 +361,8 @@ export interface WorkflowStoreCapabilities {
   readonly keepsEventIds?: boolean | undefined;
   readonly forgetsEventIds?: boolean | undefined;
   readonly claimsDue?: boolean | undefined;
+  /** `restore` honours `isStart`, and records keep `startAtMs` and `timeoutMs`. */
+  readonly keepsStartOptions?: boolean | undefined;
   /** Concurrent `append` calls for a record whose name begins with `pulsework/` take effect in call order. */
   readonly ordersCommands?: boolean | undefined;
 }

@@ -17,7 +17,13 @@ import { workflowNameOf } from '../../workflow/define/definition.js';
 import { describeKey, notRegisteredError } from '../../workflow/define/workflow-errors.js';
 import { workflowTimeline } from '../../workflow/client/timeline.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
-import { parseDurationMs, nameValueCollector, parsePointInTime, parsePositiveInteger } from '../arguments.js';
+import {
+  parseDurationMs,
+  nameValueCollector,
+  parseFutureTime,
+  parsePointInTime,
+  parsePositiveInteger,
+} from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { readAllText } from '../../operations/json-input.js';
@@ -38,6 +44,9 @@ interface Flags {
   readonly oldest?: boolean;
   readonly wait?: boolean;
   readonly timeout?: number;
+  readonly startAt?: Date;
+  readonly runTimeout?: number;
+  readonly replace?: boolean;
   readonly eventId?: string;
   readonly terminate?: boolean;
   readonly from?: string;
@@ -96,10 +105,15 @@ function addSendCommands(group: Command, cli: Cli): void {
       description: 'start a workflow; the input is JSON, or - for standard input',
       examples: [`pulsework workflows start checkout order-1 '{"cents":500}' --wait`],
     })
-    .option('--attribute <name=value>', 'a search attribute (repeatable)', nameValueCollector(cli.out));
+    .option('--attribute <name=value>', 'a search attribute (repeatable)', nameValueCollector(cli.out))
+    .option('--start-at <time>', 'delay the workflow until this time, or by this duration', parseFutureTime)
+    .option('--run-timeout <duration>', "replace the timeout of the workflow's definition", parseDurationMs)
+    .option('--replace', 'cancel an unfinished workflow with this id, and start after it');
   addWaitOptions(startCommand).action(async (name: string, id: string, json: string | undefined, flags: Flags) => {
     const input = await readJsonArgument(cli, json);
-    await performAndReportAction(cli, { name, id }, { kind: 'start', input, attributes: flags.attribute }, flags);
+    const { attribute: attributes, startAt, runTimeout: timeoutMs } = flags;
+    const options = { input, attributes, startAt, timeoutMs, ifRunning: flags.replace ? 'replace' : 'keep' } as const;
+    await performAndReportAction(cli, { name, id }, { kind: 'start', ...options }, flags);
   });
   const signalCommand = cli
     .addCommand(group, 'signal <name> <id> <signal> [payload]', {

@@ -64,8 +64,15 @@ export function ignoreUnreadableData(error: unknown): undefined {
   if (!isUnreadableData(error)) throw error;
 }
 
+/** The format of an event that release 1.1 would carry out without its start options. That release leaves it on the topic. */
+export const START_OPTIONS_EVENT_FORMAT = 3;
+
+export function isPlainEventFormat(v: unknown): boolean {
+  return v === 1 || v === START_OPTIONS_EVENT_FORMAT;
+}
+
 interface UnencodedEvent {
-  readonly v: 1;
+  readonly v: 1 | typeof START_OPTIONS_EVENT_FORMAT;
   readonly id: string;
   readonly kind: string;
 }
@@ -73,7 +80,9 @@ interface UnencodedEvent {
 /** @param topic the name that was passed to `topic()` */
 export function isWorkflowEvent(topic: string, payload: unknown): payload is UnencodedEvent {
   const { v, id, kind } = (payload ?? {}) as Readonly<Record<string, unknown>>;
-  return topic.includes(EVENT_TOPIC_PREFIX) && v === 1 && typeof id === 'string' && typeof kind === 'string';
+  return (
+    topic.includes(EVENT_TOPIC_PREFIX) && isPlainEventFormat(v) && typeof id === 'string' && typeof kind === 'string'
+  );
 }
 
 /** The payload of a message on a workflow's event topic. */

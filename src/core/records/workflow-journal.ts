@@ -79,6 +79,8 @@ export type JournalEntry =
       readonly admitted?: true | undefined;
       /** Set only on a format marker: the starts that joined this run, and whose handles therefore belong to it. */
       readonly startIds?: readonly string[] | undefined;
+      /** Set only on a format marker that keeps release 1.1 from a run with start options. The engine never sees it. */
+      readonly isFence?: true | undefined;
       /** Set only on a format marker: the name of a step that a cancellation kept from running. */
       readonly rejectedStep?: string | undefined;
       /** Set only on a format marker: the `at` of a remote step whose timeout an outage has moved to `dueMs`. */
@@ -260,7 +262,17 @@ export interface UnreadSignal {
   readonly seq?: number | undefined;
 }
 
-export interface SignalWithStartRequest {
+/** The options of a start that stay with its run. */
+export interface RunStartOptions {
+  /** The code does not run before this time, in epoch milliseconds. */
+  readonly startAtMs?: number | undefined;
+  /** Replaces the `timeoutMs` of the definition. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface SignalWithStartRequest extends RunStartOptions {
+  /** The start has cancelled the run, and goes before other starts that wait for its end. */
+  readonly replaces?: true | undefined;
   /** Set if the seed of the run derives from a trigger message. */
   readonly seed?: string | undefined;
   readonly version: number;
@@ -422,6 +434,8 @@ export interface WorkflowWait {
   readonly untilMs?: number | undefined;
   /** The latest heartbeat of a step. */
   readonly heartbeat?: StepHeartbeat | undefined;
+  /** Set if the workflow waits for its start time, which `name` describes. */
+  readonly isStartDelay?: true | undefined;
   /** Set if the workflow is queued behind one of its limits, which `name` describes. */
   readonly limiter?: string | undefined;
   /** Set if the workflow waits for a worker of another release, which `name` describes. */

@@ -121,7 +121,15 @@ function readRoutes(operations: WorkflowOperations, reads: ReadCache, { clock }:
     getRoute('workflows/timeline', async (request): Promise<TimelineView> => {
       const { name, run, runStartedMs, endedMs, spans } = await spansOf(request);
       const redact = operations.redactRuleFor(name);
-      return { run, runStartedMs, endedMs, nowMs: clock.now(), spans: spans.map((span) => spanRow(span, redact)) };
+      // The timeline of a delayed run begins with its delay.
+      const startMs = Math.min(runStartedMs, spans[0]?.startMs ?? Infinity);
+      return {
+        run,
+        runStartedMs: startMs,
+        endedMs,
+        nowMs: clock.now(),
+        spans: spans.map((span) => spanRow(span, redact)),
+      };
     }),
     getRoute('workflows/span', async (request) => {
       const { name, run, spans } = await spansOf(request);

@@ -3,18 +3,14 @@ import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journ
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
 import { runReplacedError, workflowNotFoundError, wrongStateError } from '../../workflow/define/workflow-errors.js';
-import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
+import type { StartOptions, WorkflowClient } from '../../workflow/client/workflow-client.js';
 import type { HandleOf } from '../../workflow/client/workflow-handle.js';
 import { parseExactJson } from './exact-json.js';
 
 export type UntypedWorkflowHandle = HandleOf<string>;
 
 export type WorkflowAction =
-  | {
-      readonly kind: 'start';
-      readonly input: unknown;
-      readonly attributes?: Readonly<Record<string, string>> | undefined;
-    }
+  | ({ readonly kind: 'start' } & Omit<StartOptions, 'id' | 'eventId'>)
   | {
       readonly kind: 'signal';
       readonly signal: string;
@@ -99,11 +95,15 @@ async function actOnRun(
 async function start(
   client: WorkflowClient,
   { name, id }: WorkflowKey,
-  { input, attributes }: Extract<WorkflowAction, { kind: 'start' }>,
+  { kind: _kind, ...options }: Extract<WorkflowAction, { kind: 'start' }>,
 ): Promise<ActionResult> {
   const record = await client.describe(name, id);
-  if (record === undefined || client.allowsIdReuse(record))
-    return { handle: await client.start(name, { id, input, attributes }), outcome: 'started' };
+  const replaces = options.ifRunning === 'replace' && record !== undefined && !hasEnded(record.status);
+  if (record === undefined || replaces || client.allowsIdReuse(record)) {
+    const handle = await client.start(name, { ...options, id });
+    const time = options.startAt && `starts at ${options.startAt.toISOString()}`;
+    return { handle, outcome: replaces ? 'replacement requested' : (time ?? 'started') };
+  }
   const { status } = record;
   throw wrongStateError(
     { name, id },

@@ -12,6 +12,7 @@ import {
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/new-commands.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
+import { isDelayedRun } from '../../workflow/events/start-options.js';
 
 /** `kept` is a result from an earlier run. `abandoned` is a command that the workflow stopped waiting for. */
 export type SpanState =
@@ -58,7 +59,24 @@ type CommandProgressEntry = Exclude<Extract<JournalEntry, { at: number }>, Comma
 export function buildWorkflowSpans({ record, journal }: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Span[] {
   const builder = new SpanBuilder(record);
   for (const entry of journal) builder.add(entry);
-  return builder.finish();
+  return isDelayedRun(record) ? [buildDelaySpan(record, journal), ...builder.finish()] : builder.finish();
+}
+
+function buildDelaySpan(
+  { createdMs, runStartedMs, endedMs, waits }: WorkflowRecord,
+  journal: readonly JournalEntry[],
+): Span {
+  const span: Span = {
+    kind: 'sleep',
+    name: 'delayed start',
+    startMs: createdMs,
+    dueMs: runStartedMs,
+    state: 'waiting',
+    attempts: [],
+  };
+  if (endedMs !== undefined && endedMs < runStartedMs) return { ...span, state: 'abandoned', endMs: endedMs };
+  const isOver = waits.some(({ limiter }) => limiter) || journal.some(({ atMs }) => atMs >= runStartedMs);
+  return isOver ? { ...span, state: 'completed', endMs: runStartedMs } : span;
 }
 
 class SpanBuilder {

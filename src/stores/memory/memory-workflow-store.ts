@@ -67,6 +67,7 @@ class MemoryWorkflowStore implements WorkflowStore {
     guardsLastWrite: true,
     keepsEventIds: true,
     forgetsEventIds: true,
+    keepsStartOptions: true,
     ordersCommands: true,
   };
   readonly changes: WorkflowChanges = {
@@ -277,7 +278,7 @@ class MemoryWorkflowStore implements WorkflowStore {
     for (const id of forgetsEventIds) stored.seenEventIds.delete(id);
     for (const event of inbox)
       this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq, atMs: record.runStartedMs });
-    this.#deliverEarlySignals(stored, record);
+    this.#deliverEarlySignals(stored, workflow);
     stored.writeVersion += 1;
     stored.lastWrite = undefined;
     this.#workflows.set(workflowKeyToString(record), stored);
@@ -286,9 +287,9 @@ class MemoryWorkflowStore implements WorkflowStore {
   }
 
   /** Gives a restored workflow the signals that were sent to its id before it existed. */
-  #deliverEarlySignals(stored: StoredWorkflow, record: RestoredWorkflow['record']): void {
+  #deliverEarlySignals(stored: StoredWorkflow, { record, isStart = false }: RestoredWorkflow): void {
     for (const { event, untilMs } of this.#bufferedSignals.get(workflowKeyToString(record))?.events ?? [])
-      if (untilMs > record.runStartedMs && appliesToFork(event) && !stored.seenEventIds.has(event.eventId))
+      if (untilMs > record.createdMs && (isStart || appliesToFork(event)) && !stored.seenEventIds.has(event.eventId))
         this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq });
     this.#bufferedSignals.delete(workflowKeyToString(record));
   }

@@ -85,6 +85,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     guardsLastWrite: true,
     keepsEventIds: true,
     forgetsEventIds: true,
+    keepsStartOptions: true,
     claimsDue: true,
     ordersCommands: true,
   };
@@ -317,7 +318,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     if (replacesSeed !== undefined) return (await this.#query('restoring a workflow', statement)).length > 0;
     return this.#withAdvisoryLock('forking a workflow', toWorkflowIndexKey(record), async (client) => {
       if ((await queryRows(client, statement)).length === 0) return false;
-      await queryRows(client, takeEarlySignalsStatement(this.#schema, record, record.runStartedMs));
+      await queryRows(client, takeEarlySignalsStatement(this.#schema, workflow));
       return true;
     });
   }

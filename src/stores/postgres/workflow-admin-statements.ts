@@ -63,8 +63,8 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow, dro
   return { text, values };
 }
 
-/** Moves the signals that were buffered for a new fork to the end of its inbox. Requires the lock of the key. */
-export function takeEarlySignalsStatement(schema: string, key: WorkflowKey, nowMs: number): Statement {
+/** Moves the signals that were buffered for a new workflow to the end of its inbox. Requires the lock of the key. */
+export function takeEarlySignalsStatement(schema: string, { record, isStart }: RestoredWorkflow): Statement {
   const table = `${quoteIdentifier(schema)}.workflow`;
   // PostgreSQL cannot decode the escapes of NUL and of lone surrogates, so Unicode escapes are replaced first.
   const appliesToFork = String.raw`replace(early.event, E'\\u', E'\\n')::json ->> 'name' IS DISTINCT FROM $3::text`;
@@ -74,7 +74,7 @@ export function takeEarlySignalsStatement(schema: string, key: WorkflowKey, nowM
       FROM early JOIN ${table} w USING (key) WHERE early.until_ms > $2::double precision AND ${appliesToFork}
       ON CONFLICT DO NOTHING RETURNING seq)
     UPDATE ${table} SET last_event = coalesce((SELECT max(seq) FROM added), last_event) WHERE key = $1`;
-  return { text, values: [toWorkflowIndexKey(key), nowMs, EARLY_CANCEL_SIGNAL_NAME] };
+  return { text, values: [toWorkflowIndexKey(record), record.createdMs, isStart ? '' : EARLY_CANCEL_SIGNAL_NAME] };
 }
 
 export function deleteStatement(schema: string, key: WorkflowKey): Statement {

@@ -13,6 +13,8 @@ import type {
   WorkflowWrite,
 } from '../../ports/workflow-store.js';
 import { encodeRow } from '../events/encoded-rows.js';
+import { withNotedStarts } from '../events/noted-starts.js';
+import { withoutFence } from '../events/start-options.js';
 import { storeBehindCodec } from '../events/stored-records.js';
 import { inputAcceptanceOf, withoutInputAcceptance } from '../replay/accepted-values.js';
 import { historyTooLargeError } from './history-limits.js';
@@ -226,12 +228,15 @@ class PayloadDecoder {
   };
 
   readonly decodeSnapshot = <T extends WorkflowSnapshot>(snapshot: T | undefined): T | undefined =>
-    snapshot && {
-      ...snapshot,
-      record: this.#decodeInputAcceptance(this.decodeRecord(snapshot.record)),
-      journal: snapshot.journal.map(this.#decodeJournalEntry),
-      inbox: this.decodeEvents(snapshot.inbox),
-    };
+    snapshot &&
+    withNotedStarts(
+      withoutFence({
+        ...snapshot,
+        record: this.#decodeInputAcceptance(this.decodeRecord(snapshot.record)),
+        journal: snapshot.journal.map(this.#decodeJournalEntry),
+        inbox: this.decodeEvents(snapshot.inbox),
+      }),
+    );
 
   /** The acceptance of an earlier run stays encoded, because its key may have been retired. */
   #decodeInputAcceptance(record: WorkflowRecord): WorkflowRecord {

@@ -1,6 +1,6 @@
 // Builds outgoing rows for the relay. Rejects messages that the broker would never accept, while the error can still
 // reach the workflow.
-import { encodeEventPayload } from '../../core/records/workflow-codec.js';
+import { START_OPTIONS_EVENT_FORMAT, encodeEventPayload } from '../../core/records/workflow-codec.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { estimateMessageBytes } from '../../core/message/message-bytes.js';
 import type { EncodedMessage } from '../../core/message/message.js';
@@ -119,9 +119,10 @@ export class OutboxRowBuilder {
   }
 
   /** Asks for a new run, in case the workflow ends with unread signals that came with a start. */
-  buildRestartEventRow({ name, id, run, seed }: WorkflowRecord): OutgoingRow {
+  buildRestartEventRow({ name, id, run, seed }: WorkflowRecord, mayHaveStartOptions = false): OutgoingRow {
     const eventId = messageIdOf({ record: { name, id, run }, idSeed: seed }, 'restart');
-    return this.buildEventRow(name, { v: 1, id, kind: 'restart', eventId }, eventId);
+    const v = mayHaveStartOptions ? START_OPTIONS_EVENT_FORMAT : 1;
+    return this.buildEventRow(name, { v, id, kind: 'restart', eventId }, eventId);
   }
 
   #buildRow(topic: string, message: EncodedMessage, messageId: string, mayExceedLimit = false): OutgoingRow {

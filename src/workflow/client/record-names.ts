@@ -8,6 +8,7 @@ import { SCHEDULE_RECORD_PREFIX } from '../schedules/schedule-state.js';
 import { queryRecordVersionOf } from './remote-query.js';
 import { SEED_SECRET_RECORD_PREFIX } from '../intake/seed-secret.js';
 import { HOLDS_RECORD_PREFIX } from '../intake/shared-holds.js';
+import { NEXT_RUN_RECORD_PREFIX } from '../intake/next-run-commands.js';
 
 /** Whether a record belongs to a schedule, a limit or a query instead of a workflow. */
 export function isInternalRecord({ name }: WorkflowKey): boolean {
@@ -17,12 +18,16 @@ export function isInternalRecord({ name }: WorkflowKey): boolean {
 /** Includes the limiters of types without limits, which release their queues after a deploy removes the limits. */
 export function controllerRecordVersions(workflows: readonly string[]): WorkflowVersion[] {
   return workflows.flatMap((workflow) =>
-    [SCHEDULE_RECORD_PREFIX, LIMITER_RECORD_PREFIX, START_ORDER_RECORD_PREFIX, CALLBACK_KEY_RECORD_PREFIX].map(
-      (prefix) => ({
-        name: prefix + workflow,
-        version: CONTROLLER_FORMAT_VERSION,
-      }),
-    ),
+    [
+      SCHEDULE_RECORD_PREFIX,
+      LIMITER_RECORD_PREFIX,
+      START_ORDER_RECORD_PREFIX,
+      CALLBACK_KEY_RECORD_PREFIX,
+      NEXT_RUN_RECORD_PREFIX,
+    ].map((prefix) => ({
+      name: prefix + workflow,
+      version: CONTROLLER_FORMAT_VERSION,
+    })),
   );
 }
 

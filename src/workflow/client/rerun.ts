@@ -18,6 +18,7 @@ import { permitsIdReuse } from '../events/start-requests.js';
 import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../replay/run-origin.js';
 import { awaitChildren } from './unfinished-children.js';
 import { findRepeatedWork } from '../replay/repeated-work.js';
+import { withStartOptions } from '../events/start-options.js';
 
 export interface RetryWorkflowOptions {
   /**
@@ -124,7 +125,7 @@ async function storeRerunWorkflow(
   next: RestoredWorkflow,
   { from }: RetryWorkflowOptions,
 ): Promise<boolean> {
-  const workflow = withEventIdsOf(source, next, {
+  const workflow = withEventIdsOf(source, withStartOptions(next, source.record), {
     capabilities: host.capabilities,
     permitsIdReuse: permitsIdReuse(idReuseOf(source, host.versions(source.record.name))),
     keepsAllSignals: from === undefined,
@@ -132,7 +133,7 @@ async function storeRerunWorkflow(
   const isStored = await host.storeOnce('starting a workflow', async (store) => store.restore?.(workflow));
   if (isStored === undefined) throw unsupportedByStoreError(host.storeName, 'retry and fork', 'restore');
   if (!isStored) return false;
-  const { name, id, run, version, runStartedMs } = workflow.record;
+  const { name, id, run, version, runStartedMs } = next.record;
   const repeats = findRepeatedWork(source, from);
   if (repeats.length > 0)
     host.logger[from === undefined ? 'warn' : 'info']('workflow may repeat finished work, with new idempotency keys', {

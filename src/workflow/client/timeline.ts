@@ -18,6 +18,7 @@ import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE } from '../define/triggers.js';
 import { SCHEDULE_ID_SEARCH_ATTRIBUTE } from '../schedules/schedule-state.js';
 import { JournalProgressMapper } from '../base/progress.js';
 import type { WorkflowHistory } from './workflow-handle.js';
+import { isDelayedRun } from '../events/start-options.js';
 
 /** A step that starts within this delay is shown as starting immediately. */
 const MAX_HIDDEN_START_DELAY_MS = 100;
@@ -41,7 +42,7 @@ export function workflowTimeline({ record, journal }: WorkflowHistory): string {
     detail: describeStartTrigger(record),
   };
   const lines = [
-    began,
+    ...(isDelayedRun(record) ? buildDelayLines({ record, journal }, began) : [began]),
     ...buildLimitWaitLines({ record, journal }),
     ...linesOf(timelineItems(record, journal)),
     ...currentStateLines(record),
@@ -150,6 +151,13 @@ function describeStartTrigger({ run, runOffset = 0, attributes }: WorkflowRecord
     run - runOffset === 1 ? attributes : {};
   if (schedule !== undefined) return `by schedule ${JSON.stringify(schedule)}`;
   return topic === undefined ? '' : `by a message on ${topic}`;
+}
+
+function buildDelayLines({ record, journal }: Pick<WorkflowHistory, 'record' | 'journal'>, began: Line): Line[] {
+  const { createdMs, runStartedMs } = record;
+  const detail = `by ${formatDuration(runStartedMs - createdMs)}; created at ${new Date(createdMs).toISOString()}`;
+  const hasBegun = journal.some((entry) => entry.kind !== 'ended' && entry.atMs >= runStartedMs);
+  return [{ atMs: runStartedMs, subject: 'delayed', detail }, ...(hasBegun ? [began] : [])];
 }
 
 function buildLimitWaitLines({
@@ -317,8 +325,10 @@ function currentStateLines({ status, waits, error, runStartedMs }: WorkflowRecor
   );
 }
 
-function formatDeadline({ untilMs }: WorkflowWait, startMs: number): string {
-  return untilMs === undefined ? '' : `until ${formatDuration(Math.max(0, untilMs - startMs))}`;
+function formatDeadline({ untilMs, isStartDelay }: WorkflowWait, startMs: number): string {
+  return untilMs === undefined || isStartDelay === true
+    ? ''
+    : `until ${formatDuration(Math.max(0, untilMs - startMs))}`;
 }
 
 function formatHeartbeat({ heartbeat }: WorkflowWait, startMs: number): string {

@@ -1,6 +1,6 @@
 // The public workflow client. Changes are sent as events; reads go directly to the store.
 import { describeValue } from '../../core/base/errors.js';
-import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
+import { START_OPTIONS_EVENT_FORMAT, ignoreUnreadableData } from '../../core/records/workflow-codec.js';
 import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
 import {
   assertValidOptions,
@@ -88,6 +88,16 @@ export interface StartOptions<In = unknown> {
   readonly attributes?: Readonly<Record<string, string>> | undefined;
   /** Identifies this call. A repeat never begins another run, even if `idReuse` allows one. @default a random id */
   readonly eventId?: string | undefined;
+  /** Delays the workflow's code until this time. The workflow exists at once, and keeps its signals. @default now */
+  readonly startAt?: Date | undefined;
+  /** Replaces the `timeoutMs` of the definition for this workflow. It counts from `startAt`. @default that of the definition */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * What happens to an unfinished workflow with this id. `replace` cancels it, and begins a new run after its cleanup.
+   * That needs the `idReuse` option.
+   * @default 'keep'
+   */
+  readonly ifRunning?: 'keep' | 'replace' | undefined;
 }
 
 export interface SignalWithStartOptions<In = unknown, Name = string, Payload = unknown> extends StartOptions<In> {
@@ -141,6 +151,9 @@ const START_OPTIONS = {
   input: option.checkedSeparately(),
   attributes: option.checkedSeparately(),
   eventId: option.checkedSeparately(),
+  startAt: option.satisfying('a valid Date', (time) => time instanceof Date && !Number.isNaN(time.getTime())),
+  timeoutMs: option.durationMs({ minMs: 1 }),
+  ifRunning: option.oneOf(['keep', 'replace']),
 } satisfies OptionTable<StartOptions>;
 
 const SIGNAL_WITH_START_OPTIONS = {
@@ -209,7 +222,8 @@ export class WorkflowClient {
   /**
    * Starts a workflow on any available worker. Resolves once the workflow is stored or, while the store is down,
    * once the broker confirms the start. Has no effect if a workflow with this name and id exists, unless it has
-   * ended and its `idReuse` option allows a new run. With `idReuse`, the handle belongs to the run that took this start.
+   * ended and its `idReuse` option allows a new run, or `ifRunning` replaces it.
+   * With `idReuse`, the handle belongs to the run that took this start.
    * @throws WorkflowError WORKFLOW_VALUE_INVALID, or WORKFLOW_NOT_FOUND if the name is not registered
    * @throws the same errors as `publish`
    * @example
@@ -263,7 +277,7 @@ export class WorkflowClient {
 
   #handleOfStart<W>(key: WorkflowKey, event: StartEvent, { startId, publishedCallId }: SendResult): ExtendedHandle<W> {
     if (event.hasHandle !== true) return this.#createHandle(key, this.#sender);
-    const signal = signalOfStartEvent(event);
+    const signal = event.options?.ifRunning === 'replace' ? undefined : signalOfStartEvent(event);
     const requestId = signal === undefined ? startRequestId(event.eventId ?? '') : storedEventId(signal);
     return this.#handleOfRun(key, { startId, requestId, requestMs: this.#host.clock.now() }, publishedCallId);
   }
@@ -608,11 +622,21 @@ export class WorkflowClient {
     const hasHandle = this.#permitsIdReuse(key) || undefined;
     const attributes = options.attributes && { ...options.attributes };
     const { eventId = hasHandle && this.#newId() } = options;
+    const format = eventFormatFor(options);
     const what = `the input of workflow ${describeKey(key)}`;
     const checked = await toValidatedStoredValue(newest?.options.input, options.input, what);
     if ('problem' in checked) throw invalidValueError(key, `its input does not match the schema: ${checked.problem}`);
     const input = checked.value;
-    return { v: 1, id: key.id, kind: 'start', version: newest?.options.version, input, attributes, eventId, hasHandle };
+    return {
+      ...format,
+      id: key.id,
+      kind: 'start',
+      version: newest?.options.version,
+      input,
+      attributes,
+      eventId,
+      hasHandle,
+    };
   }
 
   #permitsIdReuse({ name }: WorkflowKey): boolean {
@@ -664,12 +688,25 @@ export class WorkflowClient {
     if (options.attributes !== undefined && !isStringMap(options.attributes))
       check.problem('"attributes" must be an object with string values');
     check.throwIfAny();
-    return validateWorkflowKey(this.#host, workflow, options.id);
+    const key = validateWorkflowKey(this.#host, workflow, options.id);
+    if (options.ifRunning === 'replace' && !this.#permitsIdReuse(key))
+      check.problem(
+        `"ifRunning" begins a new run under the same id, so set "idReuse" in the definition and contract of "${key.name}"`,
+      );
+    check.throwIfAny();
+    return key;
   }
 
   #newId(): string {
     return generateUuid(() => Math.floor(this.#host.idRandom() * 2 ** 32));
   }
+}
+
+/** A start without these options keeps the format that every release reads. */
+function eventFormatFor({ startAt, timeoutMs, ifRunning }: StartOptions): Pick<StartEvent, 'v' | 'options'> {
+  if (startAt === undefined && timeoutMs === undefined && ifRunning !== 'replace') return { v: 1 };
+  const options = { startAtMs: startAt?.getTime(), timeoutMs, ...(ifRunning === 'replace' && { ifRunning }) };
+  return { v: START_OPTIONS_EVENT_FORMAT, options };
 }
 
 function validateEventsOptions(options: { readonly signal?: AbortSignal | undefined }): typeof options {

@@ -5,13 +5,15 @@ import { describeValue } from '../../core/base/errors.js';
 import { jsonCodec, type Codec } from '../../core/message/codec.js';
 import {
   EVENT_TOPIC_PREFIX,
+  START_OPTIONS_EVENT_FORMAT,
+  isPlainEventFormat,
   decodeEventJson,
   encodeEventPayload,
   decodeEventPayload,
   type WorkflowCodec,
 } from '../../core/records/workflow-codec.js';
 import { topic, type Topic } from '../../core/message/topic.js';
-import type { Acceptance } from '../../core/records/workflow-journal.js';
+import type { Acceptance, RunStartOptions } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent, WorkflowParent } from '../../ports/workflow-store.js';
 import { isWorkflowName, type IdReusePolicy } from '../define/definition.js';
 import { isJournalError, isStepDonePayload } from '../../core/records/step-address.js';
@@ -33,9 +35,13 @@ export interface ChildResult {
   readonly error?: { readonly name: string; readonly message: string; readonly code?: string | undefined } | undefined;
 }
 
+export interface StartEventOptions extends RunStartOptions {
+  readonly ifRunning?: 'replace' | undefined;
+}
+
 /** The JSON payload on a workflow's event topic. */
 export type EventMessage = {
-  readonly v: 1;
+  readonly v: 1 | typeof START_OPTIONS_EVENT_FORMAT;
   /** The workflow id. */
   readonly id: string;
   /**
@@ -57,6 +63,8 @@ export type EventMessage = {
         /** The tick or trigger message behind the start. After a database restore, it gives the run its earlier seed. */
         readonly pulseworkCause?: string | undefined;
         readonly pulseworkTickMs?: number | undefined;
+        /** Read only in format 3. */
+        readonly options?: StartEventOptions | undefined;
         /** Set by validation. */
         readonly acceptedInput?: Acceptance | undefined;
         /** Identifies the start, if the workflow's id can be reused. @default the identity of the message */
@@ -99,6 +107,11 @@ export type EventMessage = {
 
 export type StartEvent = Extract<EventMessage, { kind: 'start' }>;
 export type InboxMessage = Extract<EventMessage, WorkflowEvent>;
+
+/** Another service may have an `options` field of its own in a format 1 event. */
+export function optionsOfStartEvent({ v, options }: StartEvent): StartEventOptions | undefined {
+  return v === START_OPTIONS_EVENT_FORMAT ? options : undefined;
+}
 
 export function signalOfStartEvent({ id, signal }: StartEvent): InboxMessage | undefined {
   return (
@@ -173,7 +186,7 @@ export const eventSchema: StandardSchemaV1<EventMessage, EventMessage> = {
 /** An event of a later release passes the schema unchecked, so that the handler can keep it for an upgraded worker. */
 export function isNewerFormat(value: unknown): boolean {
   const { v } = (value ?? {}) as { readonly v?: unknown };
-  return typeof v === 'number' && Number.isInteger(v) && v > 1;
+  return typeof v === 'number' && Number.isInteger(v) && v > 1 && !isPlainEventFormat(v);
 }
 
 /** Returns undefined unless the payload is a valid event. */
@@ -192,7 +205,7 @@ function findEventProblems(value: unknown): readonly string[] {
     Record<string, unknown>
   >;
   const problems: string[] = [];
-  if (v !== 1) problems.push(`"v" must be 1, got ${describeValue(v)}`);
+  if (!isPlainEventFormat(v)) problems.push(`"v" must be 1, got ${describeValue(v)}`);
   if (!isNonEmptyString(id)) problems.push(`"id" must be a non-empty string, got ${describeValue(id)}`);
   if (!EVENT_KINDS.includes(kind))
     problems.push(`"kind" must be one of ${EVENT_KINDS.join(', ')}, got ${describeValue(kind)}`);
@@ -204,7 +217,19 @@ function findEventProblems(value: unknown): readonly string[] {
     ...problems,
     ...findStartFieldProblems({ version: version === undefined ? oldestVersion : version, attributes, parent, signal }),
     ...findPayloadProblems(kind, payload),
+    ...findStartOptionProblems(optionsOfStartEvent(value as StartEvent) ?? {}),
   ];
+}
+
+function findStartOptionProblems({ startAtMs = 0, timeoutMs = 1, ifRunning }: StartEventOptions): readonly string[] {
+  const problems: string[] = [];
+  if (!Number.isInteger(startAtMs) || Number.isNaN(new Date(startAtMs).getTime()))
+    problems.push(`"options.startAtMs" must be epoch milliseconds, got ${describeValue(startAtMs)}`);
+  if (!Number.isFinite(timeoutMs) || timeoutMs < 1)
+    problems.push(`"options.timeoutMs" must be at least 1, got ${describeValue(timeoutMs)}`);
+  if (![undefined, 'replace'].includes(ifRunning))
+    problems.push(`"options.ifRunning" must be "replace", got ${describeValue(ifRunning)}`);
+  return problems;
 }
 
 function findStartFieldProblems({

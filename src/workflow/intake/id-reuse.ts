@@ -17,6 +17,7 @@ import { findVersion, isRunnable, type DeclaredWorkflow } from '../define/runnab
 import { unsupportedByStoreError } from '../define/workflow-errors.js';
 import { createStartCarryOverEvent } from '../events/event-ids.js';
 import { decodeEvent } from '../events/inbox-item.js';
+import { withStartOptions } from '../events/start-options.js';
 import {
   createSignalWithStartEvent,
   permitsIdReuse,
@@ -67,18 +68,18 @@ export function startsNextRun(signal: UnreadSignal, { startId }: WorkflowRecord)
 }
 
 /**
- * Replaces the ended workflow. The new run first receives the signals that `previous` passes on, and then `request`.
+ * Replaces the ended workflow. The new run first receives the signals that `previous` passes on, and then `events`.
  * @returns false if another start was faster
  */
 export async function startNextRun(
   previous: WorkflowSnapshot,
   policy: IdReusePolicy | undefined,
   workflow: NewWorkflow,
-  request: WorkflowEvent | undefined,
+  events: readonly WorkflowEvent[],
   deps: IdReuseDependencies,
 ): Promise<boolean> {
-  // A start that waited for this end was confirmed before `request`.
-  if (request !== undefined && startsAfterStop(previous, policy).length > 0) {
+  // A start that waited for this end was confirmed before the one that `events` belong to.
+  if (events.length > 0 && startsAfterStop(previous, policy).length > 0) {
     await restartIfSignalsUnread(previous, policy, undefined, deps);
     return false;
   }
@@ -93,9 +94,9 @@ export async function startNextRun(
       payload: { startIds },
     })),
     ...signalEventsForNextRun(previous, policy),
-    ...(request === undefined ? [] : [request]),
+    ...events,
   ];
-  const next = { record, journal: [], inbox, replacesSeed: seed, keepsEventIds: true };
+  const next = withStartOptions({ record, journal: [], inbox, replacesSeed: seed, keepsEventIds: true }, workflow);
   const isStored = await deps.store('starting a workflow', async (store) => store.restore?.(next));
   if (isStored === undefined) throw unsupportedByStoreError(deps.storeName, 'id reuse', 'restore');
   if (isStored)
@@ -110,15 +111,17 @@ export async function restartIfSignalsUnread(
   context: NewWorkflow['context'],
   deps: IdReuseDependencies,
 ): Promise<boolean> {
-  const [first] = requestsForNextRun(previous, policy);
+  const requests = requestsForNextRun(previous, policy);
+  const first = requests.findLast(({ start }) => start.replaces) ?? requests[0];
   if (first === undefined) return false;
+  const { replaces: _replaces, ...start } = first.start;
   const workflow = {
-    ...first.start,
+    ...start,
     seed: first.start.seed ?? deps.newSeed(),
     startId: first.eventId,
     ...(context && { context }),
   };
-  await startNextRun(previous, policy, workflow, undefined, deps);
+  await startNextRun(previous, policy, workflow, [], deps);
   return true;
 }
 
@@ -133,7 +136,7 @@ export async function beginRunForUnreadSignals(
   return previous !== undefined && restartIfSignalsUnread(previous, policy, context, deps);
 }
 
-/** The starts, with or without a signal, that belong to the next run. The first one begins it. */
+/** The starts, with or without a signal, that belong to the next run. The last replacement begins it, or else the first start. */
 export function requestsForNextRun(
   previous: WorkflowSnapshot,
   policy: IdReusePolicy | undefined,

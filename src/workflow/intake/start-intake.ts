@@ -9,10 +9,11 @@ import type {
   WorkflowStoreCapabilities,
 } from '../../ports/workflow-store.js';
 import { findVersion, isRunnable } from '../define/runnable-workflow.js';
-import { WorkflowError, describeKey } from '../define/workflow-errors.js';
+import { WorkflowError, describeKey, unsupportedByStoreError } from '../define/workflow-errors.js';
 import { withEventIdsOf } from '../events/event-ids.js';
-import { signalOfStartEvent, eventTopicName, type StartEvent } from '../events/event-message.js';
+import { signalOfStartEvent, eventTopicName, optionsOfStartEvent, type StartEvent } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
+import { hasStartOptions, remainingStartOptions } from '../events/start-options.js';
 import {
   createSeenIdEvent,
   createSignalWithStartEvent,
@@ -25,8 +26,10 @@ import { messageIdOf, derivedSeed } from '../events/workflow-ids.js';
 import { buildRetriedWorkflow } from '../replay/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { EARLY_EVENT_RETENTION_MS, appendEvent, chooseStoredId, type AppendDependencies } from './append-event.js';
-import { allowsReuse, startNextRun, anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
+import { createWorkflow } from './create-workflow.js';
+import { allowsReuse, awaitsNextRun, startNextRun, anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
+import { sendNextRunCommand } from './next-run-commands.js';
 import {
   isChildBeforeRetry,
   isStartedBy,
@@ -36,6 +39,7 @@ import {
   treatmentOfExistingChild,
   type ParentCommand,
 } from './parent-replies.js';
+import { replaceRun } from './replace-run.js';
 import { ensureSeedSecret } from './seed-secret.js';
 
 export interface StartDependencies extends AppendDependencies, Pick<ActivationDependencies, 'outgoing'> {
@@ -55,19 +59,22 @@ interface Start {
 
 const EXISTS_RESULT: IntakeResult = { kind: 'stored', ignoreReason: 'exists' };
 
-/** How many workflows of each name a worker or client has started in its latest millisecond. */
-const START_COUNTS_IN_LATEST_MILLISECOND = new WeakMap<
-  StartDependencies,
-  { readonly atMs: number; readonly counts: Map<string, number> }
->();
-
 export async function storeStart(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
   deps: StartDependencies,
 ): Promise<IntakeResult> {
-  if (event.pulseworkReplay !== undefined) return createOrJoin({ key, event, context, mayReuseId: true }, deps);
+  const options = optionsOfStartEvent(event);
+  if (options !== undefined && deps.capabilities.keepsStartOptions !== true) {
+    const feature = 'the start options "startAt", "timeoutMs" and "ifRunning"';
+    return {
+      kind: 'invalid',
+      error: unsupportedByStoreError(deps.storeName, feature, 'capabilities.keepsStartOptions'),
+    };
+  }
+  if (event.pulseworkReplay !== undefined || options?.ifRunning === 'replace')
+    return createOrJoin({ key, event, context, mayReuseId: true }, deps);
   const versions = deps.versions(key.name);
   const mayReuseId = versions.length === 0 ? permitsIdReuse(event.idReuse) : anyVersionPermitsIdReuse(versions);
   const result = await createOrJoin({ key, event, context, mayReuseId }, deps);
@@ -129,6 +136,7 @@ async function createOrJoin(given: Omit<Start, 'workflow'>, deps: StartDependenc
     seed,
     startId: request?.eventId ?? unique,
     ...startFactsOf(given, seed),
+    ...remainingStartOptions(optionsOfStartEvent(event) ?? {}, deps.clock.now()),
     attributes,
     parent,
     ...(context !== undefined && { context }),
@@ -137,7 +145,7 @@ async function createOrJoin(given: Omit<Start, 'workflow'>, deps: StartDependenc
   const start = { ...given, workflow };
   const result = await (request === undefined
     ? startWithoutIdReuse(start, deps)
-    : startWithIdReuse(start, { ...request, ...(context !== undefined && { context }) }, deps));
+    : storeStartRequest(start, { ...request, ...(context !== undefined && { context }) }, deps));
   return result === STORED_RESULT ? confirmStart(event, request?.eventId) : result;
 }
 
@@ -171,8 +179,17 @@ async function toStartRequest(
     return createSeenIdEvent(startRequestId(messageIdOf({ record: parent, idSeed: parentSeed }, parent.at)));
   const signal = signalOfStartEvent(event);
   const seed = await seedFromCause(key, event, deps);
-  const start = { version, input, attributes, ...(seed !== undefined && { seed }) };
-  if (signal === undefined) {
+  const options = optionsOfStartEvent(event) ?? {};
+  const start = {
+    version,
+    input,
+    attributes,
+    ...(seed !== undefined && { seed }),
+    ...remainingStartOptions(options, deps.clock.now()),
+    ...(options.ifRunning === 'replace' && { replaces: true as const }),
+  };
+  // The signal of a replacement follows as an event of its own.
+  if (signal === undefined || start.replaces) {
     const eventId = event.eventId ?? deps.newSeed();
     return createTakenStartsEvent(eventId, event.hasHandle === true ? [startRequestId(eventId)] : [], start);
   }
@@ -218,6 +235,19 @@ async function isReplayOfUnfinishedRun(start: Start, deps: StartDependencies): P
   return permitsIdReuse(reusePolicyFor(start, { record }, deps.versions(key.name)));
 }
 
+async function storeStartRequest(start: Start, request: WorkflowEvent, deps: StartDependencies): Promise<IntakeResult> {
+  const { key, event, workflow } = start;
+  const { eventId: requestId } = request;
+  if (optionsOfStartEvent(event)?.ifRunning === 'replace') {
+    const withoutSignal = { ...start, event: { ...event, signal: undefined } };
+    return replaceRun(start, requestId, () => startWithIdReuse(withoutSignal, request, deps), deps);
+  }
+  const result = await startWithIdReuse(start, request, deps);
+  if (result !== STORED_RESULT && hasStartOptions(workflow) && (await awaitsNextRun(key, requestId, deps)))
+    await sendNextRunCommand(key, { kind: 'watch', requestId }, deps);
+  return result;
+}
+
 async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: StartDependencies): Promise<IntakeResult> {
   if (await isReplayOfUnfinishedRun(start, deps)) return { kind: 'stored', ignoreReason: 'unfinished' };
   const { key, event, workflow } = start;
@@ -235,7 +265,7 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Star
         return { kind: 'stored', ignoreReason: 'exists', startId: startIdOf(previous.record) };
       if (isChildBeforeRetry(previous.record, event) || !allowsReuse(policy, previous.record.status))
         return startWithoutIdReuse(start, deps);
-      if (await startNextRun(previous, policy, workflow, request, deps)) return STORED_RESULT;
+      if (await startNextRun(previous, policy, workflow, [request], deps)) return STORED_RESULT;
     }
     previous = await deps.store('reading a workflow', (store) => store.read(key));
   }
@@ -315,26 +345,4 @@ async function restartChild(start: Start, deps: StartDependencies): Promise<bool
   const workflow = resumes ? withEventIdsOf(source, retried, rules) : { ...retried, keepsEventIds: isReusable };
   // If the store returns false, a duplicate of this event was faster.
   return (await deps.store('starting a workflow', async (store) => store.restore?.(workflow))) !== undefined;
-}
-
-/** @returns whether the workflow was created */
-async function createWorkflow({ key, workflow }: Start, deps: StartDependencies): Promise<boolean> {
-  const { version } = workflow;
-  const atMs = deps.clock.now();
-  const startRank = nextStartOrderTiebreaker(key.name, atMs, deps);
-  const ranked = startRank > 0 ? { ...workflow, startRank } : workflow;
-  const isNew = await deps.store('starting a workflow', (store) => store.start(key, ranked, atMs));
-  if (!isNew || !deps.feed.hasListeners) return isNew;
-  const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;
-  deps.feed.emit(progress);
-  return true;
-}
-
-/** Limits admit workflows in the order of their starts, which the time alone does not settle. */
-function nextStartOrderTiebreaker(name: string, atMs: number, deps: StartDependencies): number {
-  const latest = START_COUNTS_IN_LATEST_MILLISECOND.get(deps);
-  const counts = latest?.atMs === atMs ? latest.counts : new Map<string, number>();
-  const rank = counts.get(name) ?? 0;
-  START_COUNTS_IN_LATEST_MILLISECOND.set(deps, { atMs, counts: counts.set(name, rank + 1) });
-  return rank;
 }

@@ -86,9 +86,14 @@ export function roundOf(events: readonly PermitGrant[]): number | undefined {
   return events.filter(({ isRevoked }) => isRevoked).length || undefined;
 }
 
-/** Whether the workflow's code has run. False while it waits for a permit. */
+/** Whether the workflow's code has run. False while it waits for its start time or a permit. */
 export function hasBegun({ waits }: WorkflowRecord): boolean {
-  return waits[0] !== undefined && waits[0].limiter === undefined && waits[0].handover === undefined;
+  return (
+    waits[0] !== undefined &&
+    waits[0].limiter === undefined &&
+    waits[0].handover === undefined &&
+    !waits[0].isStartDelay
+  );
 }
 
 export function definitionsOf(

@@ -337,7 +337,7 @@ class LimiterTurn {
 
   async #isPermitInUse({ id, ticket }: PermitWaiter): Promise<boolean> {
     const record = await this.#runs.findUnfinished(id);
-    return record !== undefined && permitRunIdOf(record) === ticket;
+    return record !== undefined && permitRunIdOf(record) === ticket && record.waits[0]?.isStartDelay !== true;
   }
 
   #nextRunTime(): ControllerResult<LimiterState>['nextRunAt'] {

@@ -183,8 +183,8 @@ export function waitFlagsOf(awaits: CommandEntry['awaits']): WaitFlags | undefin
 }
 
 /** Formats a wait for messages, for example `condition "paid"`. */
-export function describeWait({ command, name, isCondition, isCallback, limiter }: WorkflowWait): string {
-  if (limiter !== undefined) return name;
+export function describeWait({ command, name, isCondition, isCallback, limiter, isStartDelay }: WorkflowWait): string {
+  if (limiter !== undefined || isStartDelay === true) return name;
   if (isCallback === true) return `callback ${JSON.stringify(name)}`;
   return isCondition === true ? `condition ${JSON.stringify(name)}` : describeCommand({ kind: command, name });
 }

@@ -13,6 +13,8 @@ import { SCHEDULE_RECORD_PREFIX, isScheduleDeleted } from '../schedules/schedule
 import { createScheduleController } from '../schedules/scheduler.js';
 import { ControllerActivation, type ControllerDependencies } from './controller-activation.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { NEXT_RUN_RECORD_PREFIX } from '../intake/next-run-commands.js';
+import { createNextRunController, isNextRunControllerUnused } from '../intake/next-run-controller.js';
 
 type AnyControllerActivation = Pick<ControllerActivation<never, never>, keyof ControllerActivation<never, never>>;
 
@@ -27,6 +29,8 @@ export function createControllerActivation(
     return new ControllerActivation(key, deps, createKeyLogController(key, deps), () => true);
   if (key.name.startsWith(SCHEDULE_RECORD_PREFIX))
     return new ControllerActivation(key, deps, createScheduleController(key, deps), isScheduleDeleted);
+  if (key.name.startsWith(NEXT_RUN_RECORD_PREFIX))
+    return new ControllerActivation(key, deps, createNextRunController(key, deps), isNextRunControllerUnused);
   if (key.name.startsWith(LIMITER_RECORD_PREFIX))
     return new ControllerActivation(key, deps, createLimiterController(key, deps), isLimiterUnused);
   if (key.name.startsWith(START_ORDER_RECORD_PREFIX))

@@ -58,6 +58,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
     guardsLastWrite: true,
     keepsEventIds: true,
     forgetsEventIds: true,
+    keepsStartOptions: true,
     ordersCommands: true,
   };
   readonly changes: WorkflowChanges;
@@ -261,7 +262,8 @@ export class SqliteWorkflowStore implements WorkflowStore {
       const number = row?.number ?? statements.insert(record, wakeMs);
       statements.addJournalEntries(number, journal);
       for (const event of inbox) statements.addEvent(number, { ...event, atMs: wakeMs });
-      for (const event of statements.takeBufferedSignals(record, wakeMs).filter(appliesToFork))
+      const early = statements.takeBufferedSignals(record, record.createdMs);
+      for (const event of workflow.isStart === true ? early : early.filter(appliesToFork))
         if (!statements.hasEvent(number, event.eventId)) statements.addEvent(number, event);
       return true;
     });

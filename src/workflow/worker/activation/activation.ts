@@ -55,10 +55,13 @@ import {
   nextDeadlineMs,
   timeoutEntry,
   workflowDeadlineMs,
+  workflowTimeoutMs,
 } from '../commands/workflow-timeout.js';
 import { planEndOfBlockedRun } from './blocked-run.js';
 import { inputBeforeStart, takeNextInput } from './next-input.js';
 import { isParkedByPause, pausedStatus } from '../../base/pauses.js';
+import { awaitsDelayedStart } from '../../events/start-options.js';
+import { delayedStatus, returnEarlyPermits } from './start-delay.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const UNKNOWN_VERSION_RETRY_MS = minutes(1);
@@ -268,7 +271,8 @@ export class Activation {
       case 'pausing':
         return this.#pause();
       case 'admitting':
-        return isPaused ? this.#pause() : this.#awaitPermits(phase);
+        if (isPaused) return this.#pause();
+        return this.#isDelayed(phase.journal) ? this.#awaitStartTime(phase) : this.#awaitPermits(phase);
       case 'recovering':
       case 'running':
         this.#lease.assertHeld();
@@ -339,6 +343,20 @@ export class Activation {
     return this.#replay(workflow, journal);
   }
 
+  #isDelayed(journal: readonly JournalEntry[]): boolean {
+    const { record } = this.#lease;
+    return awaitsDelayedStart({ record, journal }) && (this.#inbox.has('cancel') || this.#nowMs < record.runStartedMs);
+  }
+
+  /** Only a cancellation or termination ends the delay early, and the code then never runs. */
+  async #awaitStartTime(phase: ActivationPhase): Promise<ActivationPhase> {
+    const { record } = this.#lease;
+    if (this.#inbox.has('cancel'))
+      return this.#writeRunEnd(buildEndWithoutRunningCode('cancelled', record, this.#outboxRowBuilder, this.#nowMs));
+    await returnEarlyPermits(this.#writer, this.#inbox.items);
+    return this.#releaseLease(delayedStatus(record), record.runStartedMs, phase);
+  }
+
   async #leaveToOtherWorkers(missing: string, phase: ActivationPhase): Promise<ActivationPhase> {
     const { change, sinceMs } = buildHandover(this.#lease.record, missing, this.#nowMs);
     this.#deps.skippedRecords.add(this.key, sinceMs, this.#nowMs);
@@ -380,7 +398,7 @@ export class Activation {
           record,
           this.#outboxRowBuilder,
           this.#nowMs,
-          workflow.options.timeoutMs,
+          workflowTimeoutMs({ workflow, record }),
         ),
       );
     this.#execution = end.execution;

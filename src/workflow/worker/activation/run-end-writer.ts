@@ -12,6 +12,9 @@ import { allowsReuse, carryOverStarts, passesOnAllSignals, startsNextRun, idReus
 import { KEPT_SIGNAL_ID_PREFIX, type Inbox } from './inbox.js';
 import type { PendingWrite } from './pending-write.js';
 import type { WorkflowEndWrite } from './workflow-end.js';
+import { toNotedSignal } from '../../events/noted-starts.js';
+import { createFence, hasStartOptions } from '../../events/start-options.js';
+import { workflowTimeoutMs } from '../commands/workflow-timeout.js';
 
 /** How often new events may reject the last write. Signals that nothing reads must not keep a workflow alive. */
 const MAX_FINAL_WRITE_RETRIES = 3;
@@ -40,7 +43,24 @@ export class RunEndWriter {
     await this.#carryOverUpdateAnswers(execution);
     await this.#carryOverUnusedSignals(execution);
     await carryOverStarts(this.#context.lease.key, this.#idReuse, this.#context.deps);
-    return this.#releaseForNextActivation(change);
+    const hasOwnDeadline = hasStartOptions(execution.record) && workflowTimeoutMs(execution) !== undefined;
+    return hasOwnDeadline ? this.#continueBehindFence(change) : this.#releaseForNextActivation(change);
+  }
+
+  /** The write that continues a workflow empties its journal, so the fence needs a second one under the same lease. */
+  async #continueBehindFence(change: WorkflowChange): Promise<Release> {
+    const { deps, lease, reporter } = this.#context;
+    await this.#writer.write(change);
+    const wakeMs = deps.clock.now();
+    await lease.write({
+      entries: [createFence(wakeMs)],
+      consumed: [],
+      outgoing: [],
+      change: { status: 'running', waits: [] },
+      release: { seen: Number.MAX_SAFE_INTEGER, wakeMs },
+    });
+    reporter.onWritten(change, true, wakeMs, []);
+    return { wakeMs };
   }
 
   /**
@@ -98,12 +118,14 @@ export class RunEndWriter {
   ): PendingWrite {
     const { deps, lease, rows, reporter } = this.#context;
     const last = this.#writer.pending.copy();
-    if (signals.length > 0) last.add(createNoteEntry({ kind: 'unread', signals }, deps.clock.now()));
+    if (signals.length > 0)
+      last.add(createNoteEntry({ kind: 'unread', signals: signals.map(toNotedSignal) }, deps.clock.now()));
     const policy = this.#idReuse && { idReuse: this.#idReuse };
     for (const entry of entries)
       last.add(entry.kind === 'ended' ? { ...entry, ...policy } : entry, reporter.progressFor(entry, undefined));
     last.outgoing.push(...outgoing);
-    if (this.#allowsReuseAfter(change)) last.outgoing.push(rows.buildRestartEventRow(lease.record));
+    const mayHaveOptions = [lease.record, ...signals.map(({ start }) => start)].some((each) => hasStartOptions(each));
+    if (this.#allowsReuseAfter(change)) last.outgoing.push(rows.buildRestartEventRow(lease.record, mayHaveOptions));
     last.consumedInboxSeqs = last.consumedInboxSeqs.concat(this.#inbox.seqsConsumedAtEnd(passedOn));
     return last;
   }

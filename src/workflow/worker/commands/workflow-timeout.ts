@@ -19,9 +19,15 @@ interface Run {
   readonly record: WorkflowRecord;
 }
 
-export function workflowDeadlineMs({ workflow, record }: Run): number | undefined {
-  const { timeoutMs } = workflow.options;
-  return timeoutMs === undefined ? undefined : (record.retriedMs ?? record.createdMs) + timeoutMs;
+/** The timeout of the start replaces that of the definition. */
+export function workflowTimeoutMs({ workflow, record }: Run): number | undefined {
+  return record.timeoutMs ?? workflow.options.timeoutMs;
+}
+
+export function workflowDeadlineMs(run: Run): number | undefined {
+  const timeoutMs = workflowTimeoutMs(run);
+  const { retriedMs, startAtMs, createdMs } = run.record;
+  return timeoutMs === undefined ? undefined : (retriedMs ?? startAtMs ?? createdMs) + timeoutMs;
 }
 
 export function graceEndMs(run: Run): number {
@@ -31,13 +37,13 @@ export function graceEndMs(run: Run): number {
 /** Returns the entry that cancels the workflow, if its deadline has passed. */
 export function timeoutEntry(run: Run, atMs: number): Cancelled | undefined {
   if ((workflowDeadlineMs(run) ?? Infinity) > atMs) return undefined;
-  const { timeoutMs, graceMs } = run.workflow.options;
-  return { kind: 'cancelled', atMs, timeoutMs, ...(graceEndMs(run) <= atMs && { graceMs }) };
+  const { graceMs } = run.workflow.options;
+  return { kind: 'cancelled', atMs, timeoutMs: workflowTimeoutMs(run), ...(graceEndMs(run) <= atMs && { graceMs }) };
 }
 
 /** Returns when `deadlineEntry` has an entry, or Infinity. */
 export function nextDeadlineMs(execution: Execution): number {
-  if (execution.workflow.options.timeoutMs === undefined && !execution.scopes.wasUsed) return Infinity;
+  if (workflowTimeoutMs(execution) === undefined && !execution.scopes.wasUsed) return Infinity;
   const timeoutAtMs = execution.acceptsTimeout ? workflowDeadlineMs(execution) : undefined;
   const graceAtMs = isBounded(execution) ? graceEndMs(execution) : Infinity;
   const scopeAtMs = firstBoundedTimer(execution)?.graceEndMs ?? Infinity;
@@ -88,7 +94,8 @@ function firstOverdue(execution: Execution): { readonly subject: string; readonl
         }
       : [],
   );
-  const { timeoutMs, graceMs } = execution.workflow.options;
+  const timeoutMs = workflowTimeoutMs(execution);
+  const { graceMs } = execution.workflow.options;
   if (
     timeoutMs !== undefined &&
     graceMs === undefined &&

@@ -1,0 +1,65 @@
+// The start time and the timeout that a caller gives to one run. Release 1.1.0 knows neither, so the stored journal of
+// such a run has a fence: a format marker that makes those workers leave the run alone. Reads remove it again.
+import {
+  createFormatVersionEntry,
+  readFormatVersion,
+  type JournalEntry,
+  type RunStartOptions,
+  type WorkflowWait,
+} from '../../core/records/workflow-journal.js';
+import type { RestoredWorkflow, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+
+const FORMAT_WITH_START_OPTIONS = 5;
+
+export function hasStartOptions({ startAtMs, timeoutMs }: RunStartOptions = {}): boolean {
+  return startAtMs !== undefined || timeoutMs !== undefined;
+}
+
+/** Leaves out every other field, and a start time that has passed. */
+export function remainingStartOptions({ startAtMs, timeoutMs }: RunStartOptions, nowMs: number): RunStartOptions {
+  return {
+    ...(startAtMs !== undefined && startAtMs > nowMs && { startAtMs }),
+    ...(timeoutMs !== undefined && { timeoutMs }),
+  };
+}
+
+/** @param run a run that would begin now, at its `runStartedMs` */
+export function withStartOptions(run: RestoredWorkflow, given: RunStartOptions): RestoredWorkflow {
+  const { startAtMs: _startAtMs, ...record } = run.record;
+  const options = remainingStartOptions(given, record.runStartedMs);
+  if (!hasStartOptions(options)) return { ...run, record };
+  const { startAtMs } = options;
+  const delay = startAtMs !== undefined && {
+    runStartedMs: startAtMs,
+    waits: [createStartDelayWait(startAtMs)],
+    ...(record.retriedMs !== undefined && { retriedMs: startAtMs }),
+  };
+  return {
+    ...run,
+    record: { ...record, ...options, ...delay },
+    journal: [...run.journal, createFence(record.runStartedMs)],
+  };
+}
+
+export function createStartDelayWait(untilMs: number): WorkflowWait {
+  return { command: 'sleep', name: `its start at ${new Date(untilMs).toISOString()}`, untilMs, isStartDelay: true };
+}
+
+/** False for the runs that follow it by `continueAsNew`. */
+export function isDelayedRun({ startAtMs, runStartedMs }: WorkflowRecord): boolean {
+  return startAtMs === runStartedMs;
+}
+
+/** Whether a run is delayed and its code has not begun. Its start time may have passed. */
+export function awaitsDelayedStart({ record, journal }: Pick<WorkflowSnapshot, 'record' | 'journal'>): boolean {
+  return isDelayedRun(record) && journal.every((entry) => readFormatVersion(entry) !== undefined);
+}
+
+export function createFence(atMs: number): JournalEntry {
+  return { ...createFormatVersionEntry(FORMAT_WITH_START_OPTIONS, atMs), isFence: true };
+}
+
+export function withoutFence<T extends WorkflowSnapshot>(snapshot: T): T {
+  if (!hasStartOptions(snapshot.record)) return snapshot;
+  return { ...snapshot, journal: snapshot.journal.filter((entry) => !('isFence' in entry)) };
+}

@@ -1,0 +1,53 @@
+// Runs workers of this release and of the built release 1.1.0 on one broker and store, in virtual time.
+import * as core from 'pulsework';
+import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import { FakeClock } from 'pulsework/testing';
+import * as workflow from 'pulsework/workflow';
+import { onTestFinished } from 'vitest';
+import { releasedPackage, type Package } from './released-package.js';
+
+export const current = { ...core, ...workflow };
+export type Release = typeof current;
+let released: Promise<Package> | undefined;
+
+export async function twoReleases(definitionsOf: (release: Release) => workflow.WorkflowsOptions['definitions']) {
+  const old: Release = await (released ??= releasedPackage('e8249abd'));
+  const clock = new FakeClock();
+  const zeroMs = clock.now();
+  const broker = new EmbeddedBroker({ clock });
+  const store = workflow.memoryWorkflowStore();
+  await store.open();
+  const runtimes = new Set<core.Runtime>();
+  const stop = async (...which: core.Runtime[]) => {
+    for (const runtime of which) runtimes.delete(runtime);
+    await Promise.all([...which.map((runtime) => runtime.drain()), clock.advanceBy(1_000)]);
+  };
+  onTestFinished(() => stop(...runtimes));
+  const startRuntime = async (release: Release) => {
+    const logger = core.consoleLogger({ level: 'silent' });
+    const runtime = await release.Runtime.start({ transport: embedded({ broker }), clock, handlers: [], logger });
+    runtimes.add(runtime);
+    return runtime;
+  };
+  return {
+    old,
+    clock,
+    store,
+    minute: () => Math.floor((clock.now() - zeroMs) / 60_000),
+    addWorker: async (release: Release, options: Partial<workflow.WorkflowsOptions> = {}) => {
+      const runtime = await startRuntime(release);
+      const workflows = await release.Workflows.start({
+        runtime,
+        store,
+        definitions: definitionsOf(release),
+        ...options,
+      });
+      return { workflows, stop: () => stop(runtime) };
+    },
+    /** A client of this release. */
+    addClient: async (ownStore = store) => {
+      const runtime = await startRuntime(current);
+      return workflow.WorkflowClient.connect({ runtime, store: ownStore, contracts: definitionsOf(current) });
+    },
+  };
+}
