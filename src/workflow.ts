@@ -88,7 +88,7 @@ export type { DeterminismGuard } from './workflow/define/determinism.js';
 export type { WorkflowLimit, WorkflowLimits } from './workflow/define/limit-options.js';
 export { resolveOn, signalOn, startOn } from './workflow/define/triggers.js';
 export type { ResolveOnOptions, SignalOnOptions, StartOnOptions, WorkflowTrigger } from './workflow/define/triggers.js';
-export type { ScheduleOptions } from './workflow/schedules/schedule-options.js';
+export type { ScheduleDefinition, ScheduleOptions } from './workflow/define/schedule-definition.js';
 export { scheduledTime } from './workflow/schedules/schedule-state.js';
 export type { ScheduleDescription, Schedules } from './workflow/schedules/schedules.js';
 export { memoryWorkflowStore } from './stores/memory/memory-workflow-store.js';

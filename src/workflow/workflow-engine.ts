@@ -48,6 +48,7 @@ import { isQueryNotification, queryRecordVersionOf, queryRecordKeyOf } from './c
 import type { ResolvedWorkflowsOptions } from './base/workflows-options.js';
 import { PausedTypes } from './base/pauses.js';
 import { TroubleMonitor } from './base/trouble-monitor.js';
+import { ConfigSchedules } from './schedules/config-schedules.js';
 
 /** Lets a lease survive two failed renewals. */
 const RENEWALS_PER_LEASE = 3;
@@ -91,6 +92,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly endNotifier: WorkflowEndNotifier;
   readonly directEventWriter: DirectEventWriter;
   readonly plainDataWarning: PlainDataWarning | undefined;
+  readonly configSchedules: ConfigSchedules;
   readonly #barrierMarkerPublisher: BarrierMarkerPublisher;
   readonly #options: ResolvedWorkflowsOptions;
   readonly #context: ExtensionContext;
@@ -175,6 +177,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.#options = options;
     this.#context = context;
     this.patchPresence = new PatchPresence(this);
+    this.configSchedules = new ConfigSchedules(this);
     this.#strandedMonitor = new StrandedWorkflowMonitor(this, context.stalls);
     this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
     this.#store = withPayloadCodec(
@@ -313,6 +316,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
 
   async drain(): Promise<void> {
     this.#upkeep.stop();
+    this.configSchedules.close();
     await this.#activationScheduler.drain();
     if (!this.#isClientOnly) await this.#outboxRelay.drain();
   }
@@ -345,6 +349,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.#countPoller.close();
     this.trouble.close();
     this.patchPresence.close();
+    this.configSchedules.close();
     this.#strandedMonitor.close();
     this.#uninstallDeterminismGuard?.();
     for (const held of this.#heldTimeoutsByWorkflow.values()) held.close();

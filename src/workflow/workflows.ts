@@ -17,6 +17,7 @@ import {
   type ResolvedWorkflowsOptions,
   type WorkflowsOptions,
 } from './base/workflows-options.js';
+import { readScheduleDefinitions } from './schedules/schedule-definitions.js';
 
 /** Runs, controls and inspects durable workflows. Create an instance with `Workflows.start`. */
 export class Workflows extends WorkflowClient {
@@ -39,6 +40,8 @@ export class Workflows extends WorkflowClient {
     // Holds what must be closed on failure, until the runtime takes over.
     let opened: { close(): Promise<void> }[] = [resolver];
     try {
+      const schedules =
+        resolved.schedules && (await readScheduleDefinitions(resolved.schedules, resolved.uninstantiatedWorkflows));
       const bound = await instantiateWorkflows(resolved.uninstantiatedWorkflows, resolver);
       const withStoreTime = await openStore(resolved.runtime, resolved.store, bound.workflows);
       opened.push(resolved.store);
@@ -53,6 +56,7 @@ export class Workflows extends WorkflowClient {
         opened = [];
         return machine;
       });
+      if (schedules !== undefined) await machine.configSchedules.start(schedules);
       // Older workers must know the triggers before the caller starts a run. Upkeep reports and repeats a failure.
       await Promise.allSettled(bound.workflows.filter(hasTriggerRecord).map((each) => registerTriggers(each, machine)));
       // After a failure, the first message creates the secret.

@@ -7,7 +7,7 @@ import {
   CATCH_UP_POLICIES,
   OVERLAP_POLICIES,
   type ScheduleOptions,
-} from '../../workflow/schedules/schedule-options.js';
+} from '../../workflow/define/schedule-definition.js';
 import type { ScheduleDescription, Schedules } from '../../workflow/schedules/schedules.js';
 import { parseDurationMs, nameValueCollector } from '../arguments.js';
 import type { Cli } from '../cli.js';
@@ -52,7 +52,7 @@ export function addSchedulesCommand(program: Command, cli: Cli): void {
     )
     .addOption(new Option('--catch-up <policy>', 'which missed ticks to run').choices(CATCH_UP_POLICIES))
     .action((workflow: string, id: string, flags: SetScheduleFlags) =>
-      changeAndPrintSchedule(cli, workflow, id, (schedules) => schedules.set(workflow, id, scheduleOptionsOf(flags))),
+      changeAndPrintSchedule(cli, workflow, id, (schedules) => setSchedule(schedules, workflow, id, flags)),
     );
   command('pause', 'stop starting workflows').action((workflow: string, id: string) =>
     changeAndPrintSchedule(cli, workflow, id, (schedules) => schedules.pause(workflow, id)),
@@ -78,6 +78,14 @@ export function addSchedulesCommand(program: Command, cli: Cli): void {
 
 async function openSchedules(cli: Cli): Promise<Schedules> {
   return (await openStoreOnlyWorkflowClient(cli)).schedules;
+}
+
+async function setSchedule(schedules: Schedules, workflow: string, id: string, flags: SetScheduleFlags): Promise<void> {
+  if ((await schedules.list(workflow)).some((each) => each.id === id && each.isInConfig))
+    throw new CliError(
+      `schedule "${id}" of workflow "${workflow}" is in the workers' config; change it there, or pause it`,
+    );
+  await schedules.set(workflow, id, scheduleOptionsOf(flags));
 }
 
 async function changeAndPrintSchedule(

@@ -4,12 +4,8 @@ import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { findVersion } from '../../workflow/define/runnable-workflow.js';
 import { validateEvent } from '../../workflow/intake/event-validation.js';
 import { TRIGGER_RECORD_PREFIX, type TriggerState } from '../../workflow/intake/trigger-forwarding.js';
-import {
-  SCHEDULE_RECORD_PREFIX,
-  applyCommand,
-  type ScheduleCommand,
-  type ScheduleState,
-} from '../../workflow/schedules/schedule-state.js';
+import { scheduleStateOf } from '../../workflow/schedules/schedule-record.js';
+import { SCHEDULE_RECORD_PREFIX } from '../../workflow/schedules/schedule-state.js';
 import type { StoredWorkflows } from './stored-workflows.js';
 
 export type ControllerProblemKind =
@@ -64,11 +60,10 @@ async function judgeSchedule(record: WorkflowRecord, stored: StoredWorkflows): P
       return error;
     });
   if (snapshot instanceof Error) return newest && { ...schedule, kind: 'schedule-unreadable', cause: snapshot.message };
-  const { options } =
-    snapshot?.inbox
-      .map(({ payload }) => payload as ScheduleCommand)
-      .reduce(applyCommand, snapshot.record.input as ScheduleState) ?? {};
+  const { options } = scheduleStateOf(snapshot);
   if (options === undefined) return undefined;
+  // The config of the new release replaces or stops such a schedule.
+  if (options.config !== undefined) return schedule;
   if (newest === undefined) return { ...schedule, kind: 'schedule-of-unknown-type' };
   const { input, version = 1 } = options;
   if (version > newest.options.version) return { ...schedule, version, kind: 'schedule-lacks-version' };

@@ -9,6 +9,9 @@ import { failedCheck } from './tally.js';
 import type { RehearsalFinding } from './types.js';
 import { workflowFindings, type TypeOwner } from './workflow-findings.js';
 import { WorkflowScan, emptyScanState, type ScanOptions, type ScanState } from './workflow-scan.js';
+import { toError } from '../../core/base/errors.js';
+import type { WorkflowsOptions } from '../../workflow/base/workflows-options.js';
+import { readScheduleDefinitions } from '../../workflow/schedules/schedule-definitions.js';
 
 export interface WorkflowRehearsalOptions extends Pick<ScanOptions, 'signal' | 'onProgress' | 'supervision'> {
   readonly declared: readonly DeclaredWorkflow[];
@@ -33,7 +36,7 @@ export async function rehearseWorkflows(
   const workflows = { ...given, resolve: given.resolve ?? resolve };
   const { store } = workflows;
   const names = [...new Set(declared.map(({ name }) => name))];
-  const findings: RehearsalFinding[] = [];
+  const findings: RehearsalFinding[] = await findScheduleProblems(workflows.schedules, declared);
   let stored: StoredWorkflows | undefined;
   let state = emptyScanState();
   try {
@@ -61,6 +64,19 @@ export async function rehearseWorkflows(
   }
   const { runs, schedules, versions } = state;
   return { findings: [...workflowFindings(state, declared, ownerOf), ...findings], runs, schedules, versions, stored };
+}
+
+async function findScheduleProblems(
+  schedules: WorkflowsOptions['schedules'],
+  declared: readonly DeclaredWorkflow[],
+): Promise<RehearsalFinding[]> {
+  try {
+    await readScheduleDefinitions(schedules ?? [], declared);
+    return [];
+  } catch (error) {
+    const message = `the workers would not start: ${toError(error).message}`;
+    return [{ check: 'versions', status: 'error', message, fix: 'correct "workflows.schedules" in the config' }];
+  }
 }
 
 /** Running workers would have created the tables. */

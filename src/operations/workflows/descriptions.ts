@@ -2,7 +2,7 @@
 import { formatDuration } from '../../core/base/format-duration.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeWait } from '../../workflow/replay/command.js';
-import type { ScheduleOptions } from '../../workflow/schedules/schedule-options.js';
+import type { ScheduleOptions } from '../../workflow/define/schedule-definition.js';
 
 /** The workflow's error, or its first wait. */
 export function describeErrorOrWait({ error, waits: [wait] }: WorkflowRecord): string | undefined {

@@ -1,11 +1,12 @@
 // Tells whether a live worker knows a patch that no definition declares. A worker that has seen its code ask for the
-// patch says so once in each period, with a buffered signal, which every store keeps and then purges.
+// patch says so once in each period.
 import { seconds, minutes } from '../../core/base/options.js';
 import { PollingLoop } from '../../core/base/timers.js';
 import type { Clock } from '../../ports/clock.js';
 import type { WorkflowVersion } from '../../ports/workflow-store.js';
 import type { CallStore } from '../events/stored-records.js';
 import type { Execution } from '../replay/execution.js';
+import { announcePresence, isPresent, type PresenceSubject } from './presence.js';
 
 const MIN_PERIOD_MS = seconds(20);
 /** Workers that scan less often cannot pass a run on in a useful time. */
@@ -56,10 +57,9 @@ export class PatchPresence {
   }
 
   /** @throws store errors */
-  async isKnownToLiveWorker(workflow: WorkflowVersion, name: string): Promise<boolean> {
-    // A signal that is dated 0 and expires at once finds an existing one, and counts for nothing itself.
-    const [id, times] = [patchId(workflow, name), { nowMs: 0, keepMs: 0 }];
-    return (await this.#append(id, 0, times)) || this.#append(id, 1, times);
+  isKnownToLiveWorker(workflow: WorkflowVersion, name: string): Promise<boolean> {
+    const subject = this.#subjectOf(patchId(workflow, name));
+    return this.#deps.storeOnce('sharing a known patch', (store) => isPresent(store, subject, this.#deps.clock.now()));
   }
 
   close(): void {
@@ -69,17 +69,14 @@ export class PatchPresence {
 
   /** The scan reports an outage of the store. */
   async #announce(id: string): Promise<void> {
-    await this.#append(id, 0, { nowMs: this.#deps.clock.now(), keepMs: 2 * this.#periodMs }).catch(() => undefined);
+    const nowMs = this.#deps.clock.now();
+    await this.#deps
+      .storeOnce('sharing a known patch', (store) => announcePresence(store, this.#subjectOf(id), nowMs))
+      .catch(() => undefined);
   }
 
-  /** @returns whether the period had an announcement already */
-  async #append(id: string, periodsAgo: number, times: { nowMs: number; keepMs: number }): Promise<boolean> {
-    const period = Math.floor(this.#deps.clock.now() / this.#periodMs) - periodsAgo;
-    const key = { name: 'pulsework/patch', id: `${id}/${period}` };
-    const signal = { kind: 'signal', name: 'known', eventId: 'known' } as const;
-    return (
-      (await this.#deps.storeOnce('sharing a known patch', (store) => store.append(key, signal, times))) === 'known'
-    );
+  #subjectOf(id: string): PresenceSubject {
+    return { name: 'pulsework/patch', id, periodMs: this.#periodMs };
   }
 }
 

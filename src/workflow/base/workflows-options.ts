@@ -21,6 +21,7 @@ import { DETERMINISM_GUARD_MODES, type DeterminismGuard } from '../define/determ
 import type { EffectStore } from '../../ports/effect-store.js';
 import type { StepStub } from './step-plugins.js';
 import { readDefinitions, type DefinitionOrClass, type UninstantiatedWorkflow } from '../define/workflow-plans.js';
+import type { ScheduleDefinition } from '../define/schedule-definition.js';
 
 export interface WorkflowsOptions {
   /** A running runtime. Workflow processing stops with it, and `drain()` lets running steps finish. */
@@ -29,6 +30,8 @@ export interface WorkflowsOptions {
   readonly store: WorkflowStore;
   /** `@Workflow` classes and `defineWorkflow` results. May include several versions of a workflow. */
   readonly definitions: readonly DefinitionOrClass[];
+  /** Starts workflows at set times. During a deploy, the newest config that a running worker has applies. @default none */
+  readonly schedules?: readonly ScheduleDefinition[] | undefined;
   /** Creates class instances, for example `inversifyResolver(container)`. @default `new WorkflowClass()` */
   readonly resolve?: HandlerResolver | undefined;
   /**
@@ -72,6 +75,7 @@ const WORKFLOWS_OPTION_RULES = {
     required: 'a store such as memoryWorkflowStore()',
   }),
   definitions: option.checkedSeparately(),
+  schedules: option.satisfying('an array of schedules', Array.isArray),
   resolve: resolverOptionSpec,
   concurrency: option.positiveInteger({ default: 100 }),
   stepConcurrency: option.positiveInteger(),

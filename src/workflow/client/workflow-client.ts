@@ -211,6 +211,7 @@ export class WorkflowClient {
     internalsOf(runtime).registeredServices.add(new RuntimeClientRegistration(this, host));
     this.schedules = new Schedules({
       store: (what, call) => host.storeOnce(what, call),
+      logger: host.logger,
       now: () => host.clock.now(),
       newId: () => host.newSeed(),
       newest: (workflow, id) => host.versions(this.handle(workflow, id).name)[0],

@@ -1,34 +1,23 @@
-// The options of a schedule, and their validation.
+// Validates the options of a schedule.
 import { describeAttributesLimitViolation } from '../events/event-limits.js';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import { isStringMap } from '../events/event-message.js';
 import { createNextTickFunction, type ScheduleTiming } from './ticks.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { copyArgument, toStoredValue } from '../define/plain-value.js';
+import { validateStoredValue, validateValue, type DeclaredWorkflow } from '../define/runnable-workflow.js';
+import { WorkflowError } from '../define/workflow-errors.js';
+import { CATCH_UP_POLICIES, OVERLAP_POLICIES, type ScheduleOptions } from '../define/schedule-definition.js';
 
-export const OVERLAP_POLICIES = ['allow', 'skip', 'queue', 'replace'] as const;
-export const CATCH_UP_POLICIES = ['latest', 'all', 'none'] as const;
-
-export interface ScheduleOptions<In = unknown> {
-  /** A cron expression with five fields, or six with leading seconds. Set either this or `everyMs`. */
-  readonly cron?: string | undefined;
-  /** The IANA time zone of `cron`, such as `Europe/Berlin`. @default UTC */
-  readonly timeZone?: string | undefined;
-  /** An interval of at least one second. Ticks are its multiples since the Unix epoch. */
-  readonly everyMs?: number | undefined;
-  /** The input of each workflow. */
-  readonly input: In;
-  /** Search attributes of each workflow. @default none */
-  readonly attributes?: Readonly<Record<string, string>> | undefined;
-  /**
-   * What a tick does while a workflow of the schedule is unfinished: start anyway, start nothing, wait for its end, or cancel
-   * it and wait for its end.
-   * @default 'allow'
-   */
-  readonly overlap?: (typeof OVERLAP_POLICIES)[number] | undefined;
-  /** Which of the ticks that were missed during an outage still start a workflow. @default 'latest' */
-  readonly catchUp?: (typeof CATCH_UP_POLICIES)[number] | undefined;
+export interface StoredScheduleOptions extends ScheduleOptions {
+  /** The version that accepted the input. Earlier releases do not set it, but keep it with the options. */
+  readonly version?: number | undefined;
 }
+
+/** The input is stored once for each start in a turn. */
+const MAX_OPTIONS_JSON_LENGTH = 64 * 1024;
 
 const SCHEDULE_OPTIONS = {
   cron: option.nonEmptyString(),
@@ -40,8 +29,40 @@ const SCHEDULE_OPTIONS = {
   catchUp: option.oneOf(CATCH_UP_POLICIES),
 } satisfies OptionTable<ScheduleOptions>;
 
+/**
+ * @param schedule the name of the workflow, and the id of the schedule
+ * @param newest returns the workflow's newest version
+ * @throws ConfigurationError; WorkflowError WORKFLOW_VALUE_INVALID
+ */
+export async function toStoredScheduleOptions(
+  schedule: WorkflowKey,
+  options: ScheduleOptions,
+  newest: () => DeclaredWorkflow | undefined,
+  nowMs: number,
+): Promise<StoredScheduleOptions> {
+  checkScheduleOptions(schedule.id, options, nowMs);
+  const what = `the input of ${describeSchedule(schedule)}`;
+  const { input: schema, version } = newest()?.options ?? {};
+  const copy = copyArgument(options);
+  const given = await validateValue(schema, copy.input);
+  // Each tick validates the stored form, in which a class instance is a plain object.
+  const checked = 'problem' in given ? given : await validateStoredValue(schema, toStoredValue(copy.input, what));
+  if ('problem' in checked)
+    throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} does not match the schema: ${checked.problem}`);
+  const { overlap = 'allow', catchUp = 'latest' } = copy;
+  const stored = { ...copy, overlap, catchUp, input: toStoredValue(copy.input, what) };
+  if (JSON.stringify(stored).length > MAX_OPTIONS_JSON_LENGTH)
+    throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; pass a reference to the data`);
+  return { ...stored, version };
+}
+
+/** @param schedule the name of the workflow, and the id of the schedule */
+export function describeSchedule({ name, id }: WorkflowKey): string {
+  return `schedule ${JSON.stringify(id)} of workflow ${JSON.stringify(name)}`;
+}
+
 /** @throws ConfigurationError listing every problem */
-export function checkScheduleOptions(id: string, options: ScheduleOptions, nowMs: number): void {
+function checkScheduleOptions(id: string, options: ScheduleOptions, nowMs: number): void {
   const check = new OptionChecker(`schedule ${JSON.stringify(id)}`);
   checkOptionsArgument(SCHEDULE_OPTIONS, options, check);
   const { cron, timeZone, everyMs, attributes } = options;

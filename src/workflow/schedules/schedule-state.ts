@@ -1,6 +1,7 @@
 // The stored state of a schedule, and the pure functions that advance it.
 import { SCHEDULED_MS } from '../define/flow-of.js';
-import type { ScheduleOptions } from './schedule-options.js';
+import type { ScheduleOptions } from '../define/schedule-definition.js';
+import type { StoredScheduleOptions } from './schedule-options.js';
 import { findLastTickUpTo, createNextTickFunction, type NextTick, type ScheduleTiming } from './ticks.js';
 
 /** Followed by the workflow name. */
@@ -10,14 +11,22 @@ export const SCHEDULE_ID_SEARCH_ATTRIBUTE = 'pulsework.schedule';
 /** Further ticks stay due until there is room, and are then subject to the catch-up policy. */
 export const MAX_QUEUED_TICKS = 100;
 
-interface StoredScheduleOptions extends ScheduleOptions {
-  /** The version that accepted the input. Earlier releases do not set it, but keep it with the options. */
-  readonly version?: number | undefined;
+/** Says which config of the workers a schedule follows. */
+export interface ConfigClaim {
+  readonly hash: string;
+  /** The hashes of the latest configs, in the order in which workers first had them. */
+  readonly seen: readonly string[];
+  readonly salt: string;
+}
+
+interface OptionsInEffect extends StoredScheduleOptions {
+  /** Absent if a `set` call has chosen the options. Earlier releases keep it with them. */
+  readonly config?: ConfigClaim | undefined;
 }
 
 export interface ScheduleState {
   /** Absent once the schedule is deleted. */
-  readonly options?: StoredScheduleOptions | undefined;
+  readonly options?: OptionsInEffect | undefined;
   readonly paused: boolean;
   /** The first tick that has not been handled. */
   readonly nextMs?: number | undefined;
@@ -32,6 +41,12 @@ export interface ScheduleState {
   readonly lastStartMs?: number | undefined;
   /** Why the latest workflow could not be started. */
   readonly error?: string | undefined;
+  /** Set while no live worker has the config of `options`. Ticks wait in the meantime. */
+  readonly unclaimedSinceMs?: number | undefined;
+  /** That has lasted too long for a restart. */
+  readonly isRemoved?: true | undefined;
+  /** A `set` call that applies if the config goes away, as in a rollback to a release that makes such calls. */
+  readonly deferredSet?: { readonly options: StoredScheduleOptions; readonly atMs: number } | undefined;
 }
 
 export interface ScheduledStart extends Pick<StoredScheduleOptions, 'input' | 'attributes' | 'version'> {
@@ -39,7 +54,12 @@ export interface ScheduledStart extends Pick<StoredScheduleOptions, 'input' | 'a
 }
 
 export type ScheduleAction =
-  | { readonly kind: 'set'; readonly options: StoredScheduleOptions }
+  | {
+      readonly kind: 'set';
+      readonly options: OptionsInEffect;
+      /** The sender has found no live worker with the schedule in its config. */
+      readonly overridesConfig?: true | undefined;
+    }
   | { readonly kind: 'trigger'; readonly workflowId: string }
   | { readonly kind: 'pause' | 'resume' | 'delete' };
 
@@ -70,19 +90,7 @@ export function scheduledTime(flow: { readonly id: string }): Date | undefined {
 
 export function applyCommand(state: ScheduleState, command: ScheduleCommand): ScheduleState {
   const { options, paused } = state;
-  if (command.kind === 'set') {
-    const changed = { ...state, options: command.options };
-    // Services set their schedules at each start. That must not forget the ticks that they missed.
-    if (paused || (['cron', 'timeZone', 'everyMs'] as const).every((name) => options?.[name] === command.options[name]))
-      return changed;
-    if (options === undefined || (state.nextMs ?? Infinity) > command.atMs)
-      return { ...changed, earlier: undefined, nextMs: createNextTickFunction(command.options)(command.atMs) };
-    const { cron, timeZone, everyMs } = options;
-    return {
-      ...changed,
-      earlier: [...replacedTimingsWithTicksLeft(state), { cron, timeZone, everyMs, untilMs: command.atMs }],
-    };
-  }
+  if (command.kind === 'set') return applySet(state, command);
   if (options === undefined) return state;
   switch (command.kind) {
     case 'pause':
@@ -94,6 +102,25 @@ export function applyCommand(state: ScheduleState, command: ScheduleCommand): Sc
     case 'delete':
       return { ...EMPTY_SCHEDULE_STATE, starting: state.starting };
   }
+}
+
+function applySet(state: ScheduleState, command: Extract<ScheduleCommand, { kind: 'set' }>): ScheduleState {
+  const { options, paused } = state;
+  const isFromConfig = command.options.config !== undefined;
+  if (options?.config !== undefined && !isFromConfig && command.overridesConfig !== true)
+    return { ...state, deferredSet: { options: command.options, atMs: command.atMs } };
+  const { isRemoved: _isRemoved, deferredSet, unclaimedSinceMs, ...rest } = state;
+  const changed = { ...rest, options: command.options, ...(isFromConfig && { deferredSet, unclaimedSinceMs }) };
+  // Services set their schedules at each start. That must not forget the ticks that they missed.
+  if (paused || (['cron', 'timeZone', 'everyMs'] as const).every((name) => options?.[name] === command.options[name]))
+    return changed;
+  if (options === undefined || (state.nextMs ?? Infinity) > command.atMs)
+    return { ...changed, earlier: undefined, nextMs: createNextTickFunction(command.options)(command.atMs) };
+  const { cron, timeZone, everyMs } = options;
+  return {
+    ...changed,
+    earlier: [...replacedTimingsWithTicksLeft(state), { cron, timeZone, everyMs, untilMs: command.atMs }],
+  };
 }
 
 function replacedTimingsWithTicksLeft({

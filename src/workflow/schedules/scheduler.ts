@@ -24,6 +24,8 @@ import {
   type ScheduleState,
 } from './schedule-state.js';
 import type { TroubleMonitor } from '../base/trouble-monitor.js';
+import { isPresent } from '../base/presence.js';
+import { CLAIM_GRACE_MS, advanceClaim, nextClaimCheckMs, presenceOf } from './config-claim.js';
 
 /** `running` is listed twice, so that a workflow that is resumed between two queries is not missed. */
 const UNFINISHED_STATUSES_TO_LIST = ['running', 'blocked', 'stuck', 'running'] as const;
@@ -62,7 +64,31 @@ class Scheduler {
       await this.#startDueWorkflows(stored),
     );
     if (commanded.options !== undefined) await ensureSeedSecret(this.#workflowName, this.#deps);
-    const state = await this.#enforceOverlapPolicy(queueDueTicks(this.#applyCatchUpPolicy(commanded, nowMs), nowMs));
+    const claimed = await this.#checkConfigClaim(commanded, nowMs);
+    const { unclaimedSinceMs = nowMs } = stored;
+    // A tick that has only waited for the next release to take over was not missed.
+    const handledMs = nowMs - unclaimedSinceMs < CLAIM_GRACE_MS ? unclaimedSinceMs : nowMs;
+    const isHeld = claimed.options?.config !== undefined && claimed.unclaimedSinceMs !== undefined;
+    const { state, nextRunAt } = isHeld
+      ? { state: claimed, nextRunAt: claimed.starting.length > 0 ? ('now' as const) : undefined }
+      : await this.#handleTicks(this.#applyCatchUpPolicy(claimed, handledMs, nowMs), nowMs);
+    const checkMs = nextClaimCheckMs(state, nowMs);
+    if (nextRunAt === 'now' || checkMs === Infinity) return { state, nextRunAt };
+    return { state, nextRunAt: Math.min(nextRunAt ?? Infinity, checkMs) };
+  }
+
+  async #checkConfigClaim(state: ScheduleState, nowMs: number): Promise<ScheduleState> {
+    const config = state.options?.config;
+    if (config === undefined) return state;
+    const isLive = await this.#deps.store('reading a schedule', (store) => isPresent(store, presenceOf(config), nowMs));
+    const next = advanceClaim(state, isLive, nowMs);
+    if (next.isRemoved === true && state.isRemoved !== true)
+      this.#deps.logger.warn('schedule stopped: no running worker has it in its config', this.#logFields);
+    return next;
+  }
+
+  async #handleTicks(caughtUp: ScheduleState, nowMs: number): Promise<ControllerResult<ScheduleState>> {
+    const state = await this.#enforceOverlapPolicy(queueDueTicks(caughtUp, nowMs));
     const { starting, queued, nextMs } = state;
     if (starting.length > 0) return { state, nextRunAt: 'now' };
     if (queued[0] === undefined) return { state, nextRunAt: nextMs };
@@ -113,9 +139,9 @@ class Scheduler {
     };
   }
 
-  #applyCatchUpPolicy(state: ScheduleState, nowMs: number): ScheduleState {
+  #applyCatchUpPolicy(state: ScheduleState, handledMs: number, nowMs: number): ScheduleState {
     // A takeover after a crash delays ticks by a lease, which must not count as missing them.
-    const nextMs = firstTickAfterCatchUp(state, nowMs - Math.max(minutes(1), 2 * this.#deps.leaseMs), nowMs);
+    const nextMs = firstTickAfterCatchUp(state, handledMs - Math.max(minutes(1), 2 * this.#deps.leaseMs), nowMs);
     if (nextMs === state.nextMs) return state;
     this.#deps.trouble.onTicksMissed(this.#workflowName, this.#scheduleId);
     this.#deps.logger.warn('schedule skipped missed ticks; set catchUp to "all" to run them', {

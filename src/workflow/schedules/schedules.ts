@@ -1,45 +1,41 @@
 // The public API for schedules. Changes are stored as commands, and reads include those that no worker has applied yet.
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { isUnreadableData } from '../../core/records/workflow-codec.js';
+import { ignoreUnreadableData, isUnreadableData } from '../../core/records/workflow-codec.js';
+import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowSnapshot, WorkflowStore } from '../../ports/workflow-store.js';
-import { sendCommand } from '../events/controller-commands.js';
 import { listStoredRecords, removeRecord } from '../events/stored-records.js';
 import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
-import { copyArgument, toStoredValue, fromStoredValue } from '../define/plain-value.js';
-import { validateStoredValue, validateValue, type DeclaredWorkflow } from '../define/runnable-workflow.js';
+import { fromStoredValue } from '../define/plain-value.js';
+import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError } from '../define/workflow-errors.js';
-import { checkScheduleOptions, type ScheduleOptions } from './schedule-options.js';
-import {
-  EMPTY_SCHEDULE_STATE,
-  SCHEDULE_RECORD_PREFIX,
-  applyCommand,
-  workflowIdForTick,
-  type ScheduleAction,
-  type ScheduleCommand,
-  type ScheduleState,
-} from './schedule-state.js';
+import { isPresent } from '../base/presence.js';
+import { presenceOf } from './config-claim.js';
+import { describeSchedule, toStoredScheduleOptions } from './schedule-options.js';
+import { SCHEDULE_RECORD_ATTRIBUTES, scheduleStateOf, sendScheduleCommand } from './schedule-record.js';
+import { SCHEDULE_RECORD_PREFIX, workflowIdForTick, type ScheduleAction } from './schedule-state.js';
+import type { ScheduleOptions } from '../define/schedule-definition.js';
 
-const SCHEDULE_RECORD_ATTRIBUTES = { 'pulsework.controller': 'schedule' };
-const NEW_SCHEDULE = { state: EMPTY_SCHEDULE_STATE, attributes: SCHEDULE_RECORD_ATTRIBUTES };
-/** The input is stored once for each start in a turn. */
-const MAX_OPTIONS_JSON_LENGTH = 64 * 1024;
+const REMOVED_ERROR = 'no running worker has this schedule in its config';
 
 export interface ScheduleDescription extends ScheduleOptions {
   readonly workflow: string;
   readonly id: string;
   readonly paused: boolean;
+  /** Set if the schedule comes from the `schedules` option of the workers. */
+  readonly isInConfig?: true | undefined;
   /** The next tick, in epoch milliseconds. Absent while paused. A time in the past means that the schedule is behind. */
   readonly nextMs?: number | undefined;
   /** The number of ticks that wait for the previous workflow to end. */
   readonly queued: number;
   readonly lastWorkflowId?: string | undefined;
-  /** Why the latest workflow could not be started, or why `list` could not read the schedule. */
+  /** Why the latest workflow could not be started, why the schedule has stopped, or why `list` could not read the schedule. */
   readonly error?: string | undefined;
 }
 
 export interface SchedulesDependencies {
   store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
+  readonly logger: Pick<Logger, 'warn'>;
   now(): number;
   /** Returns random letters and digits. */
   newId(): string;
@@ -58,7 +54,8 @@ export class Schedules {
   }
 
   /**
-   * Creates a schedule or replaces its options. Every worker may call it at startup. A paused schedule stays paused.
+   * Creates a schedule or replaces its options. A paused schedule stays paused. Has no effect while running workers
+   * have the schedule in their `schedules` option.
    * @throws ConfigurationError; WorkflowError WORKFLOW_VALUE_INVALID, WORKFLOW_NOT_FOUND
    * @example
    * await workflows.schedules.set(report, 'nightly', { cron: '30 2 * * *', timeZone: 'Europe/Berlin', input: 'eu' });
@@ -69,21 +66,20 @@ export class Schedules {
     options: ScheduleOptions<WorkflowInput<W>>,
   ): Promise<void> {
     const key = scheduleKey(workflow, id);
-    const nowMs = this.#deps.now();
-    checkScheduleOptions(id, options, nowMs);
-    const what = `the input of ${describeSchedule(key)}`;
-    const { input: schema, version } = this.#deps.newest(workflow, id)?.options ?? {};
-    const copy = copyArgument(options);
-    const given = await validateValue(schema, copy.input);
-    // Each tick validates the stored form, in which a class instance is a plain object.
-    const checked = 'problem' in given ? given : await validateStoredValue(schema, toStoredValue(copy.input, what));
-    if ('problem' in checked)
-      throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} does not match the schema: ${checked.problem}`);
-    const { overlap = 'allow', catchUp = 'latest' } = copy;
-    const stored = { ...copy, overlap, catchUp, input: toStoredValue(copy.input, what) };
-    if (JSON.stringify(stored).length > MAX_OPTIONS_JSON_LENGTH)
-      throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; pass a reference to the data`);
-    await this.#sendCommand(key, { kind: 'set', options: { ...stored, version } });
+    const schedule = { name: workflowOf(key), id };
+    const stored = await toStoredScheduleOptions(
+      schedule,
+      options,
+      () => this.#deps.newest(workflow, id),
+      this.#deps.now(),
+    );
+    const isInConfig = await this.#isInLiveConfig(key);
+    await this.#sendCommand(key, { kind: 'set', options: stored, ...(!isInConfig && { overridesConfig: true }) });
+    if (isInConfig)
+      this.#deps.logger.warn('schedules.set() has no effect while running workers have the schedule in their config', {
+        workflow: schedule.name,
+        schedule: id,
+      });
   }
 
   /** Stops future ticks and drops queued ones. Running workflows continue. @throws WorkflowError WORKFLOW_NOT_FOUND */
@@ -107,7 +103,11 @@ export class Schedules {
     return workflowId;
   }
 
-  /** Deletes a schedule. Running workflows continue. @returns false if the schedule does not exist */
+  /**
+   * Deletes a schedule. Running workflows continue.
+   * @returns false if the schedule does not exist
+   * @throws WorkflowError ILLEGAL_STATE if running workers have it in their `schedules` option
+   */
   async delete(workflow: WorkflowReference, id: string): Promise<boolean> {
     const key = scheduleKey(workflow, id);
     const found = await this.#tryRead(key);
@@ -115,6 +115,10 @@ export class Schedules {
     // No worker may be able to apply a command either.
     if (found instanceof Error)
       return this.#deps.store('deleting a schedule', (store) => removeRecord(store, key, this.#deps.now()));
+    if (await this.#isInLiveConfig(key)) {
+      const problem = 'is in the config of running workers; pause it, or remove it from the config';
+      throw new WorkflowError('ILLEGAL_STATE', `${describeSchedule({ name: workflowOf(key), id })} ${problem}`);
+    }
     await this.#sendCommand(key, { kind: 'delete' });
     return true;
   }
@@ -158,36 +162,47 @@ export class Schedules {
     );
   }
 
+  /** False for an unreadable schedule, which `set` may be about to repair. */
+  #isInLiveConfig(key: WorkflowKey): Promise<boolean> {
+    return this.#deps.store('reading a schedule', async (store) => {
+      const snapshot = await store.read(key).catch(ignoreUnreadableData);
+      if (snapshot === undefined || describeSnapshot(key, snapshot) instanceof Error) return false;
+      const config = scheduleStateOf(snapshot).options?.config;
+      return config !== undefined && isPresent(store, presenceOf(config), this.#deps.now());
+    });
+  }
+
   async #sendCommandIfExists(key: WorkflowKey, action: ScheduleAction): Promise<void> {
     if ((await this.#read(key)) === undefined)
-      throw new WorkflowError('WORKFLOW_NOT_FOUND', `${describeSchedule(key)} was not found`);
+      throw new WorkflowError(
+        'WORKFLOW_NOT_FOUND',
+        `${describeSchedule({ ...key, name: workflowOf(key) })} was not found`,
+      );
     await this.#sendCommand(key, action);
   }
 
   async #sendCommand(key: WorkflowKey, action: ScheduleAction): Promise<void> {
-    const command: ScheduleCommand = { ...action, atMs: this.#deps.now() };
-    const eventId = `${command.atMs}/${this.#deps.newId()}`;
-    const create = action.kind === 'set' ? NEW_SCHEDULE : undefined;
-    await this.#deps.store('changing a schedule', (store) =>
-      sendCommand(store, key, { eventId, command, nowMs: command.atMs }, create),
-    );
+    const [command, unique] = [{ ...action, atMs: this.#deps.now() }, this.#deps.newId()];
+    await this.#deps.store('changing a schedule', (store) => sendScheduleCommand(store, key, command, unique));
     this.#deps.wake(key);
   }
 }
 
-function describeSnapshot(
-  key: WorkflowKey,
-  { record, inbox }: WorkflowSnapshot,
-): ScheduleDescription | Error | undefined {
-  if (record.status !== 'running') return undefined;
+function describeSnapshot(key: WorkflowKey, snapshot: WorkflowSnapshot): ScheduleDescription | Error | undefined {
   try {
-    const { options, paused, nextMs, queued, lastId, error } = inbox
-      .map(({ payload }) => payload as ScheduleCommand)
-      .reduce(applyCommand, record.input as ScheduleState);
+    const { options, paused, nextMs, queued, lastId, error, isRemoved } = scheduleStateOf(snapshot);
     if (options === undefined) return undefined;
-    const { version: _version, ...given } = options;
+    const { version: _version, config, ...given } = options;
     const status = { paused, nextMs, queued: queued.length, lastWorkflowId: lastId, error };
-    return { workflow: workflowOf(key), id: key.id, ...given, input: fromStoredValue(options.input), ...status };
+    const source = config && (isRemoved ? { nextMs: undefined, error: REMOVED_ERROR } : { isInConfig: true as const });
+    return {
+      workflow: workflowOf(key),
+      id: key.id,
+      ...given,
+      input: fromStoredValue(options.input),
+      ...status,
+      ...source,
+    };
   } catch (error) {
     return toError(error);
   }
@@ -205,8 +220,4 @@ function scheduleKey(workflow: WorkflowReference, id: string): WorkflowKey {
   if (name === undefined) check.problem('expected a workflow name, definition or class');
   check.throwIfAny();
   return { name: `${SCHEDULE_RECORD_PREFIX}${name}`, id };
-}
-
-function describeSchedule(key: WorkflowKey): string {
-  return `schedule ${JSON.stringify(key.id)} of workflow ${JSON.stringify(workflowOf(key))}`;
 }

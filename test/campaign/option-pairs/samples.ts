@@ -189,6 +189,9 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
 
   'runtime.workflows': [OBJECT],
   'runtime.workflows.resolve': ['function', 'inversify'],
+  'runtime.workflows.schedules': set(() => [
+    { workflow: 'ship', id: 'leap', cron: '0 0 29 2 *', input: { text: 'leap' } },
+  ]),
   'runtime.workflows.concurrency': [1],
   'runtime.workflows.stepConcurrency': [1],
   'runtime.workflows.leaseMs': [minutes(1)],

@@ -1,4 +1,5 @@
-// Workers of release 1.1.0 never run a delayed workflow early, and lose no start with options.
+// Workers of release 1.1.0 never run a delayed workflow early, lose no start with options, and share the schedules
+// of a config.
 import { minutes, seconds } from 'pulsework';
 import type { WorkflowOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
@@ -113,5 +114,20 @@ describe.skipIf(!hasCommit('e8249abd'))('beside release 1.1.0', () => {
     await addWorker(current);
     await clock.advanceBy(minutes(3));
     expect(effects).toEqual(['begin a at 0', 'begin b at 3']);
+  });
+
+  it('a schedule in the config outlasts the set() call of an old worker, and ticks on after a rollback', async () => {
+    const { old, clock, effects, addWorker } = await jobs();
+    const timing = { everyMs: minutes(1) };
+    const oldWorker = await addWorker(old);
+    const worker = await addWorker(current, {
+      schedules: [{ workflow: 'job', id: 'often', input: 'config', ...timing }],
+    });
+    await clock.advanceBy(seconds(10));
+    await oldWorker.workflows.schedules.set('job', 'often', { input: 'set', ...timing });
+    await clock.advanceBy(minutes(1));
+    await worker.stop();
+    await clock.advanceBy(minutes(2));
+    expect(effects).toEqual(['begin config at 1', 'begin config at 2', 'begin config at 3']);
   });
 });

@@ -1,0 +1,91 @@
+// Keeps the schedules of a worker's config in the store. It sends only `set` commands, which every release can apply.
+import { toError } from '../../core/base/errors.js';
+import { PollingLoop } from '../../core/base/timers.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { announcePresence, isPresent } from '../base/presence.js';
+import { CLAIM_PERIOD_MS, claimFor, isNewerClaim, presenceOf } from './config-claim.js';
+import type { ConfiguredSchedule } from './schedule-definitions.js';
+import { scheduleStateOf, sendScheduleCommand } from './schedule-record.js';
+import { SCHEDULE_RECORD_PREFIX, type ConfigClaim, type ScheduleState } from './schedule-state.js';
+
+type Dependencies = Pick<ActivationDependencies, 'storeOnce' | 'clock' | 'logger' | 'newSeed' | 'wake'>;
+
+export class ConfigSchedules {
+  readonly #deps: Dependencies;
+  readonly #loop: PollingLoop;
+  #schedules: readonly ConfiguredSchedule[] = [];
+  /** The schedules whose newer config had no live worker in the latest check. */
+  readonly #abandoned: Set<ConfiguredSchedule> = new Set();
+  readonly #failing: Set<ConfiguredSchedule> = new Set();
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    const untilNextPeriodMs = (): number => CLAIM_PERIOD_MS - (deps.clock.now() % CLAIM_PERIOD_MS);
+    this.#loop = new PollingLoop(deps.clock, untilNextPeriodMs, () => this.#checkAll());
+  }
+
+  /** Resolves after the first attempt to store the schedules. A failure is logged, and the next check repeats it. */
+  async start(schedules: readonly ConfiguredSchedule[]): Promise<void> {
+    if (schedules.length === 0) return;
+    this.#schedules = schedules;
+    this.#loop.start();
+    await this.#checkAll();
+  }
+
+  close(): void {
+    this.#loop.close();
+  }
+
+  async #checkAll(): Promise<void> {
+    await Promise.all(
+      this.#schedules.map((schedule) =>
+        this.#check(schedule).then(
+          () => this.#failing.delete(schedule),
+          (error: unknown) => this.#onFailure(schedule, toError(error)),
+        ),
+      ),
+    );
+  }
+
+  async #check(schedule: ConfiguredSchedule): Promise<void> {
+    const { key, hash } = schedule;
+    const deps = this.#deps;
+    const state = scheduleStateOf(await deps.storeOnce('reading a schedule', (store) => store.read(key)));
+    const config = claimFor(hash, state.options?.config, () => deps.newSeed());
+    await deps.storeOnce('announcing a schedule', (store) =>
+      announcePresence(store, presenceOf(config), deps.clock.now()),
+    );
+    if (!(await this.#mustSet(schedule, config, state)) || !this.#loop.isRunning) return;
+    const command = { kind: 'set', options: { ...schedule.options, config }, atMs: deps.clock.now() } as const;
+    await deps.storeOnce('changing a schedule', (store) => sendScheduleCommand(store, key, command, deps.newSeed()));
+    deps.logger.info('schedule set from the config', logFieldsOf(schedule));
+    deps.wake(key, false);
+  }
+
+  async #mustSet(schedule: ConfiguredSchedule, own: ConfigClaim, state: ScheduleState): Promise<boolean> {
+    const wasAbandoned = this.#abandoned.delete(schedule);
+    const stored = state.options?.config;
+    if (stored === undefined || state.isRemoved === true || isNewerClaim(own, stored)) return true;
+    if (stored.hash === own.hash) return false;
+    const deps = this.#deps;
+    if (await deps.storeOnce('reading a schedule', (store) => isPresent(store, presenceOf(stored), deps.clock.now())))
+      return false;
+    // After an outage of the store, the other workers get a period to announce themselves.
+    if (!wasAbandoned) this.#abandoned.add(schedule);
+    return wasAbandoned;
+  }
+
+  #onFailure(schedule: ConfiguredSchedule, error: Error): void {
+    this.#abandoned.delete(schedule);
+    if (this.#failing.has(schedule) || !this.#loop.isRunning) return;
+    this.#failing.add(schedule);
+    this.#deps.logger.warn('schedule could not be compared with the config; the worker keeps trying', {
+      ...logFieldsOf(schedule),
+      error,
+    });
+  }
+}
+
+function logFieldsOf({ key }: ConfiguredSchedule): { readonly workflow: string; readonly schedule: string } {
+  return { workflow: key.name.slice(SCHEDULE_RECORD_PREFIX.length), schedule: key.id };
+}
