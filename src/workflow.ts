@@ -2,7 +2,14 @@
 export { Workflow, defineWorkflow } from './workflow/define/define-workflow.js';
 export { Query, Signal, Update } from './workflow/define/decorated-methods.js';
 export { workflowContract } from './workflow/define/definition.js';
-export type { Callback, CallbackOptions, ExtendedFlow, ExtendedStep, FlowOf } from './workflow/define/flow-of.js';
+export type {
+  Callback,
+  CallbackOptions,
+  CollectOptions,
+  ExtendedFlow,
+  ExtendedStep,
+  FlowOf,
+} from './workflow/define/flow-of.js';
 export type { TransactionalStep, TransactionalStepOptions } from './workflow/define/transactional-step.js';
 export type {
   DeclaredQueries,

@@ -1,9 +1,10 @@
-// Callbacks on the memory, SQLite and PostgreSQL stores.
+// Callbacks and batches on the memory, SQLite and PostgreSQL stores.
 import { topic } from 'pulsework';
 import { defineWorkflow, resolveOn } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { eventually, onEveryStore } from '../support/workflow/every-store.js';
+import { storeWith } from '../support/workflow/store-with.js';
 
 const events = topic('events', { payload: z.string() });
 
@@ -52,3 +53,30 @@ onEveryStore('events reach their callbacks before, during and after the start of
   for (const id of ['early', 'late', ...racing])
     expect(await workflows.handle(job, id).result()).toEqual([`${id} 1`, `${id} 2`]);
 });
+
+for (const idReuse of ['never', 'after-end'] as const)
+  onEveryStore(`with idReuse "${idReuse}", a signal that arrives during the last write is collected`, async (fleet) => {
+    const batches: unknown[] = [];
+    const job = defineWorkflow({
+      name: 'job',
+      version: 1,
+      input: z.null(),
+      idReuse,
+      async run(flow) {
+        const batch = await flow.collect('item', { quietMs: 10 });
+        await flow.step('work', () => batches.push(batch));
+      },
+    });
+    const inner = fleet.newStore();
+    const late = ['late'];
+    const store = storeWith(inner, {
+      async write(key, write) {
+        if (write.change.status === 'completed' && late.length > 0)
+          await workflows.signal(job, 'a', 'item', late.pop());
+        return inner.write(key, write);
+      },
+    });
+    const { workflows } = await fleet.worker([job], { store });
+    await workflows.signalWithStart(job, { id: 'a', input: null, signal: 'item', payload: 'first' });
+    await eventually(() => batches).toEqual([['first'], ['late']]);
+  });

@@ -52,10 +52,10 @@ export type JournalEntry =
       /** The id of a child. */
       readonly child?: string | undefined;
       /**
-       * Set if the command waits only for the start of a child, only for the result of a workflow, for a condition, or
-       * for the token or the answer of a callback.
+       * Set if the command waits only for the start of a child, only for the result of a workflow, for a condition, for
+       * the token or the answer of a callback, or for a batch of signals.
        */
-      readonly awaits?: 'start' | 'result' | 'condition' | 'token' | 'callback' | undefined;
+      readonly awaits?: 'start' | 'result' | 'condition' | 'token' | 'callback' | 'batch' | undefined;
       /** Set only on a format marker, whose `at` is -1. The following entries use this journal format. */
       readonly format?: number | undefined;
       /** A fact that belongs to no command. Set only on a format marker. */
@@ -129,6 +129,8 @@ export type JournalEntry =
       readonly lostGetters?: Readonly<Record<string, readonly string[]>> | undefined;
       /** The stored id of the signal. */
       readonly eventId?: string | undefined;
+      /** The stored ids of the signals in a batch. */
+      readonly eventIds?: readonly string[] | undefined;
       /** The command's scope had stopped it, or the timer had lost a race. */
       readonly isStopped?: true | undefined;
       /** In a retry or fork, identifies the earlier signal that this one repeats. */

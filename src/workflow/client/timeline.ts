@@ -82,6 +82,8 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
       const event = { ...plain, ...flag };
       if ('at' in event && !reusedCommands.has(event.at)) {
         const awaited = awaits.get(event.at);
+        const collected = describeBatch(entry);
+        if (collected !== undefined) return line([formatSubject(event), collected]);
         if (awaited === 'start' && event.kind === 'completed') return line([formatSubject(event), 'started detached']);
         if (awaited === 'result' && event.kind === 'asked') return line([formatSubject(event), 'waiting']);
         if (awaited === 'result' && event.kind === 'attempt-started') return [];
@@ -100,6 +102,10 @@ function describeStreamWriter(
 ): [string, string] {
   const command = commands[step];
   return [`stream ${JSON.stringify(stream)}`, `written by ${command ? describeWait(command) : 'the workflow'}`];
+}
+
+function describeBatch(entry: WorkflowHistory['journal'][number]): string | undefined {
+  return entry.kind === 'completed' ? entry.eventIds && `batch of ${entry.eventIds.length} collected` : undefined;
 }
 
 function describeTimeout(timeoutMs: number, graceMs: number | undefined): string {

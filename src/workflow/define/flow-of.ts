@@ -66,6 +66,16 @@ export interface Callback<T> {
   readonly result: Promise<T>;
 }
 
+/** A batch is complete as soon as one of these limits is reached. Set at least one. */
+export interface CollectOptions {
+  /** The time since the latest signal arrived. @default none */
+  readonly quietMs?: number | undefined;
+  /** The time since the first signal of the batch arrived. @default none */
+  readonly maxWaitMs?: number | undefined;
+  /** The number of signals. @default 1,000 */
+  readonly maxItems?: number | undefined;
+}
+
 /** The argument of a step of an `ExtendedFlow`. Later releases add methods to this type, so do not implement it by hand. */
 export interface ExtendedStep<W = unknown> extends RunningStep, WorkflowTypeBrand<W> {
   /**
@@ -143,6 +153,15 @@ export interface ExtendedFlow<W = unknown> extends FlowOf<W> {
     name: string,
     options?: CallbackOptions<S>,
   ): Promise<Callback<SignalPayload<S>>>;
+  /**
+   * Waits for one or more signals with this name, and returns their payloads in arrival order. Signals that arrive
+   * afterwards go to the next call. If the workflow returns before it has read them, they begin another run, provided
+   * that it has `idReuse: 'after-end'` or that it begins with this call and handles one batch.
+   *
+   * @example
+   * const edits = await flow.collect('edited', { quietMs: seconds(30), maxWaitMs: minutes(5) });
+   */
+  collect<N extends string>(signal: SignalName<W, N>, options: CollectOptions): Promise<ReceivedSignalPayload<W, N>[]>;
   /** Whether the history has grown so large that the workflow should call `continueAsNew`. The answer is recorded. */
   shouldContinue(): boolean;
 }

@@ -107,7 +107,7 @@ function messagesIn({ journal, inbox = [] }: History): readonly Message[] {
     journal.flatMap((entry) => (entry.kind === 'command' ? [[entry.at, entry.name] as const] : [])),
   );
   const recorded = journal.flatMap((entry) =>
-    entry.kind === 'completed' ? toMessage(entry.eventId, names.get(entry.at)) : messagesInNote(noteOf(entry)),
+    entry.kind === 'completed' ? messagesInResult(entry, names.get(entry.at)) : messagesInNote(noteOf(entry)),
   );
   const unread = inbox
     .map(decodeEvent)
@@ -121,11 +121,19 @@ function messagesInNote(note: JournalNote | undefined): readonly Message[] {
   if (note?.kind === 'answers') return note.answers.flatMap(({ id, name }) => toMessage(id, signalNameForUpdate(name)));
   if (note?.kind === 'unread') return note.signals;
   if (note?.kind !== 'origin') return [];
-  if (note.turns !== undefined) return note.turns.flatMap(({ message }) => messagesInNote(message));
+  if (note.turns !== undefined)
+    return note.turns.flatMap(({ message, result, name }) => [
+      ...messagesInNote(message),
+      ...messagesInResult(result, name),
+    ]);
   return note.results.flatMap((result) => {
     if (!('place' in result)) return messagesInNote(result);
-    return result.entry?.kind === 'completed' ? toMessage(result.entry.eventId, result.name) : [];
+    return messagesInResult(result.entry, result.name);
   });
+}
+
+function messagesInResult(entry: JournalEntry | undefined, name: string | undefined): readonly Message[] {
+  return entry?.kind === 'completed' ? (entry.eventIds ?? [entry.eventId]).flatMap((id) => toMessage(id, name)) : [];
 }
 
 function toMessage(eventId: string | undefined, name = ''): readonly Message[] {

@@ -25,6 +25,7 @@ import {
   startRequestId,
   type StartItem,
 } from '../events/start-requests.js';
+import { withStartsForCollected } from '../replay/collect.js';
 import { latestStopSeq, unreadSignals } from '../replay/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
@@ -167,7 +168,9 @@ function signalsForNextRun(
   policy: IdReusePolicy | undefined,
 ): readonly UnreadSignalWithStart[] {
   if (!allowsReuse(policy, previous.record.status)) return [];
-  const signals = unreadSignals(previous).filter((signal) => startsNextRun(signal, previous.record));
+  const signals = withStartsForCollected(unreadSignals(previous), previous).filter((signal) =>
+    startsNextRun(signal, previous.record),
+  );
   if (passesOnAllSignals(policy, previous.record)) return signals;
   // A cancellation or termination applies to the signals before it. A later one begins a run, as it would after the end.
   const stopSeq = latestStopSeq(previous) ?? Infinity;

@@ -4,6 +4,7 @@ import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import { describeCall, describeCommand, type Command, type CommandContext } from './command.js';
 import type { WorkflowCommandSpec } from './command-specs.js';
 import { ChildCommand } from './commands/child.js';
+import { CollectCommand } from './commands/collect.js';
 import { PublishCommand } from './commands/publish.js';
 import { StepCommand } from './commands/step.js';
 import { PatchCommand, SignalCommand, SleepCommand } from './commands/waits.js';
@@ -94,7 +95,7 @@ export class CommandList {
       case 'sleep':
         return new SleepCommand(at, name, work, this.#host);
       case 'signal':
-        return new SignalCommand(at, name, work, this.#host);
+        return new (work.batch === undefined ? SignalCommand : CollectCommand)(at, name, work, this.#host);
       case 'child':
         return new ChildCommand(at, name, work.child, this.#host);
       case 'publish':

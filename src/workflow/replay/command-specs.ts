@@ -93,6 +93,13 @@ export interface CallbackSpec {
   readonly key: string | undefined;
 }
 
+/** A time that is not set is Infinity. */
+export interface BatchSpec {
+  readonly quietMs: number;
+  readonly maxWaitMs: number;
+  readonly maxItems: number;
+}
+
 export interface SignalWork {
   readonly command: 'signal';
   readonly schema: StandardSchemaV1 | undefined;
@@ -101,7 +108,8 @@ export interface SignalWork {
   /** Set by `flow.handlersFinished`. Its condition counts only once no event in the inbox can be applied. */
   readonly drainsInbox?: true;
   /** Set by the calls that wait for something else than one signal. */
-  readonly awaits?: 'token' | 'callback';
+  readonly awaits?: 'token' | 'callback' | 'batch';
+  readonly batch?: BatchSpec;
   readonly callback?: CallbackSpec;
   readonly timeoutMs: number | undefined;
 }

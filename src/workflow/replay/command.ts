@@ -167,6 +167,7 @@ const CALL_BY_AWAITS = {
   condition: 'flow.condition()',
   token: 'flow.callback()',
   callback: 'flow.callback()',
+  batch: 'flow.collect()',
 } as const;
 
 /** Names the call behind a child or signal command. */

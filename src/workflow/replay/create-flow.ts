@@ -3,8 +3,9 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
-import { SCHEDULED_MS, type CallbackOptions } from '../define/flow-of.js';
+import { SCHEDULED_MS, type CallbackOptions, type CollectOptions } from '../define/flow-of.js';
 import { openCallback } from './callbacks.js';
+import { buildCollectCommand } from './collect.js';
 import {
   checkWorkflowHandleArguments,
   buildChildCommand,
@@ -90,6 +91,12 @@ export function createFlow(execution: FlowExecution): Flow {
       issueCommand(execution, name, () => buildSignalWaitCommand(execution, name, options)),
     callback: (name: string, options?: CallbackOptions<never>) =>
       callOrBlock(execution, () => openCallback(execution, name, options)),
+    collect: (name: string, options: CollectOptions = {}) =>
+      issueCommand(execution, name, () => {
+        const check = new OptionChecker(`collect ${JSON.stringify(name)}`);
+        checkDeclaredSignal(execution, name, check);
+        return buildCollectCommand(options, execution.workflow.options.signals?.[name], check);
+      }),
     child: (workflow: unknown, input: unknown, options: ChildStartOptions = {}) =>
       issueCommand(execution, workflowNameOf(workflow) ?? '', () =>
         buildChildCommand(execution, workflow, input, options),

@@ -36,6 +36,12 @@ const CASES: Record<string, Case> = {
       for (const name of ['first', 'second']) await flow.signal(name).catch(() => undefined);
     },
   },
+  'a batch': {
+    async run(flow, isOld) {
+      const batch = isOld ? flow.signal('item') : (flow as workflow.ExtendedFlow).collect('item', { maxItems: 2 });
+      await flow.race({ batch, idle: flow.sleep('idle', seconds(1)) });
+    },
+  },
   'a declared patch': {
     options: { patches: { current: ['check'] } },
     async run(flow, isOld) {

@@ -186,6 +186,12 @@ export class ActivationLog {
     });
   }
 
+  logUncollectedSignals(): void {
+    const what =
+      "workflow returned before flow.collect() read its signals, and was not run again because that could repeat other work; set idReuse: 'after-end' if they should begin a new run";
+    this.#write('warn', what, {});
+  }
+
   logUnfinishedHandlers(signals: readonly string[]): void {
     if (signals.length === 0) return;
     const what = 'workflow run ended while signal handlers were running; await flow.handlersFinished() first';

@@ -13,6 +13,7 @@ import { adaptToChangedCode } from '../../replay/changed-code.js';
 import type { Command } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
+import { CollectCommand } from '../../replay/commands/collect.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import { isOpenCallback } from '../../replay/commands/waits.js';
 import { Execution } from '../../replay/execution.js';
@@ -513,19 +514,25 @@ export class Activation {
       .filter(isChild)
       .find((command) => childStartResendAtMs(command, execution) <= environment.nowMs);
     if (child !== undefined) return this.#startChild(child).then(() => true);
+    this.#inbox.scheduleBatches(execution);
     const due = newTokenEntry(execution, environment.nowMs) ?? this.#nextEndedWait(environment);
-    if (due !== undefined) await this.#recordEntry(due);
+    if (due instanceof CollectCommand) due.isBatchDue = true;
+    else if (due !== undefined) await this.#recordEntry(due);
     return due !== undefined;
   }
 
-  /** Returns the entry that ends a wait without an event, and saves the state that a late signal would restore. */
-  #nextEndedWait(environment: TimeAndRandom): JournalEntry | undefined {
+  /**
+   * Returns the entry that ends a wait without an event, and saves the state that a late signal would restore. The inbox
+   * builds the entry of a batch, so for that it returns the command.
+   */
+  #nextEndedWait(environment: TimeAndRandom): JournalEntry | CollectCommand | undefined {
     const execution = this.#execution;
     const { handlers } = execution.signalHandlers;
     const finished = handlersFinishedEntry(execution, environment.nowMs);
     const expired = finished
       ? undefined
       : this.#timeoutBarrier.nextExpired(execution.runnable, handlers.size > 0, environment.nowMs);
+    if (expired instanceof CollectCommand) return expired;
     const due = finished ?? (expired && expiredWaitEntry(expired, environment, this.#deps));
     if (due === undefined) return undefined;
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
@@ -568,6 +575,7 @@ export class Activation {
     if (item.kind === 'marker' && item.callbackKey !== undefined) await this.#answerCallbacks(item.callbackKey);
     this.#logEventProblems(applied);
     if (isKeptForNextRun !== true) this.#writer.pending.consumedInboxSeqs.push(seq);
+    for (const later of applied.laterSeqs ?? []) this.#writer.pending.consumedInboxSeqs.push(later);
     if (item.kind === 'marker') this.#timeoutBarrier.onBarrierMarkerReceived(item.sentMs, item.deadlinesMs);
     if (item.kind === 'retry-now') for (const step of this.#execution.open.filter(isStep)) step.endBackoff(this.#nowMs);
     if (applied.expiredStep?.step.remote !== undefined)
@@ -845,7 +853,9 @@ export class Activation {
   /** The only way in which a run ends. @param rejections how often new events have rejected this write */
   async #writeRunEnd(end: WorkflowEndWrite, rejections = 0): Promise<ActivationPhase> {
     this.#streams.collectFromSteps();
-    const writer = new RunEndWriter(this.#writer, this.#inbox, this.#log);
+    const returned = end.change.status === 'completed' ? this.#execution : undefined;
+    const writer = new RunEndWriter(this.#writer, this.#inbox, this.#log, returned);
+    if (writer.mustCollectAgain) return this.#endRunWithOutcome({ kind: 'continued', input: this.#lease.record.input });
     const released = await (end.change.status === 'continued'
       ? writer.continueAsNew(end.change, this.#execution)
       : writer.endWorkflow(end, rejections, (this.#execution as Execution | undefined)?.lastCancelSeq));

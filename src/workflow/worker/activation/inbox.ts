@@ -1,8 +1,10 @@
 // Holds a workflow's unconsumed events and selects the next one that can be applied.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
 import {
   createFormatVersionEntry,
   createNoteEntry,
   type JournalEntry,
+  type ParsedValue,
   type UnreadSignal,
   type UpdateAnswer,
   type UpdateRequest,
@@ -17,10 +19,13 @@ import { messageIdPrefix } from '../../events/workflow-ids.js';
 import { orAccepted } from '../../replay/accepted-values.js';
 import type { Command } from '../../replay/command.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
+import { isCollect, type CollectCommand } from '../../replay/commands/collect.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import { isOpenCallback } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
+import type { ParseResult } from '../../replay/parsed-values.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
+import { batchDueMs, batchEntry, collectorOf } from './batches.js';
 import { RejectedUpdates } from './rejected-updates.js';
 import { effectOfReply } from '../commands/remote-steps.js';
 
@@ -53,6 +58,8 @@ interface InboxEffect {
 export interface AppliedItem extends InboxEffect {
   readonly item: InboxItem;
   readonly seq: number;
+  /** The further signals of a batch. */
+  readonly laterSeqs?: readonly number[] | undefined;
 }
 
 export class Inbox {
@@ -62,6 +69,7 @@ export class Inbox {
   readonly #seqByItem = new Map<InboxItem, number>();
   /** The items that were sent through a handle of this run. */
   readonly #addressedItems = new WeakSet<InboxItem>();
+  readonly #arrivalMsByItem = new WeakMap<InboxItem, number>();
   #lastSeenSeq = 0;
   readonly #reportedBufferedSignalNames = new Set<string>();
   readonly #record: WorkflowRecord;
@@ -115,6 +123,7 @@ export class Inbox {
   add(events: readonly InboxEvent[]): void {
     for (const event of events) {
       const item = decodeEventFor(this.#record, event);
+      this.#arrivalMsByItem.set(item, event.atMs);
       if (event.startId !== undefined) this.#addressedItems.add(item);
       if (!this.rejectedUpdates.add(item, event.seq)) this.#seqByItem.set(item, event.seq);
     }
@@ -131,16 +140,70 @@ export class Inbox {
     kind?: InboxItem['kind'],
   ): Promise<AppliedItem | undefined> {
     const withheld = this.#signalsToWithhold(execution);
+    const seenCollectors = new Set<CollectCommand>();
     for (const [item, seq] of this.#seqByItem) {
       if (kind !== undefined && item.kind !== kind) continue;
       if (withheld?.has(item) === true || this.#isForNextRun(item, seq, execution)) continue;
-      const wasRejected = item.kind === 'update' && this.rejectedUpdates.has(item.id);
-      const effect = wasRejected ? {} : await effectOf(item, seq, execution, environment);
-      if (effect === undefined) continue;
-      if (effect.isKeptForNextRun !== true) this.#seqByItem.delete(item);
-      return { item, seq, ...effect };
+      const collector = item.kind === 'signal' ? collectorOf(execution, item.name) : undefined;
+      const applied =
+        collector === undefined
+          ? await this.#takeItem(item, seq, execution, environment)
+          : !seenCollectors.has(collector) && (await this.#takeBatch(collector, execution, environment.nowMs));
+      if (applied) return applied;
+      if (collector !== undefined) seenCollectors.add(collector);
     }
     return undefined;
+  }
+
+  /** Sets the timer of each `flow.collect` call from the signals that are waiting for it. */
+  scheduleBatches(execution: Execution): void {
+    for (const wait of execution.open.filter(isCollect)) {
+      const signals = collectorOf(execution, wait.name) === wait ? this.#signalsFor(wait) : [];
+      const arrivalsMs = signals.map((signal) => this.#arrivalMsByItem.get(signal) ?? 0);
+      wait.batchDueMs = batchDueMs(wait.work.batch, arrivalsMs);
+      wait.isBatchDue = false;
+    }
+  }
+
+  #signalsFor({ name, work }: CollectCommand): readonly UnreadSignal[] {
+    return itemsOfKind(this.items, 'signal')
+      .filter((signal) => signal.name === name)
+      .slice(0, work.batch.maxItems);
+  }
+
+  /** Returns a complete batch, or first one of its signals that the schema rejects. */
+  async #takeBatch(wait: CollectCommand, execution: Execution, atMs: number): Promise<AppliedItem | undefined> {
+    const signals = this.#signalsFor(wait);
+    const [first, ...later] = signals;
+    if (first === undefined || (signals.length < wait.work.batch.maxItems && !wait.isBatchDue)) return undefined;
+    const outputs: (ParsedValue | undefined)[] = [];
+    for (const item of signals) {
+      const checked = await parseSignal(item, execution.workflow.options.signals?.[wait.name], execution);
+      if ('problem' in checked) return { item, seq: this.#remove(item), dropReason: checked.problem };
+      outputs.push(checked.parsed);
+    }
+    const entry = batchEntry(wait, signals, outputs, atMs);
+    return { item: first, seq: this.#remove(first), laterSeqs: later.map((item) => this.#remove(item)), entry };
+  }
+
+  /** @returns the item's `seq` */
+  #remove(item: InboxItem): number {
+    const seq = this.#seqByItem.get(item) ?? 0;
+    this.#seqByItem.delete(item);
+    return seq;
+  }
+
+  async #takeItem(
+    item: InboxItem,
+    seq: number,
+    execution: Execution,
+    environment: TimeAndRandom,
+  ): Promise<AppliedItem | undefined> {
+    const wasRejected = item.kind === 'update' && this.rejectedUpdates.has(item.id);
+    const effect = wasRejected ? {} : await effectOf(item, seq, execution, environment);
+    if (effect === undefined) return undefined;
+    if (effect.isKeptForNextRun !== true) this.#seqByItem.delete(item);
+    return { item, seq, ...effect };
   }
 
   /** Returns the signals from the first start that follows the latest cancellation or termination. */
@@ -257,24 +320,33 @@ function effectOfCancel(
 }
 
 async function effectOfSignal(
-  { eventId, name, payload, accepted }: UnreadSignal,
+  signal: UnreadSignal,
   execution: Execution,
   atMs: number,
 ): Promise<InboxEffect | undefined> {
+  const { eventId, name, payload } = signal;
   if (execution.resultsFromEarlierRun?.isActive === true) return undefined;
   const waiting = execution.signalWait(name);
   if (waiting === undefined && !(execution.signalHandlers.handlers.has(name) && execution.acceptsUpdates))
     return undefined;
-  const { signals, version } = execution.workflow.options;
-  const schema = waiting === undefined ? signals?.[name] : waiting.resultSchema;
-  // The schema of a single wait has never accepted the signal, and older journals parse it again on each replay.
-  const staysAccepted = schema === signals?.[name] && execution.has('recordsDecisions');
-  const acceptance = staysAccepted ? accepted?.find((each) => each.version === version) : undefined;
-  const checked = orAccepted(await execution.parse(schema, payload), acceptance);
+  const schema = waiting === undefined ? execution.workflow.options.signals?.[name] : waiting.resultSchema;
+  const checked = await parseSignal(signal, schema, execution);
   if ('problem' in checked) return { dropReason: checked.problem };
   const value = { eventId, ...(payload !== undefined && { value: payload }), ...checked };
   if (waiting === undefined) return { entry: createNoteEntry({ kind: 'signal', name, ...value }, atMs) };
   return { entry: { kind: 'completed', at: waiting.at, atMs, ...value } };
+}
+
+async function parseSignal(
+  { name, payload, accepted }: UnreadSignal,
+  schema: StandardSchemaV1 | undefined,
+  execution: Execution,
+): Promise<ParseResult> {
+  const { signals, version } = execution.workflow.options;
+  // The schema of a single wait has never accepted the signal, and older journals parse it again on each replay.
+  const staysAccepted = schema === signals?.[name] && execution.has('recordsDecisions');
+  const acceptance = staysAccepted ? accepted?.find((each) => each.version === version) : undefined;
+  return orAccepted(await execution.parse(schema, payload), acceptance);
 }
 
 /** An update stays in the inbox until the method registers its handler. */

@@ -5,6 +5,8 @@ import type { WorkflowChange } from '../../../ports/workflow-store.js';
 import type { IdReusePolicy } from '../../define/definition.js';
 import { decodeEvent, itemsOfKind, type InboxItem } from '../../events/inbox-item.js';
 import { createAnswerCarryOverEvent } from '../../events/update-events.js';
+import { mayCollectAgain } from '../../replay/collect.js';
+import { isCollect } from '../../replay/commands/collect.js';
 import type { Execution } from '../../replay/execution.js';
 import type { ActivationLog } from './activation-log.js';
 import type { ActivationWriter, WriteContext } from './activation-writer.js';
@@ -29,14 +31,29 @@ export class RunEndWriter {
   readonly #inbox: Inbox;
   readonly #log: ActivationLog;
   readonly #idReuse: IdReusePolicy | undefined;
+  /** The signals that a method which has returned was collecting. */
+  readonly #collected: ReadonlySet<string>;
+  /** Set if such signals make the workflow continue as new. With id reuse, they begin the next run instead. */
+  readonly #collectsAgain: boolean;
 
-  constructor(writer: ActivationWriter, inbox: Inbox, log: ActivationLog) {
+  /** @param returned set if the workflow completes */
+  constructor(writer: ActivationWriter, inbox: Inbox, log: ActivationLog, returned: Execution | undefined) {
     const { deps, lease } = writer.context;
     this.#writer = writer;
     this.#context = writer.context;
     this.#inbox = inbox;
     this.#log = log;
     this.#idReuse = idReuseOf(lease, deps.versions(lease.key.name));
+    const commands = returned?.cancellationSignal.aborted === false ? returned.commands : [];
+    this.#collected = new Set(commands.filter(isCollect).map(({ name }) => name));
+    this.#collectsAgain =
+      this.#collected.size > 0 && this.#idReuse !== 'after-end' && !inbox.has('cancel') && mayCollectAgain(commands);
+  }
+
+  get mustCollectAgain(): boolean {
+    return (
+      this.#collectsAgain && itemsOfKind(this.#inbox.items, 'signal').some(({ name }) => this.#collected.has(name))
+    );
   }
 
   async continueAsNew(change: WorkflowChange, execution: Execution): Promise<Release> {
@@ -81,14 +98,16 @@ export class RunEndWriter {
       : new Set<InboxItem>();
     const signals = itemsOfKind(items, 'signal').filter((signal) => !passedOn.has(signal));
     const { stateBeforeTimerFired } = this.#writer.pending;
-    const unlessNewEvent = stateBeforeTimerFired !== undefined && rejections < MAX_FINAL_WRITE_RETRIES;
+    const unlessNewEvent =
+      (stateBeforeTimerFired !== undefined || this.#collectsAgain) && rejections < MAX_FINAL_WRITE_RETRIES;
     const answer = await this.#writer.write(
       change,
       { release: { seen: lastSeenSeq }, keepsInbox: true, unlessNewEvent },
       this.#buildLastWrite(end, signals, passedOn),
     );
-    if (!answer.released && stateBeforeTimerFired !== undefined) {
+    if (!answer.released && unlessNewEvent) {
       this.#inbox.add(await lease.readInbox(lastSeenSeq));
+      if (stateBeforeTimerFired === undefined) return undefined;
       if (!itemsOfKind(this.#inbox.items, 'signal').some(({ name }) => stateBeforeTimerFired.signals.has(name)))
         return undefined;
       // The signal was accepted before its timeout was stored, so the signal wins. A replay undoes the timeout.
@@ -96,15 +115,20 @@ export class RunEndWriter {
       return this.#releaseForNextActivation({ status: 'running', waits: lease.record.waits });
     }
     const late = (answer.inboxSeq ?? 0) > lastSeenSeq ? await this.#readEventsAfterLastWrite(lastSeenSeq) : [];
-    const restarts = change.status !== 'continued' && passesOnAllSignals(this.#idReuse, change);
-    const unread = [...signals, ...itemsOfKind(late, 'signal')];
-    this.#log.logUnreadSignals(
-      unread.filter((signal) => !restarts || !startsNextRun(signal, lease.record)),
-      change.status,
-    );
+    this.#logLostSignals([...signals, ...itemsOfKind(late, 'signal')], change);
     deps.onEnded(lease.key);
     await limiterClient?.afterWorkflowEnd(late);
     return { wakeMs: undefined };
+  }
+
+  #logLostSignals(unread: readonly UnreadSignal[], change: WorkflowChange): void {
+    const restarts = change.status !== 'continued' && passesOnAllSignals(this.#idReuse, change);
+    const isCollected = ({ name }: UnreadSignal): boolean => this.#collected.has(name);
+    const lost = unread.filter(
+      (signal) => !restarts || !(isCollected(signal) || startsNextRun(signal, this.#context.lease.record)),
+    );
+    this.#log.logUnreadSignals(lost, change.status);
+    if (lost.some(isCollected)) this.#log.logUncollectedSignals();
   }
 
   #allowsReuseAfter({ status }: WorkflowChange): boolean {
