@@ -25,6 +25,8 @@ export class Fifo<T> {
   shift(): T | undefined {
     const item = this.#items[this.#head];
     if (item === undefined) return undefined;
+    // Release the item now, not at the next trim.
+    this.#items[this.#head] = undefined as T;
     this.#head += 1;
     if (this.#head === this.#items.length) this.#compact();
     else if (this.#head >= MIN_COMPACTION_ITEMS && this.#head * 2 >= this.#items.length) this.#compact();

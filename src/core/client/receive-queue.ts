@@ -27,7 +27,7 @@ export class ReceiveQueue {
     // Release the payload now, not at the next bulk removal.
     this.#items[this.#head] = undefined;
     this.#head += 1;
-    if (this.#head > 1024 || this.#head === this.#items.length) {
+    if ((this.#head > 1024 && this.#head >= this.length) || this.length === 0) {
       this.#items = this.#items.slice(this.#head);
       this.#head = 0;
     }
