@@ -267,6 +267,8 @@ export interface ReaderOptions extends Pick<SubscriptionSpec, 'readCompacted' | 
 export interface TopicReader {
   /** The next message; undefined once `close()` was called or `signal` aborted. One call at a time. */
   read(signal: AbortSignal): Promise<ReceivedMessage | undefined>;
+  /** Like `read`, but returns undefined instead of waiting. It saves a promise for each message. */
+  takePrefetched?(): ReceivedMessage | undefined;
   /** Whether the broker has a message that `read` has not returned yet. */
   hasMessageAvailable(): Promise<boolean>;
   /**

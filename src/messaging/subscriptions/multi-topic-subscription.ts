@@ -56,10 +56,15 @@ export abstract class MultiTopicSubscription<Channel extends TopicChannel = Topi
     const problem = invalidAbortSignalError(signal);
     if (problem !== undefined) return Promise.reject(problem);
     if (this.#isClosed || signal.aborted) return Promise.resolve(undefined);
+    const message = this.takePrefetched();
+    return message === undefined ? this.#receiveNext(signal) : Promise.resolve(message);
+  }
+
+  /** Like `receive`, but returns undefined instead of waiting. @internal */
+  takePrefetched(): ReceivedMessage | undefined {
     const message = this.queue.take();
-    if (message === undefined) return this.#receiveNext(signal);
-    this.flow.onMessageConsumed?.(message.id.topic);
-    return Promise.resolve(message);
+    if (message !== undefined) this.flow.onMessageConsumed?.(message.id.topic);
+    return message;
   }
 
   // Not async, so that a channel can give the same promise to many calls.

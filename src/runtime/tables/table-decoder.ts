@@ -38,14 +38,15 @@ export function createTableDecoder(
       return validatorFailure(error);
     }
   };
-  const decodeWithSchema = (message: ReceivedMessage): unknown =>
+  const decodeWithSchema =
     schemas === undefined
-      ? decode(message)
-      : andThen(schemas.schemaOfMessage(message), (schema) =>
-          schema === 'deleted'
-            ? new DecodeFailure(`its schema version 0x${message.schemaVersion} was deleted from the registry`)
-            : decode({ ...message, schema }),
-        );
+      ? decode
+      : (message: ReceivedMessage): unknown =>
+          andThen(schemas.schemaOfMessage(message), (schema) =>
+            schema === 'deleted'
+              ? new DecodeFailure(`its schema version 0x${message.schemaVersion} was deleted from the registry`)
+              : decode({ ...message, schema }),
+          );
   return (message) => {
     if (message.unreadable !== undefined) return new DecodeFailure(message.unreadable);
     // Compaction also treats an empty payload as a tombstone.

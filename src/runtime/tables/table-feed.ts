@@ -82,7 +82,7 @@ export class TableFeed {
   async #run(): Promise<void> {
     const { reader, apply, signal } = this.#options;
     for (;;) {
-      const message = await reader.read(signal);
+      const message = reader.takePrefetched?.() ?? (await this.#waitForMessage());
       if (this.#isClosed || signal.aborted) return;
       if (message === undefined)
         throw new TransportError('ALREADY_CLOSED', 'the reader was closed', { retriable: false });
@@ -91,10 +91,22 @@ export class TableFeed {
         this.#isApplying = true;
         await applying;
         this.#isApplying = false;
+        this.#checkEnds();
       }
-      for (const check of this.#endChecks) check();
-      if (++this.#appliedCount % MAX_MESSAGES_PER_TURN === 0) await this.#nextTurn();
+      if (++this.#appliedCount % MAX_MESSAGES_PER_TURN !== 0) continue;
+      this.#checkEnds();
+      await this.#nextTurn();
     }
+  }
+
+  #waitForMessage(): Promise<ReceivedMessage | undefined> {
+    this.#checkEnds();
+    return this.#options.reader.read(this.#options.signal);
+  }
+
+  /** Called around waits instead of for every message, because a waiter can continue only then. */
+  #checkEnds(): void {
+    for (const check of this.#endChecks) check();
   }
 
   #nextTurn(): Promise<void> {

@@ -69,6 +69,9 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
       chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
       isFromStaleDelivery: (message) => registrar.current?.isStale(message) ?? true,
       canReceive: () => registrar.current?.canReceive === true,
+      // The broker sends a reader up to 100 whole batches at once. Decoded, they would outlive several garbage collections.
+      // Other consumers must see every message that has arrived, to return it to the broker or hold back its key.
+      isReceiveQueueFull: () => spec.startOf !== undefined && this.queuedMessageCount > spec.prefetch,
       onPartlyAckedBatch: (batch) => registrar.current?.partialBatches.recordPartialBatch(batch),
       applyEntryAction: (action, permitsUsed) => this.#applyEntryAction(action, permitsUsed),
     });

@@ -111,9 +111,16 @@ export class WireReader {
       if (message === undefined) return undefined;
       // If the seek fails, the broker will not send this message again.
       while (this.#pendingSeekCount > 0) await this.#lastSeek;
-      const isWanted = this.#isWanted(message);
-      if (!this.#predatesSeek(message)) this.#advance(message, isWanted);
-      if (isWanted) return message;
+      if (this.#consume(message)) return message;
+    }
+  }
+
+  /** See `TopicReader.takePrefetched`. @internal */
+  takePrefetched(): ReceivedMessage | undefined {
+    if (this.#pendingSeekCount > 0) return undefined;
+    for (;;) {
+      const message = this.#subscription.takePrefetched();
+      if (message === undefined || this.#consume(message)) return message;
     }
   }
 
@@ -292,6 +299,13 @@ export class WireReader {
     const position = this.#positionOf(message.id.topic);
     if (this.#predatesSeek(message) || message.publishTimeMs < (position.minPublishTimeMs ?? -Infinity)) return false;
     return !this.#hasPositions || isUnread(message.id, position);
+  }
+
+  /** Moves the position past a message that has left the queue. @returns whether to return it to the caller. */
+  #consume(message: ReceivedMessage): boolean {
+    const isWanted = this.#isWanted(message);
+    if (!this.#predatesSeek(message)) this.#advance(message, isWanted);
+    return isWanted;
   }
 
   #advance(message: ReceivedMessage, isReturned: boolean): void {

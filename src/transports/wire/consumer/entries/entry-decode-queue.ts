@@ -1,5 +1,5 @@
 // Decodes and routes entries in the order of arrival. Entries wait here, still compressed, while a codec loads or while the
-// receive queue holds too many decompressed bytes.
+// receive queue holds too many messages or decompressed bytes.
 import { isPromise } from '../../../../core/base/is-promise.js';
 import type { MessageCrypto } from '../../encryption/message-crypto.js';
 import type { EntryPosition } from '../../../../core/message/message-id.js';
@@ -17,6 +17,8 @@ export interface EntryDecodeQueueDependencies extends Omit<EntryRouterDependenci
   readonly encryption?: MessageCrypto | undefined;
   /** Whether the entry predates a full redelivery request, or now belongs to another consumer. */
   readonly isFromStaleDelivery: (message: CommandBody<'MESSAGE'>) => boolean;
+  /** If true, entries wait until `onReceiveQueueEmpty`. */
+  readonly isReceiveQueueFull: () => boolean;
   /** @param permitsUsed the permits that the entry used, or 0 for an action decided after its arrival. */
   readonly applyEntryAction: (action: EntryAction, permitsUsed: number) => void;
 }
@@ -90,7 +92,8 @@ export class EntryDecodeQueue {
   }
 
   get #canDecode(): boolean {
-    return this.#entryAwaitingCodec === undefined && this.#decompressionGrowthBytes < MAX_DECOMPRESSION_GROWTH_BYTES;
+    if (this.#entryAwaitingCodec !== undefined || this.#deps.isReceiveQueueFull()) return false;
+    return this.#decompressionGrowthBytes < MAX_DECOMPRESSION_GROWTH_BYTES;
   }
 
   #decodeQueued(): void {

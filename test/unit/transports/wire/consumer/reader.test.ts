@@ -110,6 +110,39 @@ describe('a reader', () => {
     expect(starts(server)).toMatchObject([{ entryId: -1 }, { ledgerId: 1, entryId: 1 }]);
   });
 
+  describe('that is sent far more than its prefetch', () => {
+    const ALL = Array.from({ length: 20 }, (_, entryId) => `${entryId}`);
+
+    /** The response about the last message follows all 20 entries. */
+    async function openFlooded() {
+      const opened = await open(topicWith(19), { prefetch: 2 });
+      await opened.server.command('FLOW');
+      await opened.reader.noteEnd();
+      return opened;
+    }
+
+    it('decodes the surplus only once its queue is empty', async () => {
+      const { reader, read } = await openFlooded();
+
+      const taken = Array.from({ length: 4 }, () => textOf(reader.takePrefetched()));
+
+      expect(taken).toEqual(['0', '1', '2', '']);
+      expect(await reader.hasMessageAvailable()).toBe(true);
+      expect(await read(17)).toEqual(ALL.slice(3));
+      expect(await reader.hasMessageAvailable()).toBe(false);
+    });
+
+    it('returns each message once after a disconnect', async () => {
+      const { read, server } = await openFlooded();
+      const before = await read(5);
+
+      server.peers.at(-1)?.cut();
+      await server.command('SUBSCRIBE', 2);
+
+      expect([...before, ...(await read(15))]).toEqual(ALL);
+    });
+  });
+
   it('that starts at latest misses nothing published while it is disconnected', async () => {
     const script = topicWith(5);
     const { read, server } = await open(script, { start: 'latest' });
