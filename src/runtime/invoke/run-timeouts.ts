@@ -9,13 +9,13 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { RunResult } from '../state/disposition.js';
 import type { HandlerRun } from './handler-run.js';
-import type { Publishers } from '../publish/publishers.js';
+import type { PendingCall, Publishers } from '../publish/publishers.js';
 import { findOutageCause, tagErrorAsOutage } from '../base/publish-failure.js';
 
 export interface RunTimeoutsOptions {
   readonly plan: Pick<HandlerPlan, 'name' | 'abandonAfterMs'>;
   readonly timeoutMs: number;
-  readonly publishers: Pick<Publishers, 'pendingCalls'>;
+  readonly publishers: Pick<Publishers, 'trackPendingCalls'>;
   readonly telemetry: TelemetryHost;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -27,9 +27,11 @@ export class RunTimeouts {
   readonly #options: RunTimeoutsOptions;
   readonly #timeouts: FixedDurationTimeouts;
   readonly #abandonDeadlines: FixedDurationTimeouts;
+  readonly #pendingPublishes: ReadonlySet<PendingCall>;
 
   constructor(options: RunTimeoutsOptions) {
     this.#options = options;
+    this.#pendingPublishes = options.publishers.trackPendingCalls();
     this.#timeouts = new FixedDurationTimeouts(options.clock, options.timeoutMs);
     this.#abandonDeadlines = new FixedDurationTimeouts(options.clock, options.plan.abandonAfterMs);
   }
@@ -87,8 +89,8 @@ export class RunTimeouts {
 
   /** A publish does not name its caller, so this finds one that began during the run and has used half of its timeout. */
   #topicStalledDuring(record: DeliveryRecord): string | undefined {
-    const { publishers, timeoutMs, clock } = this.#options;
-    for (const { topic, startedMs } of publishers.pendingCalls)
+    const { timeoutMs, clock } = this.#options;
+    for (const { topic, startedMs } of this.#pendingPublishes)
       if (startedMs >= record.startedMs && clock.now() - startedMs >= timeoutMs / 2) return topic;
     return undefined;
   }

@@ -49,6 +49,11 @@ export interface OwnProducer extends Pick<ProducerCache, 'withProducer' | 'evict
   readonly sequenceId: number;
 }
 
+export interface PendingCall {
+  readonly topic: string;
+  readonly startedMs: number;
+}
+
 type RoutedPublish = PendingPublish & { readonly ownProducer?: OwnProducer };
 
 export class Publishers {
@@ -56,8 +61,8 @@ export class Publishers {
   readonly audience: EncodingContext | undefined;
   /** The transport's schema lookup, with the call timeout. */
   readonly registry: Pick<Transport, 'schemaOf'>;
-  /** The calls of `TopicPublisher.publish` that wait for the broker. */
-  readonly pendingCalls: Set<{ readonly topic: string; readonly startedMs: number }> = new Set();
+  /** The calls of `TopicPublisher.publish` that wait for the broker. Undefined until `trackPendingCalls` is called. */
+  pendingCalls: Set<PendingCall> | undefined;
   readonly rejectedMessages: RejectedMessages = new RejectedMessages();
   readonly #transport: Transport;
   readonly #calls: TimedCalls;
@@ -130,6 +135,11 @@ export class Publishers {
         (error: unknown) => ({ kind: 'transient', error: toError(error), topic: request.topic }),
       ),
     );
+  }
+
+  /** Returns a live view of `pendingCalls`. Tracking slows every publish, so it starts only on request. */
+  trackPendingCalls(): ReadonlySet<PendingCall> {
+    return (this.pendingCalls ??= new Set());
   }
 
   get hasPlugins(): boolean {

@@ -55,13 +55,14 @@ export function createTopicPublisher<In>(
         message,
         receipt: undefined,
       };
-      const call = { topic: name, startedMs: parts.clock.now() };
-      parts.publishers.pendingCalls.add(call);
+      const { pendingCalls } = parts.publishers;
+      const call = pendingCalls && { topic: name, startedMs: parts.clock.now() };
+      if (call !== undefined) pendingCalls?.add(call);
       let failure: PublishFailure | undefined;
       try {
         failure = await parts.publishers.publishAll([pending], undefined, parts.where);
       } finally {
-        parts.publishers.pendingCalls.delete(call);
+        if (call !== undefined) pendingCalls?.delete(call);
       }
       if (failure === undefined) return pending.receipt as MessageId;
       throw toPublishError(name, failure);
