@@ -35,9 +35,15 @@ export interface ConsumerLoopOptions {
   readonly onFatal: (error: Error) => void;
 }
 
-interface DeliveryAwaitingAckReceipt {
+/** A class for the same reason as `PendingSettlement`. */
+class DeliveryAwaitingAckReceipt {
   readonly sentAck: SentAcknowledgement;
   readonly attempt: AttemptStartDecision | undefined;
+
+  constructor(sentAck: SentAcknowledgement, attempt: AttemptStartDecision | undefined) {
+    this.sentAck = sentAck;
+    this.attempt = attempt;
+  }
 }
 
 export class ConsumerLoop {
@@ -145,12 +151,13 @@ export class ConsumerLoop {
         const result = this.onHandlerFinished(record, isPromise(invoked) ? await invoked : invoked);
         listener?.onRunEnded(startedMs);
 
-        const settled = settler.settle(record, result);
+        const settling = settler.settle(record, result);
+        const settled = isPromise(settling) ? await settling : settling;
         if (settled instanceof SentAcknowledgement) {
-          this.#finishAfterAckReceipt({ sentAck: settled, attempt });
+          this.#finishAfterAckReceipt(new DeliveryAwaitingAckReceipt(settled, attempt));
           return;
         }
-        disposition = isPromise(settled) ? await settled : settled;
+        disposition = settled;
       }
     } catch (error) {
       disposition = settler.retryAfterInternalError(record, error);

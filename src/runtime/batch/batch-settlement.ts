@@ -2,6 +2,7 @@
 // successful member is acknowledged until all outputs of the call are stored.
 import { isPromise } from '../../core/base/is-promise.js';
 import { SentAcknowledgement } from '../settle/sent-acknowledgement.js';
+import type { SettleResult } from '../settle/settler.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { type Disposition, POSTPONED_DISPOSITION } from '../state/disposition.js';
 import { type BatchMember, type BatchServices, hasOutput, isHandled, putOff } from './batch-member.js';
@@ -9,7 +10,7 @@ import { BatchSender } from './batch-sender.js';
 import { awaitOutputBeforeRecording } from './deferred-records.js';
 
 /** A settlement that may still wait for the broker. */
-type Settling = Disposition | SentAcknowledgement | Promise<Disposition>;
+type Settling = SettleResult | Promise<SettleResult>;
 
 export class BatchSettlement {
   readonly sender: BatchSender;
@@ -141,8 +142,8 @@ export class BatchSettlement {
     const { settler, plan, loop } = this.#services;
     let disposition: Disposition;
     try {
-      if (settling instanceof SentAcknowledgement) disposition = settler.onAckReceipt(settling, await settling.receipt);
-      else disposition = isPromise(settling) ? await settling : settling;
+      const sent = isPromise(settling) ? await settling : settling;
+      disposition = sent instanceof SentAcknowledgement ? settler.onAckReceipt(sent, await sent.receipt) : sent;
     } catch (error) {
       disposition = settler.retryAfterInternalError(member.record, error);
     }

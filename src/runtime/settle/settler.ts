@@ -58,6 +58,8 @@ const REJECTED_DEAD_LETTER_BACKOFF = exponentialBackoff({ minMs: 10_000, maxMs: 
 /** A grouped transaction that takes longer than this part of its timeout shrinks the settlement window. */
 const SLOW_COMMIT_TIMEOUT_RATIO = 0.1;
 
+export type SettleResult = Disposition | SentAcknowledgement;
+
 export interface SettlerOptions {
   readonly plan: HandlerPlan;
   readonly subscription: Pick<Subscription, 'acknowledge'>;
@@ -98,11 +100,11 @@ export class Settler {
   }
 
   /** Decides and performs the settlement of a run. Returns a disposition at once unless it calls the broker. */
-  settle(record: DeliveryRecord, result: RunResult): Disposition | SentAcknowledgement | Promise<Disposition> {
+  settle(record: DeliveryRecord, result: RunResult): SettleResult | Promise<SettleResult> {
     if (typeof result !== 'string') {
       const pending = this.prepare(record, result);
-      const isPlainSuccess = result.kind === 'success' && result.messages.length === 0;
-      if (!isPlainSuccess) return this.#performSettlement(record, pending);
+      if (result.kind !== 'success') return this.#performSettlement(record, pending);
+      if (result.messages.length > 0) return this.#publishAndStartAck(record, pending, result.messages);
       return this.startAcknowledgement(record, pending);
     }
     const { telemetry, reporter } = this.#options;
@@ -252,8 +254,10 @@ export class Settler {
     const { settlement } = pending;
     switch (settlement.kind) {
       case 'acknowledge':
-        if (settlement.messages.length > 0) return this.#publishOutgoingAndAck(record, pending, settlement.messages);
-        return this.#acknowledge(record, pending);
+        if (settlement.messages.length === 0) return this.#acknowledge(record, pending);
+        return this.#publishAndStartAck(record, pending, settlement.messages).then((sent) =>
+          this.#awaitAckReceipt(sent),
+        );
       case 'dead-letter':
         return this.#deadLetter(record, pending, settlement);
       case 'redeliver':
@@ -270,11 +274,11 @@ export class Settler {
     }
   }
 
-  async #publishOutgoingAndAck(
+  async #publishAndStartAck(
     record: DeliveryRecord,
     pending: PendingSettlement,
     messages: readonly OutgoingMessage[],
-  ): Promise<Disposition> {
+  ): Promise<SettleResult> {
     const { transactions, outgoingPublisher } = this.#options;
     const encoding = this.encodeOutput(record, pending);
     const earlyFailure = isPromise(encoding) ? await encoding : encoding;
@@ -293,8 +297,7 @@ export class Settler {
       slots?.onPublishFinished(messages.length, bytes, failure === undefined);
     }
     if (failure !== undefined) return this.onPublishFailed(record, pending, failure);
-    const sent = this.startAcknowledgement(record, pending);
-    return sent instanceof SentAcknowledgement ? this.onAckReceipt(sent, await sent.receipt) : sent;
+    return this.startAcknowledgement(record, pending);
   }
 
   #recordDestinations({ publishes = [] }: PendingSettlement): void {
@@ -337,12 +340,15 @@ export class Settler {
     return publishing.finally(() => slots.onDeadOrRetryLetterFinished(payloadBytes));
   }
 
-  startAcknowledgement(record: DeliveryRecord, pending: PendingSettlement): Disposition | SentAcknowledgement {
+  startAcknowledgement(record: DeliveryRecord, pending: PendingSettlement): SettleResult {
     return this.#leaveForReplay(record, pending) ?? this.#sendAcknowledgement(record, pending);
   }
 
-  async #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
-    const sent = this.startAcknowledgement(record, pending);
+  #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
+    return this.#awaitAckReceipt(this.startAcknowledgement(record, pending));
+  }
+
+  async #awaitAckReceipt(sent: SettleResult): Promise<Disposition> {
     return sent instanceof SentAcknowledgement ? this.onAckReceipt(sent, await sent.receipt) : sent;
   }
 
