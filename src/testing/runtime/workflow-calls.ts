@@ -39,7 +39,9 @@ export function advanceForStalledCalls(workflows: Workflows, kit: Kit, isClosed:
     return Promise.race([work, rescue()]).finally(() => (isDone = true));
   };
   const driver = new ClockDriver(clock, () => kit.settled());
-  const watchHandle = (handle: unknown): unknown => wrapInPlace(handle as object, ['result'], watch);
+  const watchReader = (call: () => unknown): unknown => wrapInPlace(call() as object, ['next'], watch);
+  const watchHandle = (handle: unknown): unknown =>
+    wrapInPlace(wrapInPlace(handle as object, ['result'], watch), ['stream'], watchReader);
   wrapInPlace(workflows, ['query', 'runUpdate', 'resolve', 'retry', 'delete'], watch);
   wrapInPlace(workflows, ['handle', 'start', 'signalWithStart', 'fork'], (call) => {
     const handle = call();

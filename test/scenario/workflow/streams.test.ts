@@ -184,6 +184,14 @@ it('a waiting reader ends on its signal or on return(), and fails when its runti
   expect(await closed).toMatchObject({ code: 'ALREADY_CLOSED' });
 });
 
+it('the test kit advances its clock for a reader that would otherwise wait for ever', async () => {
+  const { handle } = await start(async (flow) => {
+    await flow.sleep('wait', seconds(5));
+    flow.write('out', 'late');
+  });
+  expect(valuesAndResets(await readEvents(handle.stream('out')))).toEqual(['late']);
+});
+
 it('stream() rejects an undeclared name and a malformed cursor at once', async () => {
   const { test, handle } = await start(async () => undefined);
   expect(() => test.workflows.handle('job', '1').stream('typo')).toThrow('does not declare the stream "typo"');
