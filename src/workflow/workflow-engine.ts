@@ -10,7 +10,8 @@ import { DeadLetterPublisher } from '../runtime/settle/dead-letter-publisher.js'
 import { TimedCalls } from '../runtime/base/timed-calls.js';
 import type { ActivationDependencies, PublishOutage } from './base/activation-dependencies.js';
 import { SkippedRecords } from './base/handover.js';
-import { PatchPresence } from './base/patch-presence.js';
+import { ReleasePresence } from './base/release-presence.js';
+import { limitTraitsOf } from './limits/live-limits.js';
 import { hasTriggerRecord, TRIGGER_RECORD_PREFIX } from './intake/trigger-forwarding.js';
 import { ActivationScheduler } from './worker/activation-scheduler.js';
 import type { StepCommand } from './replay/commands/step.js';
@@ -28,6 +29,7 @@ import { createControllerActivation } from './worker/controllers.js';
 import { controllerRecordVersions, recordNamesOf } from './client/record-names.js';
 import { createQueryTask } from './worker/query-task.js';
 import { createTriggerHandlers } from './intake/trigger-handlers.js';
+import { triggerSchemaTraitsOf } from './intake/trigger-schemas.js';
 import { HeldTimeouts } from './intake/held-timeouts.js';
 import { ProgressFeed } from './base/progress-feed.js';
 import { withPayloadCodec } from './base/encoded-store.js';
@@ -70,7 +72,6 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly leaseMs: number;
   readonly heartbeatMs: number;
   readonly executions: ExecutionCache;
-  readonly patchPresence: PatchPresence;
   readonly skippedRecords: SkippedRecords = new SkippedRecords();
   readonly historyLimits: HistoryLimits;
   readonly stepSlots: StepSlots;
@@ -112,6 +113,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly #unregisteredChildren = new Set<string>();
   /** For the workflow types that topics signal. */
   readonly #heldTimeoutsByWorkflow = new Map<string, HeldTimeouts>();
+  readonly #presenceByWorkflow = new Map<string, ReleasePresence>();
   #hasStoreFailed = false;
   #uninstallDeterminismGuard: (() => void) | undefined;
 
@@ -176,7 +178,6 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.#barrierMarkerPublisher = new BarrierMarkerPublisher(context, this.owner);
     this.#options = options;
     this.#context = context;
-    this.patchPresence = new PatchPresence(this);
     this.configSchedules = new ConfigSchedules(this);
     this.#strandedMonitor = new StrandedWorkflowMonitor(this, context.stalls);
     this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
@@ -220,8 +221,14 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       telemetry: this.telemetry,
       names: this.ownNames,
     });
+    for (const name of this.ownNames) this.#presenceByWorkflow.set(name, this.#createPresence(name));
     this.#activationScheduler = this.#createActivationScheduler();
     this.handlers = this.names.flatMap((name) => this.#createHandlers(name));
+  }
+
+  #createPresence(name: string): ReleasePresence {
+    const newest = this.newest(name);
+    return new ReleasePresence(name, newest ? [...limitTraitsOf(newest), ...triggerSchemaTraitsOf(newest)] : [], this);
   }
 
   #createActivationScheduler(): ActivationScheduler {
@@ -232,6 +239,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       this.#outboxRelay.wake();
       this.#countPoller.refreshIfDue();
       this.pausedTypes.expire(this.#activationScheduler.isBusy);
+      for (const presence of this.#presenceByWorkflow.values()) presence.onScan();
       const limited = this.ownNames.filter((name) => this.newest(name)?.options.limits !== undefined);
       const order = this.capabilities.listsNewestFirst === true ? 'newest' : 'oldest';
       // The scan reports an outage of the store.
@@ -348,7 +356,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.feed.close();
     this.#countPoller.close();
     this.trouble.close();
-    this.patchPresence.close();
+    for (const presence of this.#presenceByWorkflow.values()) presence.close();
     this.configSchedules.close();
     this.#strandedMonitor.close();
     this.#uninstallDeterminismGuard?.();
@@ -401,6 +409,10 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
 
   newest(name: string): RunnableWorkflow | undefined {
     return this.versions(name)[0];
+  }
+
+  presenceOf(name: string): ReleasePresence | undefined {
+    return this.#presenceByWorkflow.get(name);
   }
 
   newSeed(): string {

@@ -1,9 +1,11 @@
 // docs/guides/workflow-versioning.md, "Change a trigger": old workers forward messages while a rollout is halfway.
 import { hours, minutes, seconds, topic } from 'pulsework';
-import type { TestFleet } from 'pulsework/testing';
+import type { FleetRelease, TestFleet } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, signalOn, startOn, type WorkflowOptions } from 'pulsework/workflow';
-import { expect, test } from 'vitest';
+import * as v from 'valibot';
+import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
+import { IS_FULL } from '../support/sample.js';
 import { withLetters } from './shop.js';
 import { ids, running, startFleet } from './story.js';
 
@@ -228,16 +230,75 @@ test('after a rollback, a forwarded payment holds up the later ones with its key
   expect(await results(fleet)).toEqual(['EUR,EUR']);
 });
 
-test('without a new version, old workers dead-letter what only the new topic schema accepts, until a redrive', async () => {
-  const workflowStore = Object.assign(memoryWorkflowStore(), { name: 'shared' });
-  const fleet = await startFleet(running(inEuros), { workflowStore });
-  for (const id of ORDERS) await fleet.workflows.start('order', { id, input: null });
-  const widened = running(order(1, { triggers: [paidIn(anyCurrency, 'paid')] }));
-  await fleet.deploy(widened, { workers: 1 });
-  await payIn(fleet, 'USD');
-  expect(fleet.deadLetters('payments')).not.toEqual([]);
-  await fleet.deploy(widened);
-  await withLetters(fleet, (letters) => letters.redrive());
-  await fleet.advanceBy(seconds(30));
-  expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD'));
+describe('without a new version', () => {
+  const widened = running(ledger(1, anyCurrency));
+
+  async function deployHalfway(before: FleetRelease, after: FleetRelease) {
+    const workflowStore = Object.assign(memoryWorkflowStore(), { name: 'shared' });
+    const fleet = await startFleet(before, { workflowStore });
+    for (const id of ORDERS) await fleet.workflows.start('order', { id, input: null });
+    await fleet.deploy(after, { workers: 1 });
+    return fleet;
+  }
+
+  const inValibot = (...currencies: string[]) =>
+    topic('payments', { payload: v.object({ order: v.string(), currency: v.picklist(currencies) }) }) as never;
+
+  test.each([
+    ['Zod', euros, anyCurrency],
+    ['Valibot', inValibot('EUR'), inValibot('EUR', 'USD')],
+  ])('payments that only the new %s schema accepts arrive in order when the rollout ends', async (_, narrow, wide) => {
+    const after = running(ledger(1, wide));
+    const fleet = await deployHalfway(running(ledger(1, narrow)), after);
+    await payInTurn(fleet, ['USD', 'EUR']);
+    await fleet.advanceBy(seconds(30));
+    await fleet.deploy(after);
+    expect(fleet.deadLetters('payments')).toEqual([]);
+    expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD,EUR'));
+  });
+
+  test('a payment that waits for the rollout wins over its timeout', async () => {
+    const impatient = (source: typeof euros | typeof anyCurrency) =>
+      running(order(1, { triggers: [paidIn(source, 'paid')] }, minutes(1)));
+    const after = impatient(anyCurrency);
+    const fleet = await deployHalfway(impatient(euros), after);
+    await payIn(fleet, 'USD');
+    await fleet.advanceBy(minutes(1));
+    await fleet.deploy(after);
+    expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD'));
+  });
+
+  test('a payment that no release accepts is dead-lettered when the rollout ends', async () => {
+    const fleet = await deployHalfway(running(ledger(1, euros)), widened);
+    await payIn(fleet, 'no currency');
+    await fleet.deploy(widened);
+    expect(fleet.deadLetters('payments')).toHaveLength(ORDERS.length);
+  });
+
+  test('after a rollback, the waiting payments are dead-lettered, and can be redriven', async () => {
+    const before = running(ledger(1, euros));
+    const fleet = await deployHalfway(before, widened);
+    await payIn(fleet, 'USD');
+    await fleet.deploy(before);
+    await fleet.advanceBy(minutes(1));
+    expect(fleet.deadLetters('payments')).not.toEqual([]);
+    await fleet.deploy(widened);
+    await withLetters(fleet, (letters) => letters.redrive());
+    await fleet.advanceBy(minutes(6));
+    expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD,'));
+  });
+
+  if (IS_FULL)
+    test('a rollout that stops halfway holds up a payment for half an hour', async () => {
+      const starting = (source: typeof euros | typeof anyCurrency) =>
+        running(order(1, { triggers: [startOn(source, { id: ({ payload }) => payload.order })] }));
+      const fleet = await startFleet(starting(euros), { workers: 1 });
+      await fleet.scale(2, starting(anyCurrency));
+      await payIn(fleet, 'USD');
+      await fleet.advanceBy(minutes(29));
+      expect(fleet.deadLetters('payments')).toEqual([]);
+      await fleet.advanceBy(minutes(1));
+      expect(fleet.deadLetters('payments')).not.toEqual([]);
+      expect(fleet.deadLetters('payments').length + (await results(fleet)).length).toBe(ORDERS.length);
+    });
 });

@@ -220,6 +220,7 @@ it.each<[string, number, WorkflowLimits<string> | undefined, WorkflowLimits<stri
   const fleet = await startFleet(limited);
   await start(fleet, 'first', 1, 'acme');
   await fleet.deploy(running(exporter(1, off)));
+  await fleet.advanceBy(minutes(1));
   await start(fleet, 'unlimited', 2, 'acme');
   await fleet.deploy(limited);
   await start(fleet, 'new', 3, 'acme');
@@ -240,7 +241,9 @@ it.each(ADDED_LIMITS.slice(1))(
   'the queue of a new %s waits for the exports that old workers began late in the rollout',
   async (_, version, limits) => {
     const { active, finished, exporter } = exportService();
-    const fleet = await startFleet(running(exporter(1)));
+    // Workers that scan this rarely do not learn the limits that others have for their own version.
+    const scanIntervalMs = version === 1 ? minutes(3) : undefined;
+    const fleet = await startFleet({ workflows: { ...running(exporter(1)).workflows, scanIntervalMs } });
     const limited = running(...(version === 1 ? [] : [exporter(1)]), exporter(version, limits));
     await fleet.deploy(limited, { workers: 1 });
     for (const id of ids('new', 4)) await fleet.worker(1).workflows.start('export', { id, input: 'acme' });
@@ -267,8 +270,7 @@ describe.each(ADDED_LIMITS)('a new %s', (_, version, limits) => {
     await fleet.deploy(after, { workers: 1 });
     for (const id of ids('new', 3)) await fleet.worker(1).workflows.start('export', { id, input: 'acme' });
     await fleet.advanceBy(minutes(5));
-    // Without a new version, old workers apply their own limits.
-    if (version === 2) expect([...active].toSorted()).toEqual(ids('old', 2));
+    expect([...active].toSorted()).toEqual(ids('old', 2));
     if (course !== 'stopped halfway') await fleet.deploy(course === 'rolled out' ? after : before);
     await fleet.advanceBy(hours(1));
     if (course === 'rolled back' && version === 2) await fleet.deploy(after, { workers: 1 });

@@ -5,6 +5,7 @@ import { testFleet, type FleetRelease, type TestFleet } from 'pulsework/testing'
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, onTestFinished } from 'vitest';
 import type { WorkflowSnapshot, WorkflowStore } from '../../src/ports/workflow-store.js';
+import { PRESENCE_RECORD_PREFIX } from '../../src/workflow/base/presence-entries.js';
 
 interface Deploy {
   readonly release: FleetRelease;
@@ -105,7 +106,10 @@ async function findHarmedRuns({ release, stored, atMs }: Deploy) {
   await using copy = await testFleet({ handlers: [] }, { workers: 1, workflowStore });
   await copy.scale(0);
   await copy.clock.advanceBy(atMs - copy.clock.now());
-  for (const { record, journal, inbox } of stored)
+  // The workers of the earlier release are not part of this fleet.
+  for (const { record, journal, inbox } of stored.filter(
+    (each) => !each.record.name.startsWith(PRESENCE_RECORD_PREFIX),
+  ))
     await workflowStore.restore!({ record: { ...record, status: 'running' }, journal, inbox });
   const written = new Set<string>();
   const harmed: string[] = [];

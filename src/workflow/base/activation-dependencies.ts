@@ -18,8 +18,8 @@ import type { StepEffectStores } from './step-effect-stores.js';
 import type { StepSlots } from './step-slots.js';
 import type { OutboxRowBuilderOptions } from './outbox-row-builder.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
-import type { PatchPresence } from './patch-presence.js';
 import type { ProgressFeed } from './progress-feed.js';
+import type { ReleasePresence } from './release-presence.js';
 import type { AroundStep, StepStub } from './step-plugins.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
 import type { TimerTimes } from '../events/marker-event.js';
@@ -48,7 +48,6 @@ export interface ActivationDependencies extends ExecutionDependencies {
   readonly leaseMs: number;
   readonly heartbeatMs: number;
   readonly executions: ExecutionCache;
-  readonly patchPresence: PatchPresence;
   readonly skippedRecords: SkippedRecords;
   readonly historyLimits: HistoryLimits;
   readonly stepSlots: StepSlots;
@@ -65,6 +64,8 @@ export interface ActivationDependencies extends ExecutionDependencies {
   versions(name: string): readonly RunnableWorkflow[];
   /** Returns the highest registered version, which new runs use. */
   newest(name: string): RunnableWorkflow | undefined;
+  /** Undefined unless this worker registers the workflow type. */
+  presenceOf(name: string): ReleasePresence | undefined;
   newSeed(): string;
   /** Returns the test stub for a step, if any. */
   stubFor(workflow: WorkflowKey, command: StepCommand): StepStub | undefined;

@@ -1,5 +1,5 @@
-// A worker leaves a run alone if its history needs a patch or a journal format that the worker lacks. The run stays due,
-// so the next scan of a worker with that release takes it.
+// A worker leaves a run alone if its history needs a patch or a journal format that the worker lacks, or its limit
+// needs a key function. The run stays due, so the next scan of a worker with that release takes it.
 import { seconds, minutes } from '../../core/base/options.js';
 import { readFormatVersion, JOURNAL_FORMAT_VERSION, hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot, WorkflowRecord, WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
@@ -7,7 +7,7 @@ import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 import { Execution, type ExecutionDependencies } from '../replay/execution.js';
 import { unlistedPatches } from '../replay/patches.js';
-import type { PatchPresence } from './patch-presence.js';
+import type { ReleasePresence } from './release-presence.js';
 
 /** Long enough for every other worker to have its try. */
 const MIN_SKIP_MS = seconds(30);
@@ -16,7 +16,7 @@ const MAX_SKIPPED_RECORDS = 100_000;
 
 export interface HandoverDependencies extends ExecutionDependencies {
   /** Without it, only declared patches count. */
-  readonly patchPresence?: PatchPresence | undefined;
+  presenceOf?(name: string): ReleasePresence | undefined;
 }
 
 /** @returns what the worker lacks, such as `patch "new-price"`. @throws store errors */
@@ -28,12 +28,15 @@ export async function findMissingRelease(
   if (journal.length === 0) return undefined;
   const format = journal.reduce((newest, entry) => Math.max(newest, readFormatVersion(entry) ?? 1), 1);
   if (format > JOURNAL_FORMAT_VERSION) return `journal format ${format}`;
-  const { patchPresence } = deps;
-  let missing: string[] = [];
-  for (const { name, isCertain } of unlistedPatches(workflow, journal)) {
-    if (patchPresence?.isKnownHere(record, name) === true) continue;
-    if (isCertain || (await patchPresence?.isKnownToLiveWorker(record, name)) === true) missing.push(name);
-  }
+  const { version } = record;
+  const presence = deps.presenceOf?.(record.name);
+  const unknown = unlistedPatches(workflow, journal).filter(
+    ({ name }) => presence?.isOwn({ kind: 'patch', version, name }) !== true,
+  );
+  if (unknown.some(({ isCertain }) => !isCertain)) await presence?.refresh();
+  const isKnownToLiveWorker = (name: string): boolean =>
+    presence?.traits.some((each) => each.kind === 'patch' && each.version === version && each.name === name) === true;
+  let missing = unknown.filter(({ name, isCertain }) => isCertain || isKnownToLiveWorker(name)).map(({ name }) => name);
   if (missing.length > 0 && workflow.options.patches === undefined) {
     // Only a replay shows which patches such code asks for.
     const trial = new Execution(workflow, record, deps);
@@ -41,6 +44,13 @@ export async function findMissingRelease(
     missing = missing.filter((name) => !trial.patches.answers.has(name));
   }
   return missing.length === 0 ? undefined : `patch ${JSON.stringify(missing[0])}`;
+}
+
+/** Tells the other workers about the patches that the code has asked for, unless its definition declares them. */
+export function announcePatches({ workflow, record, patches }: Execution, deps: HandoverDependencies): void {
+  if (workflow.options.patches !== undefined) return;
+  for (const name of patches.answers.keys())
+    deps.presenceOf?.(record.name)?.announce({ kind: 'patch', version: record.version, name });
 }
 
 /** The change that releases a run as it is, apart from a wait that says what it needs. */

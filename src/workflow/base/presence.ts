@@ -1,4 +1,4 @@
-// Tells whether a live worker has something, such as a patch. The worker says so once in each period, with a buffered
+// Tells whether a live worker has a declared schedule. The worker says so once in each period, with a buffered
 // signal, which every store keeps and then purges.
 import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 

@@ -1,5 +1,6 @@
 // The names under which a workflow type keeps records in the store. The workers that register the type own them.
 import type { WorkflowKey, WorkflowVersion } from '../../ports/workflow-store.js';
+import { PRESENCE_RECORD_PREFIX } from '../base/presence-entries.js';
 import { CONTROLLER_FORMAT_VERSION } from '../events/controller-record.js';
 import { CALLBACK_KEY_RECORD_PREFIX } from '../intake/callback-keys.js';
 import { TRIGGER_RECORD_PREFIX } from '../intake/trigger-forwarding.js';
@@ -45,6 +46,7 @@ export function recordNamesOf(workflow: string): readonly string[] {
     ...controllerNamesOf(workflow),
     TRIGGER_RECORD_PREFIX + workflow,
     HOLDS_RECORD_PREFIX + workflow,
+    PRESENCE_RECORD_PREFIX + workflow,
     SEED_SECRET_RECORD_PREFIX + workflow,
     workflow,
     queryNameOf(workflow),

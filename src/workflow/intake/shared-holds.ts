@@ -1,9 +1,8 @@
 // Shares the reasons to hold timeouts between the workers of a workflow type, in one store record.
-import type { WorkflowStore } from '../../ports/workflow-store.js';
-import { CONTROLLER_FORMAT_VERSION, createRecordIfAbsent } from '../events/controller-record.js';
+import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
+import { readSharedRecord, updateSharedRecord } from '../events/shared-record.js';
 
 export const HOLDS_RECORD_PREFIX = 'pulsework/holds/';
-const WRITE_LEASE_MS = 1_000;
 
 /** A worker may not have stored the signals that were published after `publishedMs`. */
 export interface TimeoutHold {
@@ -26,7 +25,7 @@ export interface HoldOwner {
 
 /** Holds contain no payloads, so pass the store without its codec. */
 export async function readOthersHolds(store: WorkflowStore, reader: HoldOwner): Promise<readonly TimeoutHold[]> {
-  return othersHolds((await store.get({ name: HOLDS_RECORD_PREFIX + reader.workflow, id: 'holds' }))?.input, reader);
+  return othersHolds(await readSharedRecord(store, holdsKey(reader)), reader);
 }
 
 /** Replaces the holds of one worker. @returns false if another worker is writing */
@@ -35,18 +34,15 @@ export async function writeHolds(
   writer: HoldOwner,
   holds: readonly TimeoutHold[],
 ): Promise<boolean> {
-  const { workflow, owner, nowMs } = writer;
-  const key = { name: HOLDS_RECORD_PREFIX + workflow, id: 'holds' };
-  await createRecordIfAbsent(store, key, [], nowMs);
-  const held = await store.acquire(key, { owner, nowMs, leaseMs: WRITE_LEASE_MS });
-  if (held === undefined) return false;
-  const input = [...othersHolds(held.record.input, writer), ...holds.map((hold) => ({ ...hold, owner }))];
-  const change = { status: 'continued', input, seed: held.record.seed, version: CONTROLLER_FORMAT_VERSION } as const;
-  const fence = { epoch: held.epoch, expectedVersion: held.writeVersion, nowMs };
-  await store.write(key, { ...fence, entries: [], consumed: [], outgoing: [], change, release: { seen: 0 } });
-  return true;
+  const own = holds.map((hold) => ({ ...hold, owner: writer.owner }));
+  const replace = (stored: readonly OwnedHold[]): readonly OwnedHold[] => [...othersHolds(stored, writer), ...own];
+  return (await updateSharedRecord(store, holdsKey(writer), writer, replace)) !== undefined;
 }
 
-function othersHolds(stored: unknown, { owner, nowMs }: HoldOwner): readonly OwnedHold[] {
-  return ((stored ?? []) as readonly OwnedHold[]).filter((hold) => hold.owner !== owner && hold.expiresAtMs > nowMs);
+function holdsKey({ workflow }: HoldOwner): WorkflowKey {
+  return { name: HOLDS_RECORD_PREFIX + workflow, id: 'holds' };
+}
+
+function othersHolds(stored: readonly OwnedHold[], { owner, nowMs }: HoldOwner): readonly OwnedHold[] {
+  return stored.filter((hold) => hold.owner !== owner && hold.expiresAtMs > nowMs);
 }

@@ -8,6 +8,8 @@ import { undecodableFallbacks } from '../../runtime/base/undecodable-fallbacks.j
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { triggerSignalsByHandler } from '../../runtime/status/handler-identity.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { shareReads } from '../base/share-reads.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { eventTopicName } from '../events/event-message.js';
 import { withoutCodec } from '../events/stored-records.js';
@@ -16,7 +18,8 @@ import { outcomeOfStoreError, type IntakeDependencies } from './event-intake.js'
 import { ForwardingBacklogs } from './forwarding-backlog.js';
 import { applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import { planForwarding, forwardMessage, triggerRecordKey, type ForwardingPlan } from './trigger-forwarding.js';
-import type { TriggerLagTracker } from './trigger-lag-tracker.js';
+import { publishedMsOf, type TriggerLagTracker } from './trigger-lag-tracker.js';
+import { deferToLaterRelease } from './trigger-schemas.js';
 import {
   triggerSubscriptionsOf,
   eventsByVersion,
@@ -28,11 +31,13 @@ import {
 /** How long a message waits for the forwarded messages with its key. */
 const FORWARDED_KEY_RETRY_MS = 100;
 
+type Dependencies = IntakeDependencies & Partial<Pick<ActivationDependencies, 'presenceOf'>>;
+
 /** Returns one handler for each subscription in the triggers. @param versions newest first */
 export function createTriggerHandlers(
   name: string,
   versions: readonly DeclaredWorkflow[],
-  deps: () => IntakeDependencies,
+  deps: () => Dependencies,
   redact: Redact | undefined,
   lag?: TriggerLagTracker,
 ): HandlerDefinition[] {
@@ -74,28 +79,13 @@ export function createTriggerHandlers(
   return [...handlers, ...createCallbackHandlers(name, versions, deps, redact, lag)];
 }
 
-/** Concurrent callers share a read, but never one that began before their call. */
-function shareReads<T>(read: () => Promise<T>): () => Promise<T> {
-  let latest: Promise<unknown> = Promise.resolve();
-  let queued: Promise<T> | undefined;
-  const begin = (): Promise<T> => {
-    queued = undefined;
-    return read();
-  };
-  return () => {
-    queued ??= latest.then(begin, begin);
-    latest = queued;
-    return queued;
-  };
-}
-
 /** `ids` receives the ids of the workflows that the message addresses */
 async function handle(
   name: string,
   subscription: TriggerSubscription,
   readPlan: () => Promise<ForwardingPlan>,
   { message, ids }: { readonly message: Delivery; readonly ids: string[] },
-  deps: IntakeDependencies,
+  deps: Dependencies,
 ): Promise<Outcome> {
   const encoded = (): ArrivedMessage => encodedOf(message);
   let versions: readonly VersionEvents[];
@@ -129,17 +119,19 @@ async function handle(
   }
 }
 
-/** Leaves a message that this worker cannot read to a newer version. @param rejection applies if there is none */
+/** Leaves a message that this worker cannot read to a newer release. @param rejection applies if there is none */
 async function forwardUnread(
   name: string,
   readPlan: () => Promise<ForwardingPlan>,
   message: Delivery,
   rejection: Outcome,
-  deps: IntakeDependencies,
+  deps: Dependencies,
 ): Promise<Outcome> {
   try {
     const { newest, full } = await readPlan();
-    if (newest === undefined || full.has(newest)) return rejection;
+    if (newest === undefined)
+      return (await deferToLaterRelease(name, message, publishedMsOf(message), deps)) ?? rejection;
+    if (full.has(newest)) return rejection;
     await forwardMessage(triggerRecordKey(name, newest), message, encodedOf(message), undefined, deps);
     const fields = { workflow: name, version: newest, topic: message.topic, messageId: message.originId };
     deps.logger.warn('this worker cannot read a trigger message, and has left it to a newer version', fields);

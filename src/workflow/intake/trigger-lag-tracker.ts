@@ -7,6 +7,7 @@ import type { Outcome } from '../../core/outcome/outcome.js';
 import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { SHARED_RECORD_RETRY_MS } from '../events/shared-record.js';
 import { withoutCodec } from '../events/stored-records.js';
 import { readOthersHolds, writeHolds, type HoldOwner, type TimeoutHold } from './shared-holds.js';
 import { oldestForwardedMs } from './trigger-forwarding.js';
@@ -16,8 +17,9 @@ const QUIET_TIME_UNTIL_CAUGHT_UP_MS = seconds(2);
 const LATE_MESSAGE_THRESHOLD_MS = seconds(1);
 /** Longer than the pause of a subscription between two probes of a store that is down. */
 const RETRYING_MESSAGE_TTL_MS = minutes(2);
+/** Longer than any deferral of a trigger message. */
+const DEFERRED_MESSAGE_TTL_MS = seconds(15);
 const SHARE_INTERVAL_MS = seconds(1);
-const SHARE_RETRY_MS = 250;
 const SHARED_HOLD_TTL_MS = seconds(10);
 const MAX_HOLDS = 1_000;
 
@@ -25,6 +27,11 @@ export type TriggerLagDependencies = Pick<
   ActivationDependencies,
   'clock' | 'logger' | 'owner' | 'storeOnce' | 'versions'
 >;
+
+/** A delayed message counts from its delivery time. */
+export function publishedMsOf(message: Delivery): number {
+  return Math.max(message.publishTimeMs, HandlerDelivery.recordAndRunOf(message).record.message.deliverAtMs ?? 0);
+}
 
 export class TriggerLagTracker {
   /** The handlers of the topics that send signals. */
@@ -62,16 +69,14 @@ export class TriggerLagTracker {
 
   /** @param ids the workflows that the message addresses */
   onMessageHandled(message: Delivery, { kind }: Outcome, ids: readonly string[]): void {
-    const { id, originId, publishTimeMs, attempt, maxDeliveries } = message;
-    const publishedMs = Math.max(
-      publishTimeMs,
-      HandlerDelivery.recordAndRunOf(message).record.message.deliverAtMs ?? 0,
-    );
+    const { id, originId, attempt, maxDeliveries } = message;
+    const publishedMs = publishedMsOf(message);
     const key = `${id.topic} ${originId}`;
     // The default policy is the upper bound, so that one bad message cannot delay timeouts forever.
     const { maxDeliveries: limit, backoff } = DEFAULT_REDELIVERY_POLICY;
     const retrying = { reason: 'retrying a message', publishedMs, ids } as const;
     if (kind === 'dependency-down') this.#hold(key, { reason: 'store outage', publishedMs }, RETRYING_MESSAGE_TTL_MS);
+    else if (kind === 'defer') this.#hold(key, { reason: 'forwarding', publishedMs }, DEFERRED_MESSAGE_TTL_MS);
     else if (kind === 'retry' && attempt < Math.min(limit, maxDeliveries))
       this.#hold(key, retrying, backoff(attempt - 1, () => 1) + RETRYING_MESSAGE_TTL_MS);
     // The messages that waited behind this one follow now.
@@ -127,6 +132,6 @@ export class TriggerLagTracker {
       .storeOnce('sharing timeout holds', (store) => writeHolds(withoutCodec(store), owner, holds))
       .catch(() => undefined);
     this.#isSharing = holds.length + this.#holds.size > 0;
-    if (this.#isSharing) this.#nextShare.set(isWritten === false ? SHARE_RETRY_MS : SHARE_INTERVAL_MS);
+    if (this.#isSharing) this.#nextShare.set(isWritten === false ? SHARED_RECORD_RETRY_MS : SHARE_INTERVAL_MS);
   }
 }

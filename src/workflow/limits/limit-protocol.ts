@@ -4,6 +4,7 @@
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { LiveTrait } from '../base/release-presence.js';
 import { isLimited } from '../define/limit-options.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { replayDivergedError } from '../define/workflow-errors.js';
@@ -19,6 +20,7 @@ import {
   type DeclaredLimit,
   type RequestDetails,
 } from './limiter-state.js';
+import { lacksKeyFunction, strictestLimit, type LimitScope } from './live-limits.js';
 
 /** Followed by the workflow name. */
 export const LIMITER_RECORD_PREFIX = 'pulsework/limiter/';
@@ -51,13 +53,12 @@ export interface CountedLimits {
   readonly keysUnknownFromMs?: number | undefined;
 }
 
-/** The definition of a run's version, and the newest one on this worker. */
+/** The definition of a run's version, the newest one on this worker, and what other workers declare. */
 export interface RunDefinitions {
   readonly own: RunnableWorkflow | undefined;
   readonly newest: RunnableWorkflow | undefined;
+  readonly live: readonly LiveTrait[];
 }
-
-export type LimitScope = 'type' | 'perKey';
 
 export function startOrderKey(workflow: string): WorkflowKey {
   return { name: START_ORDER_RECORD_PREFIX + workflow, id: 'arrivals' };
@@ -69,6 +70,10 @@ export function compareByStartOrder(one: PermitRequest, other: PermitRequest): n
 
 export function limiterKey(workflow: string, limiter: string): WorkflowKey {
   return { name: LIMITER_RECORD_PREFIX + workflow, id: limiter };
+}
+
+export function scopeOf(limiter: string): LimitScope {
+  return limiter === WORKFLOW_TYPE_LIMITER_ID ? 'type' : 'perKey';
 }
 
 export function declaredLimitOf({ options: { version, limits } }: RunnableWorkflow, limiter: string): DeclaredLimit {
@@ -96,11 +101,32 @@ export function hasBegun({ waits }: WorkflowRecord): boolean {
   );
 }
 
+/** Whether a worker has only queued the workflow, or left it to another worker. True before its first activation. */
+export function awaitsAdmission({ waits }: WorkflowRecord): boolean {
+  return waits.every(({ limiter, handover }) => limiter !== undefined || handover !== undefined);
+}
+
 export function definitionsOf(
   record: WorkflowRecord,
-  deps: Pick<ActivationDependencies, 'workflowFor' | 'newest'>,
+  deps: Pick<ActivationDependencies, 'workflowFor' | 'newest' | 'presenceOf'>,
 ): RunDefinitions {
-  return { own: deps.workflowFor(record), newest: deps.newest(record.name) };
+  const live = deps.presenceOf(record.name)?.traits ?? [];
+  return { own: deps.workflowFor(record), newest: deps.newest(record.name), live };
+}
+
+export function hasLiveLimits({ newest, live }: RunDefinitions): boolean {
+  return live.some(({ kind, version }) => kind === 'limits' && version === newest?.options.version);
+}
+
+/** Whether the run must first queue for a key that only another worker can compute. */
+export function needsOthersKeyFunction({ own, newest, live }: RunDefinitions, events: readonly PermitGrant[]): boolean {
+  const isKeyless = own?.options.limits?.perKey === undefined && heldPermits(events).length === 0;
+  return isKeyless && newest !== undefined && lacksKeyFunction(newest, live);
+}
+
+function hasTypeLimit({ own, newest, live }: RunDefinitions): boolean {
+  const shared = newest && strictestLimit(declaredLimitOf(newest, WORKFLOW_TYPE_LIMITER_ID), 'type', live);
+  return isLimited(own?.options.limits ?? {}) || isLimited(shared ?? {});
 }
 
 /** Returns the request for the next missing permit, why the workflow is blocked, or undefined if it may run. */
@@ -112,9 +138,7 @@ export async function nextPermitRequest(
   const grants = heldPermits(events);
   // Never ask for a key while holding the permit of the type: the key's holder may be waiting for that permit.
   const forKey = grants.length === 0 ? await buildPermitRequest(definitions, record, 'perKey', events) : undefined;
-  const needsPermit =
-    [definitions.own, definitions.newest].some((workflow) => isLimited(workflow?.options.limits ?? {})) &&
-    !grants.some(({ limiter }) => limiter === WORKFLOW_TYPE_LIMITER_ID);
+  const needsPermit = hasTypeLimit(definitions) && !grants.some(({ limiter }) => limiter === WORKFLOW_TYPE_LIMITER_ID);
   return forKey ?? (needsPermit ? buildPermitRequest(definitions, record, 'type', events) : undefined);
 }
 

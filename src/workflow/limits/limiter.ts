@@ -19,8 +19,10 @@ import {
   definitionsOf,
   hasBegun,
   heldPermits,
+  needsOthersKeyFunction,
   permitRunIdOf,
   roundOf,
+  scopeOf,
   sendInOrder,
   sendToLimiter,
 } from './limit-protocol.js';
@@ -34,18 +36,22 @@ import {
   countFreePermits,
   listRateLimitUsage,
   mayHaveUndeliveredPermits,
+  type DeclaredLimit,
   type LimiterCommand,
   type LimiterState,
   type Permit,
   type PermitWaiter,
   type WaiterQueue,
 } from './limiter-state.js';
+import { isSameLimit, strictestLimit } from './live-limits.js';
 import { PagedHolders } from './paged-holders.js';
 import { isParked, restoreKeys, takeInactiveKeys, type ParkedRequest } from './parked-keys.js';
 import { isEmpty, moveTailToPage, takeWaiters } from './waiter-queue.js';
 
 /** How often a limiter with waiters checks its permits, in case a workflow ended without telling it. */
 const PERMIT_AUDIT_INTERVAL_MS = minutes(10);
+/** How often a limiter with waiters checks whether the workers with a stricter limit are still alive. */
+const OTHERS_LIMIT_CHECK_MS = minutes(1);
 /** Bounds the parallel store calls, and the grants per key in a turn. */
 const PERMIT_BATCH_SIZE = 50;
 /** An older release counts as part of the fleet for this long after its turn. Each of its turns unpacks all holders. */
@@ -78,6 +84,7 @@ class LimiterTurn {
   readonly #pages: LimiterPages;
   readonly #pagedHolders: PagedHolders;
   #parked: readonly ParkedRequest[] = [];
+  #appliesOthersLimit = false;
 
   constructor(key: WorkflowKey, state: LimiterState, deps: Dependencies) {
     this.#key = key;
@@ -170,18 +177,29 @@ class LimiterTurn {
 
   /** The newest deployed version decides, also on a worker that lacks it. */
   async #chooseLimit(commands: readonly LimiterCommand[]): Promise<void> {
+    await this.#deps.presenceOf(this.#runs.name)?.refreshIfOld();
     const workflow = this.#deps.newest(this.#runs.name);
-    const known = commands
-      .flatMap((command) => (command.kind === 'request' ? (command.declared ?? []) : []))
-      .reduce(
-        (newest, each) => (each.version > newest.version ? each : newest),
-        workflow ? declaredLimitOf(workflow, this.#key.id) : { version: 0 },
-      );
+    const requested = commands.flatMap((command) => (command.kind === 'request' ? (command.declared ?? []) : []));
+    const known = requested.reduce(
+      (newest, each) => (each.version > newest.version ? each : newest),
+      workflow ? declaredLimitOf(workflow, this.#key.id) : { version: 0 },
+    );
     const stored = this.#state.limit;
     const isNewer = stored !== undefined && stored.version > known.version;
     if (isNewer && this.#nowMs < stored.confirmedMs + STRANDED_AFTER_MS) return;
     const chosen = isNewer && (await this.#runs.isDeployed(stored.version)) ? stored : known;
-    this.#state.limit = { ...chosen, confirmedMs: this.#nowMs };
+    const limit = await this.#tighten(chosen, stored === undefined ? requested : [stored, ...requested]);
+    this.#appliesOthersLimit = !isSameLimit(limit, chosen);
+    this.#state.limit = { ...limit, confirmedMs: this.#nowMs };
+  }
+
+  /** @param seen limits that other workers have used. One that differs may belong to a worker that has just started. */
+  async #tighten(limit: DeclaredLimit, seen: readonly DeclaredLimit[]): Promise<DeclaredLimit> {
+    const presence = this.#deps.presenceOf(this.#runs.name);
+    const strictest = (): DeclaredLimit => strictestLimit(limit, scopeOf(this.#key.id), presence?.traits ?? []);
+    const expected = strictest();
+    if (seen.some((each) => each.version === limit.version && !isSameLimit(each, expected))) await presence?.refresh();
+    return strictest();
   }
 
   /** Moves the permit into the state, wherever it is kept. */
@@ -235,7 +253,11 @@ class LimiterTurn {
     if (!this.#mayRevoke || events === undefined || roundOf(events) !== undefined || hasBegun(record)) return false;
     const definitions = definitionsOf(record, this.#deps);
     if (definitions.own === undefined) return this.#state.stranded?.versions.includes(record.version) === true;
-    return events.length === 0 && (await buildPermitRequest(definitions, record, 'perKey')) !== undefined;
+    if (events.length > 0) return false;
+    return (
+      needsOthersKeyFunction(definitions, events) ||
+      (await buildPermitRequest(definitions, record, 'perKey')) !== undefined
+    );
   }
 
   #revokePermit(record: WorkflowRecord): Promise<boolean> {
@@ -351,6 +373,7 @@ class LimiterTurn {
       ...ending.map(({ atMs }) => nextPollAtMs(atMs, this.#nowMs)),
       ...queues.flatMap(({ key }) => listRateLimitUsage(this.#state, key, this.#limit)).map(({ untilMs }) => untilMs),
     ];
+    if (this.#appliesOthersLimit && this.#hasWaiters) times.push(this.#nowMs + OTHERS_LIMIT_CHECK_MS);
     const nextMs = times.reduce((first, ms) => (ms > this.#nowMs ? Math.min(first, ms) : first), Infinity);
     return nextMs === Infinity ? undefined : nextMs;
   }

@@ -8,6 +8,7 @@ import type { PermitGrant } from '../events/inbox-item.js';
 import {
   START_ORDER_RECORD_PREFIX,
   WORKFLOW_TYPE_LIMITER_ID,
+  awaitsAdmission,
   buildPermitRequest,
   compareByStartOrder,
   definitionsOf,
@@ -15,16 +16,17 @@ import {
   heldPermits,
   isRequest,
   limiterKey,
+  needsOthersKeyFunction,
   nextPermitRequest,
   roundOf,
   sendInOrder,
   sendPermitRequest,
   type CountedLimits,
-  type LimitScope,
   type StartOrderState,
   type PermitRequest,
 } from './limit-protocol.js';
 import { LimitedRuns } from './limited-runs.js';
+import { strictestLimit, type LimitScope } from './live-limits.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
 const PAGE_SIZE = 100;
@@ -38,6 +40,7 @@ export function createStartOrderController(
   return async (state, inbox) => {
     const requests = inbox.toSorted(compareByStartOrder);
     const keptCommands = requests.splice(MAX_COMMANDS_PER_TURN);
+    await refreshLiveLimits(workflow, state.counted, requests, deps);
     const counted = limitsToCount(workflow, state.counted, requests, deps);
     // An older release has run this controller if it is not new and lacks the field.
     const before = state.counted ?? (state.queuedBeforeMs === 0 ? undefined : counted);
@@ -109,16 +112,34 @@ function limitsToCount(
   deps: ActivationDependencies,
 ): CountedLimits {
   const { version = 0, limits = {} } = deps.newest(name)?.options ?? {};
+  const live = deps.presenceOf(name)?.traits ?? [];
+  const newer = othersLimits(stored, requests).filter((each) => each.version > version);
+  const counts = (scope: LimitScope, concurrency: number | undefined): boolean =>
+    strictestLimit({ version, concurrency }, scope, live).concurrency !== undefined ||
+    newer.some((each) => each[scope]);
+  return {
+    version: Math.max(version, ...newer.map((each) => each.version)),
+    type: counts('type', limits.concurrency),
+    perKey: counts('perKey', limits.perKey?.concurrency),
+  };
+}
+
+/** A worker must not stop counting for a limit that another has only just announced. */
+async function refreshLiveLimits(...[name, stored, requests, deps]: Parameters<typeof limitsToCount>): Promise<void> {
+  const counted = limitsToCount(name, stored, requests, deps);
+  const knowsAll = othersLimits(stored, requests).every((each) =>
+    SCOPES.every((scope) => counted[scope] || !each[scope]),
+  );
+  const presence = deps.presenceOf(name);
+  await (knowsAll ? presence?.refreshIfOld() : presence?.refresh());
+}
+
+function othersLimits(stored: CountedLimits | undefined, requests: readonly PermitRequest[]): readonly CountedLimits[] {
   const asked = requests.flatMap(({ limiter, declared }) => {
     const type = limiter === WORKFLOW_TYPE_LIMITER_ID;
     return declared?.concurrency === undefined ? [] : { version: declared.version, type, perKey: !type };
   });
-  const newer = [...asked, ...(stored ? [stored] : [])].filter((each) => each.version > version);
-  return {
-    version: Math.max(version, ...newer.map((each) => each.version)),
-    type: limits.concurrency !== undefined || newer.some(({ type }) => type),
-    perKey: limits.perKey?.concurrency !== undefined || newer.some(({ perKey }) => perKey),
-  };
+  return stored === undefined ? asked : [...asked, stored];
 }
 
 /** Returns undefined if the limiters of this scope know every workflow that has been looked for. */
@@ -189,8 +210,9 @@ async function findMissingPermitRequests(
         if (isRequest(request)) missing.running.push({ ...request, isRunning: true });
       }
       // A workflow that already waits for a limiter may have asked after this turn began.
-      const isNew = record.createdMs === record.runStartedMs && record.waits.every(({ limiter }) => limiter);
-      const request = isNew && definitions.own ? await nextPermitRequest(definitions, record, []) : undefined;
+      const isNew = record.createdMs === record.runStartedMs && awaitsAdmission(record);
+      const canAsk = definitions.own !== undefined && !needsOthersKeyFunction(definitions, []);
+      const request = isNew && canAsk ? await nextPermitRequest(definitions, record, []) : undefined;
       if (isRequest(request)) missing.waiting.push(request);
     }
   return missing;

@@ -4,7 +4,7 @@ import { minutes } from '../../../core/base/options.js';
 import type { JournalEntry, UpdateAnswer, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import { isCacheCurrent } from '../../../ports/workflow-state.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowKey } from '../../../ports/workflow-store.js';
-import { findMissingRelease, buildHandover } from '../../base/handover.js';
+import { announcePatches, findMissingRelease, buildHandover } from '../../base/handover.js';
 import { toJournalError } from '../../define/recorded-error.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { WorkflowError, describeKey } from '../../define/workflow-errors.js';
@@ -26,7 +26,7 @@ import { ActivationStreams } from './activation-streams.js';
 import { ActivationWriter } from './activation-writer.js';
 import { callbacksWithKey, newTokenEntry, registerCallbacks, takeKeyEvent } from './callbacks.js';
 import { WriteReplaced } from './failing-write.js';
-import { LimiterClient } from './limiter-client.js';
+import { LimiterClient, type MissingPermit } from './limiter-client.js';
 import { Inbox, type AppliedItem } from './inbox.js';
 import { InboxReadTracker } from './inbox-read-tracker.js';
 import { historyTooLargeError } from '../../base/history-limits.js';
@@ -154,8 +154,8 @@ export class Activation {
    * @throws store errors, including WORKFLOW_LEASE_LOST; a later activation resumes the work
    */
   async run(terminates: boolean): Promise<number | undefined> {
-    const pauses = terminates ? undefined : this.#deps.pausedTypes.refresh(this.key.name);
-    if (pauses !== undefined) await pauses;
+    const reading = terminates ? undefined : this.#refreshSharedState();
+    if (reading !== undefined) await reading;
     const cached = this.#deps.executions.take(this.key);
     const acquired = await this.#lease.acquire(cached?.known, terminates);
     if (acquired === undefined) return undefined;
@@ -185,6 +185,13 @@ export class Activation {
       this.#streams.close();
       this.#reporter.close();
     }
+  }
+
+  /** Returns a promise if this worker's view of the pauses or of the live releases is old. */
+  #refreshSharedState(): Promise<unknown> | undefined {
+    const pauses = this.#deps.pausedTypes.refresh(this.key.name);
+    const releases = this.#deps.presenceOf(this.key.name)?.refreshIfOld();
+    return pauses !== undefined && releases !== undefined ? Promise.all([pauses, releases]) : (pauses ?? releases);
   }
 
   async #onWriteReplaced(replaced: WriteReplaced): Promise<number | undefined> {
@@ -327,14 +334,8 @@ export class Activation {
     const needsPermits = !journal.some(({ kind }) => kind === 'cancelled');
     const wait = needsPermits ? await this.#limiterClient?.requestPermit(workflow, this.#inbox.items) : undefined;
     const timeout = timeoutEntry({ workflow, record }, this.#nowMs);
-    if (wait !== undefined && !this.#inbox.has('cancel') && timeout === undefined) {
-      if (wait instanceof Error) return this.#blockWorkflow(wait);
-      return this.#releaseLease(
-        { status: 'running', waits: [wait, ...this.#steps.heartbeats.waitsWithHeartbeat] },
-        workflowDeadlineMs({ workflow, record }),
-        phase,
-      );
-    }
+    if (wait !== undefined && !this.#inbox.has('cancel') && timeout === undefined)
+      return this.#parkWithoutPermit(wait, workflowDeadlineMs({ workflow, record }), phase);
     if (journal.length > 0) return this.#replay(workflow, journal);
     if (timeout !== undefined) this.#log.logDeadline(timeout);
     if (wait !== undefined || timeout?.graceMs !== undefined)
@@ -356,6 +357,17 @@ export class Activation {
       return this.#writeRunEnd(buildEndWithoutRunningCode('cancelled', record, this.#outboxRowBuilder, this.#nowMs));
     await returnEarlyPermits(this.#writer, this.#inbox.items);
     return this.#releaseLease(delayedStatus(record), record.runStartedMs, phase);
+  }
+
+  async #parkWithoutPermit(
+    wait: MissingPermit,
+    deadlineMs: number | undefined,
+    phase: ActivationPhase,
+  ): Promise<ActivationPhase> {
+    if (wait instanceof Error) return this.#blockWorkflow(wait);
+    if (wait === 'lacks key function') return this.#leaveToOtherWorkers('its "perKey" limit', phase);
+    const waits = [wait, ...this.#steps.heartbeats.waitsWithHeartbeat];
+    return this.#releaseLease({ status: 'running', waits }, deadlineMs, phase);
   }
 
   async #leaveToOtherWorkers(missing: string, phase: ActivationPhase): Promise<ActivationPhase> {
@@ -633,7 +645,7 @@ export class Activation {
     if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
     if (execution.problem !== undefined) return;
     this.#log.warnIfAwaitingLateReply(entry, execution);
-    this.#deps.patchPresence.learnFrom(execution);
+    announcePatches(execution, this.#deps);
     const { settler, unrecordedCommands } = execution;
     if (settler.stepsToAbort.length > 0)
       for (const command of settler.stepsToAbort.splice(0)) this.#steps.stop(command);

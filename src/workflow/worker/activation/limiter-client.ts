@@ -1,15 +1,21 @@
 // The workflow's side of its limits, for one activation: requests permits and announces their return.
 import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import type { WorkflowRecord, WorkflowStore } from '../../../ports/workflow-store.js';
+import { isLimited } from '../../define/limit-options.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { sendCommand } from '../../events/controller-commands.js';
 import { itemsOfKind, type InboxItem, type PermitGrant } from '../../events/inbox-item.js';
 import {
   WORKFLOW_TYPE_LIMITER_ID,
+  awaitsAdmission,
+  declaredLimitOf,
+  definitionsOf,
   hasBegun,
+  hasLiveLimits,
   heldPermits,
   roundOf,
   limiterKey,
+  needsOthersKeyFunction,
   nextPermitRequest,
   sendPermitRequest,
   sendToLimiter,
@@ -20,7 +26,10 @@ import {
 } from '../../limits/limit-protocol.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 
-type Dependencies = Pick<ActivationDependencies, 'clock' | 'wake' | 'newest'>;
+type Dependencies = Pick<ActivationDependencies, 'clock' | 'wake' | 'newest' | 'workflowFor' | 'presenceOf'>;
+
+/** What to wait for, why the workflow is blocked, or that only another worker can request its permit. */
+export type MissingPermit = WorkflowWait | Error | 'lacks key function';
 
 interface RetryingStore {
   withRetries<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
@@ -45,7 +54,8 @@ export class LimiterClient {
     const limiters = itemsOfKind(inbox, 'permit').map(({ limiter }) => limiter);
     if (record.waits[0]?.limiter !== undefined) limiters.push(record.waits[0].limiter);
     const limits = workflow && (workflow.options.limits ?? deps.newest(record.name)?.options.limits);
-    if (limiters.length === 0 && limits === undefined) return undefined;
+    const isLimitedElsewhere = workflow !== undefined && hasLiveLimits(definitionsOf(record, deps));
+    if (limiters.length === 0 && limits === undefined && !isLimitedElsewhere) return undefined;
     return new LimiterClient(record, limiters, lease, deps);
   }
 
@@ -55,28 +65,29 @@ export class LimiterClient {
     this.#lease = lease;
     this.#deps = deps;
     // A crash can follow a request before the wait is stored.
-    this.#wasWaitingForPermit = record.waits.every(({ limiter }) => limiter !== undefined);
+    this.#wasWaitingForPermit = awaitsAdmission(record);
   }
 
-  /** Requests the next missing permit. @returns what to wait for, why the workflow is blocked, or undefined if it may run */
-  async requestPermit(
-    workflow: RunnableWorkflow,
-    inbox: readonly InboxItem[],
-  ): Promise<WorkflowWait | Error | undefined> {
+  /** Requests the next missing permit. @returns undefined if the workflow may run */
+  async requestPermit(workflow: RunnableWorkflow, inbox: readonly InboxItem[]): Promise<MissingPermit | undefined> {
     const grants = itemsOfKind(inbox, 'permit');
-    const definitions = { own: workflow, newest: this.#deps.newest(workflow.name) };
+    const wait = this.#waitOfOtherRelease(workflow);
+    if (wait !== undefined) {
+      // The limiter decides when that release's limit ends.
+      if (heldPermits(grants).length === 0 && wait.limiter !== WORKFLOW_TYPE_LIMITER_ID) return wait;
+      await this.#deps.presenceOf(workflow.name)?.refresh();
+    }
+    const definitions = definitionsOf(this.#record, this.#deps);
+    const mustQueue = roundOf(grants) !== undefined || !hasBegun(this.#record);
+    if (mustQueue && needsOthersKeyFunction(definitions, grants)) return 'lacks key function';
     const request = await nextPermitRequest(definitions, this.#record, grants);
     if (request instanceof Error) return request;
     if (request !== undefined) {
-      if (request.round !== undefined || !hasBegun(this.#record)) return this.#enqueuePermitRequest(request, grants);
+      if (mustQueue) return this.#enqueuePermitRequest(request, grants);
       // The workflow began before the limit existed, so it counts but does not wait.
       await this.#sendRequest({ ...request, isRunning: true });
     }
-    for (const { limiter, isTimed } of heldPermits(grants)) {
-      if (!isTimed || !this.#wasWaitingForPermit) continue;
-      await this.#sendToLimiter(limiter, 'begun', roundOf(grants));
-      this.#wakeLimiter(limiter);
-    }
+    await this.#reportBeginning(grants);
     return undefined;
   }
 
@@ -100,6 +111,21 @@ export class LimiterClient {
       await this.#sendToLimiter(limiter, 'ending');
     }
     for (const limiter of this.#limiterIds) this.#wakeLimiter(limiter);
+  }
+
+  /** Returns the stored wait if it is for a limit that this worker's code lacks. */
+  #waitOfOtherRelease(workflow: RunnableWorkflow): WorkflowWait | undefined {
+    const [wait] = this.#record.waits;
+    const newest = this.#deps.newest(workflow.name) ?? workflow;
+    return wait?.limiter === undefined || isLimited(declaredLimitOf(newest, wait.limiter)) ? undefined : wait;
+  }
+
+  async #reportBeginning(grants: readonly PermitGrant[]): Promise<void> {
+    for (const { limiter, isTimed } of heldPermits(grants)) {
+      if (!isTimed || !this.#wasWaitingForPermit) continue;
+      await this.#sendToLimiter(limiter, 'begun', roundOf(grants));
+      this.#wakeLimiter(limiter);
+    }
   }
 
   async #enqueuePermitRequest(request: PermitRequest, grants: readonly PermitGrant[]): Promise<WorkflowWait> {

@@ -1,0 +1,143 @@
+// Tells a worker what the other live workers of a workflow type have in their code, and tells them what it has. The
+// workflow version cannot say this for an undeclared patch, a limit or a trigger's schema.
+import { minutes, seconds } from '../../core/base/options.js';
+import { Alarm } from '../../core/base/timers.js';
+import type { Clock } from '../../ports/clock.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { SHARED_RECORD_RETRY_MS, readSharedRecord, updateSharedRecord } from '../events/shared-record.js';
+import { withoutCodec, type CallStore } from '../events/stored-records.js';
+import {
+  PRESENCE_RECORD_PREFIX,
+  nextQuestionMs,
+  reviseEntries,
+  type PresenceEntry,
+  type PresenceReader,
+  type ReleaseTrait,
+} from './presence-entries.js';
+import { shareReads } from './share-reads.js';
+
+/** How long a busy worker relies on what it has read. */
+const MAX_VIEW_AGE_MS = seconds(5);
+const MIN_ANSWER_TIME_MS = seconds(10);
+/** Workers that scan less often cannot answer, or take over a run, in a useful time. */
+const MAX_SCAN_INTERVAL_MS = minutes(2);
+/** Per workflow type, in case the names of patches are generated. */
+const MAX_OWN_TRAITS = 1_000;
+
+export interface PresenceDependencies {
+  readonly clock: Clock;
+  readonly owner: string;
+  readonly scanIntervalMs: number;
+  readonly storeOnce: CallStore;
+}
+
+export type LiveTrait = ReleaseTrait & {
+  readonly isOwn: boolean;
+  /** A question has gone unanswered, so its workers have stopped or are restarting. */
+  readonly isSilent: boolean;
+};
+
+export class ReleasePresence {
+  readonly #workflow: string;
+  readonly #deps: PresenceDependencies;
+  readonly #ownTraits: Set<string> = new Set();
+  readonly #nextRead: Alarm;
+  readonly #read: () => Promise<void> = shareReads(() => this.#readAndRevise());
+  #traits: readonly LiveTrait[] = [];
+  #readMs = -Infinity;
+  #isStarting = true;
+  #isEnabled: boolean;
+
+  /** @param traits what is known of this worker's code before it runs */
+  constructor(workflow: string, traits: readonly ReleaseTrait[], deps: PresenceDependencies) {
+    this.#workflow = workflow;
+    this.#deps = deps;
+    this.#isEnabled = deps.scanIntervalMs <= MAX_SCAN_INTERVAL_MS;
+    this.#nextRead = new Alarm(deps.clock, () => this.#readInBackground());
+    for (const trait of traits) this.#ownTraits.add(JSON.stringify(trait));
+  }
+
+  /** The traits of all live workers as of the latest read, oldest first. */
+  get traits(): readonly LiveTrait[] {
+    return this.#traits;
+  }
+
+  isOwn(trait: ReleaseTrait): boolean {
+    return this.#ownTraits.has(JSON.stringify(trait));
+  }
+
+  announce(trait: ReleaseTrait): void {
+    if (!this.#isEnabled || this.isOwn(trait) || this.#ownTraits.size >= MAX_OWN_TRAITS) return;
+    this.#ownTraits.add(JSON.stringify(trait));
+    this.#readInBackground();
+  }
+
+  /** Updates `traits`. @throws store errors */
+  async refresh(): Promise<void> {
+    if (this.#isEnabled) await this.#read();
+  }
+
+  /** Returns a promise if `traits` is more than a few seconds old. @throws store errors */
+  refreshIfOld(): Promise<void> | undefined {
+    return this.#isEnabled && this.#deps.clock.now() - this.#readMs >= MAX_VIEW_AGE_MS ? this.#read() : undefined;
+  }
+
+  /** Call with each scan. An idle worker reads only while there is something to answer or to question. */
+  onScan(): void {
+    if (this.#isStarting || this.#ownTraits.size + this.#traits.length > 0) this.#readInBackground();
+  }
+
+  close(): void {
+    this.#isEnabled = false;
+    this.#nextRead.close();
+  }
+
+  /** The scan reports an outage of the store. */
+  #readInBackground(): void {
+    this.refresh().catch(() => undefined);
+  }
+
+  async #readAndRevise(): Promise<void> {
+    const { clock, scanIntervalMs } = this.#deps;
+    const key = { name: PRESENCE_RECORD_PREFIX + this.#workflow, id: 'presence' };
+    const nowMs = clock.now();
+    const answersWithinMs = Math.max(MIN_ANSWER_TIME_MS, 2 * scanIntervalMs);
+    const reader: PresenceReader = { ownTraits: this.#ownTraits, answersWithinMs, nowMs, isStarting: this.#isStarting };
+    const stored = await this.#deps.storeOnce('reading the live releases', (store) =>
+      readSharedRecord<PresenceEntry>(withoutCodec(store), key),
+    );
+    const revised = reviseEntries(stored, reader) === stored ? stored : await this.#write(key, reader);
+    this.#show(revised ?? stored, nowMs);
+    if (revised !== undefined) this.#onRevised(revised);
+  }
+
+  /** Returns undefined if nothing was written. The next scan repeats a write that has failed. */
+  async #write(key: WorkflowKey, reader: PresenceReader): Promise<readonly PresenceEntry[] | undefined> {
+    const writer = { owner: this.#deps.owner, nowMs: this.#deps.clock.now() };
+    try {
+      const revised = await this.#deps.storeOnce('updating the live releases', (store) =>
+        updateSharedRecord<PresenceEntry>(withoutCodec(store), key, writer, (each) => reviseEntries(each, reader)),
+      );
+      if (revised === undefined) this.#nextRead.set(SHARED_RECORD_RETRY_MS);
+      return revised;
+    } catch {
+      return undefined;
+    }
+  }
+
+  #show(entries: readonly PresenceEntry[], readMs: number): void {
+    this.#readMs = readMs;
+    this.#traits = entries.map(({ trait, unanswered }) => ({
+      ...(JSON.parse(trait) as ReleaseTrait),
+      isOwn: this.#ownTraits.has(trait),
+      isSilent: unanswered > 1,
+    }));
+  }
+
+  /** Follows up an open question on time, whatever this worker's scan interval. */
+  #onRevised(entries: readonly PresenceEntry[]): void {
+    this.#isStarting = false;
+    const open = entries.filter(({ unanswered }) => unanswered > 0);
+    this.#nextRead.set(Math.min(...open.map(nextQuestionMs)) - this.#deps.clock.now());
+  }
+}
