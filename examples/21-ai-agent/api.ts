@@ -1,0 +1,46 @@
+// The HTTP routes: start a chat, send its tokens as server-sent events, and take an approval.
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { json, text } from 'node:stream/consumers';
+import { PulseworkError } from 'pulsework';
+import type { WorkflowClient } from 'pulsework/workflow';
+import { support } from './agent.js';
+
+/** A real service must also check that the user may open the chat. */
+export async function serveChats(workflows: WorkflowClient): Promise<Server> {
+  const server = createServer((request, response) => {
+    route(workflows, request, response).catch((error: unknown) => {
+      const isInvalid =
+        error instanceof SyntaxError || (error instanceof PulseworkError && error.code === 'WORKFLOW_VALUE_INVALID');
+      // A stream that ends without its last event makes the browser reconnect.
+      if (!response.headersSent) response.writeHead(isInvalid ? 400 : 503);
+      response.end();
+    });
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return server;
+}
+
+async function route(workflows: WorkflowClient, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const [, resource, id = ''] = request.url?.split('/') ?? [];
+  const action = `${request.method} ${resource}`;
+  if (action === 'PUT chats') {
+    await workflows.start(support, { id, input: await text(request) });
+    response.writeHead(202).end();
+  } else if (action === 'POST approvals') {
+    const outcome = await workflows.resolve(id, await json(request));
+    response.writeHead(outcome === 'gone' ? 410 : 200).end(outcome);
+  } else if (action === 'GET chats' && (await workflows.describe(support, id)) !== undefined) {
+    await sendTokens(workflows, id, request.headers['last-event-id']?.toString(), response);
+  } else response.writeHead(404).end();
+}
+
+async function sendTokens(workflows: WorkflowClient, id: string, after: string | undefined, response: ServerResponse) {
+  const closed = new AbortController();
+  const { signal } = closed;
+  response.on('close', () => closed.abort());
+  response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' }).flushHeaders();
+  for await (const { cursor, ...event } of workflows.handle(support, id).stream('tokens', { after, signal }))
+    if (!response.write(`id: ${cursor}\ndata: ${JSON.stringify(event)}\n\n`)) await once(response, 'drain', { signal });
+  response.end('event: end\ndata:\n\n');
+}
