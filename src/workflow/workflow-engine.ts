@@ -49,6 +49,7 @@ import { WorkflowTelemetry } from './base/workflow-telemetry.js';
 import { isQueryNotification, queryRecordVersionOf, queryRecordKeyOf } from './client/remote-query.js';
 import type { ResolvedWorkflowsOptions } from './base/workflows-options.js';
 import { PausedTypes } from './base/pauses.js';
+import { warnOfUnsuitableStore } from './base/store-warnings.js';
 import { TroubleMonitor } from './base/trouble-monitor.js';
 import { ConfigSchedules } from './schedules/config-schedules.js';
 
@@ -125,11 +126,6 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     const { clock, environment, callTimeoutMs, transport, workflowCodec } = context.options;
     const { leaseMs, scanIntervalMs, redact } = options;
     const logger = redact === undefined ? context.options.logger : new RedactingLogger(context.options.logger, redact);
-    if (transport.isVolatile === true && options.store.name !== 'memory')
-      logger.warn(
-        'the workflow store is durable, but the broker is in memory: a restart loses published messages and remote step requests; use embedded({ store: sqliteStore({ dir }) })',
-        { store: options.store.name },
-      );
     this.clock = clock;
     this.logger = logger;
     this.leaseMs = leaseMs;
@@ -157,21 +153,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     const otherNames = [...new Set(options.otherWorkflows.map(({ name }) => name))];
     this.#otherRecordNames = new Set(otherNames.flatMap(recordNamesOf));
     this.names = [...this.ownNames, ...otherNames];
-    if (otherNames.length > 0 && options.store.name === 'memory' && transport.name !== 'embedded')
-      logger.warn(
-        'other processes cannot run the workflows that "only" leaves out, because the store is in memory; use postgresWorkflowStore() or sqliteWorkflowStore()',
-        { workflows: otherNames },
-      );
-    const versions = instantiatedWorkflows.workflows.map(({ name, options: { version } }) => ({ name, version }));
-    const triggerRecords = instantiatedWorkflows.workflows
-      .filter(hasTriggerRecord)
-      .map(({ name, options: { version } }) => ({ name: TRIGGER_RECORD_PREFIX + name, version }));
-    this.registered = [
-      ...versions,
-      ...controllerRecordVersions(this.ownNames),
-      ...triggerRecords,
-      ...versions.map(queryRecordVersionOf),
-    ];
+    warnOfUnsuitableStore(options.store, transport, otherNames, logger);
+    this.registered = recordVersionsOf(instantiatedWorkflows.workflows, this.ownNames);
     this.changes = options.store.changes;
     this.endNotifier = new WorkflowEndNotifier(this.changes);
     this.directEventWriter = new DirectEventWriter(this, context.publishers);
@@ -486,4 +469,16 @@ function withDeterminismGuard(
   watch: (workflow: string) => RunWithDeterminismGuard,
 ): InstantiatedWorkflows {
   return { ...bound, workflows: bound.workflows.map((workflow) => ({ ...workflow, watch: watch(workflow.name) })) };
+}
+
+/** The records that a worker with these workflows can activate. */
+function recordVersionsOf(
+  workflows: readonly RunnableWorkflow[],
+  names: readonly string[],
+): readonly WorkflowVersion[] {
+  const versions = workflows.map(({ name, options: { version } }) => ({ name, version }));
+  const triggerRecords = workflows
+    .filter(hasTriggerRecord)
+    .map(({ name, options: { version } }) => ({ name: TRIGGER_RECORD_PREFIX + name, version }));
+  return [...versions, ...controllerRecordVersions(names), ...triggerRecords, ...versions.map(queryRecordVersionOf)];
 }
