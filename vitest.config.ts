@@ -40,7 +40,7 @@ const LONG = [
   'test/scenario/runtime/{crash-programs,ordering-model}.test.ts',
   'test/scenario/workflow/{generated-programs,large-limiters}.test.ts',
   // These roll out dozens of releases.
-  'test/stories/{changing-*,stopping-workflows,workflow-versioning}.test.ts',
+  'test/stories/{changing-*,rolling-out-limits,stopping-workflows,workflow-versioning}.test.ts',
   // These run a whole scenario for each fault.
   'test/scenario/robustness/injected-faults.test.ts',
   'test/{unit,scenario}/**/*crashes.test.ts',
