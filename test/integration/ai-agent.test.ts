@@ -37,10 +37,10 @@ test('through kill -9, a deploy and ten reconnects, the client shows the exact t
   await fetch(`${api()}/chats/chat-1`, { method: 'PUT', body: 'My lamp arrived broken.' });
   const view = new ChatView();
   let reconnects = 0;
-  let isOver = false;
-  onTestFinished(() => void (isOver = true));
+  const testEnd = new AbortController();
+  onTestFinished(() => testEnd.abort());
   const following = (async () => {
-    while (!view.hasEnded && !isOver)
+    while (!view.hasEnded && !testEnd.signal.aborted)
       await view.connect(`${api()}/chats/chat-1`, reconnects < 10 ? 3 : Infinity).then(
         () => reconnects++,
         () => setTimeout(100),
