@@ -1,5 +1,6 @@
 // The recipes of docs/guides/tables.md on three workers.
 import 'reflect-metadata';
+import { gunzipSync } from 'node:zlib';
 import { Inject, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { Container, inject } from 'inversify';
@@ -13,6 +14,8 @@ import {
   table,
   topic,
   type Delivery,
+  type Plugin,
+  type ReceiveCall,
   type Table,
   type TableOptions,
   type Topic,
@@ -23,7 +26,7 @@ import { inversifyResolver } from 'pulsework/inversify';
 import { PulseworkModule } from 'pulsework/nestjs';
 import { rehearse } from 'pulsework/operations';
 import type { FleetRelease, TestFleet } from 'pulsework/testing';
-import { expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { HANDLER_EVENTS, stayDown } from './events.js';
 import { ORDERS, orders, placeOrders, withLetters } from './shop.js';
@@ -119,6 +122,68 @@ it('an invalid price fails only until a valid one replaces it', async () => {
   await fleet.advanceBy(minutes(1));
 
   expect(quoted).toEqual(each(2));
+});
+
+describe('a plugin that restores payloads', () => {
+  const withPlugin =
+    (quoted: unknown[], onReceive: NonNullable<Plugin['onReceive']>): FleetRelease =>
+    () => ({ ...quoting(quoted)(), plugins: [{ name: 'restore', onReceive }] });
+  const isMarked = ({ message }: ReceiveCall) => message.properties['stored'] !== undefined;
+  const marked = (key: string) => ({ key, properties: { stored: 'elsewhere' } });
+
+  it('a value that it cannot unpack affects only its key, also through a restart', async () => {
+    const quoted: unknown[] = [];
+    const fleet = await startFleet(
+      withPlugin(quoted, (received) => (isMarked(received) ? gunzipSync(received.message.payload!) : undefined)),
+    );
+    await fleet.publish(priceChanges, 1, marked('jam'));
+    await fleet.publish(priceChanges, 2, { key: 'tea' });
+    await fleet.advanceBy(seconds(1));
+    await placeOrders(fleet);
+    await fleet.restart();
+
+    expect(quoted).toEqual(each(2));
+    expect(healthOf(fleet)).toMatchObject([1, 2, 3].map(() => ({ state: 'current', keys: 1, invalidKeys: 1 })));
+  });
+
+  it('a value that it cannot fetch pauses the handler until a new value replaces it', async () => {
+    const quoted: unknown[] = [];
+    const fleet = await startFleet(
+      withPlugin(quoted, async (received) => (isMarked(received) ? Promise.reject(new Error('expired')) : undefined)),
+    );
+    await fleet.publish(priceChanges, 1, marked('tea'));
+    await fleet.advanceBy(seconds(1));
+    await placeOrders(fleet);
+    await fleet.advanceBy(minutes(1));
+    expect(quoted).toEqual([]);
+    expect(fleet.worker(1).runtime.stalls()).toMatchObject([{ reason: expect.stringMatching(/key "tea".*expired/) }]);
+
+    // An older value stays in the topic until it is compacted.
+    fleet.broker.createSubscription('prices', 'audit');
+    await fleet.publish(priceChanges, 2, { key: 'tea' });
+    await fleet.restart();
+
+    expect(quoted).toEqual(each(2));
+  });
+
+  it('an outage of its storage uses no attempts, and the table recovers by itself', async () => {
+    const quoted: unknown[] = [];
+    let isDown = true;
+    const fleet = await startFleet(
+      withPlugin(quoted, async (received) =>
+        isDown && isMarked(received) ? Promise.reject(new Error('down')) : undefined,
+      ),
+    );
+    await fleet.publish(priceChanges, 1, marked('tea'));
+    await fleet.advanceBy(seconds(1));
+    await placeOrders(fleet);
+    await fleet.advanceBy(seconds(40));
+    isDown = false;
+    await fleet.advanceBy(seconds(10));
+
+    expect(quoted).toEqual(each(1));
+    expect(fleet.deadLetters(orders)).toEqual([]);
+  });
 });
 
 it('a table over its limit pauses its handler, and recovers when keys are deleted', async () => {

@@ -21,6 +21,7 @@ import type { RestorePayload } from '../hooks/receive-hooks.js';
 import type { ResolvedRuntimeOptions } from '../plan/runtime-options.js';
 import type { TablePlan } from '../plan/table-plans.js';
 import { watchReconnects } from './follower-reconnects.js';
+import { UnavailableValue, assertAllRestored, catchRestoreFailures } from './restore-failures.js';
 import { LOAD_OVERSHOOT, TableContents } from './table-contents.js';
 import { createTableDecoder } from './table-decoder.js';
 import { TableFeed, type TableFeedOptions } from './table-feed.js';
@@ -163,6 +164,7 @@ export class TableReplica implements TableCopy {
     await follower.catchUp();
     controller.signal.throwIfAborted();
     this.#checkSize(contents);
+    assertAllRestored(contents);
     this.#log.loaded(contents, this.values, startedMs);
     this.values = contents;
     this.#markCurrent();
@@ -208,13 +210,16 @@ export class TableReplica implements TableCopy {
 
   #createStoreFunction({ contents, controller: { signal } }: Load): TableFeedOptions['apply'] {
     const { maxBytes } = this.plan.table;
-    const decode = createTableDecoder(this.plan, {
+    const decodeOrThrow = createTableDecoder(this.plan, {
       ...this.#services,
       signal,
       onRoundedIntegers: (field) =>
         this.#log.warnOnce(`an integer above 2^53 lost digits; ${LOSSLESS_CODEC_HINT}`, { field }),
     });
+    const decode: (message: ReceivedMessage, key: string) => unknown =
+      this.#services.restorePayload === undefined ? decodeOrThrow : catchRestoreFailures(decodeOrThrow, this.#services);
     const set = (key: string, value: unknown, message: ReceivedMessage): void => {
+      if (this.values === contents && value instanceof UnavailableValue) throw value.error;
       if (contents.isInOtherPartition(key, message))
         this.#log.warnOnce(MOVED_KEY_WARNING, { key: this.#services.redact(key) });
       contents.set(key, value, message);
@@ -226,7 +231,7 @@ export class TableReplica implements TableCopy {
       const key = keyAsString(message.key);
       if (key === undefined || message.unreadable !== undefined) this.#log.skippedMessage(message);
       if (key === undefined) return undefined;
-      const value = decode(message);
+      const value = decode(message, key);
       return isPromiseLike(value)
         ? Promise.resolve(value).then((late) => set(key, late, message))
         : set(key, value, message);
