@@ -90,6 +90,12 @@ export interface Transport {
    */
   reader?(topic: string, start: ReaderStart, prefetch?: number, options?: ReaderOptions): Promise<TopicReader>;
   /**
+   * Makes the broker keep the topic's messages until they are compacted. A transport whose compacted reader does so
+   * omits it. Creates the topic like `subscribe`.
+   * @internal
+   */
+  createCompactionSubscription?(topic: string): Promise<void>;
+  /**
    * Whether a scalable topic exists, under its `topic://` name or its name from before a migration. Creates nothing.
    * @throws TransportError NOT_SUPPORTED for a `topic://` name if the client or the broker has no scalable topics.
    * @internal

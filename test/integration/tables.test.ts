@@ -146,6 +146,43 @@ test('a table goes on after an unload without loading again', async ({ pulsar })
   expect(logged.filter((message) => message === 'table loaded')).toHaveLength(1);
 });
 
+test.for([0, 2])(
+  'a table keeps its keys through a restart although nobody ran provision (%i partitions)',
+  async (partitions, { pulsar }) => {
+    const name = pulsar.newTopic();
+    const parts = partitions === 0 ? [name] : Array.from({ length: partitions }, (_, n) => `${name}-partition-${n}`);
+    if (partitions > 0) await pulsar.admin.createPartitionedTopic(name, partitions);
+    const workers = await Promise.all([1, 2, 3].map(() => startWorker(pulsar, { tables: [table(topic(name))] })));
+    const write = await openWriter(pulsar, name);
+    await write('tea', 1);
+    await write('jam', 2);
+    for (const { runtime } of workers) await runtime.close();
+    for (const part of parts) await pulsar.admin.unload(part).then(() => pulsar.admin.trim(part));
+    const prices = table(topic<number>(name));
+    workers.push(await startWorker(pulsar, { tables: [prices] }));
+
+    expect(Object.fromEntries(prices)).toEqual({ tea: 1, jam: 2 });
+    expect(workers.flatMap(({ logged }) => logged).filter((message) => message.includes('provision'))).toEqual([]);
+    for (const part of parts) await compact(pulsar, part);
+  },
+);
+
+test('a worker starts with a warning if it may not create the compaction subscription', async ({ pulsar }) => {
+  const namespace = `public/tables-${randomUUID()}`;
+  await pulsar.admin.createNamespace(namespace);
+  await pulsar.admin.call('POST', `/namespaces/${namespace}/autoSubscriptionCreation`, {
+    allowAutoSubscriptionCreation: false,
+  });
+  const config = { namespace, tables: [table(topic('prices'))] };
+  const warningsAtStart = async () =>
+    (await startWorker(pulsar, config)).logged.filter((message) => message.includes('pulsework provision'));
+  expect(await warningsAtStart()).toHaveLength(1);
+
+  await pulsar.admin.createSubscription(`persistent://${namespace}/prices`, '__compaction');
+
+  expect(await warningsAtStart()).toEqual([]);
+});
+
 test('a table loads a topic that ends in an incomplete chunked message', async ({ pulsar }) => {
   const name = pulsar.newTopic();
   await (

@@ -1,4 +1,5 @@
 // The tables of a runtime, and the gate that holds a handler's messages while one of its tables is out of date.
+import { TransportError, isClosedError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { TableHealth } from '../../ports/runtime-view.js';
 import type { Subscription } from '../../ports/transport.js';
@@ -7,6 +8,9 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import { checkTableSchema } from '../plan/schema-checks.js';
 import type { TablePlan } from '../plan/table-plans.js';
 import { TableReplica, type TableServices } from './table-replica.js';
+
+const KEYS_AT_RISK_WARNING =
+  'table cannot create its compaction subscription; unless "pulsework provision" has run, the broker can delete its keys';
 
 type MessageSource = Pick<Subscription, 'receive'>;
 
@@ -28,6 +32,7 @@ export class Tables {
     const loads = this.#replicas.map(async (replica) => {
       try {
         await checkTableSchema(replica.plan, this.#services.options);
+        await this.#keepKeys(replica.topic);
         await replica.start();
       } catch (error) {
         throw startFailedError(`table ${replica.topic} cannot be loaded`, error);
@@ -64,6 +69,19 @@ export class Tables {
 
   async close(): Promise<void> {
     await Promise.all(this.#replicas.map((replica) => replica.close()));
+  }
+
+  /** Not fatal, because an administrator may have created the subscription that this role cannot use. */
+  async #keepKeys(topic: string): Promise<void> {
+    const { calls, options } = this.#services;
+    const { transport, logger } = options;
+    if (transport.createCompactionSubscription === undefined) return;
+    try {
+      await calls.run(`opening table ${topic}`, async () => transport.createCompactionSubscription?.(topic));
+    } catch (error) {
+      if (!(error instanceof TransportError) || error.retriable || isClosedError(error)) throw error;
+      logger.warn(KEYS_AT_RISK_WARNING, { topic, error });
+    }
   }
 
   #neededBy({ tables }: HandlerPlan): readonly TableReplica[] {

@@ -1,6 +1,7 @@
 // Adapts the wire client to the Transport port.
+import { TransportError } from '../../core/base/errors.js';
 import { resolveBatching, type ProducerOptions } from '../../core/message/producer-options.js';
-import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
+import { COMPACTION_SUBSCRIPTION, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import type {
   Capability,
   Publisher,
@@ -104,6 +105,23 @@ export class WireTransport implements Transport {
   /** @internal */
   reader(topic: string, start: ReaderStart, prefetch?: number, options?: ReaderOptions): Promise<TopicReader> {
     return this.client.reader({ ...options, topic, start, prefetch });
+  }
+
+  /** Subscribes as the compactor does, because a worker may have no access to the admin API. @internal */
+  async createCompactionSubscription(topic: string): Promise<void> {
+    try {
+      const opened = await this.client.openSubscription({
+        topics: [topic],
+        subscription: COMPACTION_SUBSCRIPTION,
+        type: 'exclusive',
+        initialPosition: 'earliest',
+        prefetch: 0,
+      });
+      await opened.close();
+    } catch (error) {
+      // The compactor or another worker is connected, so the subscription exists.
+      if (!(error instanceof TransportError) || error.code !== 'CONSUMER_BUSY') throw error;
+    }
   }
 
   /** @internal */
