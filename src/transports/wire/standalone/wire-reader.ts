@@ -38,7 +38,9 @@ export class WireReader {
   /** By topic, the last message taken since the previous acknowledgement. */
   readonly #unacknowledgedByTopic = new Map<string, ReceivedMessage>();
   readonly #ackAlarm: Alarm;
-  #onEntryArrived: ((messages: readonly ReceivedMessage[]) => void) | undefined;
+  /** By topic, the connection of the last entry that arrived, or the one at the start. */
+  readonly #connectionByTopic = new Map<string, number>();
+  #onResumed: ((topic: string, mayHaveGap: boolean) => void) | undefined;
 
   private constructor(
     subscription: WireSubscription,
@@ -55,7 +57,7 @@ export class WireReader {
     this.#isCompacted = spec.readCompacted === true;
     this.#ackAlarm = new Alarm(clock, () => this.#acknowledge());
     subscription.watchMessages({
-      arrived: (messages) => this.#onEntryArrived?.(messages),
+      arrived: ([first]) => this.#onEntryArrived(first),
       dropped: (messages) => interruptedChunks.dropped(messages),
     });
   }
@@ -172,14 +174,7 @@ export class WireReader {
 
   /** See `TopicReader.onResumed`. @internal */
   onResumed(report: (topic: string, mayHaveGap: boolean) => void): void {
-    const connections = new Map(this.#subscription.states().map(({ topic, connection }) => [topic, connection]));
-    this.#onEntryArrived = ([first]) => {
-      if (first === undefined || first.connection === connections.get(first.id.topic)) return;
-      const { topic } = first.id;
-      connections.set(topic, first.connection);
-      const { id } = this.#positionOf(topic);
-      if (id !== undefined && this.#hasPositions) report(topic, comparePositions(first.id, id) > 0);
-    };
+    this.#onResumed = report;
   }
 
   /**
@@ -187,10 +182,7 @@ export class WireReader {
    * @throws TransportError; PulseworkError MESSAGE_ID_INVALID for an invalid target.
    */
   seek(to: SeekTarget): Promise<void> {
-    this.#pendingSeekCount += 1;
-    const seeking = this.#lastSeek.then(() => this.#seek(to)).finally(() => (this.#pendingSeekCount -= 1));
-    this.#lastSeek = seeking.catch(() => undefined);
-    return seeking;
+    return this.#runAsSeek(() => this.#seek(to));
   }
 
   /** Closes the reader. Idempotent. */
@@ -198,6 +190,36 @@ export class WireReader {
     this.#onClosed(this);
     this.#ackAlarm.cancel();
     return this.#subscription.close();
+  }
+
+  /** Reads wait until `move` has ended. */
+  #runAsSeek(move: () => Promise<void>): Promise<void> {
+    this.#pendingSeekCount += 1;
+    const seeking = this.#lastSeek.then(move).finally(() => (this.#pendingSeekCount -= 1));
+    this.#lastSeek = seeking.catch(() => undefined);
+    return seeking;
+  }
+
+  #onEntryArrived(first: ReceivedMessage | undefined): void {
+    if (first === undefined || first.connection === this.#connectionByTopic.get(first.id.topic)) return;
+    const { topic } = first.id;
+    this.#connectionByTopic.set(topic, first.connection);
+    const { id } = this.#positionOf(topic);
+    if (id === undefined || !this.#hasPositions) return;
+    const order = comparePositions(first.id, id);
+    // Compaction can move the end of a topic back.
+    if (order >= 0 || this.#isCompacted || this.#pendingSeekCount > 0) return this.#onResumed?.(topic, order > 0);
+    // After a failure, the next entry repeats the check.
+    this.#runAsSeek(() => this.#followRestartedIds(first.id, id)).catch(() => this.#connectionByTopic.delete(topic));
+  }
+
+  /** On another cluster, the topic can end before the position. Its new messages would then all count as read. */
+  async #followRestartedIds(arrived: MessageId, position: MessageId): Promise<void> {
+    const { topic } = arrived;
+    const last = (await this.#subscription.consumerOf(topic)?.fetchLastMessage())?.last;
+    const hasRestarted = last !== undefined && comparePositions(last, position) < 0;
+    if (hasRestarted) this.#positionByTopic.set(topic, { id: arrived, inclusive: true });
+    this.#onResumed?.(topic, hasRestarted);
   }
 
   #hasUnread(ends: ReadonlyMap<string, LastMessageIdResponse>): boolean {
@@ -261,6 +283,7 @@ export class WireReader {
     }
     if (start instanceof Date) await this.seek(start);
     if (start === 'latest' && this.#hasPositions) await this.#pinStartToLatest(inclusive);
+    for (const state of this.#subscription.states()) this.#connectionByTopic.set(state.topic, state.connection);
     this.#subscription.resume();
   }
 

@@ -110,6 +110,27 @@ describe('a reader', () => {
     expect(starts(server)).toMatchObject([{ entryId: -1 }, { ledgerId: 1, entryId: 1 }]);
   });
 
+  it('repeats no message if the broker resumes before its position', async () => {
+    const script = topicWith(2);
+    const { read, server } = await open(script);
+    expect(await read(3)).toEqual(['0', '1', '2']);
+    Object.assign(script, topicWith(3, { SUBSCRIBE: ({ requestId }, peer) => peer.send('SUCCESS', { requestId }) }));
+
+    server.peers.at(-1)?.cut();
+
+    expect(await read(1)).toEqual(['3']);
+  });
+
+  it('returns the messages of a topic that ends before its position after a reconnect', async () => {
+    const script = topicWith(5);
+    const { read, server } = await open(script, { start: 'latest' });
+    Object.assign(script, topicWith(1, { SUBSCRIBE: ({ requestId }, peer) => peer.send('SUCCESS', { requestId }) }));
+
+    server.peers.at(-1)?.cut();
+
+    expect(await read(2)).toEqual(['0', '1']);
+  });
+
   describe('that is sent far more than its prefetch', () => {
     const ALL = Array.from({ length: 20 }, (_, entryId) => `${entryId}`);
 
