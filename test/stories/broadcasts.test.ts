@@ -62,6 +62,21 @@ it('each worker receives the messages that were published while it was disconnec
   expect(received).toEqual(onEachWorker(fleet, ORDERS));
 });
 
+it('workers of the old release receive the messages of partitions that a rollout adds', async () => {
+  const received: Received = {};
+  const withPartitions = (count: number) => (process: FleetProcess) => ({
+    ...evicting(received)(process),
+    partitions: { orders: count },
+  });
+  const fleet = await startFleet(withPartitions(2));
+  await fleet.deploy(withPartitions(6), { workers: 1, pauseMs: 0 });
+  await placeOrders(fleet);
+  await fleet.advanceBy(minutes(2));
+  for (const payloads of Object.values(received)) payloads.sort();
+
+  expect(received).toEqual(onEachWorker(fleet, ORDERS));
+});
+
 it('workers that crash leave no subscription, and new workers skip the old messages', async () => {
   const received: Received = {};
   const fleet = await startFleet(evicting(received));

@@ -124,6 +124,14 @@ it('an invalid price fails only until a valid one replaces it', async () => {
   expect(quoted).toEqual(each(2));
 });
 
+it('the workers warn that a delayed price applies at once', async () => {
+  const fleet = await startFleet(quoting([]));
+  await fleet.publish(priceChanges, 1, { key: 'tea', deliverAfterMs: days(1) });
+  await fleet.advanceBy(seconds(1));
+
+  expect(fleet.logs.filter(({ message }) => message.includes('delayed message at once'))).toHaveLength(3);
+});
+
 describe('a plugin that restores payloads', () => {
   const withPlugin =
     (quoted: unknown[], onReceive: NonNullable<Plugin['onReceive']>): FleetRelease =>

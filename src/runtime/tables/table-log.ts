@@ -1,6 +1,6 @@
 // The log lines of one table. Each kind is limited, because a topic can hold millions of bad messages.
 import { seconds } from '../../core/base/options.js';
-import { formatMessageId } from '../../core/message/message-id.js';
+import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -56,6 +56,12 @@ export class TableLog {
     const messageId = formatMessageId(id);
     if (unreadable === undefined) this.warnOnce('table ignores messages without a key', { messageId });
     else this.warnOnce('table cannot read an entry, and may lack its keys', { messageId, reason: unreadable });
+  }
+
+  delayedMessage(id: MessageId, deliverAtMs: number): void {
+    if (deliverAtMs <= this.#clock.now()) return;
+    const message = 'table applies a delayed message at once; publish a value only when it should take effect';
+    this.warnOnce(message, { messageId: formatMessageId(id) });
   }
 
   warnOnce(message: string, fields: object): void {

@@ -231,6 +231,7 @@ export class TableReplica implements TableCopy {
       const key = keyAsString(message.key);
       if (key === undefined || message.unreadable !== undefined) this.#log.skippedMessage(message);
       if (key === undefined) return undefined;
+      if (message.deliverAtMs !== undefined) this.#log.delayedMessage(message.id, message.deliverAtMs);
       const value = decode(message, key);
       return isPromiseLike(value)
         ? Promise.resolve(value).then((late) => set(key, late, message))
