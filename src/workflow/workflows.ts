@@ -40,8 +40,8 @@ export class Workflows extends WorkflowClient {
     // Holds what must be closed on failure, until the runtime takes over.
     let opened: { close(): Promise<void> }[] = [resolver];
     try {
-      const schedules =
-        resolved.schedules && (await readScheduleDefinitions(resolved.schedules, resolved.uninstantiatedWorkflows));
+      const declared = [...resolved.uninstantiatedWorkflows, ...resolved.otherWorkflows];
+      const schedules = await readScheduleDefinitions(resolved.schedules ?? [], declared);
       const bound = await instantiateWorkflows(resolved.uninstantiatedWorkflows, resolver);
       const withStoreTime = await openStore(resolved.runtime, resolved.store, bound.workflows);
       opened.push(resolved.store);
@@ -56,7 +56,7 @@ export class Workflows extends WorkflowClient {
         opened = [];
         return machine;
       });
-      if (schedules !== undefined) await machine.configSchedules.start(schedules);
+      await machine.configSchedules.start(schedules.filter(({ workflow }) => !machine.runsElsewhere(workflow)));
       // Older workers must know the triggers before the caller starts a run. Upkeep reports and repeats a failure.
       await Promise.allSettled(bound.workflows.filter(hasTriggerRecord).map((each) => registerTriggers(each, machine)));
       // After a failure, the first message creates the secret.

@@ -196,3 +196,23 @@ it('testRuntime and the NestJS module run the schedule of a decorated class', as
   await fleet.run(app.close());
   expect(inputs).toEqual(['kit', 'nest']);
 });
+
+it('a tick just after the rollback of a version runs the old version', async () => {
+  const { ticks, release } = reports();
+  const old = release('old');
+  const fleet = await startFleet(old);
+  await fleet.deploy(release('new', {}, [1, 2]), { pauseMs: 0 });
+  await fleet.advanceBy(seconds(110));
+  await fleet.deploy(old, { pauseMs: 0 });
+  await fleet.advanceBy(minutes(3));
+  expect(ticks).toEqual(['old 2', 'old 4']);
+});
+
+it('a process whose "only" leaves out the workflow starts, and does not decide about its schedule', async () => {
+  const { ticks, release } = reports();
+  const fleet = await startFleet({ ...release('worker'), only: ['report'] });
+  const api = await fleet.startService({ ...release('api'), only: [] });
+  await fleet.advanceBy(minutes(3));
+  expect(ticks).toEqual(['worker 2']);
+  expect(await api.workflows.schedules.describe('report', 'often')).toMatchObject({ isInConfig: true });
+});

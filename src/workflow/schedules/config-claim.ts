@@ -21,6 +21,11 @@ export function presenceOf({ salt, hash }: Pick<ConfigClaim, 'salt' | 'hash'>): 
   return { name: 'pulsework/schedule-config', id: sha256(`${salt}/${hash}`), periodMs: CLAIM_PERIOD_MS };
 }
 
+/** The earliest time for which `isPresent` ignores the announcements before `sinceMs`. */
+export function firstCheckOfAnnouncementsSince(sinceMs: number): number {
+  return (Math.ceil(sinceMs / CLAIM_PERIOD_MS) + 1) * CLAIM_PERIOD_MS;
+}
+
 export function claimFor(hash: string, stored: ConfigClaim | undefined, newSalt: () => string): ConfigClaim {
   const { salt = newSalt(), seen = [] }: Partial<ConfigClaim> = stored ?? {};
   return { hash, salt, seen: seen.includes(hash) ? seen : [...seen, hash].slice(-MAX_REMEMBERED_CONFIGS) };

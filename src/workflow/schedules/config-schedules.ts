@@ -6,7 +6,7 @@ import { announcePresence, isPresent } from '../base/presence.js';
 import { CLAIM_PERIOD_MS, claimFor, isNewerClaim, presenceOf } from './config-claim.js';
 import type { ConfiguredSchedule } from './schedule-definitions.js';
 import { scheduleStateOf, sendScheduleCommand } from './schedule-record.js';
-import { SCHEDULE_RECORD_PREFIX, type ConfigClaim, type ScheduleState } from './schedule-state.js';
+import type { ConfigClaim, ScheduleState } from './schedule-state.js';
 
 type Dependencies = Pick<ActivationDependencies, 'storeOnce' | 'clock' | 'logger' | 'newSeed' | 'wake'>;
 
@@ -86,6 +86,6 @@ export class ConfigSchedules {
   }
 }
 
-function logFieldsOf({ key }: ConfiguredSchedule): { readonly workflow: string; readonly schedule: string } {
-  return { workflow: key.name.slice(SCHEDULE_RECORD_PREFIX.length), schedule: key.id };
+function logFieldsOf({ workflow, key }: ConfiguredSchedule): { readonly workflow: string; readonly schedule: string } {
+  return { workflow, schedule: key.id };
 }

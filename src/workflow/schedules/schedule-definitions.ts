@@ -10,6 +10,7 @@ import { SCHEDULE_RECORD_PREFIX } from './schedule-state.js';
 import type { ScheduleDefinition } from '../define/schedule-definition.js';
 
 export interface ConfiguredSchedule {
+  readonly workflow: string;
   readonly key: WorkflowKey;
   readonly options: StoredScheduleOptions;
   /** The same on all workers whose config agrees about the schedule. */
@@ -39,7 +40,7 @@ export async function readScheduleDefinitions(
       try {
         // A worker must also start after the last time that an expression matches.
         const options = await toStoredScheduleOptions({ name: newest.name, id }, given, () => newest, 0);
-        schedules.push({ key, options, hash: hashOf(options) });
+        schedules.push({ workflow: newest.name, key, options, hash: hashOf(options) });
       } catch (error) {
         check.problems.push(...(error instanceof ConfigurationError ? error.problems : [toError(error).message]));
       }

@@ -1,5 +1,5 @@
 // The controller of one schedule. A workflow's id and its start's event id contain the tick, so repeating a start has no effect.
-import { minutes } from '../../core/base/options.js';
+import { minutes, seconds } from '../../core/base/options.js';
 import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
@@ -25,12 +25,19 @@ import {
 } from './schedule-state.js';
 import type { TroubleMonitor } from '../base/trouble-monitor.js';
 import { isPresent } from '../base/presence.js';
-import { CLAIM_GRACE_MS, advanceClaim, nextClaimCheckMs, presenceOf } from './config-claim.js';
+import {
+  CLAIM_GRACE_MS,
+  advanceClaim,
+  firstCheckOfAnnouncementsSince,
+  nextClaimCheckMs,
+  presenceOf,
+} from './config-claim.js';
 
 /** `running` is listed twice, so that a workflow that is resumed between two queries is not missed. */
 const UNFINISHED_STATUSES_TO_LIST = ['running', 'blocked', 'stuck', 'running'] as const;
 /** Further workflows are found once these have ended. */
 const MAX_LISTED_WORKFLOWS = 100;
+const NEWER_WORKER_POLL_MS = seconds(1);
 
 type Dependencies = IntakeDependencies & { readonly leaseMs: number; readonly trouble: TroubleMonitor };
 
@@ -65,6 +72,8 @@ class Scheduler {
     );
     if (commanded.options !== undefined) await ensureSeedSecret(this.#workflowName, this.#deps);
     const claimed = await this.#checkConfigClaim(commanded, nowMs);
+    if (await this.#awaitsNewerWorker(claimed, nowMs))
+      return { state: claimed, nextRunAt: nowMs + NEWER_WORKER_POLL_MS };
     const { unclaimedSinceMs = nowMs } = stored;
     // A tick that has only waited for the next release to take over was not missed.
     const handledMs = nowMs - unclaimedSinceMs < CLAIM_GRACE_MS ? unclaimedSinceMs : nowMs;
@@ -85,6 +94,22 @@ class Scheduler {
     if (next.isRemoved === true && state.isRemoved !== true)
       this.#deps.logger.warn('schedule stopped: no running worker has it in its config', this.#logFields);
     return next;
+  }
+
+  /**
+   * A config stays live for a while after its last worker. In a rollback, a tick in that time would start a version that
+   * nobody runs. A worker that lacks the version therefore waits for an announcement that follows the tick.
+   */
+  async #awaitsNewerWorker(state: ScheduleState, nowMs: number): Promise<boolean> {
+    const { options: { config, version = 1 } = {}, nextMs = Infinity, unclaimedSinceMs } = state;
+    if (config === undefined || unclaimedSinceMs !== undefined || nextMs > nowMs || version <= this.#newestVersion)
+      return false;
+    const atMs = Math.max(nowMs, firstCheckOfAnnouncementsSince(nextMs));
+    return !(await this.#deps.store('reading a schedule', (store) => isPresent(store, presenceOf(config), atMs)));
+  }
+
+  get #newestVersion(): number {
+    return this.#deps.versions(this.#workflowName)[0]?.options.version ?? 0;
   }
 
   async #handleTicks(caughtUp: ScheduleState, nowMs: number): Promise<ControllerResult<ScheduleState>> {
@@ -111,7 +136,6 @@ class Scheduler {
   async #startDueWorkflows(state: ScheduleState): Promise<ScheduleState> {
     if (state.starting.length === 0) return state;
     let error: Error | undefined;
-    const newest = this.#deps.versions(this.#workflowName)[0]?.options.version ?? 0;
     for (const { id, input, attributes, version = 1 } of state.starting) {
       error = await this.#send({
         v: 1,
@@ -119,7 +143,7 @@ class Scheduler {
         id,
         eventId: id,
         // The run of a version that this worker lacks is stored for the workers that have it.
-        ...(version > newest ? { version } : { oldestVersion: version }),
+        ...(version > this.#newestVersion ? { version } : { oldestVersion: version }),
         pulseworkCause: 'tick',
         pulseworkTickMs: scheduledTime({ id })?.getTime(),
         input,
