@@ -95,3 +95,46 @@ it('a batch keeps its signals through a deploy that changes its limits and its s
   await fleet.advanceBy(minutes(3));
   expect((await fleet.workflows.describe('digest', 'a'))?.result).toEqual([1, 'two']);
 });
+
+/** `written` has the input and the batch of each run. */
+function writer() {
+  const written: [string, number[]][] = [];
+  const release: FleetRelease = ({ sleep }) =>
+    running(
+      defineWorkflow({
+        name: 'write',
+        version: 1,
+        input: z.string(),
+        signals: { row: z.number() },
+        idReuse: 'after-end',
+        async run(flow, table) {
+          const rows = await flow.collect('row', { maxItems: 3, maxWaitMs: seconds(10) });
+          await flow.step('insert', () => sleep(seconds(5)).then(() => void written.push([table, rows])));
+        },
+      }),
+    );
+  return { written, release };
+}
+
+it('the batch of a replaced run leaves the signals of the new run alone', async () => {
+  const { written, release } = writer();
+  const fleet = await startFleet(release);
+  await fleet.workflows.signalWithStart('write', { id: 'a', input: 'old', signal: 'row', payload: 0 });
+  await fleet.advanceBy(seconds(1));
+  await fleet.workflows.pause('write', 'a');
+  await fleet.workflows.start('write', { id: 'a', input: 'new', ifRunning: 'replace' });
+  for (const row of [1, 2, 3]) await fleet.workflows.signal('write', 'a', 'row', row);
+  await fleet.workflows.resume('write', 'a');
+  await fleet.advanceBy(minutes(1));
+  expect(written).toEqual([['new', [1, 2, 3]]]);
+});
+
+it('a signal during the last step begins a run with the timeout of the start', async () => {
+  const fleet = await startFleet(writer().release);
+  const timeoutMs = minutes(10);
+  await fleet.workflows.signalWithStart('write', { id: 'a', input: 'rows', signal: 'row', payload: 0, timeoutMs });
+  await fleet.advanceBy(seconds(12));
+  await fleet.workflows.signal('write', 'a', 'row', 1);
+  await fleet.advanceBy(seconds(5));
+  expect(await fleet.workflows.describe('write', 'a')).toMatchObject({ status: 'running', timeoutMs });
+});

@@ -58,7 +58,7 @@ export function mayCollectAgain(commands: readonly Command[]): boolean {
 /** Lets the unread signals that a completed run would have collected begin the next run, as if each came with a start. */
 export function withStartsForCollected(
   signals: readonly UnreadSignal[],
-  { record: { status, version, input, attributes }, journal }: WorkflowSnapshot,
+  { record: { status, version, input, attributes, timeoutMs }, journal }: WorkflowSnapshot,
 ): readonly UnreadSignal[] {
   if (status !== 'completed' || journal.some(({ kind }) => kind === 'cancelled')) return signals;
   const names = new Set(journal.flatMap((entry) => ('awaits' in entry && entry.awaits === 'batch' ? entry.name : [])));
@@ -67,7 +67,7 @@ export function withStartsForCollected(
     // Only a signal with a start has a position. The others follow their predecessor.
     seq = signal.seq ?? seq;
     return signal.start === undefined && names.has(signal.name)
-      ? { ...signal, seq, start: { version, input, attributes } }
+      ? { ...signal, seq, start: { version, input, attributes, ...(timeoutMs !== undefined && { timeoutMs }) } }
       : signal;
   });
 }

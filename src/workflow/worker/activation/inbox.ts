@@ -158,22 +158,26 @@ export class Inbox {
   /** Sets the timer of each `flow.collect` call from the signals that are waiting for it. */
   scheduleBatches(execution: Execution): void {
     for (const wait of execution.open.filter(isCollect)) {
-      const signals = collectorOf(execution, wait.name) === wait ? this.#signalsFor(wait) : [];
+      const signals = collectorOf(execution, wait.name) === wait ? this.#signalsFor(wait, execution) : [];
       const arrivalsMs = signals.map((signal) => this.#arrivalMsByItem.get(signal) ?? 0);
       wait.batchDueMs = batchDueMs(wait.work.batch, arrivalsMs);
       wait.isBatchDue = false;
     }
   }
 
-  #signalsFor({ name, work }: CollectCommand): readonly UnreadSignal[] {
-    return itemsOfKind(this.items, 'signal')
-      .filter((signal) => signal.name === name)
-      .slice(0, work.batch.maxItems);
+  /** A batch ends before a cancellation that the code has yet to receive. Later signals may belong to the next run. */
+  #signalsFor({ name, work }: CollectCommand, execution: Execution): readonly UnreadSignal[] {
+    const signals: UnreadSignal[] = [];
+    for (const [item, seq] of this.#seqByItem) {
+      if (item.kind === 'cancel' && seq !== execution.lastCancelSeq && execution.acceptsCancellation) break;
+      if (item.kind === 'signal' && item.name === name && signals.push(item) === work.batch.maxItems) break;
+    }
+    return signals;
   }
 
   /** Returns a complete batch, or first one of its signals that the schema rejects. */
   async #takeBatch(wait: CollectCommand, execution: Execution, atMs: number): Promise<AppliedItem | undefined> {
-    const signals = this.#signalsFor(wait);
+    const signals = this.#signalsFor(wait, execution);
     const [first, ...later] = signals;
     if (first === undefined || (signals.length < wait.work.batch.maxItems && !wait.isBatchDue)) return undefined;
     const outputs: (ParsedValue | undefined)[] = [];
