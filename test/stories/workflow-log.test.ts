@@ -96,6 +96,19 @@ it('does not repeat the lines of the work that a retry keeps', async () => {
   expect(messages()).toEqual(ALL_LINES);
 });
 
+it('writes the first lines in the retry of a run that was cancelled before its start time', async () => {
+  const { logger, messages } = recorder();
+  const fleet = await startFleet((process) => ({ ...running(order(process, { canShip: true })), logger }));
+  const startAt = new Date(fleet.clock.now() + minutes(1));
+  const handle = await fleet.workflows.start('order', { id: 'a', input: 'a', startAt });
+  await handle.cancel();
+  await expect(handle.result()).rejects.toThrow('cancelled');
+  await handle.retry();
+  await handle.signal('approved');
+  await handle.result();
+  expect(messages()).toEqual(ALL_LINES);
+});
+
 it('names the workflow, and keeps the fields as they were at the call, in each run of a class', async () => {
   @Workflow('batch', { version: 1, input: z.number() })
   class Batch {

@@ -47,7 +47,7 @@ import { SearchAttributes } from './search-attributes.js';
 import { StreamWrites } from './stream-writes.js';
 import { Updates, type Verdict } from './updates.js';
 import { buildAttemptEndEntry, type AttemptEnd, type TimeAndRandom } from './step-end.js';
-import { isRerun } from './kept-turns.js';
+import { wasRunBefore } from './kept-turns.js';
 import { WorkflowLog } from './workflow-log.js';
 import { JournalFormat, type ReplayRule } from './journal-format.js';
 import { rememberUnstorableResult, findUnstorableResult } from './unstorable-results.js';
@@ -255,7 +255,7 @@ export class Execution {
   /** Whether the journal has a command that the code has yet to issue, or the turn repeats one of an earlier run. */
   get isRepeatingWork(): boolean {
     const kept = this.#rules?.keptTurns?.turn;
-    return this.commands.length < this.#commandList.recorded.length || (kept !== undefined && !isRerun(kept));
+    return this.commands.length < this.#commandList.recorded.length || (kept !== undefined && wasRunBefore(kept));
   }
 
   /** Number of entries applied. */

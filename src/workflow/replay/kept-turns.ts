@@ -379,6 +379,11 @@ export function isRerun({ place, result, message }: KeptTurn): boolean {
   return place !== undefined && result === undefined && message === undefined;
 }
 
+/** A run that was stopped while it was delayed or queued has a first turn too, but its code never began. */
+export function wasRunBefore(turn: KeptTurn): boolean {
+  return turn.result !== undefined || turn.message !== undefined || (!isRerun(turn) && turn.commands.length > 0);
+}
+
 export function hasEffect(turn: KeptTurn | undefined): boolean {
   const isWork = turn?.command === 'step' || turn?.command === 'child' || turn?.command === 'publish';
   return isWork && turn.result?.kind === 'completed' && turn.isUndone !== true;
