@@ -11,6 +11,7 @@ import {
 import { Workflow, defineWorkflow, workflowContract, type ExtendedFlow, type StepPolicy } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
+import { readEvents, shownChunks } from '../support/workflow/stream-tools.js';
 import { SHORT_EVENTS, crashAll, stayDown } from './events.js';
 import { results, startOrders } from './shop.js';
 import { ids, running, startFleet } from './story.js';
@@ -184,6 +185,37 @@ describe('between the commit and the history', () => {
     expect(JSON.stringify(await fleet.run(read())).match(/debited|reset/g)).toEqual(['debited']);
   });
 
+  it('a step that commits while only the workflow store is down keeps all its chunks', async () => {
+    const ledger: string[] = [];
+    const effects = memoryOutbox().effects();
+    const sleep = (ms: number): Promise<void> => new Promise((resolve) => test.clock.setTimer(ms, resolve));
+    const ticket = defineWorkflow({
+      ...contract,
+      run: (flow, buyer) =>
+        flow.step(
+          'debit',
+          async ({ tx, write }) => {
+            tx.onCommit(() => ledger.push(`debit ${buyer}`));
+            await write('notes', 'debiting');
+            await sleep(seconds(2));
+            await write('notes', 'debited');
+            return 'receipt';
+          },
+          { effects },
+        ),
+    });
+    await using test = await testWorkflow(ticket);
+    const handle = await test.start(ticket, { id: 'ann', input: 'ann' });
+    await test.advanceBy(seconds(1));
+    const endOutage = test.isolateStore();
+    await test.advanceBy(minutes(5));
+    expect(ledger).toEqual(['debit ann']);
+    endOutage();
+    await test.result(ticket, 'ann');
+    expect(shownChunks(await readEvents(handle.stream('notes')))).toEqual(['debiting', 'debited']);
+    expect(ledger).toEqual(['debit ann']);
+  });
+
   it('the record is encrypted with the workflow codec', async () => {
     const workflowCodec = aesGcmCodec({ keys: { k1: Buffer.alloc(32, 7).toString('base64') }, encryptWith: 'k1' });
     const { shop, fleet, buy } = await openShop({ config: { workflowCodec } });
@@ -250,11 +282,13 @@ describe('an operator', () => {
     ['before its commit', crashBefore, undefined, 'receipt 1'],
   ])('retries a workflow that was terminated %s, and debits once', async (_, fault, from, receipt) => {
     const { shop, fleet, buy } = await openShop();
+    shop.hasNotes = true;
     await buy(fault);
     await terminate(fleet);
     await ann(fleet).retry({ from });
     expect(await ann(fleet).result()).toBe(receipt);
     expect(shop.ledger).toEqual(['debit ann']);
+    expect(shownChunks(await readEvents(ann(fleet).stream('notes')))).toEqual(['debited']);
   });
 
   it('retries twice, and the last run refunds the debit of the first', async () => {

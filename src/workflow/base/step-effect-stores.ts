@@ -12,6 +12,7 @@ import { databaseOf } from '../../ports/store-database.js';
 import type { TimedCalls } from '../../runtime/base/timed-calls.js';
 import { rollBackIfStarted } from '../../runtime/effects/effects.js';
 import { startPurgingExpiredKeys } from '../../runtime/effects/expired-key-purger.js';
+import type { StoredChunk } from '../events/stream-items.js';
 
 /** A record must outlast a pause or an outage of the workers, however short `retentionMs` is. */
 const MIN_RECORD_TTL_MS = days(30);
@@ -24,6 +25,8 @@ type Store = EffectStore<object>;
 /** The stored form of a step's result. */
 export interface StoredResult {
   readonly value?: unknown;
+  /** The workflow store may lack them after the commit, and the step's function does not run again. */
+  readonly chunks?: readonly StoredChunk[];
 }
 
 export interface StepEffectStoresOptions {

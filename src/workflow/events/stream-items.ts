@@ -21,6 +21,8 @@ export interface StreamItem {
   readonly value?: unknown;
 }
 
+export type StoredChunk = Pick<StreamItem, 'stream' | 'value'>;
+
 /** @param step the `at` of the writing step, or undefined for the workflow code */
 export function sourceOf(run: number, step: number | undefined): string {
   return `${run}/${step ?? 'workflow'}`;

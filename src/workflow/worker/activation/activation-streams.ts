@@ -1,7 +1,7 @@
 // Adds chunks to the writes of an activation. They share its lease and retries, and are never stored later than the
 // result of their step.
 import { Alarm } from '../../../core/base/timers.js';
-import { deferred, sleep, type Deferred } from '../../../core/base/waits.js';
+import { deferred, type Deferred } from '../../../core/base/waits.js';
 import {
   createFormatVersionEntry,
   type JournalEntry,
@@ -10,15 +10,13 @@ import {
 import type { Clock } from '../../../ports/clock.js';
 import type { Lease } from '../../base/lease.js';
 import type { RunningStep } from '../../define/definition.js';
-import { jsonBytesOf, sourceOf, toStoredChunk, type StreamItem } from '../../events/stream-items.js';
+import { jsonBytesOf, sourceOf, toStoredChunk, type StoredChunk, type StreamItem } from '../../events/stream-items.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { KeptChunks } from './kept-chunks.js';
 import type { PendingWrite } from './pending-write.js';
 
 const BATCH_INTERVAL_MS = 50;
-/** The limit matters on SQLite, where the write of the chunks may itself be waiting for the step's transaction. */
-const MAX_BATCHES_BEFORE_COMMIT = 20;
 /** Above this, `step.write` waits for the store. */
 const MAX_BUFFERED_BYTES = 1_024 * 1_024;
 /** Every release reads a marker of this format, and ignores the fields that it does not know. */
@@ -56,33 +54,25 @@ export class ActivationStreams {
     this.#host = host;
   }
 
-  /** Wraps the function of one attempt. */
-  withWrite(command: StepCommand, work: StepFunction): StepFunction {
-    const { at: step, attempts: attempt } = command;
+  /** Wraps the function of one attempt. @param copies also receives the attempt's chunks */
+  withWrite(command: StepCommand, work: StepFunction, copies: StoredChunk[] | undefined): StepFunction {
+    const { attempts: attempt } = command;
     return (context) => {
-      const { streams, workflow, record } = this.#host.execution();
-      const add = (item: Omit<StreamItem, 'source'>): void => {
-        // An abandoned attempt must not mix its chunks with those of its successor.
-        if (this.#isClosed || command.attempts !== attempt || !this.#host.isRunning(command)) return;
-        this.#addToBuffer(step, { ...item, source: sourceOf(record.run, step) });
-      };
-      for (const stream of streams.streamsOf(step)) add({ stream, isReset: true });
+      const add = this.#beginAttempt(command, attempt);
       const write = (stream: string, chunk: unknown): Promise<void> => {
-        add({ stream, value: toStoredChunk(workflow.options, stream, chunk) });
+        const stored = { stream, value: toStoredChunk(this.#host.execution().workflow.options, stream, chunk) };
+        copies?.push(stored);
+        add(stored);
         return this.#room?.promise ?? Promise.resolve();
       };
       return work(Object.assign(context, { write }));
     };
   }
 
-  /** Call before a transactional step commits. After a crash, it returns its result without writing again. */
-  async waitUntilStored({ at }: StepCommand): Promise<void> {
-    const source = sourceOf(this.#host.execution().record.run, at);
-    const hasUnstored = (): boolean =>
-      this.#buffer.some(({ step }) => step === at) ||
-      this.#host.pending().streamItems.some((item) => item.source === source);
-    for (let batches = 0; batches < MAX_BATCHES_BEFORE_COMMIT && !this.#isClosed && hasUnstored(); batches++)
-      await sleep(this.#clock, BATCH_INTERVAL_MS);
+  /** Call for an attempt that returns a committed result instead of running its function. */
+  writeAgain(command: StepCommand, chunks: readonly StoredChunk[]): void {
+    const add = this.#beginAttempt(command, command.attempts);
+    for (const chunk of chunks) add(chunk);
   }
 
   /** Moves the items of steps to the pending write. */
@@ -117,6 +107,19 @@ export class ActivationStreams {
     this.#isClosed = true;
     this.#buffer.length = 0;
     this.#reset();
+  }
+
+  /** Withdraws the chunks of earlier attempts. @returns the function that adds a chunk of this one */
+  #beginAttempt(command: StepCommand, attempt: number): (chunk: StoredChunk) => void {
+    const { at: step } = command;
+    const { streams, record } = this.#host.execution();
+    const add = (item: Omit<StreamItem, 'source'>): void => {
+      // An abandoned attempt must not mix its chunks with those of its successor.
+      if (this.#isClosed || command.attempts !== attempt || !this.#host.isRunning(command)) return;
+      this.#addToBuffer(step, { ...item, source: sourceOf(record.run, step) });
+    };
+    for (const stream of streams.streamsOf(step)) add({ stream, isReset: true });
+    return add;
   }
 
   #addStepItem(step: number, item: StreamItem): void {

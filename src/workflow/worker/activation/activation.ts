@@ -129,8 +129,8 @@ export class Activation {
       onAttemptEnd: () => this.#signalWorkAvailable(),
       onHeartbeat: () => this.wake(),
       onStopIgnored: (command, reason) => this.#log.logStopIgnored(command, reason),
-      withStreams: (command, work) => this.#streams.withWrite(command, work),
-      waitUntilChunksAreStored: (command) => this.#streams.waitUntilStored(command),
+      withStreams: (command, work, copies) => this.#streams.withWrite(command, work, copies),
+      writeChunksAgain: (command, chunks) => this.#streams.writeAgain(command, chunks),
       holdsLease: () => this.#lease.isHeld,
     });
     this.#streams = new ActivationStreams(deps.clock, this.#lease, {

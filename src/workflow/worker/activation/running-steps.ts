@@ -2,6 +2,7 @@
 import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import type { RunningStep } from '../../define/definition.js';
 import { workflowCancelledError } from '../../define/workflow-errors.js';
+import type { StoredChunk } from '../../events/stream-items.js';
 import { idempotencyKeyOf } from '../../events/workflow-ids.js';
 import type { Command } from '../../replay/command.js';
 import type { StepSpec } from '../../replay/command-specs.js';
@@ -22,6 +23,8 @@ type Dependencies = Pick<
   'clock' | 'logger' | 'random' | 'effectStores' | 'stubFor' | 'aroundStep' | 'stepSlots' | 'trouble'
 >;
 
+type StepFunction = (context: RunningStep) => unknown;
+
 interface StepListener {
   /** Also called if another workflow's attempt frees a slot. */
   onAttemptEnd(): void;
@@ -29,8 +32,8 @@ interface StepListener {
   onHeartbeat(): void;
   onStopIgnored(command: StepCommand, reason: StopReason): void;
   /** Adds `write` to the argument of a step function. */
-  withStreams(command: StepCommand, work: (context: RunningStep) => unknown): (context: RunningStep) => unknown;
-  waitUntilChunksAreStored(command: StepCommand): Promise<void>;
+  withStreams(command: StepCommand, work: StepFunction, copies: StoredChunk[] | undefined): StepFunction;
+  writeChunksAgain(command: StepCommand, chunks: readonly StoredChunk[]): void;
   holdsLease(): boolean;
 }
 
@@ -93,7 +96,8 @@ export class RunningSteps {
     const run = this.#createRun(execution, command, stub?.replacesFunction === true ? undefined : command.step.effects);
     this.#runs.set(command, run);
     this.#deps.trouble.onStepAlive(execution.record, command);
-    const work = this.#listener.withStreams(command, stub ?? command.step.run ?? (() => undefined));
+    const copies = run instanceof TransactionalStepRun ? run.chunks : undefined;
+    const work = this.#listener.withStreams(command, stub ?? command.step.run ?? (() => undefined), copies);
     run.start(
       this.#reporter.wrapWithObserver(command, withPlugins(this.#deps.aroundStep, execution, command, work)),
       idempotencyKeyOf(execution, command.at),
@@ -115,8 +119,8 @@ export class RunningSteps {
     const onStopIgnored = (reason: StopReason): void => this.#listener.onStopIgnored(command, reason);
     if (store === undefined) return new StepRun(command, this.#deps.clock, onEnd, onStopIgnored);
     const mayCommit = (): boolean => this.#listener.holdsLease() && !execution.hasMisusedFlow;
-    const beforeCommit = (): Promise<void> => this.#listener.waitUntilChunksAreStored(command);
-    const host = { deps: this.#deps, record: execution.record, beforeCommit, mayCommit, onEnd, onStopIgnored };
+    const writeAgain = (chunks: readonly StoredChunk[]): void => this.#listener.writeChunksAgain(command, chunks);
+    const host = { deps: this.#deps, record: execution.record, writeAgain, mayCommit, onEnd, onStopIgnored };
     return new TransactionalStepRun(command, store, host);
   }
 

@@ -14,6 +14,7 @@ import type { ActivationDependencies } from '../../base/activation-dependencies.
 import type { StoredResult } from '../../base/step-effect-stores.js';
 import type { RunningStep } from '../../define/definition.js';
 import { fromStoredValue } from '../../define/plain-value.js';
+import type { StoredChunk } from '../../events/stream-items.js';
 import { describeCommand } from '../../replay/command.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import { effectKeyOf } from '../../replay/earlier-effects.js';
@@ -32,8 +33,8 @@ type StartArguments = Parameters<StepRun['start']>;
 export interface TransactionalStepHost {
   readonly deps: Pick<ActivationDependencies, 'clock' | 'logger' | 'effectStores'>;
   readonly record: WorkflowRecord;
-  /** Stores the function's other output, which it cannot produce again after the commit. Never rejects. */
-  beforeCommit(): Promise<void>;
+  /** Replaces the step's chunks with those of the attempt that has committed. */
+  writeAgain(chunks: readonly StoredChunk[]): void;
   /** False once this worker may be unable to record a result, for example because its lease has expired. */
   mayCommit(): boolean;
   /** Called once, never inside `start`. */
@@ -42,6 +43,8 @@ export interface TransactionalStepHost {
 }
 
 export class TransactionalStepRun {
+  /** Receives the chunks that the function writes, which commit with its result. */
+  readonly chunks: StoredChunk[] = [];
   readonly #command: StepCommand;
   readonly #store: EffectStore<object>;
   readonly #host: TransactionalStepHost;
@@ -80,7 +83,7 @@ export class TransactionalStepRun {
       const earlier = await this.#findResultOfEarlierRun();
       if (earlier !== undefined) return earlier;
       const answer = await this.#begin(effectKeyOf(this.#host.record, this.#command));
-      if (answer.kind === 'recorded') return returned(this.#host.deps.effectStores.toResult(answer.outcome));
+      if (answer.kind === 'recorded') return this.#endWithRecord(answer.outcome);
       const expired = this.#endIfRecordExpired(this.#command.interruptedRecordUntilMs);
       if (expired === undefined) return { transaction: answer.transaction };
       await rollBack(answer.transaction);
@@ -95,13 +98,18 @@ export class TransactionalStepRun {
     const { transactions = [], result } = this.#command.earlierEffects ?? {};
     for (const { key, untilMs, isUndo, isShared } of transactions) {
       const answer = await this.#begin(key);
-      if (answer.kind === 'recorded')
-        return isUndo ? undefined : returned(this.#host.deps.effectStores.toResult(answer.outcome), isShared);
+      if (answer.kind === 'recorded') return isUndo ? undefined : this.#endWithRecord(answer.outcome, isShared);
       await rollBack(answer.transaction);
       const expired = this.#endIfRecordExpired(untilMs);
       if (expired !== undefined) return expired;
     }
     return result && returned(result);
+  }
+
+  #endWithRecord(outcome: RecordedOutcome, isShared?: true): AttemptEnd {
+    const result = this.#host.deps.effectStores.toResult(outcome);
+    this.#host.writeAgain(result.chunks ?? []);
+    return returned(result, isShared);
   }
 
   /** @throws store errors, or the reason of a stop */
@@ -184,7 +192,6 @@ export class TransactionalStepRun {
       this.#functionRun = new StepRun(this.#command, this.#host.deps.clock, resolve, onStopIgnored);
       this.#functionRun.start(runWithTransaction, ...rest);
     });
-    if (end.kind === 'returned') await this.#host.beforeCommit();
     return { end: end.kind === 'returned' && !this.#mayGoOn ? INTERRUPTED : end, stillRunning: running };
   }
 
@@ -194,7 +201,7 @@ export class TransactionalStepRun {
     let outcome: RecordedOutcome | undefined;
     try {
       result = toStoredResult(this.#command, end.value);
-      outcome = effectStores.toOutcome(result);
+      outcome = effectStores.toOutcome(this.chunks.length === 0 ? result : { ...result, chunks: this.chunks });
       await effectStores.commit(this.#store, transaction, outcome);
       return end;
     } catch (error) {
