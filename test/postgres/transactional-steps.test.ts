@@ -14,9 +14,11 @@ import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 import { FaultyProxy } from '../support/servers/real-pulsar/faulty-proxy.js';
 import { Fleet, eventually } from '../support/workflow/every-store.js';
+import { readEvents, shownChunks } from '../support/workflow/stream-tools.js';
 
-const workflowOf = <R>(run: (flow: ExtendedFlow) => Promise<R>) =>
-  defineWorkflow({ name: 'pay', version: 1, input: z.null(), run });
+const contract = { name: 'pay', version: 1, input: z.null(), streams: { notes: z.string() } };
+const workflowOf = <R>(run: (flow: ExtendedFlow<typeof contract>) => Promise<R>) =>
+  defineWorkflow({ ...contract, run });
 const FIRST = { id: 'a', input: null };
 
 async function openLedger({ pool, schema }: PostgresPlace) {
@@ -40,8 +42,9 @@ describe('on PostgreSQL', () => {
     const pay = workflowOf((flow) =>
       flow.step(
         'debit',
-        async ({ tx, attempt }) => {
+        async ({ tx, attempt, write }) => {
           await tx.query(insert, [attempt]);
+          await write('notes', 'debited');
           proxy.cutAnswerTo('COMMIT');
           return new Map([['attempt', BigInt(attempt)]]);
         },
@@ -53,6 +56,7 @@ describe('on PostgreSQL', () => {
       expect(await (await workflows.start(pay, FIRST)).result()).toEqual(new Map([['attempt', 1n]]));
       expect(await read()).toEqual([1]);
       expect(fleet.logs).toContainEqual(expect.stringContaining('may have committed'));
+      expect(shownChunks(await readEvents(workflows.handle(pay, 'a').stream('notes')))).toEqual(['debited']);
     });
   });
 
