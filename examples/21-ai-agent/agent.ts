@@ -76,6 +76,7 @@ async function askModel(model: LanguageModel, messages: ModelMessage[], step: Ex
     if (part.type === 'text-delta') await step.write('tokens', part.text);
   }
   step.signal.throwIfAborted();
+  if (['error', 'other'].includes(await reply.finishReason)) throw new Error('the reply of the model is incomplete');
   return {
     text: await reply.text,
     messages: (await reply.response).messages,

@@ -10,11 +10,11 @@ import { support } from './agent.js';
 export async function serveChats(workflows: WorkflowClient): Promise<Server> {
   const server = createServer((request, response) => {
     route(workflows, request, response).catch((error: unknown) => {
-      const isInvalid =
-        error instanceof SyntaxError || (error instanceof PulseworkError && error.code === 'WORKFLOW_VALUE_INVALID');
+      const code = error instanceof PulseworkError ? error.code : undefined;
+      const isInvalid = error instanceof SyntaxError || code === 'WORKFLOW_VALUE_INVALID';
+      if (!response.headersSent) response.writeHead(isInvalid ? 400 : 503).end();
       // A stream that ends without its last event makes the browser reconnect.
-      if (!response.headersSent) response.writeHead(isInvalid ? 400 : 503);
-      response.end();
+      else response.end(code === 'WORKFLOW_NOT_FOUND' ? 'event: gone\ndata:\n\n' : '');
     });
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');

@@ -33,7 +33,8 @@ export class ChatView {
   }
 
   #show(fields: ReadonlyMap<string, string>): void {
-    this.hasEnded = fields.get('event') === 'end';
+    // Only `end` and `gone` have a name.
+    this.hasEnded = fields.has('event');
     if (this.hasEnded) return;
     const event = JSON.parse(fields.get('data') ?? '') as TokenEvent;
     // A reset withdraws the text of a model call that is made again.
