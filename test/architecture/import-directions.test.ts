@@ -187,6 +187,7 @@ const RULES: Readonly<Record<string, Rule>> = {
     parts: [],
     packages: [
       'pulsework',
+      'ai',
       'inversify',
       'reflect-metadata',
       'zod',
