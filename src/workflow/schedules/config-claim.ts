@@ -2,7 +2,7 @@
 // counts as the newest. The schedule follows the newest config that a live worker has, and stops when none has it.
 import { days, hours, minutes, seconds } from '../../core/base/options.js';
 import { sha256 } from '../../system/sha256.js';
-import type { PresenceSubject } from '../base/presence.js';
+import type { PresenceSubject } from './config-presence.js';
 import { applyCommand, type ConfigClaim, type ScheduleState } from './schedule-state.js';
 
 /** How often a worker announces the schedules of its config, and compares them with the store. */

@@ -2,7 +2,7 @@
 import { toError } from '../../core/base/errors.js';
 import { PollingLoop } from '../../core/base/timers.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { announcePresence, isPresent } from '../base/presence.js';
+import { announcePresence, isPresent } from './config-presence.js';
 import { CLAIM_PERIOD_MS, claimFor, isNewerClaim, presenceOf } from './config-claim.js';
 import type { ConfiguredSchedule } from './schedule-definitions.js';
 import { scheduleStateOf, sendScheduleCommand } from './schedule-record.js';

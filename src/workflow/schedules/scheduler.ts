@@ -24,7 +24,7 @@ import {
   type ScheduleState,
 } from './schedule-state.js';
 import type { TroubleMonitor } from '../base/trouble-monitor.js';
-import { isPresent } from '../base/presence.js';
+import { isPresent } from './config-presence.js';
 import {
   CLAIM_GRACE_MS,
   advanceClaim,

@@ -9,7 +9,7 @@ import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../d
 import { fromStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError } from '../define/workflow-errors.js';
-import { isPresent } from '../base/presence.js';
+import { isPresent } from './config-presence.js';
 import { presenceOf } from './config-claim.js';
 import { describeSchedule, toStoredScheduleOptions } from './schedule-options.js';
 import { SCHEDULE_RECORD_ATTRIBUTES, scheduleStateOf, sendScheduleCommand } from './schedule-record.js';

@@ -1,5 +1,6 @@
 // Tells whether a live worker has a declared schedule. The worker says so once in each period, with a buffered
-// signal, which every store keeps and then purges.
+// signal, which every store keeps and then purges. The questions of `release-presence.ts` need a worker to ask them,
+// whereas a client must also get this answer when no worker is left.
 import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 
 export interface PresenceSubject extends WorkflowKey {
