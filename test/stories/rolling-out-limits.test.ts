@@ -110,7 +110,8 @@ describe.each<[string, Limits]>([
     }
   });
 
-  it.each([2, 22].slice(0, sampleSize(1, 2)))(
+  // One outage begins after each scan, so that it meets a question to the new worker in every state.
+  it.each([2, 7, 12, 17, 22, 27].slice(0, sampleSize(1, Infinity)))(
     'keeps its queue through a database outage after %i seconds',
     async (delay) => {
       const { begun, fleet, finishOnOldWorker } = await queueFourExports();
