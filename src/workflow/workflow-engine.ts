@@ -211,7 +211,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
 
   #createPresence(name: string): ReleasePresence {
     const newest = this.newest(name);
-    return new ReleasePresence(name, newest ? [...limitTraitsOf(newest), ...triggerSchemaTraitsOf(newest)] : [], this);
+    const schemas = triggerSchemaTraitsOf(name, this.versions(name));
+    return new ReleasePresence(name, [...(newest ? limitTraitsOf(newest) : []), ...schemas], this);
   }
 
   #createActivationScheduler(): ActivationScheduler {

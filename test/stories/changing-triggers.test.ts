@@ -1,7 +1,14 @@
 // docs/guides/workflow-versioning.md, "Change a trigger": old workers forward messages while a rollout is halfway.
 import { hours, minutes, seconds, topic } from 'pulsework';
 import type { FleetRelease, TestFleet } from 'pulsework/testing';
-import { defineWorkflow, memoryWorkflowStore, signalOn, startOn, type WorkflowOptions } from 'pulsework/workflow';
+import {
+  defineWorkflow,
+  memoryWorkflowStore,
+  resolveOn,
+  signalOn,
+  startOn,
+  type WorkflowOptions,
+} from 'pulsework/workflow';
 import * as v from 'valibot';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
@@ -288,6 +295,53 @@ describe('without a new version', () => {
     expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD,'));
   });
 
+  test('a rollout that resumes right after its rollback loses no payment', async () => {
+    const fleet = await deployHalfway(widened, running(ledger(1, euros)));
+    await fleet.deploy(running(ledger(1, euros)));
+    await fleet.deploy(widened, { workers: 1 });
+    await payIn(fleet, 'USD');
+    await fleet.deploy(widened);
+    expect(fleet.deadLetters('payments')).toEqual([]);
+  });
+
+  test('a release that narrows the schema by mistake loses no payment before its rollback', async () => {
+    const fleet = await deployHalfway(widened, running(ledger(1, euros)));
+    await payInTurn(fleet, ['USD', 'EUR']);
+    await fleet.advanceBy(seconds(30));
+    await fleet.deploy(widened);
+    expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD,EUR'));
+  });
+
+  test('the widened schema of a topic that only an older version reads loses no payment', async () => {
+    const newest = order(2, {});
+    const after = running(order(1, { triggers: [paidIn(anyCurrency, 'paid')] }), newest);
+    const fleet = await deployHalfway(running(inEuros), running(inEuros, newest));
+    await fleet.deploy(running(inEuros, newest));
+    await fleet.deploy(after, { workers: 1 });
+    await payIn(fleet, 'USD');
+    await fleet.deploy(after);
+    expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD'));
+  });
+
+  const Payment = z.object({ order: z.string(), currency: z.literal('EUR') });
+  const PaymentFields = { order: v.string(), currency: v.literal('EUR') };
+
+  test.each<[string, (nowMs: number) => unknown]>([
+    ['a Zod bound', (nowMs) => Payment.extend({ sentMs: z.number().min(nowMs).optional() })],
+    ['a Zod example', (nowMs) => Payment.meta({ examples: [{ order: nowMs.toString(36), currency: 'EUR' }] })],
+    ['a Zod description', (nowMs) => Payment.describe(`Build ${nowMs.toString(36)}`)],
+    [
+      'a Valibot bound',
+      (nowMs) => v.object({ ...PaymentFields, sent: v.optional(v.pipe(v.date(), v.minValue(new Date(nowMs)))) }),
+    ],
+  ])('an invalid payment is dead-lettered at once although %s differs between workers', async (_, schemaAt) => {
+    let startedMs = Date.UTC(2026, 0);
+    const source = () => topic('payments', { payload: schemaAt((startedMs += 1_001)) as never }) as never;
+    const fleet = await startFleet(() => running(ledger(1, source())));
+    await payIn(fleet, 'no currency');
+    expect(fleet.deadLetters('payments')).toHaveLength(ORDERS.length);
+  });
+
   if (IS_FULL)
     test('a rollout that stops halfway holds up a payment for half an hour', async () => {
       const starting = (source: typeof euros | typeof anyCurrency) =>
@@ -301,4 +355,36 @@ describe('without a new version', () => {
       expect(fleet.deadLetters('payments')).not.toEqual([]);
       expect(fleet.deadLetters('payments').length + (await results(fleet)).length).toBe(ORDERS.length);
     });
+});
+
+describe.each([
+  ['the same version', 1],
+  ['a new version', 2],
+])('with a wider schema for callbacks in %s', (_, version) => {
+  const awaiting = (source: typeof euros | typeof anyCurrency, ownVersion: number) =>
+    defineWorkflow({
+      name: 'order',
+      version: ownVersion,
+      input: z.unknown(),
+      triggers: [resolveOn(source, { callback: 'payment', key: ({ payload }) => payload.order })],
+      async run(flow) {
+        const payload = z.object({ currency: z.string() });
+        const { result } = await flow.callback('payment', { key: flow.id, payload, timeoutMs: minutes(1) });
+        return (await result)?.currency ?? 'timed out';
+      },
+    });
+
+  test('an answer that old workers cannot read waits for the rollout, and wins over its timeout', async () => {
+    const before = awaiting(euros, 1);
+    const after = running(awaiting(anyCurrency, version), ...(version > 1 ? [before] : []));
+    const fleet = await startFleet(running(before));
+    await fleet.deploy(after, { workers: 1 });
+    for (const id of ORDERS) await fleet.worker(1).workflows.start('order', { id, input: null });
+    await payIn(fleet, 'USD');
+    await fleet.advanceBy(minutes(1));
+    await fleet.deploy(after);
+    expect(await results(fleet)).toEqual(ORDERS.map(() => 'USD'));
+    await payIn(fleet, 'no currency');
+    expect(fleet.deadLetters('payments')).toHaveLength(ORDERS.length);
+  });
 });

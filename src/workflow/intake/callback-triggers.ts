@@ -21,6 +21,31 @@ interface KeyedEvent {
   readonly keyIds: ReadonlySet<string>;
 }
 
+interface CallbackSubscription {
+  /** The name of the handler. */
+  readonly name: string;
+  readonly subscription: string;
+  /** Supplies the topic, its schema and the subscription's settings. */
+  readonly first: CallbackTrigger;
+  readonly group: readonly CallbackTrigger[];
+}
+
+/** @param versions newest first */
+export function callbackSubscriptionsOf(
+  name: string,
+  versions: readonly DeclaredWorkflow[],
+): readonly CallbackSubscription[] {
+  const subscriptionOf = ({ subscription, callback }: CallbackTrigger): string =>
+    subscription ?? `pulsework-callback-${name}-${callback.replaceAll(/[^\w.-]/g, '_')}`;
+  const handlerOf = (trigger: CallbackTrigger): string => `${subscriptionOf(trigger)}:${trigger.topic.name}`;
+  const declared = new Set(versions.flatMap(({ options }) => options.triggers ?? []));
+  const all = [...declared].filter((each) => each.kind === 'callback');
+  return all.flatMap((first) => {
+    const group = all.filter((each) => handlerOf(each) === handlerOf(first));
+    return group[0] === first ? { name: handlerOf(first), subscription: subscriptionOf(first), first, group } : [];
+  });
+}
+
 /** @param versions newest first */
 export function createCallbackHandlers(
   name: string,
@@ -29,19 +54,12 @@ export function createCallbackHandlers(
   redact: Redact | undefined,
   lag: TriggerLagTracker | undefined,
 ): HandlerDefinition[] {
-  const subscriptionOf = ({ subscription, callback }: CallbackTrigger): string =>
-    subscription ?? `pulsework-callback-${name}-${callback.replaceAll(/[^\w.-]/g, '_')}`;
-  const handlerOf = (trigger: CallbackTrigger): string => `${subscriptionOf(trigger)}:${trigger.topic.name}`;
-  const declared = new Set(versions.flatMap(({ options }) => options.triggers ?? []));
-  const all = [...declared].filter((each) => each.kind === 'callback');
-  return all.flatMap((first) => {
-    const group = all.filter((each) => handlerOf(each) === handlerOf(first));
-    if (group[0] !== first) return [];
-    lag?.handlers.add(handlerOf(first));
+  return callbackSubscriptionsOf(name, versions).map(({ name: handler, subscription, first, group }) => {
+    lag?.handlers.add(handler);
     return defineHandler({
-      name: handlerOf(first),
+      name: handler,
       source: first.topic,
-      subscription: subscriptionOf(first),
+      subscription,
       initialPosition: first.initialPosition,
       type: 'key-shared',
       ordering: 'key',

@@ -19,7 +19,7 @@ import { ForwardingBacklogs } from './forwarding-backlog.js';
 import { applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import { planForwarding, forwardMessage, triggerRecordKey, type ForwardingPlan } from './trigger-forwarding.js';
 import { publishedMsOf, type TriggerLagTracker } from './trigger-lag-tracker.js';
-import { deferToLaterRelease } from './trigger-schemas.js';
+import { deferToOtherRelease } from './trigger-schemas.js';
 import {
   triggerSubscriptionsOf,
   eventsByVersion,
@@ -76,7 +76,14 @@ export function createTriggerHandlers(
     triggerSignalsByHandler.set(definition, signals);
     return definition;
   });
-  return [...handlers, ...createCallbackHandlers(name, versions, deps, redact, lag)];
+  const callbackHandlers = createCallbackHandlers(name, versions, deps, redact, lag);
+  for (const definition of callbackHandlers)
+    undecodableFallbacks.set(definition.handle, async (message, rejection) => {
+      const outcome = await deferUnread(name, message, rejection, deps());
+      lag?.onMessageHandled(message, outcome, []);
+      return outcome;
+    });
+  return [...handlers, ...callbackHandlers];
 }
 
 /** `ids` receives the ids of the workflows that the message addresses */
@@ -129,13 +136,20 @@ async function forwardUnread(
 ): Promise<Outcome> {
   try {
     const { newest, full } = await readPlan();
-    if (newest === undefined)
-      return (await deferToLaterRelease(name, message, publishedMsOf(message), deps)) ?? rejection;
+    if (newest === undefined) return await deferUnread(name, message, rejection, deps);
     if (full.has(newest)) return rejection;
     await forwardMessage(triggerRecordKey(name, newest), message, encodedOf(message), undefined, deps);
     const fields = { workflow: name, version: newest, topic: message.topic, messageId: message.originId };
     deps.logger.warn('this worker cannot read a trigger message, and has left it to a newer version', fields);
     return success();
+  } catch (error) {
+    return outcomeOfStoreError(error, deps);
+  }
+}
+
+async function deferUnread(name: string, message: Delivery, rejection: Outcome, deps: Dependencies): Promise<Outcome> {
+  try {
+    return (await deferToOtherRelease(name, message, publishedMsOf(message), deps)) ?? rejection;
   } catch (error) {
     return outcomeOfStoreError(error, deps);
   }

@@ -1,5 +1,5 @@
-// A release may widen the schema of a trigger's topic without a new workflow version. Only a version can receive
-// forwarded messages, so an older worker keeps a message that it cannot read in the broker until it is replaced.
+// A release may change the schema of a trigger's topic without a new workflow version. Only a version can receive
+// forwarded messages, so a worker keeps a message that it cannot read in the broker until the rollout is over.
 import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec';
 import { minutes, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -7,24 +7,37 @@ import { defer, type Outcome } from '../../core/outcome/outcome.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import type { ReleaseTrait } from '../base/presence-entries.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
+import type { WorkflowTrigger } from '../define/triggers.js';
 import { shortHash } from '../replay/run-values.js';
+import { callbackSubscriptionsOf } from './callback-triggers.js';
 import { triggerSubscriptionsOf } from './trigger-versions.js';
 
 const RETRY_MS = seconds(5);
 /** Since the message was published. It may be invalid for every release, and holds up its key. */
 const MAX_WAIT_MS = minutes(30);
 
-/** @param newest the newest version on this worker */
-export function triggerSchemaTraitsOf(newest: DeclaredWorkflow): readonly ReleaseTrait[] {
-  const { version } = newest.options;
-  return triggerSubscriptionsOf([newest]).flatMap(({ name: handler, first: { topic } }) => {
+/** The answers to callbacks are never forwarded, so their schemas are compared across versions. */
+const ANY_VERSION = 0;
+/** A time in a schema, such as the bound `Date.now()`, differs between the workers of one release. */
+const TIMESTAMP = /\d{10,}(\.\d+)?|\d{4}-\d\d-\d\dT[\d:.]+Z/g;
+
+/** @param versions newest first */
+export function triggerSchemaTraitsOf(name: string, versions: readonly DeclaredWorkflow[]): readonly ReleaseTrait[] {
+  const traitsOf = (handler: string, { topic }: WorkflowTrigger, version = ANY_VERSION): readonly ReleaseTrait[] => {
     const hash = topic.schema && hashOfSchema(topic.schema);
-    return hash === undefined ? [] : { kind: 'trigger-schema', version, handler, hash };
-  });
+    return hash === undefined ? [] : [{ kind: 'trigger-schema', version, handler, hash }];
+  };
+  return [
+    ...triggerSubscriptionsOf(versions).flatMap((each) => {
+      const newest = each.versions.find(({ triggers }) => triggers.length > 0);
+      return traitsOf(each.name, each.first, newest?.workflow.options.version);
+    }),
+    ...callbackSubscriptionsOf(name, versions).flatMap((each) => traitsOf(each.name, each.first)),
+  ];
 }
 
-/** Defers the message if a release that started after this one has another schema for it. @throws store errors */
-export async function deferToLaterRelease(
+/** Defers the message if another live release has another schema for it. @throws store errors */
+export async function deferToOtherRelease(
   name: string,
   message: Delivery,
   publishedMs: number,
@@ -35,13 +48,16 @@ export async function deferToLaterRelease(
   await presence.refresh();
   const schemas = presence.traits.filter((each) => each.kind === 'trigger-schema' && each.handler === message.handler);
   const own = schemas.find(({ isOwn }) => isOwn);
-  if (own === undefined || schemas.findLast(({ version }) => version === own.version) === own) return undefined;
+  if (own === undefined) return undefined;
+  // A silent release has been replaced if it started before this one, and may be restarting otherwise.
+  const others = schemas.filter((each, index) => each !== own && (!each.isSilent || index > schemas.indexOf(own)));
+  if (!others.some(({ version }) => version === own.version)) return undefined;
   const fields = { workflow: name, topic: message.topic, messageId: message.originId };
   deps.logger.warn(
-    'this worker cannot read a trigger message, which waits for a release with another schema; finish the rollout',
+    'this worker cannot read a trigger message, which waits for a release with another schema; finish the rollout or roll it back',
     fields,
   );
-  return defer(RETRY_MS, 'a later release has another schema for this topic');
+  return defer(RETRY_MS, 'another release has a different schema for this topic');
 }
 
 /** Covers the shape of a schema, but not its functions. Undefined if the validator does not reveal the shape. */
@@ -51,9 +67,14 @@ function hashOfSchema(schema: StandardSchemaV1): string | undefined {
   try {
     const options = { target: 'draft-2020-12', libraryOptions: { unrepresentable: 'any' } };
     const shape = jsonSchema?.input(options) ?? (isPlainData ? schema : undefined);
-    // A default may be generated, and would then differ between the workers of one release.
-    return shape && shortHash(JSON.stringify(shape, (key, value: unknown) => (key === 'default' ? undefined : value)));
+    return shape && shortHash(JSON.stringify(shape, omitAnnotation).replaceAll(TIMESTAMP, ''));
   } catch {
     return undefined;
   }
+}
+
+/** Annotations do not decide what a schema accepts, and may be generated. A payload field of that name is an object. */
+function omitAnnotation(key: string, value: unknown): unknown {
+  const isText = typeof value === 'string' && ['title', 'description', 'message'].includes(key);
+  return isText || key === 'default' || (key === 'examples' && Array.isArray(value)) ? undefined : value;
 }
