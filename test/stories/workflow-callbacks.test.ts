@@ -150,6 +150,17 @@ describe("a provider's event", () => {
     for (const id of orders) expect(await resultOf(fleet, 'checkout', id)).toBe(`paid ${id}`);
   });
 
+  it('outlasts a pause over the weekend that begins before the callback', async () => {
+    const fleet = await startFleet({ ...running(checkout()), status: false });
+    await fleet.workflows.start('checkout', { id: 'a', input: null });
+    await fleet.workflows.pause('checkout', 'a');
+    await pay(fleet, 'a');
+    await fleet.advanceBy(days(3));
+    await fleet.workflows.resume('checkout', 'a');
+    await fleet.advanceBy(minutes(1));
+    expect(await resultOf(fleet, 'checkout', 'a')).toBe('paid a');
+  });
+
   it('waits for a workflow that is paused for days, and then leaves nothing in the store', async () => {
     const workflowStore = memoryWorkflowStore();
     const fleet = await startFleet({ ...running(checkout()), status: false }, { workflowStore });
@@ -158,10 +169,10 @@ describe("a provider's event", () => {
     await fleet.workflows.pause('checkout', 'a');
     await pay(fleet, 'a');
     await pay(fleet, 'b');
-    await fleet.advanceBy(days(2));
+    await fleet.advanceBy(days(8));
     await fleet.workflows.resume('checkout', 'a');
     await fleet.workflows.start('checkout', { id: 'b', input: null });
-    await fleet.advanceBy(days(3));
+    await fleet.advanceBy(days(15));
     expect([await resultOf(fleet, 'checkout', 'a'), await resultOf(fleet, 'checkout', 'b')]).toEqual([
       'paid a',
       'timed out',

@@ -89,7 +89,7 @@ export function signalOn<S extends Topic<never> | string>(
 
 /**
  * Answers the workflow's callbacks that have a message's key with the payload of that message. A message that arrives
- * before its callback is kept for 24 hours.
+ * before its callback is kept for 7 days.
  * @example
  * const triggers = [resolveOn(payments, { callback: 'payment', key: ({ payload }) => payload.paymentId })];
  */

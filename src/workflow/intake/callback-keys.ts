@@ -3,7 +3,7 @@
 // Each key has a log, which is the inbox of a controller. A trigger and a workflow both append to it and then read it,
 // so at least one sees the other, and wakes the workflow. The workflow then takes an event from the log. Until the first
 // callback has the key, there is no controller, and the store buffers the events as it does early signals.
-import { hours } from '../../core/base/options.js';
+import { days, hours } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
@@ -13,12 +13,13 @@ import { decodeEvent } from '../events/inbox-item.js';
 import { createCallbackMarker } from '../events/marker-event.js';
 import { withoutCodec } from '../events/stored-records.js';
 import { shortHash } from '../replay/run-values.js';
-import { EARLY_EVENT_RETENTION_MS } from './append-event.js';
 
 /** Followed by the workflow name. The id is a hash of the callback's name and key. */
 export const CALLBACK_KEY_RECORD_PREFIX = 'pulsework/callbacks/';
 /** For each key. */
 export const MAX_HELD_EVENTS = 100;
+/** A workflow may be paused or blocked over a weekend before it opens its callback. */
+const LOG_RETENTION_MS = days(7);
 const MIN_CLEANUP_INTERVAL_MS = hours(1);
 
 export interface KeyEvent {
@@ -93,7 +94,7 @@ export class KeyLog {
     if (log.some((entry) => entry.kind === 'event' && entry.eventId === event.eventId)) return true;
     if (untakenEvents(log).length >= MAX_HELD_EVENTS) return false;
     const signal = { kind: 'signal', name: 'event', payload: { ...event, atMs: this.#nowMs } } as const;
-    const times = { nowMs: this.#nowMs, keepMs: EARLY_EVENT_RETENTION_MS };
+    const times = { nowMs: this.#nowMs, keepMs: LOG_RETENTION_MS };
     for (let place = 0; place < MAX_HELD_EVENTS; place++) {
       const eventId = log.length > 0 ? event.eventId : `early/${place}`;
       const answer = await this.#store.append(this.#record, { ...signal, eventId }, times);
@@ -139,9 +140,9 @@ export function createKeyLogController(
   };
   return async (state, log) => {
     const nowMs = deps.clock.now();
-    const kept = new Set(log.filter(({ atMs }) => atMs + EARLY_EVENT_RETENTION_MS > nowMs));
+    const kept = new Set(log.filter(({ atMs }) => atMs + LOG_RETENTION_MS > nowMs));
     const [{ atMs: oldestMs } = { atMs: nowMs }] = kept;
-    const nextRunAt = Math.max(oldestMs + EARLY_EVENT_RETENTION_MS, nowMs + MIN_CLEANUP_INTERVAL_MS);
+    const nextRunAt = Math.max(oldestMs + LOG_RETENTION_MS, nowMs + MIN_CLEANUP_INTERVAL_MS);
     const latestWaiters = new Map(
       log.flatMap((entry) => (entry.kind === 'waiting' ? [[entry.id, entry] as const] : [])),
     );
