@@ -184,6 +184,8 @@ export type JournalEntry =
       readonly causes?: readonly number[] | undefined;
       /** The `idReuse` option of the run's definition, for callers whose contract lacks it. */
       readonly idReuse?: 'never' | 'after-failure' | 'after-end' | undefined;
+      /** The method may run again for the signals that `flow.collect` has not read, even without a start. */
+      readonly collectsAgain?: true | undefined;
     };
 
 /** The newest format that this release reads. */

@@ -156,7 +156,7 @@ export interface ExtendedFlow<W = unknown> extends FlowOf<W> {
   /**
    * Waits for one or more signals with this name, and returns their payloads in arrival order. Signals that arrive
    * afterwards go to the next call. If the workflow returns before it has read them, they begin another run, provided
-   * that it has `idReuse: 'after-end'` or that it begins with this call and handles one batch.
+   * that it begins with this call and handles one batch, or that it has `idReuse: 'after-end'` and they came with a start.
    *
    * @example
    * const edits = await flow.collect('edited', { quietMs: seconds(30), maxWaitMs: minutes(5) });

@@ -55,12 +55,17 @@ export function mayCollectAgain(commands: readonly Command[]): boolean {
   return commands.some(({ kind, turn, state }) => kind === 'sleep' && turn === last.turn && state === 'settled');
 }
 
-/** Lets the unread signals that a completed run would have collected begin the next run, as if each came with a start. */
+/**
+ * Passes the unread signals that a completed run would have collected to the next run, as if each came with a start.
+ * They begin that run only if `mayCollectAgain` allowed it, because nobody has asked for other work to repeat.
+ */
 export function withStartsForCollected(
   signals: readonly UnreadSignal[],
-  { record: { status, version, input, attributes, timeoutMs }, journal }: WorkflowSnapshot,
+  { record: { status, startId, version, input, attributes, timeoutMs }, journal }: WorkflowSnapshot,
 ): readonly UnreadSignal[] {
   if (status !== 'completed' || journal.some(({ kind }) => kind === 'cancelled')) return signals;
+  const isRequested = signals.some(({ start, eventId }) => start !== undefined && eventId !== startId);
+  if (!isRequested && !journal.some((entry) => entry.kind === 'ended' && entry.collectsAgain === true)) return signals;
   const names = new Set(journal.flatMap((entry) => ('awaits' in entry && entry.awaits === 'batch' ? entry.name : [])));
   let seq = 0;
   return signals.map((signal) => {

@@ -161,11 +161,15 @@ describe('a signal that arrives during the last step', () => {
     expect(batches).toEqual([[1], [2]]);
   });
 
-  it('does not repeat the work before the call without id reuse, and causes a warning', async () => {
-    const { test, warnings, send, result } = await started(afterSetup);
-    await send([1, 2], seconds(6));
-    await result();
-    expect(test.steps).toEqual(['setup', 'work']);
-    expect(warnings).toContainEqual(expect.stringContaining("set idReuse: 'after-end'"));
-  });
+  it.each([undefined, 'after-end'] as const)(
+    'repeats no earlier work without a start, and warns (idReuse: %s)',
+    async (idReuse) => {
+      const { test, warnings, send, result } = await started(afterSetup, { idReuse });
+      await send([1, 2], seconds(6));
+      await result();
+      await test.advanceBy(minutes(1));
+      expect(test.steps).toEqual(['setup', 'work']);
+      expect(warnings).toContainEqual(expect.stringContaining("set idReuse: 'after-end'"));
+    },
+  );
 });

@@ -188,7 +188,7 @@ export class ActivationLog {
 
   logUncollectedSignals(): void {
     const what =
-      "workflow returned before flow.collect() read its signals, and was not run again because that could repeat other work; set idReuse: 'after-end' if they should begin a new run";
+      "workflow returned before flow.collect() read its signals, and was not run again because that could repeat other work; set idReuse: 'after-end' and send them with signalWithStart() if they should begin a new run";
     this.#write('warn', what, {});
   }
 

@@ -33,6 +33,7 @@ export class RunEndWriter {
   readonly #idReuse: IdReusePolicy | undefined;
   /** The signals that a method which has returned was collecting. */
   readonly #collected: ReadonlySet<string>;
+  readonly #mayCollectAgain: boolean;
   /** Set if such signals make the workflow continue as new. With id reuse, they begin the next run instead. */
   readonly #collectsAgain: boolean;
 
@@ -46,8 +47,8 @@ export class RunEndWriter {
     this.#idReuse = idReuseOf(lease, deps.versions(lease.key.name));
     const commands = returned?.cancellationSignal.aborted === false ? returned.commands : [];
     this.#collected = new Set(commands.filter(isCollect).map(({ name }) => name));
-    this.#collectsAgain =
-      this.#collected.size > 0 && this.#idReuse !== 'after-end' && !inbox.has('cancel') && mayCollectAgain(commands);
+    this.#mayCollectAgain = this.#collected.size > 0 && mayCollectAgain(commands);
+    this.#collectsAgain = this.#mayCollectAgain && this.#idReuse !== 'after-end' && !inbox.has('cancel');
   }
 
   get mustCollectAgain(): boolean {
@@ -124,9 +125,9 @@ export class RunEndWriter {
   #logLostSignals(unread: readonly UnreadSignal[], change: WorkflowChange): void {
     const restarts = change.status !== 'continued' && passesOnAllSignals(this.#idReuse, change);
     const isCollected = ({ name }: UnreadSignal): boolean => this.#collected.has(name);
-    const lost = unread.filter(
-      (signal) => !restarts || !(isCollected(signal) || startsNextRun(signal, this.#context.lease.record)),
-    );
+    const hasStart = (signal: UnreadSignal): boolean => startsNextRun(signal, this.#context.lease.record);
+    const hasNextRun = restarts && (this.#mayCollectAgain || unread.some(hasStart));
+    const lost = unread.filter((signal) => !hasNextRun || !(isCollected(signal) || hasStart(signal)));
     this.#log.logUnreadSignals(lost, change.status);
     if (lost.some(isCollected)) this.#log.logUncollectedSignals();
   }
@@ -144,7 +145,10 @@ export class RunEndWriter {
     const last = this.#writer.pending.copy();
     if (signals.length > 0)
       last.add(createNoteEntry({ kind: 'unread', signals: signals.map(toNotedSignal) }, deps.clock.now()));
-    const policy = this.#idReuse && { idReuse: this.#idReuse };
+    const policy = this.#idReuse && {
+      idReuse: this.#idReuse,
+      ...(this.#mayCollectAgain && { collectsAgain: true as const }),
+    };
     for (const entry of entries)
       last.add(entry.kind === 'ended' ? { ...entry, ...policy } : entry, reporter.progressFor(entry, undefined));
     last.outgoing.push(...outgoing);
