@@ -242,3 +242,35 @@ it('a rollback to code without the stream still withdraws the chunks of an inter
   await fleet.deploy(running(earlier));
   expect(shownChunks([...seen, ...(await readEvents(reader))])).toEqual(TEXT.slice(0, TEXT.indexOf('b1')));
 });
+
+it.each([
+  ['replaces the run', 'replace', false, ['second', 'second done']],
+  ['follows a cancellation', 'keep', true, ['second', 'second done']],
+  ['joins the run', 'keep', false, ['first', 'first done']],
+] as const)('the handle of a start that %s reads only its own run', async (_, ifRunning, cancels, text) => {
+  const chat = workflowContract({ ...contract, input: z.string(), signals: { nudge: z.null() }, idReuse: 'after-end' });
+  const fleet = await startFleet(({ sleep }) =>
+    running(
+      defineWorkflow({
+        ...chat,
+        async run(flow, question) {
+          await flow.step('answer', ({ write }) => write('tokens', question), { compensate: () => sleep(seconds(3)) });
+          await flow.sleep('think', seconds(10));
+          flow.write('tokens', `${question} done`);
+        },
+      }),
+    ),
+  );
+  const client = await fleet.connectClient([chat]);
+  const ids = ['started', 'signalled'];
+  for (const id of ids) await client.start(chat, { id, input: 'first' });
+  await fleet.advanceBy(seconds(1));
+  if (cancels) for (const id of ids) await client.handle(chat, id).cancel();
+  const second = { input: 'second', ifRunning };
+  const started = await client.start(chat, { ...second, id: 'started' });
+  const signalled = await client.signalWithStart(chat, { ...second, id: 'signalled', signal: 'nudge', payload: null });
+  const [one, other] = [started.stream('tokens'), signalled.stream('tokens')];
+  const [firstOfOne, firstOfOther] = await Promise.all([readEvents(one, 1), readEvents(other, 1)]);
+  expect(shownChunks([...firstOfOne, ...firstOfOther])).toEqual([text[0], text[0]]);
+  expect(shownChunks([...firstOfOne, ...(await readEvents(one))])).toEqual(text);
+});

@@ -9,7 +9,7 @@ import type { EventSender } from './event-sender.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { withoutCodec } from '../events/stored-records.js';
 import { followProgress } from './follow.js';
-import { findAddressedRun } from '../intake/addressed-run.js';
+import { isReplacingCurrentRun, findAddressedRun } from '../intake/addressed-run.js';
 import { hasReceipt } from '../intake/call-receipts.js';
 import { readStream } from './stream-reader.js';
 import { awaitWorkflowResult, type ExtendedHandle } from './workflow-handle.js';
@@ -53,7 +53,7 @@ export class RunTracker {
       ...handle,
       result: (options = {}) =>
         awaitWorkflowResult(this.#host, this.#key, options, () => this.#findUnlessReplaced()) as never,
-      stream: (name, options) => readStream(this.#host, this.#key, name, options, () => this.#findUnlessReplaced()),
+      stream: (name, options) => readStream(this.#host, this.#key, name, options, this.#createStreamFinder()),
       describe: () => this.#find(),
       query: around(handle.query.bind(handle)),
       history: around(() => handle.history()),
@@ -78,6 +78,15 @@ export class RunTracker {
       if (record === undefined || startIdOf(record) === startId) return undefined;
       startId = startIdOf(record);
     }
+  }
+
+  /** A reader stays with the first run that it finds, so it must not find the run that the start replaces. */
+  #createStreamFinder(): () => Promise<WorkflowRecord | undefined> {
+    let isWaiting = true;
+    return async () => {
+      isWaiting &&= await isReplacingCurrentRun(this.#key, this.#address, this.#host);
+      return isWaiting ? undefined : this.#findUnlessReplaced();
+    };
   }
 
   async #find(): Promise<WorkflowRecord | undefined> {

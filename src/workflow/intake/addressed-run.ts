@@ -8,6 +8,7 @@ import { createSeenIdEvent, isStartRequestId } from '../events/start-requests.js
 import {
   allowsReuse,
   restartIfSignalsUnread,
+  requestsAwaitingStop,
   requestsForNextRun,
   idReuseOf,
   type IdReuseDependencies,
@@ -46,6 +47,21 @@ export async function findAddressedRun(
   if (startIdOf(snapshot.record) === startId || takenStartIds(snapshot).includes(requestId)) return snapshot.record;
   if (startId !== undefined) return undefined;
   return (await standsForStart(snapshot, requestId, requestMs, deps)) ? snapshot.record : undefined;
+}
+
+/** Whether the start belongs to a run that begins once the current one has stopped. */
+export async function isReplacingCurrentRun(
+  key: WorkflowKey,
+  { requestId }: RunAddress,
+  deps: AddressingDependencies,
+): Promise<boolean> {
+  if (requestId === undefined) return false;
+  const record = await deps.store('reading a workflow', (store) => store.get(key));
+  if (record === undefined || record.startId === requestId || hasEnded(record.status)) return false;
+  const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
+  if (snapshot === undefined || hasEnded(snapshot.record.status)) return false;
+  const requests = requestsAwaitingStop(snapshot, idReuseOf(snapshot, deps.versions(key.name)));
+  return requests.some(({ eventId }) => eventId === requestId);
 }
 
 /** An older history does not record its starts, and a workflow whose id cannot be reused stores no new ones. */

@@ -146,6 +146,14 @@ export function requestsForNextRun(
   return requests.toSorted((one, other) => (one.seq ?? 0) - (other.seq ?? 0));
 }
 
+/** The starts that wait for an unfinished run to stop. */
+export function requestsAwaitingStop(
+  run: WorkflowSnapshot,
+  policy: IdReusePolicy | undefined,
+): readonly StartRequest[] {
+  return requestsForNextRun({ ...run, record: { ...run.record, status: 'cancelled' } }, policy);
+}
+
 /** A start that was confirmed after a cancellation or termination acts as if the run had ended at once. */
 function startsAfterStop(
   previous: WorkflowSnapshot,

@@ -5,7 +5,7 @@ import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { nextPollAtMs, type Controller } from '../events/controller-record.js';
 import { storeEvent, type IntakeDependencies } from './event-intake.js';
-import { idReuseOf, requestsForNextRun, restartIfSignalsUnread } from './id-reuse.js';
+import { idReuseOf, requestsAwaitingStop, restartIfSignalsUnread } from './id-reuse.js';
 import { NEXT_RUN_RECORD_PREFIX, type NextRunCommand, type NextRunState } from './next-run-commands.js';
 
 const MIN_POLL_INTERVAL_MS = seconds(5);
@@ -52,8 +52,7 @@ async function isStartStillWaiting(key: WorkflowKey, deps: IntakeDependencies): 
   const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
   if (snapshot === undefined) return false;
   const policy = idReuseOf(snapshot, deps.versions(key.name));
-  if (!hasEnded(snapshot.record.status))
-    return requestsForNextRun({ ...snapshot, record: { ...snapshot.record, status: 'cancelled' } }, policy).length > 0;
+  if (!hasEnded(snapshot.record.status)) return requestsAwaitingStop(snapshot, policy).length > 0;
   if (await restartIfSignalsUnread(snapshot, policy, undefined, deps)) deps.dispatch(key, false);
   return false;
 }
