@@ -139,9 +139,9 @@ async function liveThroughAYear(database: SharedDatabase): Promise<void> {
         runtimes.push(runtime);
         if (deploy < DEPLOYS) await service.work(deploy, workflows, database);
       }
-      // A seed secret has no encoded value, so it is never written again.
+      // A seed secret and the list of the live workers' limits have no encoded value, so they are not written again.
       const isCurrent = ({ name, status, runStartedMs }: Awaited<ReturnType<typeof records>>[number]): boolean =>
-        status !== 'running' || runStartedMs >= startedMs || name.startsWith('pulsework/seeds/');
+        status !== 'running' || runStartedMs >= startedMs || /^pulsework\/(seeds|presence)\//.test(name);
       await eventually(async () => (await records()).every(isCurrent)).toBe(true);
       for (const { name } of services) {
         const kept = Array.from({ length: Math.min(deploy + 1, DEPLOYS) }, (_, n) => n).filter(
@@ -153,6 +153,8 @@ async function liveThroughAYear(database: SharedDatabase): Promise<void> {
       clock.leap(10_000);
       for (const table of TABLES) await eventually(() => database.countRows(table)).toBe(0);
       await eventually(async () => (await records()).map(({ name, id }) => `${name} ${id}`).sort()).toEqual([
+        'pulsework/presence/payments presence',
+        'pulsework/presence/thumbnails presence',
         'pulsework/schedule/payments-report rare',
         'pulsework/schedule/thumbnails-report rare',
         'pulsework/seeds/payments-report secret',
@@ -168,7 +170,7 @@ async function liveThroughAYear(database: SharedDatabase): Promise<void> {
   expect(errors).toEqual([]);
 }
 
-test('after a year on SQLite, only the live schedules remain', { timeout: 300_000 }, async () => {
+test('after a year on SQLite, only the records of live schedules and limits remain', { timeout: 300_000 }, async () => {
   const database = new Database(':memory:');
   database.exec('CREATE TABLE clock AS SELECT 0 AS ms');
   const outbox = sqliteOutbox({ database });
@@ -183,21 +185,25 @@ test('after a year on SQLite, only the live schedules remain', { timeout: 300_00
   });
 });
 
-test('after a year on PostgreSQL, only the live schedules remain', { timeout: 300_000 }, async ({ postgres }) => {
-  const { pool, schema } = postgres;
-  const outbox = postgresOutbox({ pool, schema });
-  await outbox.open();
-  await pool.query(`CREATE TABLE ${schema}.clock AS SELECT now() AS at`);
-  const database = new PostgresDatabase({ pool, schema, clock: systemClock });
-  await liveThroughAYear({
-    outbox,
-    keys: new PostgresIdempotencyStore(database, schema, `(SELECT at FROM ${schema}.clock)`),
-    newStore: () => postgresWorkflowStore({ pool, schema }),
-    add: async (message) => {
-      const client = await pool.connect();
-      await outbox.add(client, message).finally(() => client.release());
-    },
-    setTime: (nowMs) => pool.query(`UPDATE ${schema}.clock SET at = to_timestamp(${nowMs} / 1000.0)`),
-    countRows: async (table) => (await pool.query(`SELECT FROM ${schema}.${table}`)).rows.length,
-  });
-});
+test(
+  'after a year on PostgreSQL, only the records of live schedules and limits remain',
+  { timeout: 300_000 },
+  async ({ postgres }) => {
+    const { pool, schema } = postgres;
+    const outbox = postgresOutbox({ pool, schema });
+    await outbox.open();
+    await pool.query(`CREATE TABLE ${schema}.clock AS SELECT now() AS at`);
+    const database = new PostgresDatabase({ pool, schema, clock: systemClock });
+    await liveThroughAYear({
+      outbox,
+      keys: new PostgresIdempotencyStore(database, schema, `(SELECT at FROM ${schema}.clock)`),
+      newStore: () => postgresWorkflowStore({ pool, schema }),
+      add: async (message) => {
+        const client = await pool.connect();
+        await outbox.add(client, message).finally(() => client.release());
+      },
+      setTime: (nowMs) => pool.query(`UPDATE ${schema}.clock SET at = to_timestamp(${nowMs} / 1000.0)`),
+      countRows: async (table) => (await pool.query(`SELECT FROM ${schema}.${table}`)).rows.length,
+    });
+  },
+);
