@@ -1,11 +1,10 @@
 // A FIFO queue of received messages, with at most one pending `receive` call.
 import { PulseworkError, describeValue } from '../base/errors.js';
+import { Fifo } from '../base/fifo.js';
 import type { ReceivedMessage } from '../message/message.js';
 
 export class ReceiveQueue {
-  #items: (ReceivedMessage | undefined)[] = [];
-  /** Index of the next item. Earlier items are removed in bulk to keep `take` O(1). */
-  #head = 0;
+  readonly #messages: Fifo<ReceivedMessage> = new Fifo();
   #waiter: ((message: ReceivedMessage | undefined) => void) | undefined;
   #rejectLastWaiter: ((error: Error) => void) | undefined;
 
@@ -14,24 +13,15 @@ export class ReceiveQueue {
   }
 
   get length(): number {
-    return this.#items.length - this.#head;
+    return this.#messages.size;
   }
 
   push(message: ReceivedMessage): void {
-    this.#items.push(message);
+    this.#messages.push(message);
   }
 
   take(): ReceivedMessage | undefined {
-    const message = this.#items[this.#head];
-    if (message === undefined) return undefined;
-    // Release the payload now, not at the next bulk removal.
-    this.#items[this.#head] = undefined;
-    this.#head += 1;
-    if ((this.#head > 1024 && this.#head >= this.length) || this.length === 0) {
-      this.#items = this.#items.slice(this.#head);
-      this.#head = 0;
-    }
-    return message;
+    return this.#messages.shift();
   }
 
   /** @throws PulseworkError ILLEGAL_STATE when another call waits already. */
@@ -68,24 +58,21 @@ export class ReceiveQueue {
 
   /** Returns the matching messages in order, without removing them. */
   filter(wanted: (message: ReceivedMessage) => boolean): ReceivedMessage[] {
-    return this.#items.filter((message): message is ReceivedMessage => message !== undefined && wanted(message));
+    return this.#messages.toArray().filter(wanted);
   }
 
   some(wanted: (message: ReceivedMessage) => boolean): boolean {
-    for (let i = this.#head; i < this.#items.length; i++) if (wanted(this.#items[i] as ReceivedMessage)) return true;
-    return false;
+    return this.#messages.some(wanted);
   }
 
   /** Removes and returns the matching messages. */
   remove(drop: (message: ReceivedMessage) => boolean): ReceivedMessage[] {
     const dropped: ReceivedMessage[] = [];
-    const kept: ReceivedMessage[] = [];
-    for (let i = this.#head; i < this.#items.length; i++) {
-      const message = this.#items[i];
-      if (message !== undefined) (drop(message) ? dropped : kept).push(message);
-    }
-    this.#items = kept;
-    this.#head = 0;
+    this.#messages.removeAll((message) => {
+      const isDropped = drop(message);
+      if (isDropped) dropped.push(message);
+      return isDropped;
+    });
     return dropped;
   }
 }
