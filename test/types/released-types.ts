@@ -12,6 +12,7 @@ import {
   type SubscriptionType,
 } from 'pulsework';
 import { Handler, Subscribe, type HandlerClassDefaults, type SubscribeOptions } from 'pulsework/decorators';
+import type { WorkflowTrigger } from 'pulsework/workflow';
 import { expectTypeOf } from 'vitest';
 
 type Released = SubscriptionType | undefined;
@@ -28,6 +29,7 @@ expectTypeOf<SubscribeOptions['type']>().toEqualTypeOf<Released>();
 expectTypeOf<StallHealth['kind']>().toEqualTypeOf<
   'connection' | 'publish' | 'unacked-limit' | 'unreadable-entry' | 'storage' | 'paused' | 'slow-call'
 >();
+expectTypeOf<WorkflowTrigger['kind']>().toEqualTypeOf<'start' | 'signal'>();
 
 const named = { name: 'evict', source: 'changes', subscription: 'cache' };
 const broadcast: HandlerOptions<'broadcast'> = { type: 'broadcast' };

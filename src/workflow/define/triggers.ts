@@ -49,11 +49,20 @@ export interface ResolveOnOptions<P> {
 export type WorkflowTrigger<In = unknown> = { readonly topic: Topic<never> } & (
   | ({ readonly kind: 'start' } & StartOnOptions<unknown, In>)
   | ({ readonly kind: 'signal' } & SignalOnOptions<unknown>)
-  /** Its `id` returns undefined, because the message names no workflow. */
-  | ({ readonly kind: 'callback' } & ResolveOnOptions<unknown> & Pick<TriggerOptions<unknown>, 'id'>)
 );
 
-export type CallbackTrigger = Extract<WorkflowTrigger, { readonly kind: 'callback' }>;
+/**
+ * The result of `resolveOn`. Programs switch over `WorkflowTrigger['kind']`, so that union omits it. Its `id` returns
+ * undefined, because the message names no workflow.
+ */
+export interface CallbackTrigger extends ResolveOnOptions<unknown>, Pick<TriggerOptions<unknown>, 'id'> {
+  readonly kind: 'callback';
+  readonly topic: Topic<never>;
+}
+
+export function asCallbackTrigger(trigger: WorkflowTrigger | CallbackTrigger): CallbackTrigger | undefined {
+  return trigger.kind === 'callback' ? trigger : undefined;
+}
 
 /** A topic without a schema is checked only at runtime. */
 type DefaultTriggerInput<S> = unknown extends PayloadOf<S> ? never : PayloadOf<S>;
@@ -103,7 +112,13 @@ export function resolveOn<S extends Topic<never> | string>(
   check.nonEmptyString('callback', options.callback);
   check.function('key', options.key);
   check.throwIfAny();
-  return { ...(options as ResolveOnOptions<unknown>), kind: 'callback', topic: topicOf(source), id: () => undefined };
+  const trigger: CallbackTrigger = {
+    ...(options as ResolveOnOptions<unknown>),
+    kind: 'callback',
+    topic: topicOf(source),
+    id: () => undefined,
+  };
+  return trigger as unknown as WorkflowTrigger<never>;
 }
 
 /** Checks the `triggers` option of a workflow against its declared `signals`. */
@@ -131,11 +146,11 @@ export function sharesSubscription(a: WorkflowTrigger, b: WorkflowTrigger): bool
 }
 
 function callbackOf(trigger: WorkflowTrigger): string | undefined {
-  return trigger.kind === 'callback' ? trigger.callback : undefined;
+  return asCallbackTrigger(trigger)?.callback;
 }
 
 function isTrigger(value: unknown): value is WorkflowTrigger {
-  const given = (value ?? {}) as Partial<WorkflowTrigger>;
+  const given = (value ?? {}) as Partial<WorkflowTrigger | CallbackTrigger>;
   return (given.kind === 'start' || given.kind === 'signal' || given.kind === 'callback') && isTopic(given.topic);
 }
 

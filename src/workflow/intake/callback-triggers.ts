@@ -8,7 +8,7 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import { replaySuffix } from '../../runtime/base/replay-marks.js';
 import { toStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import type { CallbackTrigger } from '../define/triggers.js';
+import { asCallbackTrigger, type CallbackTrigger } from '../define/triggers.js';
 import { describeLimitViolation } from '../events/event-limits.js';
 import { shortHash } from '../replay/run-values.js';
 import { KeyLog, MAX_HELD_EVENTS, keyIdOf, type KeyEvent } from './callback-keys.js';
@@ -39,7 +39,7 @@ export function callbackSubscriptionsOf(
     subscription ?? `pulsework-callback-${name}-${callback.replaceAll(/[^\w.-]/g, '_')}`;
   const handlerOf = (trigger: CallbackTrigger): string => `${subscriptionOf(trigger)}:${trigger.topic.name}`;
   const declared = new Set(versions.flatMap(({ options }) => options.triggers ?? []));
-  const all = [...declared].filter((each) => each.kind === 'callback');
+  const all = [...declared].flatMap((each) => asCallbackTrigger(each) ?? []);
   return all.flatMap((first) => {
     const group = all.filter((each) => handlerOf(each) === handlerOf(first));
     return group[0] === first ? { name: handlerOf(first), subscription: subscriptionOf(first), first, group } : [];

@@ -83,7 +83,7 @@ function mergeIntoSignalWithStart(events: readonly EventMessage[]): EventMessage
 /** @throws the errors of the trigger's functions */
 export function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | undefined {
   const id = trigger.id(message);
-  if (id === undefined || trigger.kind === 'callback') return undefined;
+  if (id === undefined) return undefined;
   requireString('id', id);
   if (trigger.kind === 'signal') {
     const eventId = (trigger.eventId ?? messageIdentityOf)(message);

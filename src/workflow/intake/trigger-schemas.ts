@@ -23,7 +23,11 @@ const TIMESTAMP = /\d{10,}(\.\d+)?|\d{4}-\d\d-\d\dT[\d:.]+Z/g;
 
 /** @param versions newest first */
 export function triggerSchemaTraitsOf(name: string, versions: readonly DeclaredWorkflow[]): readonly ReleaseTrait[] {
-  const traitsOf = (handler: string, { topic }: WorkflowTrigger, version = ANY_VERSION): readonly ReleaseTrait[] => {
+  const traitsOf = (
+    handler: string,
+    { topic }: Pick<WorkflowTrigger, 'topic'>,
+    version = ANY_VERSION,
+  ): readonly ReleaseTrait[] => {
     const hash = topic.schema && hashOfSchema(topic.schema);
     return hash === undefined ? [] : [{ kind: 'trigger-schema', version, handler, hash }];
   };

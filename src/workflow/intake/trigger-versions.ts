@@ -6,7 +6,7 @@ import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { decodePayload, DecodeFailure } from '../../runtime/base/payload.js';
 import { PayloadWithRoundedIntegers } from '../../runtime/base/rounded-integers.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import type { WorkflowTrigger } from '../define/triggers.js';
+import { asCallbackTrigger, type WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, type EventMessage, type InboxMessage } from '../events/event-message.js';
 import { withoutCodec } from '../events/stored-records.js';
 import { takesSignal, type ValidationDependencies } from './event-validation.js';
@@ -52,7 +52,7 @@ export function triggerSubscriptionsOf(versions: readonly DeclaredWorkflow[]): r
 
 /** The triggers of callbacks have handlers of their own. */
 function triggersById({ options: { triggers = [] } }: DeclaredWorkflow): readonly WorkflowTrigger[] {
-  return triggers.filter(({ kind }) => kind !== 'callback');
+  return triggers.filter((trigger) => asCallbackTrigger(trigger) === undefined);
 }
 
 export function handlerNameOf(
