@@ -57,7 +57,7 @@ describe('a webhook', () => {
     expect(await client.resolve(token, { by: 'ann' })).toBe('repeated');
   });
 
-  it('that timed out without workers still counts, although the deadline passes before they return', async () => {
+  it('an answer whose call timed out without workers counts, although the deadline passes before they return', async () => {
     const { fleet, client, paid, token } = await expenses();
     await fleet.scale(0);
     const failure = await client
@@ -76,7 +76,7 @@ describe('a webhook', () => {
     expect([await client.resolve(token, { by: 'ann' }), paid]).toEqual(['gone', []]);
   });
 
-  it('with an invalid body does not use up the link', async () => {
+  it('an invalid body does not use up the link', async () => {
     const { client, token } = await expenses();
     await expect(client.resolve(token, { by: 1 })).rejects.toMatchObject({ code: 'WORKFLOW_VALUE_INVALID' });
     expect(await client.resolve(token, { by: 'ann' })).toBe('accepted');
@@ -129,7 +129,7 @@ describe("a provider's event", () => {
     for (const id of orders) expect(await resultOf(fleet, 'checkout', id)).toBe(`paid ${id}`);
   });
 
-  it('that was published in time wins over the timeout after a day without workers', async () => {
+  it('an event that was published in time wins over the timeout after a day without workers', async () => {
     const fleet = await startFleet(running(checkout()));
     await fleet.workflows.start('checkout', { id: 'a', input: null });
     await fleet.advanceBy(minutes(1));

@@ -52,7 +52,7 @@ export class StepEffectStores {
   readonly #options: StepEffectStoresOptions;
   readonly #opened: WeakMap<Store, Promise<Store>> = new WeakMap();
   readonly #shareByPool: WeakMap<object, PoolShare> = new WeakMap();
-  /** By name, because workflow code may create its store anew in each replay. */
+  /** By name, because workflow code may create a new store in each replay. */
   readonly #stopPurgingByName: Map<string, () => void> = new Map();
 
   constructor(options: StepEffectStoresOptions) {

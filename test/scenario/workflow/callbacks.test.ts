@@ -51,7 +51,7 @@ describe('a token', () => {
     expect(await one.test.resolve(one.tokens[1]!, 1)).toBe('accepted');
   });
 
-  it('that is malformed is gone, and leaves the callback open', async () => {
+  it('a malformed token is gone, and leaves the callback open', async () => {
     const { test, tokens } = await started(askOnce);
     for (const token of ['', 'x', 'MQ'.padEnd(26, 'a'), tokens[0]!.slice(0, -1), `${tokens[0]}a`])
       expect(await test.resolve(token, 1)).toBe('gone');
@@ -114,7 +114,7 @@ describe('a token', () => {
     expect([await test.resolve(tokens[0]!, 2), await result(), tokens.length]).toEqual(['repeated', 1, 1]);
   });
 
-  it('that a fork has copied causes a warning', async () => {
+  it('a fork that copies a token logs a warning', async () => {
     const { test, warnings } = await started(askOnce);
     await test.fork('job', 'a', { id: 'b' });
     await test.settled();
@@ -160,7 +160,7 @@ describe('an event with a key', () => {
     expect([await result(), await result('b'), await result('c')]).toEqual([2, 2, undefined]);
   });
 
-  it('that does not match the schema leaves the callback open', async () => {
+  it('an event that does not match the schema leaves the callback open', async () => {
     const { publish, result, warnings } = await started(next);
     for (const n of [1, 2]) await publish(n);
     expect(await result()).toBe(2);
@@ -177,7 +177,7 @@ describe('an event with a key', () => {
     expect(await test.resolve(tokens[0]!, 1)).toBe('repeated');
   });
 
-  it('that came after the timeout answers the retry', async () => {
+  it('an event that came after the timeout answers the retry', async () => {
     const { test, publish, result } = await started(async (flow) => {
       const n = await next(flow);
       if (n === undefined) throw flow.failure('late');

@@ -86,17 +86,20 @@ describe('a batch', () => {
     expect(workflowTimeline(history)).toMatch(/signal "item" +batch of 3 collected/);
   });
 
-  it.each(['flow.race', 'Promise.race'])('that loses %s leaves its signals to the next call', async (kind) => {
-    const { batches, send, result } = await started(async (flow, work) => {
-      const entries = { batch: flow.collect('item', QUIET), tick: flow.sleep('tick', seconds(2)) };
-      await (kind === 'flow.race' ? flow.race(entries) : Promise.race(Object.values(entries)));
-      await flow.sleep('pause', minutes(1));
-      await once(flow, work);
-    });
-    await send([1, 2], seconds(3));
-    await result();
-    expect(batches).toEqual([[1, 2]]);
-  });
+  it.each(['flow.race', 'Promise.race'])(
+    'a collect call that loses %s leaves its signals to the next call',
+    async (kind) => {
+      const { batches, send, result } = await started(async (flow, work) => {
+        const entries = { batch: flow.collect('item', QUIET), tick: flow.sleep('tick', seconds(2)) };
+        await (kind === 'flow.race' ? flow.race(entries) : Promise.race(Object.values(entries)));
+        await flow.sleep('pause', minutes(1));
+        await once(flow, work);
+      });
+      await send([1, 2], seconds(3));
+      await result();
+      expect(batches).toEqual([[1, 2]]);
+    },
+  );
 
   it('stays the same in a retry, which still ignores a repeat of its signals', async () => {
     const { test, batches, result } = await started(async (flow, work) => {
@@ -120,10 +123,13 @@ describe('a batch', () => {
     for (const handle of handles) expect(await handle.result()).toEqual([1, 2]);
   });
 
-  it.each([{}, { quietMs: -1 }, { maxItems: 0 }, { timeoutMs: 1 }])('with %j blocks the workflow', async (options) => {
-    const { result } = await started((flow) => flow.collect('item', options));
-    await expect(result()).rejects.toThrow('invalid flow call');
-  });
+  it.each([{}, { quietMs: -1 }, { maxItems: 0 }, { timeoutMs: 1 }])(
+    'a collect call with %j blocks the workflow',
+    async (options) => {
+      const { result } = await started((flow) => flow.collect('item', options));
+      await expect(result()).rejects.toThrow('invalid flow call');
+    },
+  );
 });
 
 describe('a signal that arrives during the last step', () => {
