@@ -1,13 +1,7 @@
 // Gauges computed from runtime health at collection time, with no cost per message.
 import type { Attributes, BatchObservableResult, Observable } from '@opentelemetry/api';
-import type {
-  OutboxHealth,
-  PauseReason,
-  RuntimeView,
-  StallHealth,
-  SubscriptionHealth,
-  TableHealth,
-} from '../ports/runtime-view.js';
+import { exactKindOf, type ExactStallKind } from '../ports/operation-stall-tracker.js';
+import type { OutboxHealth, PauseReason, RuntimeView, SubscriptionHealth, TableHealth } from '../ports/runtime-view.js';
 import type { GaugeName } from './instruments.js';
 import { PAUSE_REASON, STALL_KIND } from './semconv.js';
 
@@ -32,7 +26,7 @@ const PAUSE_REASON_SET: Readonly<Record<PauseReason, true>> = {
 };
 const PAUSE_REASON_NAMES = Object.keys(PAUSE_REASON_SET) as readonly PauseReason[];
 
-const ZERO_STALL_COUNTS: Readonly<Record<NonNullable<StallHealth['kind' | 'subkind']>, number>> = {
+const ZERO_STALL_COUNTS: Readonly<Record<ExactStallKind, number>> = {
   connection: 0,
   publish: 0,
   'unacked-limit': 0,
@@ -87,8 +81,7 @@ export class HealthGauges {
     for (const attributes of this.#runtimeAttributeSets) {
       const counts = { ...ZERO_STALL_COUNTS };
       const sources = [...this.#sources].filter((source) => source.attributes === attributes);
-      for (const { kind, subkind } of sources.flatMap(({ runtime }) => runtime.stalls?.() ?? []))
-        counts[subkind ?? kind] += 1;
+      for (const stall of sources.flatMap(({ runtime }) => runtime.stalls?.() ?? [])) counts[exactKindOf(stall)] += 1;
       for (const [kind, count] of Object.entries(counts))
         result.observe(instrument, count, { ...attributes, [STALL_KIND]: kind });
     }

@@ -8,6 +8,7 @@ import type { Span, SpanAttempt } from '../../operations/workflows/spans.js';
 import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
+import { waitsForSignal } from '../../workflow/replay/command.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { previewText, renderValue, type ValuePreview } from '../value-preview.js';
@@ -88,10 +89,7 @@ export async function workflowView(
 ): Promise<WorkflowView> {
   const { version, run, retries, parent, waits } = record;
   const awaited = waits
-    .filter(
-      ({ command, limiter, isCondition, isCallback }) =>
-        command === 'signal' && limiter === undefined && !(isCondition ?? isCallback),
-    )
+    .filter((wait) => waitsForSignal(wait) && wait.limiter === undefined)
     .map(({ name }) => name)
     .filter((name) => declaredSignals?.includes(name) ?? previewText(name, redact) === name);
   return {

@@ -8,6 +8,7 @@ import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.
 import { historyLimitsFor, isHistoryTooLarge } from '../../workflow/base/history-limits.js';
 import { isInternalRecord } from '../../workflow/client/record-names.js';
 import { findVersion } from '../../workflow/define/runnable-workflow.js';
+import { waitsForSignal } from '../../workflow/replay/command.js';
 import type { PulseworkConfig } from '../config.js';
 import { judgeController, type ControllerProblemKind } from './controller-verdict.js';
 import { addPatchUse, type PatchUsage } from './patch-usage.js';
@@ -252,8 +253,7 @@ function advancePast(state: ScanState, { createdMs, name, id }: WorkflowRecord):
 }
 
 function countSignalWaits({ waitingBySignal: counts }: VersionUsage, { waits }: WorkflowRecord): void {
-  for (const { command, name, isCondition, isCallback } of waits) {
-    if (command !== 'signal' || isCondition === true || isCallback === true) continue;
+  for (const { name } of waits.filter(waitsForSignal)) {
     if (Object.hasOwn(counts, name)) counts[name] = (counts[name] ?? 0) + 1;
     else if (Object.keys(counts).length < MAX_SIGNALS_PER_VERSION) counts[name] = 1;
   }

@@ -5,7 +5,7 @@ import { fromStoredValue } from '../define/plain-value.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';
 
-type StepFunction = (context: RunningStep) => unknown;
+export type StepFunction = (context: RunningStep) => unknown;
 /** From the test kit. Unless it replaces the step's function, it only watches it, and the step keeps its transaction. */
 export type StepStub = StepFunction & { readonly replacesFunction?: boolean };
 export type AroundStep = (step: StepCall, run: () => unknown) => unknown;

@@ -6,7 +6,7 @@ import type { MessageProperties } from '../../core/message/properties.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { WorkflowError, invalidValueError, runReplacedError } from '../define/workflow-errors.js';
-import { eventBytes, describeLimitViolation } from '../events/event-limits.js';
+import { jsonBytesOf, describeLimitViolation } from '../events/event-limits.js';
 import { eventTopic, type EventMessage } from '../events/event-message.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 import { storePublishedEvent } from '../intake/call-receipts.js';
@@ -156,7 +156,7 @@ export class EventSender {
       bytes: 0,
       expiresAtMs: 0,
     };
-    const bytes = eventBytes(sent.event);
+    const bytes = jsonBytesOf(sent.event);
     published.events.push(sent);
     published.bytes += bytes;
     // A worker of an earlier release leaves no receipt, and a purge forgets the event ids.

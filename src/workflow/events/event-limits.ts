@@ -19,7 +19,7 @@ export function describeIdLimitViolation(id: string, maxBytes: number = MAX_NEW_
 }
 
 export function describeAttributesLimitViolation(attributes: object | undefined): string | undefined {
-  const bytes = attributes === undefined ? 0 : Buffer.byteLength(JSON.stringify(attributes));
+  const bytes = jsonBytesOf(attributes);
   if (bytes <= MAX_ATTRIBUTES_BYTES) return undefined;
   return `the attributes have ${bytes} bytes, and the limit is ${MAX_ATTRIBUTES_BYTES}; keep large values in the input`;
 }
@@ -33,13 +33,13 @@ export function describeLimitViolation(event: EventMessage): string | undefined 
   if (problem !== undefined) return problem;
   if (exceedsDepth(event, MAX_NESTING_DEPTH))
     return `the event is nested more than ${MAX_NESTING_DEPTH} levels deep; flatten the value`;
-  const bytes = eventBytes(event);
+  const bytes = jsonBytesOf(event);
   if (bytes <= MAX_EVENT_BYTES) return undefined;
   return `the event has ${bytes} bytes, and the limit is ${MAX_EVENT_BYTES}; store the value elsewhere and send a reference`;
 }
 
-export function eventBytes(event: EventMessage): number {
-  return Buffer.byteLength(JSON.stringify(event));
+export function jsonBytesOf(value: unknown): number {
+  return value === undefined ? 0 : Buffer.byteLength(JSON.stringify(value));
 }
 
 function exceedsDepth(value: unknown, levels: number): boolean {

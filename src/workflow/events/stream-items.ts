@@ -4,6 +4,7 @@ import type { WorkflowOptions } from '../define/definition.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { formatValidationIssues } from '../../runtime/base/payload.js';
+import { jsonBytesOf } from './event-limits.js';
 import { startIdOf } from './run-identity.js';
 
 const MAX_CHUNK_BYTES = 256 * 1_024;
@@ -26,10 +27,6 @@ export type StoredChunk = Pick<StreamItem, 'stream' | 'value'>;
 /** @param step the `at` of the writing step, or undefined for the workflow code */
 export function sourceOf(run: number, step: number | undefined): string {
   return `${run}/${step ?? 'workflow'}`;
-}
-
-export function jsonBytesOf(value: unknown): number {
-  return value === undefined ? 0 : Buffer.byteLength(JSON.stringify(value));
 }
 
 export function undeclaredStreamProblem(stream: unknown, declared: readonly string[]): string {

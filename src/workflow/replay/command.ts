@@ -183,6 +183,10 @@ export function waitFlagsOf(awaits: CommandEntry['awaits']): WaitFlags | undefin
   return awaits === 'token' || awaits === 'callback' ? { isCallback: true } : undefined;
 }
 
+export function waitsForSignal({ command, isCondition, isCallback }: WorkflowWait): boolean {
+  return command === 'signal' && isCondition !== true && isCallback !== true;
+}
+
 /** Formats a wait for messages, for example `condition "paid"`. */
 export function describeWait({ command, name, isCondition, isCallback, limiter, isStartDelay }: WorkflowWait): string {
   if (limiter !== undefined || isStartDelay === true) return name;

@@ -9,8 +9,9 @@ import {
 } from '../../../core/records/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Lease } from '../../base/lease.js';
-import type { RunningStep } from '../../define/definition.js';
-import { jsonBytesOf, sourceOf, toStoredChunk, type StoredChunk, type StreamItem } from '../../events/stream-items.js';
+import type { StepFunction } from '../../base/step-plugins.js';
+import { jsonBytesOf } from '../../events/event-limits.js';
+import { sourceOf, toStoredChunk, type StoredChunk, type StreamItem } from '../../events/stream-items.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { KeptChunks } from './kept-chunks.js';
@@ -21,8 +22,6 @@ const BATCH_INTERVAL_MS = 50;
 const MAX_BUFFERED_BYTES = 1_024 * 1_024;
 /** Every release reads a marker of this format, and ignores the fields that it does not know. */
 const MARKER_FORMAT = 2;
-
-type StepFunction = (context: RunningStep) => unknown;
 
 interface StreamsHost {
   execution(): Execution;

@@ -1,6 +1,5 @@
 // The local step attempts of one activation: starts and aborts them, and collects their ends.
 import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
-import type { RunningStep } from '../../define/definition.js';
 import { workflowCancelledError } from '../../define/workflow-errors.js';
 import type { StoredChunk } from '../../events/stream-items.js';
 import { idempotencyKeyOf } from '../../events/workflow-ids.js';
@@ -13,7 +12,7 @@ import type { ActivationDependencies } from '../../base/activation-dependencies.
 import type { ActivationReporter } from './activation-reporter.js';
 import { describeWaits } from '../commands/new-commands.js';
 import { StepHeartbeats } from '../commands/step-heartbeats.js';
-import { withPlugins } from '../../base/step-plugins.js';
+import { withPlugins, type StepFunction } from '../../base/step-plugins.js';
 import { StepRun } from '../commands/step-run.js';
 import { TransactionalStepRun } from '../commands/transactional-step-run.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
@@ -22,8 +21,6 @@ type Dependencies = Pick<
   ActivationDependencies,
   'clock' | 'logger' | 'random' | 'effectStores' | 'stubFor' | 'aroundStep' | 'stepSlots' | 'trouble'
 >;
-
-type StepFunction = (context: RunningStep) => unknown;
 
 interface StepListener {
   /** Also called if another workflow's attempt frees a slot. */
