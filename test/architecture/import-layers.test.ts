@@ -36,7 +36,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'authentication',
     'protocol',
   ],
-  'src/workflow': ['worker', 'client', 'schedules', 'limits', 'intake', 'base', 'replay', 'events', 'define'],
+  'src/workflow': ['worker', 'client', 'schedules', 'limits', 'intake', 'base', 'rerun', 'replay', 'events', 'define'],
   'src/workflow/worker': ['activation', 'commands', 'publish'],
 };
 

@@ -1,7 +1,7 @@
 // Decides whether a bulk action has anything to do for a workflow, and how long the workflow has waited for it.
 import { hasEnded, isCommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { hasHandledFailureOf } from '../../workflow/replay/repeated-work.js';
+import { hasHandledFailureOf } from '../../workflow/rerun/repeated-work.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
 /** For each bulk action, the entries that show that a run has had the request. */

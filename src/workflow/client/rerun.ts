@@ -15,9 +15,9 @@ import {
 } from '../define/workflow-errors.js';
 import { withEventIdsOf } from '../events/event-ids.js';
 import { permitsIdReuse } from '../events/start-requests.js';
-import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../replay/run-origin.js';
+import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../rerun/run-origin.js';
 import { awaitChildren } from './unfinished-children.js';
-import { findRepeatedWork } from '../replay/repeated-work.js';
+import { findRepeatedWork } from '../rerun/repeated-work.js';
 import { withStartOptions } from '../events/start-options.js';
 
 export interface RetryWorkflowOptions {

@@ -78,7 +78,7 @@ import {
   wrongStateError,
 } from '../define/workflow-errors.js';
 import { pauseType, resumeType, sendOperatorSignal } from './operator-controls.js';
-import { findRepeatedWork } from '../replay/repeated-work.js';
+import { findRepeatedWork } from '../rerun/repeated-work.js';
 
 export interface StartOptions<In = unknown> {
   /** A business id, such as an order id. Only one workflow can exist for each name and id. */

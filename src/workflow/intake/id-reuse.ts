@@ -26,7 +26,7 @@ import {
   type StartItem,
 } from '../events/start-requests.js';
 import { withStartsForCollected } from '../replay/collect.js';
-import { latestStopSeq, unreadSignals } from '../replay/run-origin.js';
+import { latestStopSeq, unreadSignals } from '../rerun/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
 export type IdReuseDependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'newSeed' | 'feed'> & {

@@ -23,7 +23,7 @@ import {
 } from '../events/start-requests.js';
 import { withoutCodec } from '../events/stored-records.js';
 import { messageIdOf, derivedSeed } from '../events/workflow-ids.js';
-import { buildRetriedWorkflow } from '../replay/run-origin.js';
+import { buildRetriedWorkflow } from '../rerun/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { EARLY_EVENT_RETENTION_MS, appendEvent, chooseStoredId, type AppendDependencies } from './append-event.js';
 import { createWorkflow } from './create-workflow.js';

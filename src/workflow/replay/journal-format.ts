@@ -6,6 +6,7 @@ import {
   type CommandEntry,
   type JournalEntry,
 } from '../../core/records/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { containsNonJsonType } from '../define/plain-value.js';
 
 /** Rules that hold for a whole run, with the first format in which a run must have started. */
@@ -105,6 +106,11 @@ export class JournalFormat {
     this.applyFormatMarker(UPGRADE_TARGET_FORMAT);
     return [createFormatVersionEntry(this.#currentFormat, entry.atMs)];
   }
+}
+
+/** The value of `flow.run`. */
+export function flowRunNumber({ run, retries = 0, runOffset = 0 }: WorkflowRecord, format: JournalFormat): number {
+  return run - (format.has('runCountsRetries') ? runOffset : retries);
 }
 
 function dependsOnInitialFormat(rule: ReplayRule): rule is keyof typeof MIN_INITIAL_FORMAT_BY_RULE {

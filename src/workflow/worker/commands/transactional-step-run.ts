@@ -17,7 +17,7 @@ import { fromStoredValue } from '../../define/plain-value.js';
 import type { StoredChunk } from '../../events/stream-items.js';
 import { describeCommand } from '../../replay/command.js';
 import type { StepCommand } from '../../replay/commands/step.js';
-import { effectKeyOf } from '../../replay/earlier-effects.js';
+import { effectKeyOf } from '../../rerun/earlier-effects.js';
 import { toStoredResult, type AttemptEnd } from '../../replay/step-end.js';
 import { StepRun } from './step-run.js';
 

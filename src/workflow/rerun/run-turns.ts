@@ -9,11 +9,11 @@ import {
   type KeptTurn,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { JournalFormat } from './journal-format.js';
-import { isRerun, repeatsTurn } from './kept-turns.js';
-import { adaptReleasedTurns, undeliveredTurnsOfReleasedOrigin } from './released/released-turns.js';
-import { turnSeedPrefix } from './run-values.js';
-import { inheritedCancellation, splitIntoTurns, type RecordedTurn } from './turns.js';
+import { JournalFormat } from '../replay/journal-format.js';
+import { isRerun, repeatsTurn } from '../replay/kept-turns.js';
+import { adaptReleasedTurns, undeliveredTurnsOfReleasedOrigin } from './released-turns.js';
+import { turnSeedPrefix } from '../replay/run-values.js';
+import { inheritedCancellation, splitIntoTurns, type RecordedTurn } from '../replay/turns.js';
 
 type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
 type TurnEvent = Omit<KeptTurn, 'commands'>;

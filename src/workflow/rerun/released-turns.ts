@@ -9,9 +9,9 @@ import {
   type KeptTurn,
   type ReleasedRetryPlan,
   type RunOrigin,
-} from '../../../core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../../ports/workflow-store.js';
-import type { RecordedTurn } from '../turns.js';
+} from '../../core/records/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { RecordedTurn } from '../replay/turns.js';
 
 /** Readers of the history expect these fields in every origin. */
 export const EMPTY_RELEASED_PLAN: ReleasedRetryPlan = {

@@ -17,10 +17,10 @@ import {
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { withEarlierEffects } from './earlier-effects.js';
 import { findFailurePoint, type FailurePoint } from './failure-point.js';
-import { hasEffect, isRerun } from './kept-turns.js';
-import { inferUndoneSteps } from './released/released-turns.js';
+import { hasEffect, isRerun } from '../replay/kept-turns.js';
+import { inferUndoneSteps } from './released-turns.js';
 import { readRunTurns, type RunTurn } from './run-turns.js';
-import { UNFINISHED_UPDATE_ERROR } from './updates.js';
+import { UNFINISHED_UPDATE_ERROR } from '../replay/updates.js';
 
 type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
 type Answers = ReadonlyMap<string, { readonly answer: UpdateAnswer; readonly index: number }>;

@@ -1,7 +1,7 @@
 // Tells an operator what a retry or fork would do with the work of a run.
 import { isCommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { describeTurn, hasEffect } from './kept-turns.js';
+import { describeTurn, hasEffect } from '../replay/kept-turns.js';
 import { planRetry } from './retry-plan.js';
 import { readRunTurns } from './run-turns.js';
 

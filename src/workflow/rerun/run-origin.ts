@@ -17,10 +17,10 @@ import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
 import { createSignalWithStartEvent } from '../events/start-requests.js';
 import { findEarlierChunks } from './earlier-chunks.js';
 import { withEffectsOfFork } from './earlier-effects.js';
-import { JournalFormat } from './journal-format.js';
-import { findInputEntry } from './parsed-values.js';
-import { recordedPatches } from './patches.js';
-import { EMPTY_RELEASED_PLAN, countedSeedsOf } from './released/released-turns.js';
+import { JournalFormat, flowRunNumber } from '../replay/journal-format.js';
+import { findInputEntry } from '../replay/parsed-values.js';
+import { recordedPatches } from '../replay/patches.js';
+import { EMPTY_RELEASED_PLAN, countedSeedsOf } from './released-turns.js';
 import { planRetry, type RetryPlan } from './retry-plan.js';
 
 type SourceRun = Pick<WorkflowSnapshot, 'record' | 'journal' | 'inbox'>;
@@ -32,11 +32,6 @@ export interface NextRunOptions {
   readonly from?: string | number | undefined;
   /** Overrides fields of the new record. */
   readonly recordOverrides: Partial<RestoredWorkflow['record']>;
-}
-
-/** The value of `flow.run`. */
-export function flowRunNumber({ run, retries = 0, runOffset = 0 }: WorkflowRecord, format: JournalFormat): number {
-  return run - (format.has('runCountsRetries') ? runOffset : retries);
 }
 
 export function buildRetriedWorkflow(source: SourceRun, next: NextRunOptions): RestoredWorkflow {
