@@ -5,6 +5,7 @@ import { WireClient, type WireReader, type WireReaderOptions } from '../../src/w
 import { eventually, names, textOf } from '../support/received.js';
 import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
+import { SocketClock } from '../support/fakes/wire-server.js';
 
 async function readerOf({ serviceUrl }: SharedPulsar, options: WireReaderOptions): Promise<WireReader> {
   const client = closedAfterTest(new WireClient({ serviceUrl }));
@@ -159,3 +160,37 @@ test('a compacted reader returns the latest value of each key, without the delet
     expect(await rest(await client.reader({ topic, start, readCompacted: true }))).toEqual(['kept', 'new']);
   expect(await rest(await client.reader({ topic, start: 'latest', readCompacted: true }))).toEqual([]);
 });
+
+test('readers that subscribe during an unload receive the next message', async ({ pulsar }) => {
+  const topic = pulsar.newTopic();
+  await pulsar.admin.createTopic(topic);
+  await pulsar.admin.createSubscription(topic, 'keeper');
+  const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl }));
+  const readers: WireReader[] = [];
+  const openSome = async () => {
+    for (let count = 0; count < 3; count++) readers.push(await client.reader({ topic, start: 'earliest' }));
+  };
+  for (let round = 0; round < 10; round++)
+    await Promise.all([openSome(), openSome(), openSome(), pulsar.admin.unload(topic)]);
+  await produce(pulsar, topic, ['next']);
+
+  const messages = await Promise.all(readers.map((reader) => reader.read(AbortSignal.timeout(120_000))));
+
+  expect(messages.map((message) => message && textOf(message))).toEqual(readers.map(() => 'next'));
+});
+
+test.for(['persistent', 'non-persistent'])(
+  'a healthy reader of a %s topic stays connected through its probe',
+  async (domain, { pulsar }) => {
+    const clock = new SocketClock();
+    const topic = pulsar.newTopic().replace('persistent', domain);
+    // The publisher loads the topic, so that the reader needs no retry on its stopped clock.
+    await closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl })).publisher(topic);
+    const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl, clock }));
+    const reader = await client.reader({ topic, start: 'latest' });
+    await clock.advanceBy(2_000);
+    await produce(pulsar, topic, ['next']);
+
+    expect(await reader.read(AbortSignal.timeout(60_000))).toMatchObject({ connection: 1 });
+  },
+);

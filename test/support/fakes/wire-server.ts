@@ -48,6 +48,9 @@ export class WireServer {
   /** Connections that are open now, the newest last. */
   readonly peers: Peer[] = [];
   readonly url: string;
+  /** A reader probes for its own subscription on a timer, so `received` leaves out that SUBSCRIBE. */
+  answerReaderProbe: NonNullable<Script['SUBSCRIBE']> = ({ requestId }, peer) =>
+    peer.send('ERROR', { requestId, error: 5, message: 'Subscription is of different type' });
   readonly #close: () => Promise<void>;
   #waiting: (() => void)[] = [];
 
@@ -106,6 +109,8 @@ export class WireServer {
   }
 
   #answer(command: Command, peer: Peer, script: Script): void {
+    if (command.name === 'SUBSCRIBE' && command.body.durable === false && command.body.subType === 2)
+      return this.answerReaderProbe(command.body, peer);
     this.received.push(command);
     const answer = script[command.name] ?? plainScript(this.url)[command.name];
     (answer as ((body: unknown, peer: Peer) => void) | undefined)?.(command.body, peer);

@@ -5,6 +5,7 @@ import { supportsIndividualRedelivery } from '../../../core/message/subscription
 import { isNonPersistentTopic } from '../../../core/message/topic-name.js';
 import type { WireContext } from '../cluster/wire-context.js';
 import type { BrokerAddress, Connection, ConsumerListener } from '../network/connection.js';
+import { connectionLostError } from '../network/server-errors.js';
 import type { HostPort } from '../network/service-url.js';
 import type { CommandBody } from '../protocol/commands.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
@@ -14,6 +15,7 @@ import { PartialBatchCompleter } from './acks/partial-batch-completer.js';
 import { DispatchNudger } from './dispatch/dispatch-nudger.js';
 import { DispatchWatchdog } from './dispatch/dispatch-watchdog.js';
 import { requestLastMessageId, type LastMessageIdResponse } from './dispatch/last-message.js';
+import { checkForOrphanedReader } from './dispatch/orphaned-reader-check.js';
 import { Permits } from './dispatch/permits.js';
 import { UnackedLimitMonitor } from './dispatch/unacked-limit-monitor.js';
 import { buildSubscribeCommand, type ConsumerSpec } from './subscribe-command.js';
@@ -73,6 +75,7 @@ export class ConsumerRegistration implements ConsumerListener {
   readonly #nudger: DispatchNudger;
   #unackedLimitMonitor: UnackedLimitMonitor | undefined;
   #dispatchWatchdog: DispatchWatchdog | undefined;
+  #orphanCheck: { close(): void } | undefined;
   #phase: RegistrationPhase = 'subscribing';
   /** Increases with each full redelivery, so that stale messages can be dropped. Exclusive and Failover only. */
   #consumerEpoch: number;
@@ -137,6 +140,7 @@ export class ConsumerRegistration implements ConsumerListener {
   start(): void {
     const { spec, topic } = this.#consumed;
     this.#phase = 'registered';
+    if (spec.startOf !== undefined) this.#startOrphanCheck();
     if (isNonPersistentTopic(topic)) return;
     // Brokers limit unacknowledged messages only on Shared and Key_Shared subscriptions.
     if (supportsIndividualRedelivery(spec.type)) this.#startUnackedLimitMonitor();
@@ -150,6 +154,7 @@ export class ConsumerRegistration implements ConsumerListener {
     this.#phase = 'ended';
     this.connection.consumers.delete(this.consumerId);
     this.#unackedLimitMonitor?.close();
+    this.#orphanCheck?.close();
     this.#dispatchWatchdog?.stop();
   }
 
@@ -278,6 +283,19 @@ export class ConsumerRegistration implements ConsumerListener {
 
   #predatesRewind({ consumerEpoch }: CommandBody<'MESSAGE'>): boolean {
     return consumerEpoch !== undefined && consumerEpoch < this.#consumerEpoch;
+  }
+
+  #startOrphanCheck(): void {
+    const { context, spec, topic, brokerName } = this.#consumed;
+    this.#orphanCheck = checkForOrphanedReader(context, {
+      ...{ spec, brokerName, connection: this.connection },
+      isSeeking: () => this.#phase === 'seeking',
+      onOrphaned: () => {
+        if (this.isEnded) return;
+        void this.close();
+        this.detached(connectionLostError(`the broker unloaded ${topic} without disconnecting its reader`));
+      },
+    });
   }
 
   #startDispatchWatchdog(): void {

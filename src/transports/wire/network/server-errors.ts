@@ -103,6 +103,11 @@ function reclassifyServerError(number: number, reason: string, isForwarded: bool
   return isInvalidSchema ? SERVER_ERROR_NUMBERS.incompatibleSchema : number;
 }
 
+/** Whether `serverError` created the error for a topic that is being unloaded, or that another broker serves. */
+export function isServiceNotReady(error: Error): boolean {
+  return error.message.includes('the broker answered ServiceNotReady');
+}
+
 /** Whether `serverError` created the error for a backlog quota with the policy `producer_exception`. */
 export function isQuotaException(error: Error): boolean {
   return error.message.includes('the broker answered ProducerBlockedQuotaExceededException');
