@@ -1,21 +1,26 @@
-// Loads the package from this checkout, or from the built checkout that PULSEWORK_BENCH_OTHER_BUILD names.
-import { resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
+// Loads the package from this checkout, or from the checkout that PULSEWORK_BENCH_OTHER_BUILD names.
+import type * as Avro from '../../src/avro.js';
 import type * as Core from '../../src/index.js';
+import type * as Otel from '../../src/otel.js';
 import type * as Postgres from '../../src/postgres.js';
 import type * as Wire from '../../src/wire.js';
 import type * as Workflow from '../../src/workflow.js';
+import type { Variant } from './variant.js';
 
 export type Build = 'this build' | 'other build';
 
 interface EntryPoints {
+  readonly avro: typeof Avro;
   readonly index: typeof Core;
+  readonly otel: typeof Otel;
   readonly postgres: typeof Postgres;
   readonly wire: typeof Wire;
   readonly workflow: typeof Workflow;
 }
 
-const OTHER_BUILD = 'PULSEWORK_BENCH_OTHER_BUILD';
+export const OTHER_BUILD = 'PULSEWORK_BENCH_OTHER_BUILD';
+/** Where the compiled code keeps the other checkout. */
+export const OTHER_BUILD_FOLDER = 'other';
 
 /** Use as `Variant.unavailable`. */
 export function otherBuildProblem(): string | undefined {
@@ -23,6 +28,16 @@ export function otherBuildProblem(): string | undefined {
 }
 
 export function loadEntryPoint<Name extends keyof EntryPoints>(name: Name, build: Build): Promise<EntryPoints[Name]> {
-  const other = pathToFileURL(resolve(process.env[OTHER_BUILD] ?? '', 'dist', 'src', `${name}.js`)).href;
-  return import(build === 'this build' ? `../../src/${name}.js` : other) as Promise<EntryPoints[Name]>;
+  const folder = build === 'this build' ? '.' : OTHER_BUILD_FOLDER;
+  return import(`../../${folder}/src/${name}.js`) as Promise<EntryPoints[Name]>;
+}
+
+/** A variant, and the same variant on the other build, which is one more baseline for the first. */
+export function onBothBuilds(variantOn: (build: Build) => Variant): readonly Variant[] {
+  const own = variantOn('this build');
+  const name = `other build, ${own.name}`;
+  return [
+    { ...own, otherBaselines: [...(own.otherBaselines ?? []), name] },
+    { ...variantOn('other build'), name, unavailable: otherBuildProblem, otherBaselines: [] },
+  ];
 }

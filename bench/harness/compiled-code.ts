@@ -1,9 +1,10 @@
 // Compiles the measured code to plain JavaScript, as users get it. A loader such as tsx adds a call to every closure
 // to keep its name, which would slow down every message.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
+import { OTHER_BUILD, OTHER_BUILD_FOLDER } from './builds.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const SOURCES = ['src', 'decorators', 'bench'].map((folder) => `${folder}/**/*.ts`);
@@ -17,6 +18,13 @@ export function compiledCode(): string {
   process.once('exit', () => rmSync(outdir, { recursive: true, force: true }));
   process.once('SIGINT', () => process.exit(130));
   writeFileSync(join(outdir, 'package.json'), '{ "type": "module" }\n');
-  buildSync({ absWorkingDir: ROOT, entryPoints: SOURCES, outbase: ROOT, outdir, target: 'es2022', logLevel: 'error' });
+  compile(ROOT, SOURCES, outdir);
+  // Its `dist` is bundled, so it would differ from this build in more than its source.
+  const other = process.env[OTHER_BUILD];
+  if (other !== undefined) compile(resolve(other), ['src/**/*.ts'], join(outdir, OTHER_BUILD_FOLDER));
   return outdir;
+}
+
+function compile(root: string, entryPoints: string[], outdir: string): void {
+  buildSync({ absWorkingDir: root, entryPoints, outbase: root, outdir, target: 'es2022', logLevel: 'error' });
 }

@@ -1,7 +1,6 @@
 // The handlers that are compared with hand-written loops. Options that a job does not need keep their defaults.
 import { randomUUID } from 'node:crypto';
 import type { Codec, HandlerOptions, Plugin } from '../../src/index.js';
-import { openTelemetry } from '../../src/otel.js';
 import { loadEntryPoint, type Build } from '../harness/builds.js';
 import { registerTracing } from '../telemetry/telemetry-sdk.js';
 import { outputOf, type Consume } from './jobs.js';
@@ -44,7 +43,7 @@ export function handler(
       handlers: [definition],
       plugins,
       ...(status && { status }),
-      telemetry: sampledShare === undefined ? undefined : openTelemetry(),
+      telemetry: sampledShare === undefined ? undefined : (await loadEntryPoint('otel', build)).openTelemetry(),
       logger: QUIET,
     });
     await round.result;

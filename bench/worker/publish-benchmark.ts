@@ -1,6 +1,5 @@
 // The cost of sending one entry per message: runtime publishers with and without batching.
-import { Runtime, topic } from '../../src/index.js';
-import { wire } from '../../src/wire.js';
+import { loadEntryPoint, onBothBuilds, type Build } from '../harness/builds.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
 import { prepareBroker } from '../wire/wire-broker.js';
 import { newTopic } from '../wire/wire-load.js';
@@ -12,16 +11,23 @@ const ORDER = { id: 'o-0000001', cents: 10, note: 'x'.repeat(151) };
 
 export const publishBenchmark: Benchmark = {
   name: 'worker/publisher',
-  processes: 1,
-  rounds: 5,
+  processes: 3,
+  rounds: 7,
   prepare: prepareBroker,
   variants: [
-    { name: 'batching', warmUpRounds: 2, measure: () => measure(true) },
-    { name: 'one entry per message', warmUpRounds: 2, baseline: 'batching', measure: () => measure(false) },
+    ...onBothBuilds((build) => ({ name: 'batching', warmUpRounds: 2, measure: () => measure(true, build) })),
+    ...onBothBuilds((build) => ({
+      name: 'one entry per message',
+      warmUpRounds: 2,
+      baseline: 'batching',
+      measure: () => measure(false, build),
+    })),
   ],
 };
 
-async function measure(batching: boolean): Promise<Measurement> {
+async function measure(batching: boolean, build: Build): Promise<Measurement> {
+  const { Runtime, topic } = await loadEntryPoint('index', build);
+  const { wire } = await loadEntryPoint('wire', build);
   const runtime = await Runtime.start({
     transport: wire({ serviceUrl: serviceUrlOf(0) }),
     handlers: [],

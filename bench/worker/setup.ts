@@ -37,7 +37,7 @@ export function serviceUrlOf(eachWayMs: number, broker: BrokerChoice = {}): stri
   return requiredVariable(linkVariable(eachWayMs, broker));
 }
 
-export function codecOf({ avro = false }: Backlog): Codec {
+function codecOf({ avro = false }: Backlog): Codec {
   return avro ? AVRO_ORDER : jsonCodec;
 }
 

@@ -1,8 +1,8 @@
 // Messages per second while draining a backlog on a real broker. Each job runs as a handler and as hand-written loops.
-import { otherBuildProblem } from '../harness/builds.js';
+import { onBothBuilds } from '../harness/builds.js';
 import type { Benchmark, Variant } from '../harness/variant.js';
 import { JavaProgram } from '../wire/wire-java.js';
-import { handler } from './handlers.js';
+import { handler, type HandlerJob } from './handlers.js';
 import { MAX_PUBLISHES, MAX_TRANSACTIONS, TRANSACTION_SIZE, outputOf, type Consume } from './jobs.js';
 import {
   acknowledgingOfficialLoop,
@@ -38,31 +38,19 @@ export const throughputBenchmarks: readonly Benchmark[] = [
 ];
 
 function acknowledging(source: Source): Benchmark {
-  const otherBuild = { unavailable: otherBuildProblem };
   return benchmark(`worker/${inputOf(source)}/${source.eachWayMs}ms`, source, [
-    variant(source, WIRE_LOOP, acknowledgingWireLoop('this build')),
-    variant(source, SHARED_HANDLER, handler({})),
-    variant(source, 'handler, Failover', handler({ type: 'failover' })),
+    ...onBothBuilds((build) => variant(source, WIRE_LOOP, acknowledgingWireLoop(build))),
+    ...handlerVariants(source, SHARED_HANDLER, {}),
+    ...handlerVariants(source, 'handler, Failover', { type: 'failover' }),
     officialLoop(source, acknowledgingOfficialLoop),
     javaLoop(source, 'acknowledge'),
-    {
-      ...variant(source, `other build, ${WIRE_LOOP}`, acknowledgingWireLoop('other build')),
-      ...otherBuild,
-      otherBaselines: [],
-    },
-    {
-      ...variant(source, `other build, ${SHARED_HANDLER}`, handler({}, { build: 'other build' })),
-      ...otherBuild,
-      baseline: SHARED_HANDLER,
-      otherBaselines: [],
-    },
   ]);
 }
 
 function ordered(source: Source): Benchmark {
   return benchmark(`worker/ordered/${inputOf(source)}`, source, [
     variant(source, WIRE_LOOP, acknowledgingWireLoop('this build')),
-    variant(source, 'handler, key ordering', handler({ type: 'key-shared', ordering: 'key' })),
+    ...handlerVariants(source, 'handler, key ordering', { type: 'key-shared', ordering: 'key' }),
   ]);
 }
 
@@ -74,13 +62,8 @@ function publishing(source: Source): Benchmark {
       ...variant(source, `${WIRE_LOOP}, no batching`, publishingWireLoop({ batching: false })),
       otherBaselines: [OFFICIAL_LOOP, 'handler, default options'],
     },
-    variant(source, 'handler, default options', handler({}, { publishes: 'default' })),
-    variant(source, 'handler, batching', handler({}, { publishes: 'batched' })),
-    {
-      ...variant(source, 'other build, default options', handler({}, { publishes: 'default', build: 'other build' })),
-      unavailable: otherBuildProblem,
-      baseline: 'handler, default options',
-    },
+    ...handlerVariants(source, 'handler, default options', {}, { publishes: 'default' }),
+    ...handlerVariants(source, 'handler, batching', {}, { publishes: 'batched' }),
     officialLoop(source, publishingOfficialLoop),
     javaLoop(source, 'publish'),
   ]);
@@ -89,8 +72,8 @@ function publishing(source: Source): Benchmark {
 function traced(source: Source): Benchmark {
   return benchmark('worker/traced', source, [
     variant(source, WIRE_LOOP, tracedWireLoop),
-    variant(source, 'handler, all sampled', handler({}, { sampledShare: 1 })),
-    variant(source, 'handler, 1% sampled', handler({}, { sampledShare: 0.01 })),
+    ...handlerVariants(source, 'handler, all sampled', {}, { sampledShare: 1 }),
+    ...handlerVariants(source, 'handler, 1% sampled', {}, { sampledShare: 0.01 }),
     officialLoop(source, tracedOfficialLoop),
   ]);
 }
@@ -98,11 +81,10 @@ function traced(source: Source): Benchmark {
 /** The official client has no transactions. */
 function transactional(source: Source): Benchmark {
   const grouped = { transactional: { group: true } };
-  const ungrouped = handler({ transactional: true }, { publishes: 'default' });
   return benchmark('worker/transactional', source, [
     variant(source, WIRE_LOOP, transactionalWireLoop),
-    variant(source, 'handler, group', handler(grouped, { publishes: 'default' })),
-    variant(source, 'handler, one transaction per input', ungrouped),
+    ...handlerVariants(source, 'handler, group', grouped, { publishes: 'default' }),
+    ...handlerVariants(source, 'handler, one transaction per input', { transactional: true }, { publishes: 'default' }),
     javaLoop(source, 'transactional'),
   ]);
 }
@@ -134,6 +116,15 @@ function variant({ backlog, eachWayMs }: Source, name: string, consume: Consume)
       return round.result;
     },
   };
+}
+
+function handlerVariants(
+  source: Source,
+  name: string,
+  options: Parameters<typeof handler>[0],
+  job: HandlerJob = {},
+): readonly Variant[] {
+  return onBothBuilds((build) => variant(source, name, handler(options, { ...job, build })));
 }
 
 function officialLoop(source: Source, consume: Consume): Variant {
