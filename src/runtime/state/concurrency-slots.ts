@@ -3,8 +3,8 @@
 import type { DeliveryPausePolicy } from '../../core/handler/delivery-pause.js';
 import { PendingCommitWindow, type CommitPace } from './pending-commit-window.js';
 
-/** Half of a producer's usual queue limit of 1,000 messages, because handlers share producers. */
-const MAX_UNCONFIRMED_PUBLISHES = 500;
+/** A producer's usual queue limit. With half as many, a fast handler spends half of its time waiting for receipts. */
+const MAX_UNCONFIRMED_PUBLISHES = 1_000;
 
 export interface ConcurrencySlotLimits {
   readonly concurrency: number;

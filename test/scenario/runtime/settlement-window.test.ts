@@ -253,16 +253,16 @@ describe('grouped acknowledgements', () => {
 });
 
 describe("a handler's outgoing messages that await the broker's confirmation", () => {
-  it('are limited to about 500 pending publishes, and each is stored before its input is acknowledged', async () => {
-    const worker = await new Worker().send(1_600);
-    await worker.start(forward);
+  it('are limited to about 1,000 pending publishes, and each is stored before its input is acknowledged', async () => {
+    const worker = await new Worker().send(3_200);
+    await worker.start(forward, { maxPendingSettlements: 3_000 });
     for (let round = 0; round < 13; round++) {
       await worker.clock.advanceBy(RECEIPT_MS);
       expect(worker.ackCalls.flat().map(({ entryId }) => entryId)).toEqual(worker.stored);
     }
     expect(worker.backlog()).toBe(0);
-    expect(worker.mostPublishing).toBeGreaterThanOrEqual(500);
-    expect(worker.mostPublishing).toBeLessThanOrEqual(500 + 16);
+    expect(worker.mostPublishing).toBeGreaterThanOrEqual(1_000);
+    expect(worker.mostPublishing).toBeLessThanOrEqual(1_000 + 16);
   });
 
   it.each<[string, HandlerOptions]>([
