@@ -18,6 +18,7 @@ import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { withEarlierEffects } from './earlier-effects.js';
 import { findFailurePoint, type FailurePoint } from './failure-point.js';
 import { hasEffect, isRerun } from '../replay/kept-turns.js';
+import { isMarkedAsIndependent } from './independence-mark.js';
 import { inferUndoneSteps } from './released-turns.js';
 import { readRunTurns, type RunTurn } from './run-turns.js';
 import { UNFINISHED_UPDATE_ERROR } from '../replay/updates.js';
@@ -47,7 +48,8 @@ export function planRetry(run: Run, from: string | number | undefined): RetryPla
   const rerunByFrom = new Set(commands.slice(point.firstRerunCommand ?? Infinity).map(placeOf));
   const selection = new TurnSelection(rerunByFrom);
   const { kept, retried } = selection;
-  const certain = selectReceived(received, point, answers, selection);
+  const isIndependent = from === undefined && isMarkedAsIndependent(journal);
+  const certain = selectReceived(received, point, answers, selection, isIndependent);
   if (from === undefined) selectInherited(inherited, received, selection);
 
   const turns = withEarlierEffects(withoutCompensatedResults([...kept.values()], journal, placeOf), run, placeOf);
@@ -66,6 +68,16 @@ export function planRetry(run: Run, from: string | number | undefined): RetryPla
       .filter(({ answer }) => keepsAnswer(answer, received, kept, from))
       .map(({ answer }) => answer),
   };
+}
+
+/** The loops that a retry interrupts, and the turns that it keeps if none of those loops belongs to a pool. */
+export function findDroppedLoops(run: Run): {
+  readonly namesByKey: ReadonlyMap<number, readonly string[]>;
+  readonly keptKeys: ReadonlySet<number>;
+} {
+  const selection = new TurnSelection(new Set());
+  selectReceived(readRunTurns(run).received, findFailurePoint(run, undefined), firstAnswersOf(run), selection, true);
+  return { namesByKey: selection.droppedLoops, keptKeys: new Set(selection.kept.keys()) };
 }
 
 function withStepProgress(
@@ -105,6 +117,8 @@ class TurnSelection {
   readonly kept: Map<number, KeptTurn> = new Map();
   /** The places of the commands whose results are dropped, although the code issues them again. */
   readonly retried: Set<number>;
+  /** The looped names of each dropped turn that has any, by key. */
+  readonly droppedLoops: Map<number, readonly string[]> = new Map();
   readonly #rerunByFrom: ReadonlySet<number>;
   readonly #issued: Set<number> = new Set();
 
@@ -133,6 +147,7 @@ function selectReceived(
   point: FailurePoint,
   answers: Answers,
   selection: TurnSelection,
+  hasIndependentBranches: boolean,
 ): number {
   let failureIndex = point.index;
   let certain = Infinity;
@@ -146,7 +161,9 @@ function selectReceived(
     const isIssued = selection.isReachable(turn);
     const isKept =
       turn.message === undefined ? isIssued && keepsResult(each, point) : keepsMessage(each, isIssued, point, answers);
-    for (const name of isKept ? [] : loopedNames(turn, issuerByPlace)) doubtfulNames.add(name);
+    const looped = isKept ? [] : loopedNames(turn, issuerByPlace);
+    if (looped.length > 0) selection.droppedLoops.set(turn.key, looped);
+    if (!hasIndependentBranches) for (const name of looped) doubtfulNames.add(name);
     if (!isKept || index > failureIndex) certain = Math.min(certain, selection.kept.size);
     if (isKept) selection.keep(index > failureIndex ? { ...turn, isAfterFailure: true } : turn);
     else if (turn.place !== undefined && isIssued) {

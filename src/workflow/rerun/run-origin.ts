@@ -91,6 +91,15 @@ export function buildForkedWorkflow(source: SourceRun, next: NextRunOptions): Re
   return { record: { ...buildNextRunRecord(source, next), ...next.recordOverrides }, journal, inbox };
 }
 
+/** The journal for a copy of the code that receives exactly these turns of a run. It is never stored. */
+export function buildTrialJournal(
+  source: Omit<SourceRun, 'inbox'>,
+  turns: readonly KeptTurn[],
+): readonly JournalEntry[] {
+  const next = { seed: source.record.seed, nowMs: 0, recordOverrides: {} };
+  return buildFirstEntries({ ...source, inbox: [] }, { turns, certain: 1, answers: [] }, next);
+}
+
 /** A fork starts its own children, and draws its own random values wherever no kept work has used them. */
 function toTurnsOfFork(turns: readonly KeptTurn[], original: WorkflowRecord): readonly KeptTurn[] {
   const lastReused = turns.findLastIndex(isReused);

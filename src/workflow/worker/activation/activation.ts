@@ -59,6 +59,7 @@ import {
   workflowTimeoutMs,
 } from '../commands/workflow-timeout.js';
 import { planEndOfBlockedRun } from './blocked-run.js';
+import { withBranchVerdict } from './branch-verdict.js';
 import { inputBeforeStart, takeNextInput } from './next-input.js';
 import { isParkedByPause, pausedStatus } from '../../base/pauses.js';
 import { awaitsDelayedStart } from '../../events/start-options.js';
@@ -849,7 +850,7 @@ export class Activation {
     this.#log.warnOfUnawaitedFailures(this.#execution, ending);
     this.#log.logUnfinishedHandlers(this.#execution.signalHandlers.unfinished);
     const entries = end.entries.flatMap((entry) => [...this.#formatVersionEntriesToWriteBefore(entry), entry]);
-    return this.#writeRunEnd({ ...end, entries });
+    return this.#writeRunEnd(await withBranchVerdict({ ...end, entries }, this.#execution, this.#writer));
   }
 
   #terminate(): Promise<ActivationPhase> {
