@@ -1,5 +1,6 @@
 // The transport features that dead letter operations need.
 import type { MessageId } from '../core/message/message-id.js';
+import type { ReceivedMessage } from '../core/message/message.js';
 import type { Subscription, Transport } from './transport.js';
 
 /** How far the backlog of one topic or partition reaches. */
@@ -20,5 +21,13 @@ export interface BrowsingSubscription extends Subscription {
 export interface BrowsingTransport extends Transport {
   /** The full names of a namespace's persistent topics, with each partition listed separately. */
   listTopics(namespace: string): Promise<readonly string[]>;
+  /**
+   * Returns the messages in the dead letter of an encrypted entry, or the reason why they still cannot be read. Undefined
+   * for any other letter. The `id.topic` of each message is the topic that has its `schemaVersion`.
+   */
+  decryptRawEntry?(
+    letter: ReceivedMessage,
+    originTopic: string,
+  ): Promise<readonly ReceivedMessage[] | string | undefined>;
   subscribe(...spec: Parameters<Transport['subscribe']>): Promise<BrowsingSubscription>;
 }

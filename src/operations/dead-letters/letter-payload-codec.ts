@@ -30,7 +30,7 @@ export class LetterPayloadCodec {
   }
 
   /** Like `original`, but accepts a raw entry, which can be copied although it cannot be decoded. */
-  async loadCopyablePayload({ message }: StoredLetter): Promise<EncodedPayload | string> {
+  async loadCopyablePayload({ message }: Pick<StoredLetter, 'message'>): Promise<EncodedPayload | string> {
     if (message.unreadable !== undefined) return message.unreadable;
     const schema = await this.#schemas.schemaOfMessage(message);
     if (schema === 'deleted') return 'the schema of the letter was deleted from the registry';

@@ -4,6 +4,7 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import { retryTopicName } from '../../core/message/topic-name.js';
 import { STEP_ADDRESS_PROPERTY, parseStepAddress } from '../../core/records/step-address.js';
 import type { BacklogCursor } from './backlog-cursor.js';
+import { loadDecryptedCopies, type RedriveCopy } from './decrypted-copies.js';
 import type { LocalHandlers } from './local-handlers.js';
 import { copyMessageWithContent } from '../../core/client/message-copies.js';
 import { findSourceDestination } from './source-route.js';
@@ -41,9 +42,9 @@ export class Redrive {
 
   async #prepareTask(route: RedriveRoute, letter: StoredLetter, cursor: BacklogCursor): Promise<LetterTask | string> {
     const { payloadCodec, options, scan } = this.#deps;
-    const { handlerPlan, originTopic, origin } = letter;
+    const { originTopic, origin } = letter;
     const original = await payloadCodec.loadDecodablePayload(letter);
-    if (typeof original === 'string') return original;
+    if (typeof original === 'string') return (await this.#prepareDecryptedTask(route, letter, cursor)) ?? original;
     if (originTopic === undefined) return 'the letter does not record its original topic; export and publish it';
     const content =
       options.payload === undefined
@@ -52,7 +53,50 @@ export class Redrive {
     const copy = copyMessageWithContent(letter.message, content, letter.redriveProperties());
     const handlers = options.dryRun === true ? undefined : this.#handlers;
     const message = options.payload === undefined ? copy : await packEdit(letter, copy, scan, handlers);
-    if (route === 'retry-topic') return this.#prepareRetryTopicTask(letter, originTopic, message);
+    return this.#prepareCopyTask(route, letter, originTopic, { id: letter.message.id, message, origin }, cursor);
+  }
+
+  /** The letter of a producer batch stays until each of its messages has succeeded or has a letter of its own. */
+  async #prepareDecryptedTask(
+    route: RedriveRoute,
+    letter: StoredLetter,
+    cursor: BacklogCursor,
+  ): Promise<LetterTask | string | undefined> {
+    const { originTopic } = letter;
+    if (originTopic === undefined || this.#deps.options.payload !== undefined) return undefined;
+    const copies = await loadDecryptedCopies(letter, originTopic, this.#deps);
+    if (typeof copies !== 'object') return copies;
+    const tasks: LetterTask[] = [];
+    for (const copy of copies) {
+      const task = await this.#prepareCopyTask(
+        route,
+        letter,
+        originTopic,
+        copy,
+        copies.length > 1 ? undefined : cursor,
+      );
+      if (typeof task === 'string') return task;
+      tasks.push(task);
+    }
+    return async () => {
+      const outcomes = await Promise.all(tasks.map((task) => task()));
+      if (outcomes.includes('unprocessed')) return 'unprocessed';
+      return outcomes.includes('failed') ? 'failed' : 'completed';
+    };
+  }
+
+  /** @param cursor set if a transactional handler may acknowledge the letter together with this copy */
+  async #prepareCopyTask(
+    route: RedriveRoute,
+    letter: StoredLetter,
+    originTopic: string,
+    copy: RedriveCopy,
+    cursor: BacklogCursor | undefined,
+  ): Promise<LetterTask | string> {
+    const { options, scan } = this.#deps;
+    const { handlerPlan } = letter;
+    const { id, message, origin } = copy;
+    if (route === 'retry-topic') return this.#prepareRetryTopicTask(letter, originTopic, copy);
     if (route === 'source') {
       const destination = await findSourceDestination(letter, originTopic, scan.topicDirectory);
       if (typeof destination === 'string') return destination;
@@ -64,15 +108,14 @@ export class Redrive {
     if (problem !== undefined) return problem;
     if (options.dryRun === true) return NOOP_TASK;
     const feed = await this.#handlers.waitForIdleSubscription(handlerPlan);
-    const { id } = letter.message;
     return () =>
-      feed.deliverToHandler({ ...message, id, publishTimeMs: scan.clock.now() }, origin, cursor.subscription);
+      feed.deliverToHandler({ ...message, id, publishTimeMs: scan.clock.now() }, origin, cursor?.subscription);
   }
 
   async #prepareRetryTopicTask(
     letter: StoredLetter,
     originTopic: string,
-    message: EncodedMessage,
+    { message, origin }: RedriveCopy,
   ): Promise<LetterTask | string> {
     const { handlerPlan, subscription } = letter;
     if (subscription === undefined) return 'the letter does not record which subscription failed';
@@ -84,12 +127,8 @@ export class Redrive {
     if (!isConsumed) return `subscription "${subscription}" has no retry topic for ${originTopic}; use another route`;
     const outdated = describeOutdatedRetryTopic(letter, originTopic, topic);
     if (outdated !== undefined) return outdated;
-    const origin = { ...originProperties(letter.origin), RECONSUMETIMES: '0' };
-    return this.#preparePublishTask(
-      topic,
-      { ...message, properties: { ...message.properties, ...origin } },
-      subscription,
-    );
+    const properties = { ...message.properties, ...originProperties(origin), RECONSUMETIMES: '0' };
+    return this.#preparePublishTask(topic, { ...message, properties }, subscription);
   }
 
   async #preparePublishTask(topic: string, message: EncodedMessage, subscription?: string): Promise<LetterTask> {

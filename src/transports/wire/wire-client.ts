@@ -8,6 +8,8 @@ import type { TransportObserver } from '../../ports/transport.js';
 import { ClusterInspector } from './cluster/cluster-inspector.js';
 import { findEquivalentSchema } from './cluster/equivalent-schema.js';
 import { isMissingAndNotAutoCreated, topicExists } from './cluster/missing-topic.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
+import { decryptRawEntry } from './consumer/entries/raw-entry.js';
 import { DEFAULT_MAX_MESSAGE_BYTES } from './network/connection.js';
 import { retryTransient } from './network/retry-transient.js';
 import {
@@ -82,6 +84,14 @@ export class WireClient {
   /** One problem for each of these key names that `encryptionKeys` lacks. */
   encryptionProblems(names: readonly string[]): readonly string[] {
     return this.#context.options.encryption.missingKeys(names);
+  }
+
+  /** @internal */
+  decryptRawEntry(
+    letter: ReceivedMessage,
+    originTopic: string,
+  ): Promise<readonly ReceivedMessage[] | string | undefined> {
+    return decryptRawEntry(letter, originTopic, this.#context.options);
   }
 
   /** Sends stalls to `observer`, and log lines too unless the client has its own logger. */

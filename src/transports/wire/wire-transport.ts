@@ -1,5 +1,6 @@
 // Adapts the wire client to the Transport port.
 import { TransportError } from '../../core/base/errors.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
 import { resolveBatching, type ProducerOptions } from '../../core/message/producer-options.js';
 import { COMPACTION_SUBSCRIPTION, type SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import type {
@@ -127,6 +128,14 @@ export class WireTransport implements Transport {
   /** @internal */
   async hasScalableTopic(topic: string): Promise<boolean> {
     return (await this.client.inspector.segmentsOf(topic)) !== undefined;
+  }
+
+  /** @internal */
+  decryptRawEntry(
+    letter: ReceivedMessage,
+    originTopic: string,
+  ): Promise<readonly ReceivedMessage[] | string | undefined> {
+    return this.client.decryptRawEntry(letter, originTopic);
   }
 
   supportsSchema(): boolean {

@@ -68,13 +68,23 @@ export function decodeReceivedEntry(
   context: EntryContext,
 ): DecodedEntry | Promise<DecodedEntry> {
   const entry = decodeEntry(section);
-  const inexact = describeUnsafeIntegerId(message);
   if ('reason' in entry) {
-    const isPermanent = inexact !== undefined || entry.validationError !== VALIDATION_ERRORS.checksum;
+    const isPermanent =
+      describeUnsafeIntegerId(message) !== undefined || entry.validationError !== VALIDATION_ERRORS.checksum;
     return isPermanent
       ? { kind: 'unreadable', permitsUsed: 1, reason: entry.reason }
       : corruptEntryResult(message, section, entry.reason);
   }
+  return decodeIntactEntry(message, entry, context);
+}
+
+/** Like `decodeReceivedEntry`, after the checksum and the metadata have been read. */
+export function decodeIntactEntry(
+  message: CommandBody<'MESSAGE'>,
+  entry: Entry,
+  context: EntryContext,
+): DecodedEntry | Promise<DecodedEntry> {
+  const inexact = describeUnsafeIntegerId(message);
   const { metadata } = entry;
   const size = metadata.numMessagesInBatch;
   if (size !== undefined && (size < 1 || size > MAX_BATCH_SIZE)) {
@@ -130,6 +140,9 @@ export function toUnreadableWithRawPayload(from: UnbatchedEntry, payload: Buffer
     encryptionKeys: metadata.encryptionKeys?.map((key) => ({ ...key, value: base64(key.value) })),
     encryptionParam: base64(metadata.encryptionParam),
     schemaVersion: base64(metadata.schemaVersion),
+    // A retry topic numbers its schemas differently from the original topic.
+    schemaTopic: metadata.encryptionKeys && schemaVersionOf(metadata) && from.context.topic,
+    nullValue: metadata.nullValue,
   });
   return markUnreadable({ ...toUnbatchedMessage(from, NO_BYTES), payload, deliverAtMs: undefined }, reason, {
     [ENTRY_METADATA_PROPERTY]: json,
