@@ -134,3 +134,11 @@ describe('a step that calls flow', () => {
     expect([(await stateOf(fleet))?.status, charged.size, refunded]).toEqual(['cancelled', 1, [...charged]]);
   });
 });
+
+it('a getter that the result of a child workflow has lost is reported when the parent reads it', async () => {
+  const child = defineWorkflow({ name: 'ask', version: 1, input: z.null(), run: async () => new Answer() });
+  const run: Run = async (flow) => (await flow.child(child, null)).text;
+  const fleet = await startJob(running(child, defineWorkflow({ name: 'job', version: 1, input: z.null(), run })));
+
+  expect(reportedFields(fleet)).toEqual(['text']);
+});

@@ -9,7 +9,7 @@ export const MISTAKE_WARNINGS = {
     '"resolve" returned the same instance of a workflow class twice, so all its workflows share its fields; create a new instance for each call',
   unawaitedFailure: 'workflow ignored the failure of an operation that it never awaited; add await, or catch the error',
   lostGetter:
-    'workflow code read a getter or non-enumerable field of a step result, which is undefined because it is not stored; return a plain object with that field from the step',
+    'workflow code read a getter or non-enumerable field of a step or child result, which is undefined because it is not stored; return a plain object with that field',
   untrackedPromises:
     'workflow promises cannot be tracked fully in this process: a flow.signal() call that loses a hand-written race can consume a signal, and scopes can miss operations',
 } as const;

@@ -100,7 +100,7 @@ export class OutboxRowBuilder {
    */
   buildParentResultRows(
     { name, id, run, seed, parent, parentSeed }: WorkflowRecord,
-    end: Pick<ChildResult, 'value' | 'error'>,
+    end: Pick<ChildResult, 'value' | 'error' | 'lostGetters'>,
   ): OutgoingRow[] {
     if (parent === undefined) return [];
     const messageId = messageIdOf({ record: { name, id, run }, idSeed: seed }, 'ended');

@@ -32,6 +32,8 @@ export interface ChildResult {
   /** The event answers a start or a request for a result. Without it, the child reports its own end. */
   readonly isReply?: boolean | undefined;
   readonly value?: unknown;
+  /** The getters that `value` had before it was stored. */
+  readonly lostGetters?: Readonly<Record<string, readonly string[]>> | undefined;
   readonly error?: { readonly name: string; readonly message: string; readonly code?: string | undefined } | undefined;
 }
 

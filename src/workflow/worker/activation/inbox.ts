@@ -431,7 +431,7 @@ function toChildResultEntry(execution: Execution, end: ChildResult, atMs: number
   // The end of a detached child may overtake the confirmation of its start.
   if (awaits === 'start' && end.isReply !== true) return undefined;
   const started = end.startId !== undefined && execution.has('addressesRuns') ? { id, startId: end.startId } : id;
-  const { at, error, value = awaits === 'start' ? started : undefined } = end;
+  const { at, error, lostGetters, value = awaits === 'start' ? started : undefined } = end;
   if (error !== undefined) return { kind: 'failed', at, atMs, error };
-  return { kind: 'completed', at, atMs, ...(value !== undefined && { value }) };
+  return { kind: 'completed', at, atMs, ...(value !== undefined && { value }), ...(lostGetters && { lostGetters }) };
 }

@@ -9,6 +9,7 @@ import { derivedSeed } from '../../events/workflow-ids.js';
 import type { Execution } from '../../replay/execution.js';
 import type { RunEnding } from '../../replay/run-state.js';
 import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
+import { findLostGetters } from '../../define/lost-getters.js';
 import { toStoredValue } from '../../define/plain-value.js';
 import { toJournalError } from '../../define/recorded-error.js';
 import { validateStoredValue, validateValue } from '../../define/runnable-workflow.js';
@@ -124,6 +125,7 @@ async function buildCompletedEnd(
   const { plain } = end;
   const result = plain === undefined ? {} : { value: plain };
   const entry: JournalEntry = { kind: 'ended', atMs, status: 'completed', ...result };
-  const outgoing = rows.buildParentResultRows(execution.record, result);
+  const lostGetters = execution.record.parent && findLostGetters(value);
+  const outgoing = rows.buildParentResultRows(execution.record, { ...result, ...(lostGetters && { lostGetters }) });
   return { change: { status: 'completed', result: plain }, entries: [entry], outgoing };
 }
