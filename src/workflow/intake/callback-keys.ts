@@ -27,6 +27,8 @@ export interface KeyEvent {
   /** Identifies the message. */
   readonly eventId: string;
   readonly value?: unknown;
+  /** The topic's schema has transformed the value, and must not run on it again. */
+  readonly isTransformed?: true | undefined;
 }
 
 /** A callback of one run. A retry keeps its `answerName`. */

@@ -10,6 +10,7 @@ import { toStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { asCallbackTrigger, type CallbackTrigger } from '../define/triggers.js';
 import { describeLimitViolation } from '../events/event-limits.js';
+import { isChangedBySecondParse } from '../replay/parsed-values.js';
 import { shortHash } from '../replay/run-values.js';
 import { KeyLog, MAX_HELD_EVENTS, keyIdOf, type KeyEvent } from './callback-keys.js';
 import { outcomeOfStoreError, type IntakeDependencies } from './event-intake.js';
@@ -81,7 +82,7 @@ async function handle(
 ): Promise<Outcome> {
   let keyed: KeyedEvent | undefined;
   try {
-    keyed = keyedEventOf(triggers, message);
+    keyed = await keyedEventOf(triggers, message);
   } catch (error) {
     // The functions depend only on the message, so a retry would fail again.
     return poison(toError(error));
@@ -106,7 +107,7 @@ async function handle(
 }
 
 /** Runs of older versions wait under the keys that their own triggers find. @throws the errors of the first trigger */
-function keyedEventOf(triggers: readonly CallbackTrigger[], message: Delivery): KeyedEvent | undefined {
+async function keyedEventOf(triggers: readonly CallbackTrigger[], message: Delivery): Promise<KeyedEvent | undefined> {
   const keyIds = new Set<string>();
   for (const trigger of triggers)
     try {
@@ -122,5 +123,9 @@ function keyedEventOf(triggers: readonly CallbackTrigger[], message: Delivery): 
   const value = toStoredValue(message.payload, 'the answer to a callback');
   const problem = describeLimitViolation({ v: 1, id: eventId, kind: 'signal', eventId, payload: value });
   if (problem !== undefined) throw new RangeError(problem);
-  return { event: { kind: 'event', eventId, value }, keyIds };
+  const schema = triggers[0]?.topic.schema;
+  // A tombstone has not passed the schema.
+  const isTransformed =
+    schema !== undefined && value !== null && (await isChangedBySecondParse(schema, message.payload));
+  return { event: { kind: 'event', eventId, value, ...(isTransformed && { isTransformed }) }, keyIds };
 }

@@ -54,6 +54,14 @@ function describeOutput(output: unknown, services: ReadonlySet<unknown>): Parsed
   return instances.size > 0 ? { value, hasInstances: true } : { value };
 }
 
+/** Whether the output of a schema is plain data that a second run of the schema would change or reject. */
+export async function isChangedBySecondParse(schema: StandardSchemaV1, output: unknown): Promise<boolean> {
+  const { value, hasInstances } = describeOutput(output, new Set());
+  if (hasInstances === true) return false;
+  const again = await parseOnce(schema, value);
+  return 'problem' in again || again.parsed !== undefined;
+}
+
 /** Parses a value that a retry has kept. The defaults that an earlier version filled in stay, if the schema allows them. */
 export async function parseKept(
   schema: StandardSchemaV1 | undefined,

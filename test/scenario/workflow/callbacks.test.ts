@@ -216,3 +216,29 @@ it('a callback trigger may not share its subscription', async () => {
     testWorkflow(defineWorkflow({ name: 'job', version: 1, input: z.null(), triggers: shared, run: async () => 1 }));
   await expect(start()).rejects.toThrow('its own "subscription"');
 });
+
+it.each<[string, z.ZodType, unknown, boolean, number]>([
+  ['scales a number', z.number().transform((euros) => euros * 100), 5, true, 500],
+  ['changes the type', z.string().transform(Number), '5', true, 5],
+  ["is followed by the callback's own", z.string().transform(Number), '5', false, 6],
+])('a topic schema that %s runs once for a callback', async (_title, amount, sent, isShared, expected) => {
+  const schema = z.object({ amount });
+  const payload = isShared ? schema : z.object({ amount: z.number().transform((n) => n + 1) });
+  const job = defineWorkflow({
+    name: 'job',
+    version: 1,
+    input: z.null(),
+    triggers: [resolveOn(topic('payments', { payload: schema }), { callback: 'paid', key: () => 'k' })],
+    async run(flow) {
+      const paid = await (await flow.callback('paid', { key: 'k', payload, timeoutMs: hours(1) })).result;
+      await flow.sleep('nap', hours(1));
+      return paid;
+    },
+  });
+  const test = await testWorkflow(job);
+  onTestFinished(() => test.close());
+  await test.start(job, { id: 'a', input: null });
+  await Promise.all([test.runtime.publisher(topic('payments')).publish({ amount: sent }), test.advanceBy(100)]);
+
+  expect(await test.result(job, 'a')).toEqual({ amount: expected });
+});

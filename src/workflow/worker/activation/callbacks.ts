@@ -3,6 +3,7 @@ import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import { createToken, workflowOfToken } from '../../events/callback-tokens.js';
 import { signalNameForUpdate } from '../../events/update-events.js';
 import { KeyLog, keyIdOf, type KeyWaiter } from '../../intake/callback-keys.js';
+import { callbackSubscriptionsOf } from '../../intake/callback-triggers.js';
 import { isOpenCallback, type CallbackCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
 import type { WriteContext } from './activation-writer.js';
@@ -49,7 +50,8 @@ export async function takeKeyEvent(
   const { deps, lease } = context;
   for (const event of await withLog(wait, context, (log, waiter) => log.eventsFor(waiter))) {
     const { value } = event;
-    const checked = await execution.parse(wait.resultSchema, value);
+    const isParsed = event.isTransformed === true && hasSchemaOfTopic(wait, context);
+    const checked = await execution.parse(isParsed ? undefined : wait.resultSchema, value);
     if ('problem' in checked) {
       const fields = { workflow: lease.key.name, id: lease.key.id, callback: wait.name, reason: checked.problem };
       deps.logger.warn('workflow callback ignores an event with its key: it does not match the schema', fields);
@@ -61,6 +63,12 @@ export async function takeKeyEvent(
     return { kind: 'completed', at: wait.at, atMs: deps.clock.now(), ...answer };
   }
   return undefined;
+}
+
+function hasSchemaOfTopic({ name, resultSchema }: CallbackCommand, { deps, lease: { key } }: WriteContext): boolean {
+  return callbackSubscriptionsOf(key.name, deps.versions(key.name))
+    .filter(({ first }) => first.callback === name)
+    .every(({ first }) => first.topic.schema === resultSchema);
 }
 
 function keyIdOfWait({ name, work: { callback } }: CallbackCommand): string | undefined {
