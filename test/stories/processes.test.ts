@@ -177,6 +177,22 @@ it('a rehearsal of the API release does not take the work of the workers for rem
   await expect(rehearseWith(['Biling'])).rejects.toThrow('no handler or workflow is named "Biling"');
 });
 
+it.each<[string, string[] | undefined, string[], boolean]>([
+  ['only the replaced workers run', undefined, [], false],
+  ['no worker runs', ['Billing', 'shipping'], [], false],
+  ['another process runs', undefined, ['checkout'], true],
+  ['a process with overlapping work runs', ['Billing', 'shipping'], ['checkout', 'shipping'], true],
+])('a rehearsal checks an "only" without a workflow that %s', async (_title, workers, service, ok) => {
+  const { release } = createShop();
+  const fleet = await startFleet(release(workers));
+  await fleet.startService(release(service));
+  const rehearseWith = (accept: string[]) =>
+    fleet.operate((config, transport) => rehearse(config, transport, { accept }), release(['Billing', 'shipping']));
+
+  expect((await rehearseWith([])).ok).toBe(ok);
+  expect((await rehearseWith(['only:checkout'])).ok).toBe(true);
+});
+
 it.each([true, false])('a rehearsal reports the removal of a handler that runs alone (status: %s)', async (status) => {
   const handler = (name: string, source: string) =>
     defineHandler({ name, source, subscription: name, handle: () => success() });

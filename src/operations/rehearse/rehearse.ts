@@ -18,6 +18,7 @@ import { createIntakeChecks } from './message-judge.js';
 import { countRetained } from './message-sample.js';
 import { checkSchemas } from './registry-findings.js';
 import { rehearseWorkflows } from './rehearse-workflows.js';
+import { selectionFindings } from './selection-findings.js';
 import { checkTableValues } from './table-findings.js';
 import { failedCheck } from './tally.js';
 import { triggerFindings } from './trigger-findings.js';
@@ -67,8 +68,7 @@ export async function rehearseSupervised(
   const application = runtimeOptionsOf(defineConfig(config), transport);
   const { declaredWorkflows: declared, allHandlers } = new WorkflowHandlers(config.workflows, config.workflowCodec);
   const start = planStart({ ...application, handlers: [...application.handlers, ...allHandlers] });
-  // An unknown name in `only` would fail the start. The rehearsal covers the whole application anyway.
-  resolveSelection(config);
+  const selection = resolveSelection(config);
   if (!('listTopics' in transport))
     throw new ConfigurationError([
       `the ${transport.name} transport cannot browse messages; use wire() from pulsework/wire`,
@@ -89,6 +89,7 @@ export async function rehearseSupervised(
     signal?.throwIfAborted();
     if (live !== undefined) {
       findings.push(...triggerFindings(live, inspection, declared, versions));
+      findings.push(...selectionFindings(selection, live, inspection));
       const intakeChecks = stored === undefined ? new Map() : createIntakeChecks(declared, stored);
       const sinceMs = since?.getTime() ?? inspection.clock.now() - DEFAULT_RECENT_MS;
       checked = {
