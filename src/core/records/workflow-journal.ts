@@ -52,10 +52,10 @@ export type JournalEntry =
       /** The id of a child. */
       readonly child?: string | undefined;
       /**
-       * Set if the command waits only for the start of a child, only for the result of a workflow, for a condition, for
-       * the token or the answer of a callback, or for a batch of signals.
+       * Set if the command waits only for the start of a child, only for the result of a workflow, or for a condition.
+       * `flow.callback` also records `token` and `callback`, and `flow.collect` records `batch`. The type omits these.
        */
-      readonly awaits?: 'start' | 'result' | 'condition' | 'token' | 'callback' | 'batch' | undefined;
+      readonly awaits?: 'start' | 'result' | 'condition' | undefined;
       /** Set only on a format marker, whose `at` is -1. The following entries use this journal format. */
       readonly format?: number | undefined;
       /** A fact that belongs to no command. Set only on a format marker. */
@@ -198,6 +198,13 @@ export const JOURNAL_FORMAT_VERSION = 5;
 export const INITIAL_JOURNAL_FORMAT = 4;
 
 export type CommandEntry = Extract<JournalEntry, { kind: 'command' }>;
+
+/** Every stored value of `awaits`. Programs switch over the entry's own union, so that union gains no members. */
+export type CommandAwaits = CommandEntry['awaits'] | 'token' | 'callback' | 'batch';
+
+export function awaitsOf(entry: CommandEntry): CommandAwaits {
+  return entry.awaits;
+}
 
 /** The step whose `at` is `step`, or else the workflow code in `turn`, has written to `stream`. */
 export interface StreamWriter {

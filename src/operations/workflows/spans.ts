@@ -1,5 +1,6 @@
 // Turns a journal into spans for a graphical timeline: one for each command, and one for each other event.
 import {
+  awaitsOf,
   hasEnded,
   type CommandEntry,
   type CommandKind,
@@ -126,20 +127,9 @@ class SpanBuilder {
     return this.#spans;
   }
 
-  #addCommand({
-    at,
-    command,
-    name,
-    atMs,
-    dueMs,
-    child,
-    awaits,
-    format,
-    note,
-    admitted,
-    turn,
-    streamed,
-  }: CommandEntry): void {
+  #addCommand(entry: CommandEntry): void {
+    const { at, command, name, atMs, dueMs, child, format, note, admitted, turn, streamed } = entry;
+    const awaits = awaitsOf(entry);
     if (admitted) this.#addEvent('waited for its limits', atMs, { startMs: this.#record.runStartedMs });
     if (note !== undefined) this.#addNote(note, atMs);
     if (streamed !== undefined) this.#addStreamWriter(streamed, atMs);

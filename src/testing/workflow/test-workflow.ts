@@ -32,6 +32,7 @@ import type {
 } from '../../workflow/define/contract-types.js';
 import {
   workflowNameOf,
+  type RunningStep,
   type WorkflowInput,
   type WorkflowReference,
   type WorkflowResult,
@@ -60,14 +61,17 @@ import { advanceForStalledCalls, settleDuringQueriesAndUpdates } from '../runtim
 import { StepRunTracker, type StepRunRecord } from './step-run-tracker.js';
 import { withStepStubs } from './stubbed-workflows.js';
 
-/** Step stubs by step name. Name a compensation `undo NAME`. `undefined` is a valid result. */
-export type WorkflowStepStubs = Readonly<Record<string, (context: ExtendedStep) => unknown>>;
+/**
+ * Step stubs by step name. Name a compensation `undo NAME`. `undefined` is a valid result. Declare stubs that write to a
+ * stream as `WorkflowStepStubs<ExtendedStep>`.
+ */
+export type WorkflowStepStubs<Step = RunningStep> = Readonly<Record<string, (context: Step) => unknown>>;
 
-export interface TestWorkflowOptions {
+export interface TestWorkflowOptions<Step = RunningStep> {
   /** As for `Workflows.start`. @default `new WorkflowClass()` */
   readonly resolve?: HandlerResolver | undefined;
   /** Stubs that replace the named steps. Unused stubs produce a warning on close. @default none */
-  readonly steps?: WorkflowStepStubs | undefined;
+  readonly steps?: WorkflowStepStubs<Step> | undefined;
   /** Handlers to run alongside the workflows. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
   /** As for `Runtime.start`. @default none */
@@ -115,7 +119,7 @@ const TEST_WORKFLOW_OPTIONS = {
  */
 export async function testWorkflow(
   definitions: DefinitionOrClass | readonly DefinitionOrClass[],
-  options: TestWorkflowOptions = {},
+  options: TestWorkflowOptions<ExtendedStep> = {},
 ): Promise<WorkflowTest> {
   const list = Array.isArray(definitions)
     ? (definitions as readonly DefinitionOrClass[])
@@ -141,7 +145,7 @@ export class WorkflowTest implements AsyncDisposable {
   readonly #lastWarningRecorder = new LastWarningRecorder();
   #definitions: readonly DefinitionOrClass[] = [];
   #declaredWorkflows: readonly DeclaredWorkflow[] = [];
-  #options: TestWorkflowOptions = {};
+  #options: TestWorkflowOptions<ExtendedStep> = {};
   #topicReaderCount = 0;
 
   /** Direct access for operations that the kit does not wrap. */
@@ -340,7 +344,7 @@ export class WorkflowTest implements AsyncDisposable {
    */
   async restart(
     definitions: DefinitionOrClass | readonly DefinitionOrClass[] = this.#definitions,
-    options: TestWorkflowOptions = this.#options,
+    options: TestWorkflowOptions<ExtendedStep> = this.#options,
   ): Promise<void> {
     // The store is closed if the test has drained the runtime itself.
     await this.#store.open();
@@ -396,7 +400,10 @@ export class WorkflowTest implements AsyncDisposable {
   }
 
   /** @internal */
-  async startWorker(definitions: readonly DefinitionOrClass[], options: TestWorkflowOptions): Promise<void> {
+  async startWorker(
+    definitions: readonly DefinitionOrClass[],
+    options: TestWorkflowOptions<ExtendedStep>,
+  ): Promise<void> {
     this.#definitions = definitions;
     // Starting the worker reports any problem with the definitions.
     this.#declaredWorkflows = readDefinitions(definitions, true, new OptionChecker('testWorkflow'));

@@ -14,7 +14,8 @@ import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.j
 import { consoleLogger } from '../../system/console-logger.js';
 import { EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../workflow/events/event-message.js';
-import { workflowNameOf, type WorkflowReference } from '../../workflow/define/definition.js';
+import { workflowNameOf, type RunningStep, type WorkflowReference } from '../../workflow/define/definition.js';
+import type { ExtendedStep } from '../../workflow/define/flow-of.js';
 import { toStoredValue } from '../../workflow/define/plain-value.js';
 import { isInternalRecord } from '../../workflow/client/record-names.js';
 import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
@@ -39,11 +40,11 @@ export type CrashEvent = { readonly afterMs: number; readonly workflow: Workflow
 );
 
 /** A scenario to test. Create it anew for each run, so that side effects do not carry over. */
-export interface CrashScenario {
+export interface CrashScenario<Step = RunningStep> {
   readonly definitions: readonly DefinitionOrClass[];
   /** Creates the resolver of workflow and handler classes for each simulated process. @default `new Class()` */
   readonly resolve?: (() => HandlerResolver) | undefined;
-  readonly steps?: WorkflowStepStubs | undefined;
+  readonly steps?: WorkflowStepStubs<Step> | undefined;
   /** Handlers to run alongside the workflows, such as step workers. Created for each process. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
   readonly events: readonly CrashEvent[];
@@ -87,7 +88,7 @@ const CRASH_OPTIONS = {
  * @param newScenario Creates a fresh scenario for each run.
  * @throws ConfigurationError
  */
-export async function* workflowCrashes<S extends CrashScenario>(
+export async function* workflowCrashes<S extends CrashScenario<ExtendedStep>>(
   newScenario: () => S,
   options: CrashOptions = {},
 ): AsyncGenerator<{ readonly scenario: S; readonly run: CrashedRun }, void> {
@@ -108,7 +109,7 @@ export async function* workflowCrashes<S extends CrashScenario>(
     }
 }
 
-function checkScenario(scenario: CrashScenario): void {
+function checkScenario(scenario: CrashScenario<ExtendedStep>): void {
   const check = new OptionChecker('workflowCrashes');
   if (check.object('scenario', scenario, '{ definitions: [order], events: [...] }'))
     for (const name of ['definitions', 'events'])
@@ -118,7 +119,7 @@ function checkScenario(scenario: CrashScenario): void {
 }
 
 async function runScenarioWithFault(
-  scenario: CrashScenario,
+  scenario: CrashScenario<ExtendedStep>,
   cut: Cut | undefined,
 ): Promise<{ readonly run: CrashedRun; readonly calls: number }> {
   const ledger = new StepRunTracker();
@@ -179,7 +180,11 @@ async function runScenarioWithFault(
 }
 
 /** A scenario whose events never reach their workflows tests nothing. A signal may rightly come after the end. */
-async function findLostEvents(world: CrashWorld, { events }: CrashScenario, store: WorkflowStore): Promise<string[]> {
+async function findLostEvents(
+  world: CrashWorld,
+  { events }: CrashScenario<ExtendedStep>,
+  store: WorkflowStore,
+): Promise<string[]> {
   const lost: string[] = [];
   for (const name of new Set(events.map(({ workflow }) => workflowNameOf(workflow) ?? '')))
     for (const reason of await deadLetterReasons(world.broker, name, (topic) => world.read(topic)))

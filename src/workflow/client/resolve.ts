@@ -3,7 +3,7 @@
 import { describeValue } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { hasEnded, readRunOrigin } from '../../core/records/workflow-journal.js';
+import { awaitsOf, hasEnded, readRunOrigin } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { WorkflowError, invalidValueError, notRegisteredError, wrongStateError } from '../define/workflow-errors.js';
@@ -83,7 +83,9 @@ function findOutcome(
 
 /** A wrong token must not reach the inbox. Comparing hashes reveals nothing through its timing. */
 function hasToken({ journal }: WorkflowSnapshot, name: string): boolean {
-  const commands = new Set(journal.flatMap((entry) => ('awaits' in entry && entry.awaits === 'token' ? entry.at : [])));
+  const commands = new Set(
+    journal.flatMap((entry) => ('awaits' in entry && awaitsOf(entry) === 'token' ? entry.at : [])),
+  );
   const own = journal.filter((entry) => entry.kind === 'completed' && commands.has(entry.at));
   const kept = readRunOrigin(journal)?.turns?.flatMap(({ command, result }) => (command === 'signal' && result) || []);
   return [...own, ...(kept ?? [])].some(

@@ -252,7 +252,10 @@ export interface RemoteCompensation<Done> extends StepPolicy {
   readonly message?: MessageOptions | undefined;
 }
 
-export interface StepOptions<Done> extends StepPolicy {
+export type StepCancelMode = 'stop' | 'rerun' | 'finish';
+
+/** The options of a step. Declare those of a cleanup step as `StepOptions<Done, 'finish'>`. */
+export interface StepOptions<Done, OnCancel extends StepCancelMode = 'stop' | 'rerun'> extends StepPolicy {
   /**
    * Undoes the step if the workflow later fails or is cancelled. Receives the step's result. Compensations run as
    * separate steps, in reverse order of completion. Pass `{ run, redelivery, timeoutMs }` to override the default
@@ -270,7 +273,7 @@ export interface StepOptions<Done> extends StepPolicy {
    * cleanup: no cancellation rejects or aborts the step, and only `graceMs` or a termination stops it.
    * @default 'stop'
    */
-  readonly onCancel?: 'stop' | 'rerun' | 'finish' | undefined;
+  readonly onCancel?: OnCancel | undefined;
 }
 
 /** A step that a message handler runs, in this process or another one. */
@@ -384,7 +387,7 @@ export interface Flow {
   step<R>(
     name: string,
     run: (context: RunningStep) => R,
-    options?: StepOptions<Exclude<Awaited<R>, Outcome>>,
+    options?: StepOptions<Exclude<Awaited<R>, Outcome>, StepCancelMode>,
   ): Promise<Exclude<Awaited<R>, Outcome>>;
   /**
    * Runs a step in a message handler. Each attempt publishes a message with the same idempotency key and waits up to
@@ -394,13 +397,13 @@ export interface Flow {
   step<In, S extends StandardSchemaV1 | undefined = undefined>(
     name: string,
     work: RemoteStep<In, S>,
-    options?: StepOptions<SignalPayload<S>>,
+    options?: StepOptions<SignalPayload<S>, StepCancelMode>,
   ): Promise<SignalPayload<S>>;
   /** The compiler reports the last overload when none matches, so this one accepts both kinds of step. */
   step<R = unknown, In = unknown, S extends StandardSchemaV1 | undefined = undefined>(
     name: string,
     work: ((context: RunningStep) => R) | RemoteStep<In, S>,
-    options?: StepOptions<StepResult<R, S>>,
+    options?: StepOptions<StepResult<R, S>, StepCancelMode>,
   ): Promise<StepResult<R, S>>;
   /** Sleeps durably and never wakes early. @param until a duration in milliseconds, or a date */
   sleep(name: string, until: number | Date): Promise<void>;
@@ -526,7 +529,7 @@ export interface FullFlow<U extends DeclaredUpdates = DeclaredUpdates> extends W
 }
 
 /** The step options apply to each item. */
-export interface MapOptions<Done> extends StepOptions<Done> {
+export interface MapOptions<Done> extends StepOptions<Done, StepCancelMode> {
   /** How many items may be in progress at once, including those that wait for a retry. @default 10 */
   readonly concurrency?: number | undefined;
 }

@@ -13,7 +13,7 @@ import type {
   WrittenChunk,
   UpdatesOf,
 } from './contract-types.js';
-import type { SignalOptions, FullFlow, MapOptions, RunningStep, StepOptions } from './definition.js';
+import type { FullFlow, MapOptions, RunningStep, SignalOptions, StepCancelMode, StepOptions } from './definition.js';
 import type { Logger } from '../../ports/logger.js';
 import type { TransactionalStep, TransactionalStepOptions } from './transactional-step.js';
 
@@ -97,7 +97,7 @@ interface ExtendedStepCall<W> {
   <R>(
     name: string,
     run: (context: ExtendedStep<W>) => R,
-    options?: StepOptions<Exclude<Awaited<R>, Outcome>>,
+    options?: StepOptions<Exclude<Awaited<R>, Outcome>, StepCancelMode>,
   ): Promise<Exclude<Awaited<R>, Outcome>>;
 }
 

@@ -1,7 +1,7 @@
 // The arguments of `flow.collect`, and what becomes of its unread signals when the workflow returns.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { OptionChecker } from '../../core/base/options.js';
-import type { UnreadSignal } from '../../core/records/workflow-journal.js';
+import { awaitsOf, type UnreadSignal } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { CollectOptions } from '../define/flow-of.js';
 import { validateValue } from '../define/runnable-workflow.js';
@@ -66,7 +66,9 @@ export function withStartsForCollected(
   if (status !== 'completed' || journal.some(({ kind }) => kind === 'cancelled')) return signals;
   const isRequested = signals.some(({ start, eventId }) => start !== undefined && eventId !== startId);
   if (!isRequested && !journal.some((entry) => entry.kind === 'ended' && entry.collectsAgain === true)) return signals;
-  const names = new Set(journal.flatMap((entry) => ('awaits' in entry && entry.awaits === 'batch' ? entry.name : [])));
+  const names = new Set(
+    journal.flatMap((entry) => ('awaits' in entry && awaitsOf(entry) === 'batch' ? entry.name : [])),
+  );
   let seq = 0;
   return signals.map((signal) => {
     // Only a signal with a start has a position. The others follow their predecessor.

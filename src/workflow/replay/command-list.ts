@@ -1,5 +1,10 @@
 // Creates and numbers the commands of a run, and compares them with the journal.
-import { isCommandEntry, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
+import {
+  isCommandEntry,
+  type CommandAwaits,
+  type CommandEntry,
+  type JournalEntry,
+} from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import { describeCall, describeCommand, type Command, type CommandContext } from './command.js';
 import type { WorkflowCommandSpec } from './command-specs.js';
@@ -109,8 +114,7 @@ export class CommandList {
     const isSameName = recorded.command === command.kind && recorded.name === command.name;
     if (isSameName && (recorded.awaits === command.awaits || !this.#host.has('comparesAwaits'))) return;
     this.#hasMismatch = true;
-    const call = (awaits: CommandEntry['awaits']): string =>
-      isSameName ? ` from ${describeCall(command.kind, awaits)}` : '';
+    const call = (awaits: CommandAwaits): string => (isSameName ? ` from ${describeCall(command.kind, awaits)}` : '');
     const was = describeCommand({ kind: recorded.command, name: recorded.name }) + call(recorded.awaits);
     this.#host.block(
       `the history has ${was}, but the code requested ${describeCommand(command)}${call(command.awaits)} (command ${recorded.at})`,

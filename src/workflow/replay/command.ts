@@ -2,7 +2,13 @@
 // what stops it. That state comes only from the journal, so a replay sees the same state as the first run.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Redact } from '../../core/outcome/redaction.js';
-import type { CommandEntry, CommandKind, JournalError, WorkflowWait } from '../../core/records/workflow-journal.js';
+import type {
+  CommandAwaits,
+  CommandEntry,
+  CommandKind,
+  JournalError,
+  WorkflowWait,
+} from '../../core/records/workflow-journal.js';
 import type { CancellationScope } from './cancellation-scope.js';
 import type { ResolvedCompensation } from './command-specs.js';
 import type { JournalFormat } from './journal-format.js';
@@ -105,7 +111,7 @@ export abstract class Command {
   }
 
   /** Distinguishes calls that issue the same kind of command. */
-  get awaits(): CommandEntry['awaits'] {
+  get awaits(): CommandAwaits {
     return undefined;
   }
 
@@ -171,14 +177,14 @@ const CALL_BY_AWAITS = {
 } as const;
 
 /** Names the call behind a child or signal command. */
-export function describeCall(kind: CommandKind, awaits: CommandEntry['awaits']): string {
+export function describeCall(kind: CommandKind, awaits: CommandAwaits): string {
   return awaits === undefined ? `flow.${kind}()` : CALL_BY_AWAITS[awaits];
 }
 
 export type WaitFlags = Pick<WorkflowWait, 'isCondition' | 'isCallback'>;
 
 /** Marks the `signal` commands that read no signal. */
-export function waitFlagsOf(awaits: CommandEntry['awaits']): WaitFlags | undefined {
+export function waitFlagsOf(awaits: CommandAwaits): WaitFlags | undefined {
   if (awaits === 'condition') return { isCondition: true };
   return awaits === 'token' || awaits === 'callback' ? { isCallback: true } : undefined;
 }

@@ -23,6 +23,7 @@ import {
   type ExternalWorkflow,
   type Flow,
   type ScopeOptions,
+  type StepCancelMode,
   type StepOptions,
 } from '../define/definition.js';
 import { checkGracePeriod } from '../define/grace-period.js';
@@ -83,7 +84,7 @@ export function createFlow(execution: FlowExecution): Flow {
     get cancelled() {
       return execution.cancellationSignal;
     },
-    step: (name: string, work: StepArgument, options?: StepOptions<never>) =>
+    step: (name: string, work: StepArgument, options?: StepOptions<never, StepCancelMode>) =>
       issueCommand(execution, name, () => ({ command: 'step', step: createStepSpec(name, work, options) })),
     sleep: (name: string, until: number | Date) =>
       issueCommand(execution, name, () => ({ command: 'sleep', until: validateDeadline(name, clampToZero(until)) })),

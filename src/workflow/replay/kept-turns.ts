@@ -8,6 +8,7 @@
 import {
   createNoteEntry,
   noteOf,
+  type CommandAwaits,
   type EarlierCommand,
   type JournalEntry,
   type KeptTurn,
@@ -21,7 +22,7 @@ import type { EarlierChild, EarlierRun, EarlierRunHost } from './earlier-run.js'
 import { shortHash } from './run-values.js';
 import { startsTurn } from './turns.js';
 
-type Request = Pick<EarlierCommand, 'command' | 'name' | 'awaits'>;
+type Request = Pick<EarlierCommand, 'command' | 'name'> & { readonly awaits: CommandAwaits };
 
 interface Delivery {
   readonly turn: KeptTurn;

@@ -2,7 +2,7 @@
 // the concurrency and not on the number of items.
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { MapOptions, RunningStep, StepOptions } from '../define/definition.js';
+import type { MapOptions, RunningStep, StepCancelMode, StepOptions } from '../define/definition.js';
 import { createStepSpec } from './step-command.js';
 
 const DEFAULT_CONCURRENCY = 10;
@@ -16,7 +16,7 @@ export type MapArguments = readonly [
 type IssueStep = (
   name: string,
   run: (context: RunningStep) => unknown,
-  options?: StepOptions<never>,
+  options?: StepOptions<never, StepCancelMode>,
 ) => Promise<unknown>;
 
 /** @throws ConfigurationError */

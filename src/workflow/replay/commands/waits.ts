@@ -1,6 +1,11 @@
 // Sleeps, signal waits, callbacks and conditions. They have no side effects, so anything may stop them.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { CommandEntry, JournalEntry, JournalError } from '../../../core/records/workflow-journal.js';
+import type {
+  CommandAwaits,
+  CommandEntry,
+  JournalEntry,
+  JournalError,
+} from '../../../core/records/workflow-journal.js';
 import { stepFailedError } from '../../define/recorded-error.js';
 import {
   Command,
@@ -76,14 +81,14 @@ export class SignalCommand extends WaitCommand<SignalWork> {
 
   entryFields(atMs: number): Partial<CommandEntry> {
     const { timeoutMs } = this.work;
-    const { awaits } = this;
+    const awaits = this.awaits as CommandEntry['awaits'];
     return {
       ...(timeoutMs !== undefined && { dueMs: atMs + timeoutMs }),
       ...(awaits !== undefined && { awaits }),
     };
   }
 
-  override get awaits(): CommandEntry['awaits'] {
+  override get awaits(): CommandAwaits {
     return this.work.condition === undefined ? this.work.awaits : 'condition';
   }
 
