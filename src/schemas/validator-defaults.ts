@@ -45,7 +45,7 @@ export function createZodDefaultInput(schema: ZodSchema): unknown {
   for (const createInput of [(): unknown => value, (): unknown => schema.encode?.(value), (): unknown => null]) {
     try {
       const input = createInput();
-      if (input !== undefined && givesResult(schema, input, value)) return input;
+      if (isWritable(input) && givesResult(schema, input, value)) return input;
     } catch {
       // The transform cannot be reversed, or does not expect this input.
     }
@@ -56,7 +56,7 @@ export function createZodDefaultInput(schema: ZodSchema): unknown {
 /** Like `createInput`, but falls back to null if the transform in `pipe` treats null like a missing value. */
 export function createPipedDefaultInput(pipe: ZodSchema, createInput: () => unknown): unknown {
   const input = createInput();
-  if (input !== undefined) return input;
+  if (isWritable(input)) return input;
   try {
     const missing = pipe['~standard'].validate(undefined);
     catchIfPromise(missing);
@@ -67,6 +67,11 @@ export function createPipedDefaultInput(pipe: ZodSchema, createInput: () => unkn
     // The transform does not expect null.
     return undefined;
   }
+}
+
+/** A bigint is written as a `long`. */
+function isWritable(input: unknown): boolean {
+  return typeof input === 'bigint' ? BigInt.asIntN(64, input) === input : input !== undefined;
 }
 
 function givesResult(schema: ZodSchema, input: unknown, wanted: unknown): boolean {

@@ -17,6 +17,21 @@ describe.each([
   const readOlder = (codec: ReturnType<typeof codecOf>) =>
     codec.pulsar.decoderFor(older.pulsar.schema)(older.encode({}));
 
+  it('writes null for an item whose default exceeds 64 bits, if the validator reads null as that default', () => {
+    const huge = 2n ** 70n;
+    const orHuge = (value: bigint | null) => value ?? huge;
+    const nullable = z.bigint().nullable();
+
+    for (const item of [
+      nullable.default(huge).transform(orHuge),
+      nullable.prefault(huge).transform(orHuge),
+      nullable.transform(orHuge).default(huge),
+    ]) {
+      const codec = codecOf(z.array(item));
+      expect(z.array(item).parse(codec.decode(codec.encode({ a: [undefined, 1n] })).a)).toEqual([huge, 1n]);
+    }
+  });
+
   it('generates a default for each message that it writes or reads without the field', () => {
     let next = 0;
     const codec = codecOf(
