@@ -25,6 +25,8 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     'scalable-topics': async () =>
       (await import('./scalable-topics/scalable-topics-campaign.js')).scalableTopicsCampaign,
     deployments: async () => (await import('./deployments/deployments-campaign.js')).deploymentsCampaign,
+    'rolling-upgrade': async () =>
+      (await import('./rolling-upgrade/rolling-upgrade-campaign.js')).rollingUpgradeCampaign,
     manifest: async () => (await import('./manifest/manifest-campaign.js')).manifestCampaign,
     'transaction-unloads': async () =>
       (await import('./transaction-unloads/transaction-unloads-campaign.js')).transactionUnloadsCampaign,

@@ -17,7 +17,12 @@ export const hasCommit = (release: Release) =>
   spawnSync('git', ['cat-file', '-e', release], { cwd: ROOT }).status === 0;
 export const hasRelease = hasCommit(RELEASE);
 
-export async function releasedPackage(release: Release = RELEASE): Promise<Package> {
+export function releasedPackage(release: Release = RELEASE): Promise<Package> {
+  return withReleasedBundle(release, async (url) => (await import(url)) as Package);
+}
+
+/** @param use receives the URL of a module that exports the `Package` and `wire`. The file is removed afterwards. */
+export async function withReleasedBundle<T>(release: Release, use: (url: string) => Promise<T>): Promise<T> {
   // Inside the package, so that its dependencies are found.
   const cache = join(ROOT, 'node_modules', '.cache');
   mkdirSync(cache, { recursive: true });
@@ -25,7 +30,7 @@ export async function releasedPackage(release: Release = RELEASE): Promise<Packa
   try {
     execFileSync('git', ['archive', '-o', join(dir, 'src.tar'), release, 'src'], { cwd: ROOT });
     execFileSync('tar', ['xf', 'src.tar'], { cwd: dir });
-    const contents = ['index', 'postgres', 'sqlite', 'workflow']
+    const contents = ['index', 'postgres', 'sqlite', 'wire', 'workflow']
       .map((name) => `export * from './src/${name}.ts';`)
       .join('');
     const outfile = join(dir, 'release.mjs');
@@ -39,7 +44,7 @@ export async function releasedPackage(release: Release = RELEASE): Promise<Packa
       packages: 'external',
       keepNames: true,
     });
-    return (await import(pathToFileURL(outfile).href)) as Package;
+    return await use(pathToFileURL(outfile).href);
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }

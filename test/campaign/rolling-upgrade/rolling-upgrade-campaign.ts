@@ -1,0 +1,61 @@
+// `rolling-upgrade`: from a release to this checkout and back, with real processes on Pulsar and PostgreSQL.
+import { randomUUID } from 'node:crypto';
+import process from 'node:process';
+import type { Release } from '../../compat/stored-data.js';
+import { PostgresServer, postgresMissing } from '../../support/servers/postgres/postgres-server.js';
+import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
+import { PulsarAdmin } from '../../support/servers/real-pulsar/pulsar-admin.js';
+import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { hasCommit, withReleasedBundle } from '../../support/workflow/released-package.js';
+import type { Campaign } from '../campaign.js';
+import { runUpgrade } from './upgrade-run.js';
+
+const PREVIOUS_RELEASE: Release = 'e8249abd';
+const {
+  PULSAR_URL: givenPulsarUrl = '',
+  PULSAR_ADMIN_URL: givenAdminUrl = '',
+  POSTGRES_URL: givenPostgresUrl = '',
+} = process.env;
+const totals = { orders: 0, inFlight: 0 };
+let postgres: PostgresServer | undefined;
+let pulsar: RealPulsar | undefined;
+
+export const rollingUpgradeCampaign: Campaign = {
+  name: 'rolling-upgrade',
+  says: 'upgrades three workers from 1.1.0 and rolls them back; no effect is lost, and every workflow ends',
+  defaultRuns: 4,
+  runLimitMs: 600_000,
+  atOnce: 2,
+  async setUp() {
+    if (!hasCommit(PREVIOUS_RELEASE)) return `this clone does not contain commit ${PREVIOUS_RELEASE}`;
+    if (givenPulsarUrl !== '' && givenAdminUrl === '') return 'set PULSAR_ADMIN_URL together with PULSAR_URL';
+    const missing =
+      (givenPostgresUrl === '' ? postgresMissing() : undefined) ??
+      (givenPulsarUrl === '' ? await missingTools() : undefined);
+    if (missing !== undefined) return missing;
+    if (givenPostgresUrl === '') postgres = await PostgresServer.start();
+    if (givenPulsarUrl === '') pulsar = await startPulsar({ memoryMb: 512 });
+    return undefined;
+  },
+  async run(seed) {
+    const name = `upgrade_${randomUUID().slice(0, 8)}`;
+    const place = {
+      pulsarUrl: pulsar?.serviceUrl ?? givenPulsarUrl,
+      postgresUrl: postgres?.url ?? givenPostgresUrl,
+      namespace: `public/${name}`,
+      name,
+    };
+    await new PulsarAdmin(pulsar?.adminUrl ?? givenAdminUrl).createNamespace(place.namespace);
+    const { orders, inFlight, violations } = await withReleasedBundle(PREVIOUS_RELEASE, (url) =>
+      runUpgrade(seed, place, url),
+    );
+    totals.orders += orders;
+    totals.inFlight += inFlight;
+    return violations;
+  },
+  summary: () => `${totals.orders} orders, ${totals.inFlight} workflows in flight when the rollback ended`,
+  async tearDown() {
+    await postgres?.stop();
+    await pulsar?.stop();
+  },
+};

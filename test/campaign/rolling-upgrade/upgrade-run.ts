@@ -1,0 +1,93 @@
+// Replaces three workers of a release one by one, and then puts them back, with orders in every stage.
+import { setTimeout as sleep } from 'node:timers/promises';
+import pg from 'pg';
+import { Runtime, consoleLogger, minutes, systemClock, topic } from '../../../src/index.js';
+import { wire } from '../../../src/wire.js';
+import { scattered } from '../../support/seeded.js';
+import { ServiceProcess } from '../kill/service-process.js';
+import { checkEffects, type Effect, type Expectation } from './check-effects.js';
+import { REJECTION, fateOf, type Place } from './workload.js';
+
+const PROGRAM = 'test/campaign/rolling-upgrade/worker-program.ts';
+const WORKERS = [0, 1, 2];
+const ORDERS_PER_RESTART = 12;
+const MAX_WAIT_MS = minutes(3);
+
+/** With an even seed, one worker of each version is killed instead of drained. */
+export async function runUpgrade(seed: number, place: Place, releaseUrl: string) {
+  const random = scattered(seed);
+  const killed = seed % 2 === 0 ? seed % WORKERS.length : undefined;
+  const pool = new pg.Pool({ connectionString: place.postgresUrl });
+  const runtime = await Runtime.start({
+    transport: wire({ serviceUrl: place.pulsarUrl }),
+    namespace: place.namespace,
+    handlers: [],
+    logger: consoleLogger({ level: 'error' }),
+  });
+  const publish = (topicName: string, order: number) => runtime.publisher(topic<number>(topicName)).publish(order);
+  const orders: number[] = [];
+  /** The orders that await their follow-up: a duplicate mail, and the pickup or cancellation. */
+  const pending: number[] = [];
+  const followUp = async (order: number) => {
+    await publish('mails', order);
+    if (fateOf(order) !== 'rejected') await publish(fateOf(order) === 'shipped' ? 'pickups' : 'cancellations', order);
+  };
+  const placeOrders = async (count: number) => {
+    for (let i = 0; i < count; i++) {
+      const order = orders.push(orders.length + 1);
+      await Promise.all([publish('orders', order), publish('mails', order), sleep(random() * 1_000)]);
+      pending.push(order);
+      if (pending.length > 2 * ORDERS_PER_RESTART)
+        await followUp(pending.splice(Math.floor(random() * pending.length), 1)[0]!);
+    }
+  };
+  const started: ServiceProcess[] = [];
+  const workers: ServiceProcess[] = [];
+  const replace = async (index: number, packageUrl: string | undefined) => {
+    await (index === killed ? workers[index]?.kill() : workers[index]?.terminate());
+    const worker = await ServiceProcess.start({ ...place, packageUrl }, { program: PROGRAM });
+    started.push((workers[index] = worker));
+    await worker.untilTold('ready');
+    if (worker.hasEnded) throw new Error(`a worker did not start: ${(await worker.ended).errors}`);
+  };
+  try {
+    await pool.query(
+      `CREATE TABLE ${place.name}_effects (id float8, step text, key text, at timestamptz DEFAULT clock_timestamp())`,
+    );
+    for (const index of WORKERS) await replace(index, releaseUrl);
+    for (const packageUrl of [undefined, releaseUrl]) {
+      await placeOrders(3 * ORDERS_PER_RESTART);
+      for (const index of WORKERS) await Promise.all([replace(index, packageUrl), placeOrders(ORDERS_PER_RESTART)]);
+    }
+    const inFlight = (await findUnfinished(pool, place)).length;
+    for (const order of pending) await followUp(order);
+    const violations = await awaitEffects(pool, place, {
+      orders,
+      endMs: systemClock.now(),
+      hasKills: killed !== undefined,
+    });
+    const errors = started.flatMap(({ told }) =>
+      told.filter((line) => line.startsWith('error') && !line.includes(REJECTION)),
+    );
+    return { orders: orders.length, inFlight, violations: [...violations, ...errors] };
+  } finally {
+    await Promise.all([...workers.map((worker) => worker.kill()), runtime.close(), pool.end()]);
+  }
+}
+
+/** Returns the violations that remain when the wait is over. */
+async function awaitEffects(pool: pg.Pool, place: Place, expected: Expectation): Promise<string[]> {
+  for (;;) {
+    const { rows } = await pool.query<Effect>(`SELECT * FROM ${place.name}_effects ORDER BY at`);
+    const violations = [...checkEffects(rows, expected), ...(await findUnfinished(pool, place))];
+    if (violations.length === 0 || systemClock.now() > expected.endMs + MAX_WAIT_MS) return violations;
+    await sleep(1_000);
+  }
+}
+
+async function findUnfinished(pool: pg.Pool, { name }: Place): Promise<string[]> {
+  const { rows } = await pool.query<{ name: string; id: string; status: string }>(
+    `SELECT name, id, status FROM ${name}.workflow WHERE name IN ('ship', 'pack') AND status NOT IN ('completed', 'cancelled')`,
+  );
+  return rows.map((run) => `workflow ${run.name} ${run.id} is ${run.status}`);
+}

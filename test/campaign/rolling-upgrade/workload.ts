@@ -1,0 +1,24 @@
+// The facts that the workers and the checks share.
+export const TICK_MS = 2_000;
+export const SLEEP_MS = 4_000;
+export const MAX_PACKING = 3;
+/** The reason of the only dead letters that a run expects. */
+export const REJECTION = 'the card was rejected';
+
+export interface Place {
+  readonly pulsarUrl: string;
+  readonly postgresUrl: string;
+  readonly namespace: string;
+  /** The PostgreSQL schema. */
+  readonly name: string;
+}
+
+export interface WorkerSettings extends Place {
+  /** The bundle of a release. @default this checkout */
+  readonly packageUrl?: string | undefined;
+}
+
+export function fateOf(order: number): 'rejected' | 'cancelled' | 'shipped' {
+  if (order % 7 === 0) return 'rejected';
+  return order % 3 === 0 ? 'cancelled' : 'shipped';
+}
