@@ -83,3 +83,11 @@ it.each<[string, number[], (job: Job, ownFailures: number, elapsedMs: number) =>
 
   expect(results).toEqual(ITEMS.slice(0, Math.max(3, results.length)));
 });
+
+it('a retry gives no item the result of another in a pool whose items have parallel work', async () => {
+  const { results } = await failAndRetry([0], async ({ flow, queue, print }) => {
+    while (queue.length > 0) await Promise.all([print(queue.shift()!), flow.sleep('pace', 2_000)]);
+  });
+
+  expect(results).toEqual(ITEMS);
+});

@@ -8,6 +8,7 @@ import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import type { Command } from '../replay/command.js';
 import { Execution, type ExecutionDependencies } from '../replay/execution.js';
+import type { BranchVerdict } from './recorded-verdict.js';
 import { findDroppedLoops } from './retry-plan.js';
 import { buildTrialJournal } from './run-origin.js';
 import { readRunTurns } from './run-turns.js';
@@ -26,20 +27,43 @@ export function mayHavePool(commands: readonly Command[]): boolean {
   return names.length - new Set(names).size >= 2;
 }
 
-/** Whether the journal suggests a pool, and the code shows that there is none. */
-export async function hasIndependentBranches(
+/** Returns undefined if the code adds nothing to what the journal shows. */
+export async function judgeBranches(
   workflow: RunnableWorkflow,
   run: Run,
   deps: ExecutionDependencies,
-): Promise<boolean> {
-  const { namesByKey, keptKeys } = findDroppedLoops(run);
-  if (namesByKey.size === 0) return false;
+): Promise<BranchVerdict | undefined> {
   const turns = readRunTurns(run).received.map(({ turn }) => turn);
   const startCopy: StartCopy = async (given) => {
     const copy = new Execution(workflow, run.record, { turn: () => deps.turn(), promiseScope: deps.promiseScope });
     await copy.replay(buildTrialJournal(run, given));
     return copy;
   };
+  const { kept } = findDroppedLoops(run, []);
+  const wentOn = [...kept.values()].some(({ isAfterFailure, commands }) => isAfterFailure && commands.length > 0);
+  if (!wentOn) return undefined;
+  const certain = turns.filter(({ key }) => kept.has(key) && kept.get(key)?.isTentative !== true);
+  const stalledTurns = await findStalledTurns(certain, startCopy);
+  const loops = findDroppedLoops(run, stalledTurns);
+  if (await areLoopsIndependent(turns, loops, startCopy)) return { areIndependent: true };
+  return stalledTurns.length > 0 ? { stalledTurns } : undefined;
+}
+
+async function findStalledTurns(kept: readonly KeptTurn[], startCopy: StartCopy): Promise<readonly number[]> {
+  const copy = await startCopy(kept.map((turn) => ({ ...turn, isAfterFailure: true })));
+  const { receivedPlaces, issuedPlaces } = await deliverTurns(copy);
+  return kept
+    .filter(
+      ({ place, commands }) => receivedPlaces.has(place) && commands.some((each) => !issuedPlaces.has(each.place)),
+    )
+    .map(({ key }) => key);
+}
+
+async function areLoopsIndependent(
+  turns: readonly KeptTurn[],
+  { namesByKey, kept }: ReturnType<typeof findDroppedLoops>,
+  startCopy: StartCopy,
+): Promise<boolean> {
   const checked = new Set<KeptTurn>();
   let turnsLeft = MAX_TRIAL_TURNS;
   for (const [index, turn] of turns.entries()) {
@@ -49,7 +73,7 @@ export async function hasIndependentBranches(
     const [loop = [], ...others] = splitIntoBranches(turns.slice(index));
     const names = new Set(loop.flatMap(({ key }) => namesByKey.get(key) ?? []));
     const rivals = others.filter((branch) =>
-      branch.some(({ key, commands }) => keptKeys.has(key) && commands.some(({ name }) => names.has(name))),
+      branch.some(({ key, commands }) => kept.has(key) && commands.some(({ name }) => names.has(name))),
     );
     if (rivals.length > 0 && !(await isIndependent(turns, index, loop, rivals, startCopy))) return false;
     for (const each of loop) checked.add(each);
@@ -93,12 +117,7 @@ async function runTrial(
   startCopy: StartCopy,
 ): Promise<((branch: Branch) => boolean) | undefined> {
   const copy = await startCopy([...past, ...later.filter(({ isStopped }) => isStopped !== true).map(toTrialTurn)]);
-  const receivedPlaces = new Set<number | undefined>();
-  for (let entry; copy.acceptsUpdates && !copy.isOver && (entry = copy.resultsFromEarlierRun?.nextEntry(0));) {
-    if ('at' in entry) receivedPlaces.add(copy.commands[entry.at]?.place);
-    await copy.apply(copy.annotate(entry));
-  }
-  const issuedPlaces = new Set(copy.commands.filter(({ kind }) => kind !== 'compensate').map(({ place }) => place));
+  const { receivedPlaces, issuedPlaces } = await deliverTurns(copy);
   if (copy.problem !== undefined || issuedPlaces.has(undefined)) return undefined;
   return (branch) => {
     const received = branch.filter(({ place }) => place === undefined || receivedPlaces.has(place));
@@ -108,6 +127,19 @@ async function runTrial(
     // A branch that ends with a failure may have left items in the queue.
     return received.length > 1 && !isWaiting && received.at(-1)?.result?.kind !== 'failed';
   };
+}
+
+/** A command that the run did not have has no place. */
+async function deliverTurns(
+  copy: Execution,
+): Promise<Record<'receivedPlaces' | 'issuedPlaces', ReadonlySet<number | undefined>>> {
+  const receivedPlaces = new Set<number | undefined>();
+  for (let entry; copy.acceptsUpdates && !copy.isOver && (entry = copy.resultsFromEarlierRun?.nextEntry(0));) {
+    if ('at' in entry) receivedPlaces.add(copy.commands[entry.at]?.place);
+    await copy.apply(copy.annotate(entry));
+  }
+  const issuedPlaces = new Set(copy.commands.filter(({ kind }) => kind !== 'compensate').map(({ place }) => place));
+  return { receivedPlaces, issuedPlaces };
 }
 
 /** Time stands still, so that a pool cannot end at a deadline while it has items left. */

@@ -18,7 +18,7 @@ import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { withEarlierEffects } from './earlier-effects.js';
 import { findFailurePoint, type FailurePoint } from './failure-point.js';
 import { hasEffect, isRerun } from '../replay/kept-turns.js';
-import { isMarkedAsIndependent } from './independence-mark.js';
+import { readVerdict, type BranchVerdict } from './recorded-verdict.js';
 import { inferUndoneSteps } from './released-turns.js';
 import { readRunTurns, type RunTurn } from './run-turns.js';
 import { UNFINISHED_UPDATE_ERROR } from '../replay/updates.js';
@@ -48,8 +48,8 @@ export function planRetry(run: Run, from: string | number | undefined): RetryPla
   const rerunByFrom = new Set(commands.slice(point.firstRerunCommand ?? Infinity).map(placeOf));
   const selection = new TurnSelection(rerunByFrom);
   const { kept, retried } = selection;
-  const isIndependent = from === undefined && isMarkedAsIndependent(journal);
-  const certain = selectReceived(received, point, answers, selection, isIndependent);
+  const verdict = from === undefined ? readVerdict(journal) : {};
+  const certain = selectReceived(received, point, answers, selection, verdict);
   if (from === undefined) selectInherited(inherited, received, selection);
 
   const turns = withEarlierEffects(withoutCompensatedResults([...kept.values()], journal, placeOf), run, placeOf);
@@ -71,13 +71,17 @@ export function planRetry(run: Run, from: string | number | undefined): RetryPla
 }
 
 /** The loops that a retry interrupts, and the turns that it keeps if none of those loops belongs to a pool. */
-export function findDroppedLoops(run: Run): {
+export function findDroppedLoops(
+  run: Run,
+  stalledTurns: readonly number[],
+): {
   readonly namesByKey: ReadonlyMap<number, readonly string[]>;
-  readonly keptKeys: ReadonlySet<number>;
+  readonly kept: ReadonlyMap<number, KeptTurn>;
 } {
   const selection = new TurnSelection(new Set());
-  selectReceived(readRunTurns(run).received, findFailurePoint(run, undefined), firstAnswersOf(run), selection, true);
-  return { namesByKey: selection.droppedLoops, keptKeys: new Set(selection.kept.keys()) };
+  const verdict = { areIndependent: true, stalledTurns } as const;
+  selectReceived(readRunTurns(run).received, findFailurePoint(run, undefined), firstAnswersOf(run), selection, verdict);
+  return { namesByKey: selection.droppedLoops, kept: selection.kept };
 }
 
 function withStepProgress(
@@ -112,12 +116,25 @@ function loopedNames(turn: KeptTurn, issuerByPlace: ReadonlyMap<number | undefin
     });
 }
 
+/** The names whose items stay in the queue, because a loop's turn is dropped or stalls. */
+function interruptedNames(
+  turn: KeptTurn,
+  isKept: boolean,
+  { stalledTurns = [] }: BranchVerdict,
+  issuerByPlace: ReadonlyMap<number | undefined, KeptTurn>,
+): readonly string[] {
+  if (isKept && !stalledTurns.includes(turn.key)) return [];
+  const looped = loopedNames(turn, issuerByPlace);
+  // The path to a turn has only one of an item's parallel operations, but the others belong to the loop too.
+  return looped.length > 0 ? turn.commands.map(({ name }) => name) : [];
+}
+
 /** A result can be kept only if a kept turn has issued its command. */
 class TurnSelection {
   readonly kept: Map<number, KeptTurn> = new Map();
   /** The places of the commands whose results are dropped, although the code issues them again. */
   readonly retried: Set<number>;
-  /** The looped names of each dropped turn that has any, by key. */
+  /** The looped names of each dropped or stalled turn that has any, by key. */
   readonly droppedLoops: Map<number, readonly string[]> = new Map();
   readonly #rerunByFrom: ReadonlySet<number>;
   readonly #issued: Set<number> = new Set();
@@ -147,7 +164,7 @@ function selectReceived(
   point: FailurePoint,
   answers: Answers,
   selection: TurnSelection,
-  hasIndependentBranches: boolean,
+  verdict: BranchVerdict,
 ): number {
   let failureIndex = point.index;
   let certain = Infinity;
@@ -161,9 +178,9 @@ function selectReceived(
     const isIssued = selection.isReachable(turn);
     const isKept =
       turn.message === undefined ? isIssued && keepsResult(each, point) : keepsMessage(each, isIssued, point, answers);
-    const looped = isKept ? [] : loopedNames(turn, issuerByPlace);
+    const looped = interruptedNames(turn, isKept, verdict, issuerByPlace);
     if (looped.length > 0) selection.droppedLoops.set(turn.key, looped);
-    if (!hasIndependentBranches) for (const name of looped) doubtfulNames.add(name);
+    if (!verdict.areIndependent) for (const name of looped) doubtfulNames.add(name);
     if (!isKept || index > failureIndex) certain = Math.min(certain, selection.kept.size);
     if (isKept) selection.keep(index > failureIndex ? { ...turn, isAfterFailure: true } : turn);
     else if (turn.place !== undefined && isIssued) {

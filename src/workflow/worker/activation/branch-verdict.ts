@@ -1,8 +1,8 @@
 // Records at the end of a run whether its branches are independent. A retry needs to know that, but the client that
 // plans it has no workflow code.
 import type { Execution } from '../../replay/execution.js';
-import { markAsIndependent } from '../../rerun/independence-mark.js';
-import { hasIndependentBranches, mayHavePool } from '../../rerun/independent-branches.js';
+import { recordVerdict } from '../../rerun/recorded-verdict.js';
+import { judgeBranches, mayHavePool } from '../../rerun/independent-branches.js';
 import type { ActivationWriter } from './activation-writer.js';
 import type { WorkflowEndWrite } from './workflow-end.js';
 
@@ -20,5 +20,6 @@ export async function withBranchVerdict(
     record: { ...stored.record, status: change.status, error: change.error },
     journal: [...stored.journal, ...pending.entries, ...entries],
   };
-  return (await hasIndependentBranches(workflow, run, deps)) ? { ...end, entries: markAsIndependent(entries) } : end;
+  const verdict = await judgeBranches(workflow, run, deps);
+  return verdict === undefined ? end : { ...end, entries: recordVerdict(entries, verdict) };
 }
