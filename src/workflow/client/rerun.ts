@@ -4,7 +4,7 @@ import { assertValidOptions, checkOptionsArgument, option, type OptionTable } fr
 import { OptionChecker } from '../../core/base/options.js';
 import { hasEnded, readRunOrigin } from '../../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { idReuseOf } from '../intake/id-reuse.js';
+import { idReuseOf, startsNextRun, willPassOnAllSignals } from '../intake/id-reuse.js';
 import type { ClientHost } from './client-host.js';
 import { validateStoredValue } from '../define/runnable-workflow.js';
 import {
@@ -80,7 +80,9 @@ export async function forkWorkflow(host: ClientHost, key: WorkflowKey, options: 
   if (options.id === key.id) check.problem('"id" must differ from the id of the original workflow');
   check.throwIfAny();
   const source = await readWorkflow(host, key);
-  const fork = buildForkedWorkflow(source, await buildNextRunOptions(host, source, 'fork', options));
+  const passesOn = willPassOnAllSignals(source, idReuseOf(source, host.versions(key.name)));
+  const next = await buildNextRunOptions(host, source, 'fork', options);
+  const fork = buildForkedWorkflow(source, next, (signal) => passesOn && startsNextRun(signal, source.record));
   const record = { ...fork.record, startId: fork.record.seed };
   if (await storeRerunWorkflow(host, source, { ...fork, record }, options)) return;
   const target = { name: key.name, id: options.id };

@@ -63,6 +63,21 @@ export function passesOnAllSignals(
   return allowsReuse(policy, status) && !wasStopped;
 }
 
+/** Like `passesOnAllSignals`, but also true while the run compensates after a failure or its timeout. */
+export function willPassOnAllSignals(
+  { record, journal }: WorkflowSnapshot,
+  policy: IdReusePolicy | undefined,
+): boolean {
+  if (hasEnded(record.status)) return passesOnAllSignals(policy, record);
+  const beginningOfEnd = journal.find(
+    (entry) =>
+      entry.kind === 'cancelled' ||
+      (entry.kind === 'command' && entry.command === 'compensate' && entry.isScoped !== true),
+  );
+  if (beginningOfEnd === undefined || !permitsIdReuse(policy)) return false;
+  return beginningOfEnd.kind !== 'cancelled' || beginningOfEnd.timeoutMs !== undefined;
+}
+
 /** The signal that began a run cannot begin another one, so code that never reads it does not restart for ever. */
 export function startsNextRun(signal: UnreadSignal, { startId }: WorkflowRecord): signal is UnreadSignalWithStart {
   return signal.start !== undefined && signal.eventId !== startId;

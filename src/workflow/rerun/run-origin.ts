@@ -82,12 +82,17 @@ function withoutEventsOfNextRun(source: SourceRun): SourceRun {
   return first < 0 ? source : { ...source, inbox: source.inbox.slice(0, first) };
 }
 
-export function buildForkedWorkflow(source: SourceRun, next: NextRunOptions): RestoredWorkflow {
+/** @param isPassedOn whether an unread signal begins the next run of the original */
+export function buildForkedWorkflow(
+  source: SourceRun,
+  next: NextRunOptions,
+  isPassedOn: (signal: UnreadSignal) => boolean,
+): RestoredWorkflow {
   const plan = planRetry(source, next.from);
   const journal = buildFirstEntries(source, { ...plan, turns: toTurnsOfFork(plan.turns, source.record) }, next);
-  const inbox = (next.from === undefined ? unreadSignals(withoutEventsOfNextRun(source)) : []).map(
-    ({ start: _start, seq: _seq, ...signal }) => signal,
-  );
+  const inbox = (next.from === undefined ? unreadSignals(withoutEventsOfNextRun(source)) : [])
+    .filter((signal) => !isPassedOn(signal))
+    .map(({ start: _start, seq: _seq, ...signal }) => signal);
   return { record: { ...buildNextRunRecord(source, next), ...next.recordOverrides }, journal, inbox };
 }
 
