@@ -52,10 +52,25 @@ function foreignResults(send: Send, ledger: IdentityLedger, idReuse: IdReusePoli
     .map(({ token }) => `result of another run: the handle of ${send.token} returned that of ${token}`);
 }
 
-function mayHaveTaken(token: string, { token: own, holder, message }: Send, { readers }: IdentityLedger): boolean {
-  if (token === own || holder === undefined || token === holder) return true;
+/** Calls take effect in order, so the first start after a stop has the id, even while the stopped run compensates. */
+function successorOfHolder({ id, order, holder }: Send, { stops, sends }: IdentityLedger): string | undefined {
+  // The handle of an earlier run stops nothing.
+  const stop = stops
+    .filter(({ through }) => through === undefined || [through.token, through.holder].includes(holder))
+    .find((each) => each.id === id && each.holder === holder);
+  return (
+    stop &&
+    sends.find((each) => each.id === id && each.token !== undefined && each.order > stop.order && each.order < order)
+      ?.token
+  );
+}
+
+function mayHaveTaken(token: string, send: Send, ledger: IdentityLedger): boolean {
+  const { token: own, holder, message } = send;
+  if (token === own || holder === undefined || token === holder || token === successorOfHolder(send, ledger))
+    return true;
   // An unread signal moves from run to run until one reads it.
-  return message !== undefined && (readers.get(message.label)?.has(token) ?? true);
+  return message !== undefined && (ledger.readers.get(message.label)?.has(token) ?? true);
 }
 
 /** Each call ends at most one run, and only one that it was meant for. */
