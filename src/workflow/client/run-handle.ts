@@ -9,7 +9,7 @@ import type { EventSender } from './event-sender.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { withoutCodec } from '../events/stored-records.js';
 import { followProgress } from './follow.js';
-import { isReplacingCurrentRun, findAddressedRun } from '../intake/addressed-run.js';
+import { findAddressedRun, findStartsAfterStop } from '../intake/addressed-run.js';
 import { hasReceipt } from '../intake/call-receipts.js';
 import { readStream } from './stream-reader.js';
 import { awaitWorkflowResult, type ExtendedHandle } from './workflow-handle.js';
@@ -53,7 +53,11 @@ export class RunTracker {
       ...handle,
       result: (options = {}) =>
         awaitWorkflowResult(this.#host, this.#key, options, () => this.#findUnlessReplaced()) as never,
-      stream: (name, options) => readStream(this.#host, this.#key, name, options, this.#createStreamFinder()),
+      stream: (name, options) =>
+        readStream(this.#host, this.#key, name, options, {
+          find: () => this.#findUnlessReplaced(),
+          awaitsStoppedRun: () => this.#awaitsStoppedRun(),
+        }),
       describe: () => this.#find(),
       query: around(handle.query.bind(handle)),
       history: around(() => handle.history()),
@@ -80,13 +84,11 @@ export class RunTracker {
     }
   }
 
-  /** A reader stays with the first run that it finds, so it must not find the run that the start replaces. */
-  #createStreamFinder(): () => Promise<WorkflowRecord | undefined> {
-    let isWaiting = true;
-    return async () => {
-      isWaiting &&= await isReplacingCurrentRun(this.#key, this.#address, this.#host);
-      return isWaiting ? undefined : this.#findUnlessReplaced();
-    };
+  async #awaitsStoppedRun(): Promise<boolean> {
+    const { requestId } = this.#address;
+    const record = await this.#find();
+    if (requestId === undefined || record?.startId === requestId) return false;
+    return (await findStartsAfterStop(this.#key, this.#host)).includes(requestId);
   }
 
   async #find(): Promise<WorkflowRecord | undefined> {

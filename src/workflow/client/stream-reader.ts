@@ -9,6 +9,7 @@ import { fromStoredValue } from '../define/plain-value.js';
 import { WorkflowError, describeKey, invalidValueError, workflowNotFoundError } from '../define/workflow-errors.js';
 import { startIdOf } from '../events/run-identity.js';
 import { STREAM_PAGE_SIZE, itemsOf, undeclaredStreamProblem } from '../events/stream-items.js';
+import { findStartsAfterStop } from '../intake/addressed-run.js';
 import type { ClientHost } from './client-host.js';
 import { StreamWatcher } from './stream-watcher.js';
 import { rethrowIfPermanent, type StreamEvent, type StreamOptions } from './workflow-handle.js';
@@ -26,21 +27,34 @@ const STREAM_OPTIONS = {
   signal: option.methods(['addEventListener'], 'an AbortSignal'),
 } satisfies OptionTable<StreamOptions>;
 
-type FindRecord = () => Promise<WorkflowRecord | undefined>;
+/** The run that a handle addresses. */
+interface StreamedRun {
+  find(): Promise<WorkflowRecord | undefined>;
+  /** Whether the run has yet to begin, because the run that it replaces still has the id. */
+  awaitsStoppedRun(): Promise<boolean>;
+}
 
-/** Implements `ExtendedHandle.stream`. @param find returns the record of the run that the handle addresses */
+/** A reader without a cursor wants the latest run that was started. A cursor belongs to a run that has begun. */
+function runWithId(host: ClientHost, key: WorkflowKey, options: StreamOptions): StreamedRun {
+  return {
+    find: () => host.storeOnce('reading a workflow', (store) => store.get(key)),
+    awaitsStoppedRun: async () => (options.after ?? '') === '' && (await findStartsAfterStop(key, host)).length > 0,
+  };
+}
+
+/** Implements `ExtendedHandle.stream`. */
 export function readStream<Chunk>(
   host: ClientHost,
   key: WorkflowKey,
   stream: string,
   options: StreamOptions = {},
-  find: FindRecord = () => host.storeOnce('reading a workflow', (store) => store.get(key)),
+  run: StreamedRun = runWithId(host, key, options),
 ): AsyncIterableIterator<StreamEvent<Chunk>> {
   assertValidOptions('stream', STREAM_OPTIONS, options);
   const declared = new Set(host.versions(key.name).flatMap((each) => Object.keys(each.options.streams ?? {})));
   if (!declared.has(stream)) throw invalidValueError(key, undeclaredStreamProblem(stream, [...declared]));
   const watcher = new StreamWatcher(host, key, options.signal);
-  const events = new StreamReader(host, key, watcher, find, options.after).read(stream);
+  const events = new StreamReader(host, key, watcher, run, options.after).read(stream);
   return {
     next: () => events.next() as Promise<IteratorResult<StreamEvent<Chunk>>>,
     // A generator would finish its pending `next` first, which may wait for days.
@@ -58,7 +72,7 @@ class StreamReader {
   readonly #host: ClientHost;
   readonly #key: WorkflowKey;
   readonly #watcher: StreamWatcher;
-  readonly #find: FindRecord;
+  readonly #run: StreamedRun;
   /** The last item that was read. Each page begins with its batch, which proves that the store still has it. */
   #position: { readonly seq: number; readonly index: number; readonly id: string } | undefined;
   /** The start whose batches count, once the workflow was found. */
@@ -66,11 +80,11 @@ class StreamReader {
   #warnAtMs: number;
   #isFailing = false;
 
-  constructor(host: ClientHost, key: WorkflowKey, watcher: StreamWatcher, find: FindRecord, after = '') {
+  constructor(host: ClientHost, key: WorkflowKey, watcher: StreamWatcher, run: StreamedRun, after = '') {
     this.#host = host;
     this.#key = key;
     this.#watcher = watcher;
-    this.#find = find;
+    this.#run = run;
     this.#warnAtMs = host.clock.elapsedMs() + WARN_IF_MISSING_AFTER_MS;
     const [, seq, index, id] = CURSOR_PATTERN.exec(after) ?? [];
     if (id !== undefined) this.#position = { seq: Number(seq), index: Number(index), id };
@@ -114,10 +128,15 @@ class StreamReader {
   }
 
   async #hasWorkflowEnded(): Promise<boolean> {
-    const record = await this.#find();
+    // A reader stays with the first run that it finds.
+    if (this.#start === undefined && (await this.#run.awaitsStoppedRun())) {
+      this.#warnIfMissingForLong('stream() is waiting for the next run, which begins once the stopped run has ended');
+      return false;
+    }
+    const record = await this.#run.find();
     if (record === undefined) {
       if (this.#start !== undefined || this.#position !== undefined) throw workflowNotFoundError(this.#key);
-      this.#warnIfMissingForLong();
+      this.#warnIfMissingForLong('stream() is waiting for a workflow that does not exist; check its name and id');
       return false;
     }
     if ((this.#start ??= startIdOf(record)) !== startIdOf(record)) throw this.#goneError();
@@ -159,10 +178,9 @@ class StreamReader {
     this.#isFailing = true;
   }
 
-  #warnIfMissingForLong(): void {
+  #warnIfMissingForLong(message: string): void {
     if (this.#host.clock.elapsedMs() < this.#warnAtMs) return;
     this.#warnAtMs = Infinity;
-    const message = 'stream() is waiting for a workflow that does not exist; check its name and id';
     this.#host.logger.warn(message, this.#logFields);
   }
 

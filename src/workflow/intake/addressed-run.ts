@@ -7,6 +7,7 @@ import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { createSeenIdEvent, isStartRequestId } from '../events/start-requests.js';
 import {
   allowsReuse,
+  anyVersionPermitsIdReuse,
   restartIfSignalsUnread,
   requestsAwaitingStop,
   requestsForNextRun,
@@ -49,19 +50,18 @@ export async function findAddressedRun(
   return (await standsForStart(snapshot, requestId, requestMs, deps)) ? snapshot.record : undefined;
 }
 
-/** Whether the start belongs to a run that begins once the current one has stopped. */
-export async function isReplacingCurrentRun(
-  key: WorkflowKey,
-  { requestId }: RunAddress,
-  deps: AddressingDependencies,
-): Promise<boolean> {
-  if (requestId === undefined) return false;
-  const record = await deps.store('reading a workflow', (store) => store.get(key));
-  if (record === undefined || record.startId === requestId || hasEnded(record.status)) return false;
+/** Returns the request ids of the starts that belong to the run that follows a cancelled or terminated one. */
+export async function findStartsAfterStop(key: WorkflowKey, deps: AddressingDependencies): Promise<readonly string[]> {
+  const versions = deps.versions(key.name);
+  if (!anyVersionPermitsIdReuse(versions)) return [];
+  // Most readers can do without the history, which may be large.
+  if ((await deps.store('reading workflow events', (store) => store.inbox(key, 0))).length === 0) return [];
   const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
-  if (snapshot === undefined || hasEnded(snapshot.record.status)) return false;
-  const requests = requestsAwaitingStop(snapshot, idReuseOf(snapshot, deps.versions(key.name)));
-  return requests.some(({ eventId }) => eventId === requestId);
+  if (snapshot === undefined) return [];
+  const policy = idReuseOf(snapshot, versions);
+  const { status } = snapshot.record;
+  if (hasEnded(status) && !allowsReuse(policy, status)) return [];
+  return requestsAwaitingStop(snapshot, policy).map(({ eventId }) => eventId);
 }
 
 /** An older history does not record its starts, and a workflow whose id cannot be reused stores no new ones. */
