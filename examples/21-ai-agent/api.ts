@@ -6,7 +6,7 @@ import { PulseworkError } from 'pulsework';
 import type { WorkflowClient } from 'pulsework/workflow';
 import { support } from './agent.js';
 
-/** A real service must also check that the user may open the chat. */
+/** A real service must also check, in its own records, that the chat exists and that the user may open it. */
 export async function serveChats(workflows: WorkflowClient): Promise<Server> {
   const server = createServer((request, response) => {
     route(workflows, request, response).catch((error: unknown) => {
@@ -30,7 +30,8 @@ async function route(workflows: WorkflowClient, request: IncomingMessage, respon
   } else if (action === 'POST approvals') {
     const outcome = await workflows.resolve(id, await json(request));
     response.writeHead(outcome === 'gone' ? 410 : 200).end(outcome);
-  } else if (action === 'GET chats' && (await workflows.describe(support, id)) !== undefined) {
+  } else if (action === 'GET chats') {
+    // The reader waits for the chat. A start from a database outage reaches the store later.
     await sendTokens(workflows, id, request.headers['last-event-id']?.toString(), response);
   } else response.writeHead(404).end();
 }
