@@ -2,10 +2,18 @@
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
-import { runReplacedError, workflowNotFoundError, wrongStateError } from '../../workflow/define/workflow-errors.js';
+import {
+  describeKey,
+  runReplacedError,
+  workflowNotFoundError,
+  wrongStateError,
+} from '../../workflow/define/workflow-errors.js';
+import { uncompletedChildren } from '../../workflow/client/unfinished-children.js';
 import type { StartOptions, WorkflowClient } from '../../workflow/client/workflow-client.js';
 import type { HandleOf } from '../../workflow/client/workflow-handle.js';
 import { parseExactJson } from './exact-json.js';
+
+const MAX_NAMED_CHILDREN = 5;
 
 export type UntypedWorkflowHandle = HandleOf<string>;
 
@@ -152,11 +160,27 @@ export async function describeRepeats(
 ): Promise<string | undefined> {
   if (action.kind === 'retry' && !hasEnded(status)) return undefined;
   const repeats = await client.previewRetry(name, id, { from: action.from });
+  const children =
+    action.kind === 'fork' && status === 'terminated' ? await describeLeftChildren(client, { name, id }) : [];
   const warnings = [
     repeats.length > 0 && `Finished work that may run again (${repeats.length}): ${[...new Set(repeats)].join(', ')}.`,
+    children.length > 0 &&
+      `The fork would repeat the work of children that the termination did not undo (${children.length}): ${children.slice(0, MAX_NAMED_CHILDREN).join(', ')}. To keep their work, retry the original once they have ended.`,
     !hasEnded(status) && 'The original has not ended, so both workflows will run the remaining steps.',
   ];
   return warnings.filter(Boolean).join(' ') || undefined;
+}
+
+/** The children that had not reported to their parent, and have not compensated their steps. */
+async function describeLeftChildren(client: WorkflowClient, { name, id }: WorkflowKey): Promise<readonly string[]> {
+  const left: string[] = [];
+  for (const { key } of uncompletedChildren((await client.history(name, id)).journal)) {
+    // The client may lack the type of a child that another service runs.
+    const child = await client.describeOrOutline(key.name, key.id).catch(() => undefined);
+    if (child?.status !== 'failed' && child?.status !== 'cancelled')
+      left.push(`${describeKey(key)} is ${child?.status ?? 'in an unknown state'}`);
+  }
+  return left;
 }
 
 /** Whether the `retry` action accepts the status. */

@@ -44,6 +44,16 @@ function childrenWithoutResult(
   { names }: ClientHost,
   { record, journal }: WorkflowSnapshot,
 ): readonly UnfinishedChild[] {
+  return uncompletedChildren(journal).map(({ key, hasFailed }) => {
+    const mayAppear = !hasFailed && names.includes(key.name);
+    return { key, creationDeadlineMs: mayAppear ? (record.endedMs ?? 0) + CHILD_END_TIMEOUT_MS : -Infinity };
+  });
+}
+
+/** The children whose completion the parent has not recorded. */
+export function uncompletedChildren(
+  journal: WorkflowSnapshot['journal'],
+): readonly { readonly key: WorkflowKey; readonly hasFailed: boolean }[] {
   const results = new Map(
     journal.flatMap((entry) =>
       entry.kind === 'completed' || entry.kind === 'failed' ? [[entry.at, entry.kind] as const] : [],
@@ -51,9 +61,7 @@ function childrenWithoutResult(
   );
   return journal.flatMap((entry) => {
     if (entry.kind !== 'command' || entry.child === undefined || results.get(entry.at) === 'completed') return [];
-    const mayAppear = !results.has(entry.at) && names.includes(entry.name);
-    const appearsByMs = mayAppear ? (record.endedMs ?? 0) + CHILD_END_TIMEOUT_MS : -Infinity;
-    return { key: { name: entry.name, id: entry.child }, creationDeadlineMs: appearsByMs };
+    return { key: { name: entry.name, id: entry.child }, hasFailed: results.has(entry.at) };
   });
 }
 
