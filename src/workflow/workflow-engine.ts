@@ -10,6 +10,7 @@ import { DeadLetterPublisher } from '../runtime/settle/dead-letter-publisher.js'
 import { TimedCalls } from '../runtime/base/timed-calls.js';
 import type { ActivationDependencies, PublishOutage } from './base/activation-dependencies.js';
 import { SkippedRecords } from './base/handover.js';
+import { inputFieldTraitsOf } from './base/input-fields.js';
 import { ReleasePresence } from './base/release-presence.js';
 import { limitTraitsOf } from './limits/live-limits.js';
 import { hasTriggerRecord, TRIGGER_RECORD_PREFIX } from './intake/trigger-forwarding.js';
@@ -212,7 +213,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   #createPresence(name: string): ReleasePresence {
     const newest = this.newest(name);
     const schemas = triggerSchemaTraitsOf(name, this.versions(name));
-    return new ReleasePresence(name, [...(newest ? limitTraitsOf(newest) : []), ...schemas], this);
+    const inputs = this.versions(name).flatMap(inputFieldTraitsOf);
+    return new ReleasePresence(name, [...(newest ? limitTraitsOf(newest) : []), ...schemas, ...inputs], this);
   }
 
   #createActivationScheduler(): ActivationScheduler {

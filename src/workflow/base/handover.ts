@@ -1,5 +1,6 @@
-// A worker leaves a run alone if its history needs a patch or a journal format that the worker lacks, or its limit
-// needs a key function. The run stays due, so the next scan of a worker with that release takes it.
+// A worker leaves a run alone if its history needs a patch or a journal format that the worker lacks, its input has
+// a field of a later release, or its limit needs a key function. The run stays due, so the next scan of a worker with
+// that release takes it.
 import { seconds, minutes } from '../../core/base/options.js';
 import { readFormatVersion, JOURNAL_FORMAT_VERSION, hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot, WorkflowRecord, WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
@@ -7,12 +8,16 @@ import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 import { Execution, type ExecutionDependencies } from '../replay/execution.js';
 import { unlistedPatches } from '../replay/patches.js';
+import { fieldsOfLaterReleases, findUnknownField } from './input-fields.js';
 import type { ReleasePresence } from './release-presence.js';
+import { fieldsOfSchema } from './schema-shape.js';
 
 /** Long enough for every other worker to have its try. */
 const MIN_SKIP_MS = seconds(30);
 const MAX_SKIP_MS = minutes(5);
 const MAX_SKIPPED_RECORDS = 100_000;
+
+type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
 
 export interface HandoverDependencies extends ExecutionDependencies {
   /** Without it, only declared patches count. */
@@ -22,7 +27,30 @@ export interface HandoverDependencies extends ExecutionDependencies {
 /** @returns what the worker lacks, such as `patch "new-price"`. @throws store errors */
 export async function findMissingRelease(
   workflow: RunnableWorkflow,
-  { record, journal }: Pick<WorkflowSnapshot, 'record' | 'journal'>,
+  run: Run,
+  deps: HandoverDependencies,
+): Promise<string | undefined> {
+  return (await findMissingForReplay(workflow, run, deps)) ?? findMissingInputField(workflow, run, deps);
+}
+
+async function findMissingInputField(
+  workflow: RunnableWorkflow,
+  { record, journal }: Run,
+  deps: HandoverDependencies,
+): Promise<string | undefined> {
+  const presence = deps.presenceOf?.(record.name);
+  const { fields } = fieldsOfSchema(workflow.options.input);
+  if (presence === undefined || findUnknownField(record.input, fields) === undefined) return undefined;
+  // The release that started the run may be only a moment old.
+  if (journal.length === 0) await presence.refresh();
+  const name = findUnknownField(record.input, fields, fieldsOfLaterReleases(workflow, presence.traits));
+  return name === undefined ? undefined : `input field ${JSON.stringify(name)}`;
+}
+
+/** @returns what the worker lacks to replay the history. @throws store errors */
+export async function findMissingForReplay(
+  workflow: RunnableWorkflow,
+  { record, journal }: Run,
   deps: HandoverDependencies,
 ): Promise<string | undefined> {
   if (journal.length === 0) return undefined;

@@ -2,6 +2,7 @@
 // it, and a worker that has it answers in its next scan. Unanswered questions are counted instead of time, so an outage
 // of the store removes nothing, and a fleet that agrees writes nothing.
 import type { WorkflowLimit } from '../define/limit-options.js';
+import type { FieldTree } from './schema-shape.js';
 
 export const PRESENCE_RECORD_PREFIX = 'pulsework/presence/';
 const MAX_UNANSWERED_QUESTIONS = 4;
@@ -10,6 +11,7 @@ const MAX_UNANSWERED_QUESTIONS = 4;
 export type ReleaseTrait = { readonly version: number } & (
   | { readonly kind: 'patch'; readonly name: string }
   | { readonly kind: 'limits'; readonly type: WorkflowLimit; readonly perKey: WorkflowLimit }
+  | { readonly kind: 'input-fields'; readonly fields: FieldTree }
   | { readonly kind: 'trigger-schema'; readonly handler: string; readonly hash: string }
 );
 

@@ -17,6 +17,7 @@ import { createCallbackHandlers } from './callback-triggers.js';
 import { outcomeOfStoreError, type IntakeDependencies } from './event-intake.js';
 import { ForwardingBacklogs } from './forwarding-backlog.js';
 import { applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
+import { withAddedInputFields } from './trigger-fields.js';
 import { planForwarding, forwardMessage, triggerRecordKey, type ForwardingPlan } from './trigger-forwarding.js';
 import { publishedMsOf, type TriggerLagTracker } from './trigger-lag-tracker.js';
 import { deferToOtherRelease } from './trigger-schemas.js';
@@ -108,7 +109,8 @@ async function handle(
     const { targets, full, withOtherIds, waitingKeys } = await readPlan();
     if (message.key !== undefined && waitingKeys.has(message.key))
       return defer(FORWARDED_KEY_RETRY_MS, 'an older worker has forwarded an earlier message with this key');
-    const events = await selectEvents(name, versions, targets, deps);
+    const selected = await selectEvents(name, versions, targets, deps);
+    const events = await withAddedInputFields(selected, subscription, encoded, deps.presenceOf?.(name));
     const reason = await storeTriggerEvents(name, events, message, deps);
     if (reason !== undefined) return poison(reason);
     for (const version of targets.filter((each) => !full.has(each)))

@@ -1,11 +1,12 @@
 // A release may change the schema of a trigger's topic without a new workflow version. Only a version can receive
 // forwarded messages, so a worker keeps a message that it cannot read in the broker until the rollout is over.
-import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec';
+import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { minutes, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defer, type Outcome } from '../../core/outcome/outcome.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import type { ReleaseTrait } from '../base/presence-entries.js';
+import { shapeOf } from '../base/schema-shape.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { WorkflowTrigger } from '../define/triggers.js';
 import { shortHash } from '../replay/run-values.js';
@@ -66,11 +67,8 @@ export async function deferToOtherRelease(
 
 /** Covers the shape of a schema, but not its functions. Undefined if the validator does not reveal the shape. */
 function hashOfSchema(schema: StandardSchemaV1): string | undefined {
-  const { jsonSchema } = schema['~standard'] as Partial<StandardJSONSchemaV1.Props>;
-  const isPlainData = Object.getPrototypeOf(schema) === Object.prototype;
+  const shape = shapeOf(schema);
   try {
-    const options = { target: 'draft-2020-12', libraryOptions: { unrepresentable: 'any' } };
-    const shape = jsonSchema?.input(options) ?? (isPlainData ? schema : undefined);
     return shape && shortHash(JSON.stringify(shape, omitAnnotation).replaceAll(TIMESTAMP, ''));
   } catch {
     return undefined;

@@ -2,7 +2,7 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { findMissingRelease, type HandoverDependencies } from '../base/handover.js';
+import { findMissingForReplay, type HandoverDependencies } from '../base/handover.js';
 import { parseQueryResult, queryError, type QueryCall } from '../client/query-call.js';
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';
@@ -68,7 +68,7 @@ async function requireRelease(
   snapshot: WorkflowSnapshot,
   deps: HandoverDependencies,
 ): Promise<void> {
-  const missing = await findMissingRelease(workflow, snapshot, deps);
+  const missing = await findMissingForReplay(workflow, snapshot, deps);
   if (missing === undefined) return;
   const { name, id } = snapshot.record;
   const message = `only a worker that knows ${missing} can query workflow ${describeKey({ name, id })}`;
