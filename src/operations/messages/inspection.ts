@@ -15,6 +15,7 @@ import { listSubscribedTopics } from '../monitor/broker-stats-poll.js';
 import { waitUntilCaughtUp } from '../workers/worker-commands.js';
 import { WorkerStatusWatcher } from '../workers/worker-status-watcher.js';
 import { readPartitionState, type PartitionState } from './partition-state.js';
+import { retryTopicsOf } from './retry-topics.js';
 import { ALL_TIME, readRange } from './topic-range.js';
 import type { Findings } from './types.js';
 
@@ -70,6 +71,15 @@ export class Inspection {
       if (isNonPersistentTopic(topic)) this.note(`${topic} retains no messages.`);
       else if (await this.directory.has(topic)) partitions.push(...(await this.directory.partitionsOf(topic)));
     return partitions;
+  }
+
+  /** Includes the retry topics of earlier releases, whose retries the workers finish. */
+  async retryPartitionsOf(plan: HandlerPlan): Promise<string[]> {
+    const topics = await retryTopicsOf(plan, this.start.options.namespace, this).catch((error: unknown) => {
+      this.noteShortfall(`Could not find the earlier retry topics of ${plan.name}`, error);
+      return plan.retry?.spec.topics ?? [];
+    });
+    return (await Promise.all(topics.map((topic) => this.partitionsOf(topic)))).flat();
   }
 
   /** Fixes the moment that `isAcknowledged` describes for these partitions. Otherwise its first call does. */

@@ -64,8 +64,7 @@ export class MessageSearch {
       for (const partition of partitions) await inspection.checkRetention(partition, range.sinceMs);
     const later = { ...range, untilMs: Infinity };
     for (const plan of start.plans)
-      if (plan.retry !== undefined)
-        await this.#scan(await inspection.partitionsOf(plan.retry.spec), later, (copy) => this.#addRetry(copy, plan));
+      await this.#scan(await inspection.retryPartitionsOf(plan), later, (copy) => this.#addRetry(copy, plan));
     for (const queue of start.plans.length === 0 ? [] : await findQueues(start, {}, directory))
       await this.#scan(await inspection.partitionsOf(queue.topic), later, (copy) => this.#addDeadLetter(copy, queue));
     return this;

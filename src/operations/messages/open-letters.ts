@@ -23,7 +23,7 @@ export async function readOpenLetters(
   };
   const range = { sinceMs, untilMs: Infinity };
   // A retry that fails during the scan is replaced by a letter that the scan may not reach.
-  if (plan.retry !== undefined) await inspection.readAcknowledgements(await inspection.partitionsOf(plan.retry.spec));
+  await inspection.readAcknowledgements(await inspection.retryPartitionsOf(plan));
   for await (const [, letter] of waitingLetters(inspection, plan, undefined, range)) add(letter, 'retry');
   for (const queue of await findQueues(inspection.start, { handler: plan.name }, inspection.directory))
     for (const partition of await inspection.partitionsOf(queue.topic))

@@ -3,9 +3,10 @@ import { seconds } from '../../core/base/options.js';
 import { MessageCopyPublisher, copyMessageWithContent } from '../../core/client/message-copies.js';
 import { WriterSchemas } from '../../core/client/writer-schemas.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
 import { readRetryLetter, type RetryLetter } from '../../core/outcome/retry-letter.js';
 import type { Subscription } from '../../ports/transport.js';
-import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { retrySubscriptionSpec, type HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { handlerIdentityOf } from '../../runtime/status/handler-identity.js';
 import { sendCommand } from '../workers/worker-commands.js';
 import type { Inspection } from './inspection.js';
@@ -67,13 +68,12 @@ export async function runRetries(
 
 export async function* waitingLetters(
   inspection: Inspection,
-  { retry }: HandlerPlan,
+  plan: HandlerPlan,
   id: string | undefined,
   range: TimeRange = ALL_TIME,
 ): AsyncGenerator<[ReceivedMessage, RetryLetter]> {
-  if (retry === undefined) return;
-  const { subscription } = retry.spec;
-  for (const partition of await inspection.partitionsOf(retry.spec))
+  const { subscription } = plan.spec;
+  for (const partition of await inspection.retryPartitionsOf(plan))
     for await (const message of readRange(partition, range, inspection)) {
       const { letter } = readRetryLetter(message);
       if ((letter.subscription ?? subscription) !== subscription || (id ?? letter.originId) !== letter.originId)
@@ -106,22 +106,21 @@ async function advanceInWorkers(
 /** A broker cannot deliver a delayed message early, so each letter is replaced by a copy that is due. */
 async function advanceLetters(
   inspection: Inspection,
-  { retry }: HandlerPlan,
+  plan: HandlerPlan,
   letters: AsyncIterable<[ReceivedMessage, RetryLetter]>,
   count: (added: number) => void,
 ): Promise<void> {
-  if (retry === undefined) return;
   const { transport, clock, start } = inspection;
   const [copies, schemas] = [new MessageCopyPublisher(transport), new WriterSchemas(transport)];
-  const { subscription } = retry.spec;
+  const { subscription } = plan.spec;
   // A consumer without permits receives nothing, but may acknowledge.
   const spec = {
-    ...retry.spec,
+    ...plan.spec,
     prefetch: 0,
     adaptivePrefetch: false,
     consumerName: start.context.consumerName('retries'),
   };
-  let consumer: Subscription | undefined;
+  const consumerByTopic = new Map<string, Subscription>();
   try {
     for await (const [message, { dueMs }] of letters) {
       const { id, key, payload, unreadable } = message;
@@ -136,7 +135,10 @@ async function advanceLetters(
         continue;
       }
       if ((dueMs || (message.deliverAtMs ?? 0)) > clock.now() + NEARLY_DUE_MS) {
-        consumer ??= await transport.subscribe(spec);
+        const topic = withoutPartition(id.topic);
+        const consumer =
+          consumerByTopic.get(topic) ?? (await transport.subscribe(retrySubscriptionSpec(spec, [topic])));
+        consumerByTopic.set(topic, consumer);
         const copy = copyMessageWithContent(
           message,
           { key, payload, schema },
@@ -149,6 +151,6 @@ async function advanceLetters(
       count(1);
     }
   } finally {
-    await Promise.all([consumer?.close(), copies.close()]);
+    await Promise.all([...consumerByTopic.values(), copies].map((each) => each.close()));
   }
 }

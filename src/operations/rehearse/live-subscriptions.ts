@@ -3,19 +3,13 @@ import { COMPACTION_SUBSCRIPTION, READER_SUBSCRIPTION_PREFIX } from '../../core/
 import { isNonPersistentTopic, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import {
-  canReadFormerRetryTopics,
-  decodeRetryIndexRecord,
-  formerRetryTopics,
-  retryIndexTopic,
-  type RetryIndexRecord,
-} from '../../runtime/plan/former-retry-topics.js';
 import { readMarks, subscriptionMarksOf } from '../../runtime/plan/subscription-marks.js';
 import { classicName } from '../../runtime/status/handler-identity.js';
 import type { HandlerIdentity, ReportedRouting, TriggerSignal } from '../../runtime/status/report-types.js';
 import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
 import { namespaceOf } from '../doctor/topic-uses.js';
 import type { Inspection } from '../messages/inspection.js';
+import { retryTopicsOf } from '../messages/retry-topics.js';
 import { listSubscribedTopics } from '../monitor/broker-stats-poll.js';
 import { createStatsReader } from '../monitor/topic-stats.js';
 import { waitUntilCaughtUp } from '../workers/worker-commands.js';
@@ -70,7 +64,8 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
   for (const plan of start.plans)
     sourcesByPlan.set(plan, await existingTopics(await listSubscribedTopics(plan.spec, directory), inspection));
   const retryTopicsByPlan = new Map<HandlerPlan, readonly string[]>();
-  for (const plan of start.plans) retryTopicsByPlan.set(plan, await retryTopicsOf(plan, inspection));
+  for (const plan of start.plans)
+    retryTopicsByPlan.set(plan, await retryTopicsOf(plan, start.options.namespace, inspection));
   const byKey = new Map<string, LiveSubscription>();
   const entryOf = (topic: string, subscription: string): LiveSubscription => {
     const key = JSON.stringify([topic, subscription]);
@@ -147,30 +142,6 @@ export async function existingTopics(topics: readonly string[], { directory }: I
   for (const topic of new Set(topics.map(withoutPartition)))
     if (!isNonPersistentTopic(topic) && (await directory.has(topic))) existing.push(topic);
   return existing;
-}
-
-async function retryTopicsOf(plan: HandlerPlan, inspection: Inspection): Promise<readonly string[]> {
-  const current = plan.retry?.spec.topics ?? [];
-  if (!canReadFormerRetryTopics(plan, inspection.transport)) return current;
-  const former = formerRetryTopics(plan, await readRetryIndex(plan, inspection));
-  return [...current, ...former.filter(({ isOwn }) => isOwn).map(({ topic }) => topic)];
-}
-
-async function readRetryIndex(plan: HandlerPlan, inspection: Inspection): Promise<RetryIndexRecord[]> {
-  const { start, transport, signal } = inspection;
-  const [topic] = await existingTopics([retryIndexTopic(start.options.namespace, plan)], inspection);
-  const reader = topic === undefined ? undefined : await transport.reader?.(topic, 'earliest');
-  if (reader === undefined) return [];
-  try {
-    const records: RetryIndexRecord[] = [];
-    while (!signal.aborted && (await reader.hasMessageAvailable())) {
-      const record = decodeRetryIndexRecord((await reader.read(signal))?.payload ?? null);
-      if (record !== undefined) records.push(record);
-    }
-    return records;
-  } finally {
-    await reader.close();
-  }
 }
 
 export function readsSource({ spec }: HandlerPlan, topic: string): boolean {
