@@ -217,3 +217,21 @@ it('the resume of a type names the command for its held workflows', async () => 
   const [, advice] = /1 workflow stays stuck. Use "pulsework (.*)"/.exec(stderr)!;
   expect((await run(`${advice} --yes`)).stdout).toContain('Retried 1 workflow');
 });
+
+it('`pulsework status` counts the retries in a retry topic that the config has renamed', async () => {
+  const withRetryTopic = (retryTopic: string) =>
+    defineHandler({
+      name: 'charge',
+      source: 'orders',
+      subscription: 'billing',
+      retryTopic,
+      handle: () => retryAfter(3_600_000),
+    });
+  const { setup, worker } = await application(withRetryTopic('old-retries'));
+  await (await worker()).publisher(topic<string>('orders')).publish('a');
+  const renamed = { ...setup, config: { ...setup.config, handlers: [withRetryTopic('new-retries')] } };
+
+  await expect
+    .poll(async () => (await runCli(['status', '--json'], renamed)).json(), WAIT)
+    .toMatchObject([{ handlers: [{ retryBacklog: 1 }] }]);
+});

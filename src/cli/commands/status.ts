@@ -3,6 +3,9 @@ import type { Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { endsWithin } from '../../core/base/waits.js';
+import { DEFAULT_NAMESPACE, retryTopicName } from '../../core/message/topic-name.js';
+import { TopicDirectory } from '../../operations/dead-letters/queues.js';
+import { retryTopicsOf, type RetryTopicLookup } from '../../operations/messages/retry-topics.js';
 import type { ReadResult } from '../../operations/monitor/cached-read.js';
 import {
   formatWaitingCount,
@@ -14,7 +17,9 @@ import type { OutboxFigures, WorkerRow } from '../../operations/monitor/types.js
 import { belongsToApplication } from '../../operations/monitor/worker-rows.js';
 import { checkConsumers, type ConsumerCheck } from '../../operations/workers/silent-consumers.js';
 import type { HandlerRow } from '../../operations/workers/status-summary.js';
+import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { OutcomeCounts } from '../../runtime/hooks/outcome-counter.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import { handlerIdentityOf } from '../../runtime/status/handler-identity.js';
 import { systemClock } from '../../system/system-clock.js';
@@ -22,7 +27,6 @@ import type { Cli } from '../cli.js';
 import { EXIT } from '../exit-codes.js';
 import type { Output } from '../output.js';
 import { findPlan, reportMissingConsumerCheck, watchWorkers, type WorkerWatch } from '../worker-watch.js';
-import { retryTopicName } from '../../core/message/topic-name.js';
 
 interface CheckedHandler extends HandlerRow {
   /** The entries on the handler's retry topics. Undefined if the broker did not say. */
@@ -44,7 +48,7 @@ export function addStatusCommand(program: Command, cli: Cli): void {
     .action(async ({ strict = false }: { readonly strict?: boolean }) => {
       const known = await watchWorkers(cli);
       const { workers } = known.summary;
-      const [handlers, outbox] = await Promise.all([checkHandlers(known), checkOutbox(cli, known)]);
+      const [handlers, outbox] = await Promise.all([checkHandlers(cli, known), checkOutbox(cli, known)]);
       cli.printResult({ workers, handlers, outbox }, () => {
         printWorkers(cli.out, workers);
         printHandlers(cli.out, handlers);
@@ -65,21 +69,31 @@ export function addStatusCommand(program: Command, cli: Cli): void {
 }
 
 /** Without a config, only retry topics with the default name are found. */
-async function countRetryLetters(row: HandlerRow, { watch, plans }: Omit<WorkerWatch, 'summary'>): Promise<number> {
+async function countRetryLetters(
+  row: HandlerRow,
+  plan: HandlerPlan | undefined,
+  namespace: string,
+  lookup: RetryTopicLookup,
+): Promise<number> {
   const { sources = [], subscription } = row;
-  const plan = findPlan(plans, row);
   const topics =
-    plan === undefined ? sources.map((source) => retryTopicName(source, subscription)) : plan.retry?.spec.topics;
+    plan === undefined
+      ? sources.map((source) => retryTopicName(source, subscription))
+      : // A role with grants on single topics cannot list the namespace.
+        await retryTopicsOf(plan, namespace, lookup).catch(() => plan.retry?.spec.topics);
   let count = 0;
-  for (const topic of topics ?? []) count += (await watch.channel.transport.backlogOf?.(topic, subscription)) ?? 0;
+  for (const topic of topics ?? []) count += (await lookup.transport.backlogOf?.(topic, subscription)) ?? 0;
   return count;
 }
 
-function checkHandlers({ watch, summary, plans }: WorkerWatch): Promise<CheckedHandler[]> {
+async function checkHandlers(cli: Cli, { watch, summary, plans }: WorkerWatch): Promise<CheckedHandler[]> {
+  const { namespace = DEFAULT_NAMESPACE } = await cli.config();
+  const transport = watch.channel.transport as BrowsingTransport;
+  const lookup = { transport, directory: new TopicDirectory(transport), signal: new AbortController().signal };
   return Promise.all(
     summary.handlers.map(async (row) => ({
       ...row,
-      retryBacklog: await countRetryLetters(row, { watch, plans }).catch(() => undefined),
+      retryBacklog: await countRetryLetters(row, findPlan(plans, row), namespace, lookup).catch(() => undefined),
       consumerCheck: row.pause && (await checkConsumers(watch, row, findPlan(plans, row)?.spec)),
     })),
   );
