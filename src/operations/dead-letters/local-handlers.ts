@@ -212,7 +212,9 @@ function toRedriveHandler(definition: HandlerDefinition, plan: HandlerPlan, maxD
 
 /** Receives nothing and opens no store. Plugins such as `rateLimit` check at startup that the handlers they name exist. */
 function toInactiveHandler(definition: HandlerDefinition): HandlerDefinition {
-  return { ...definition, options: { consumer: { consumerName: definition.name }, deadLetter: 'skip' } };
+  // Plugins still see a batch handler, but this limit is valid only with the `ordering` option.
+  const batch = definition.batch && { ...definition.batch, maxMessagesPerKey: undefined };
+  return { ...definition, batch, options: { consumer: { consumerName: definition.name }, deadLetter: 'skip' } };
 }
 
 function hasMessageHooks(plugin: Plugin): boolean {
