@@ -72,7 +72,7 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
   },
   '../guides/client-options': { 'Consumer options': ['ConsumerOptions'], 'Producer options': ['ProducerOptions'] },
   '../guides/dashboard': { Options: ['DashboardOptions', 'Dashboard'] },
-  '../guides/nestjs': { NestJS: ['PulseworkModuleOptions'] },
+  '../guides/nestjs': { 'Run a handler': ['PulseworkModuleOptions'] },
   '../guides/schemas': {
     'Choose a codec': ['KeyValueOptions'],
     'Derive the schema from a validator': ['DeriveOptions'],
