@@ -41,7 +41,7 @@ import type { ExtendedStep } from '../../workflow/define/flow-of.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { DeterminismGuard } from '../../workflow/define/determinism.js';
 import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
-import type { SignalSendOptions, ExtendedHandle, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
+import type { SignalSendOptions, ClientHandle, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { readDefinitions, type DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/client/rerun.js';
 import type { ResolveOptions, ResolveOutcome } from '../../workflow/client/resolve.js';
@@ -175,7 +175,7 @@ export class WorkflowTest implements AsyncDisposable {
   async start<W extends WorkflowReference>(
     workflow: W,
     options: StartOptions<WorkflowInput<W>>,
-  ): Promise<ExtendedHandle<W>> {
+  ): Promise<ClientHandle<W>> {
     const handle = await this.#advanceUntilSettled(this.workflows.start(workflow, options));
     await this.settled();
     return handle;
@@ -195,7 +195,7 @@ export class WorkflowTest implements AsyncDisposable {
   signalWithStart<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
     options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
-  ): Promise<ExtendedHandle<W>> {
+  ): Promise<ClientHandle<W>> {
     return this.#advanceUntilSettled(this.workflows.signalWithStart<W, N, Given>(workflow, options));
   }
 
@@ -221,7 +221,7 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#advanceUntilSettled(this.workflows.retry(workflow, id, options));
   }
 
-  fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<ExtendedHandle<W>> {
+  fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<ClientHandle<W>> {
     return this.#advanceUntilSettled(this.workflows.fork(workflow, id, options));
   }
 

@@ -54,6 +54,7 @@ import {
   awaitWorkflowResult,
   type ResultOptions,
   type SignalSendOptions,
+  type ClientHandle,
   type ExtendedHandle,
   type WorkflowHandle,
   type WorkflowHistory,
@@ -234,14 +235,14 @@ export class WorkflowClient {
   async start<W extends WorkflowReference>(
     workflow: W,
     options: StartOptions<WorkflowInput<W>>,
-  ): Promise<ExtendedHandle<W>> {
+  ): Promise<ClientHandle<W>> {
     const key = this.#resolveKeyForStart(workflow, options);
     const event = await this.#buildStartEvent(key, options);
     const sent = await this.#sender.send(key, event);
     if (sent.ignoreReason !== undefined && event.hasHandle === true)
       await this.#beginRunAfterTermination(key).catch(() => undefined);
     if (sent.ignoreReason !== undefined) await this.#warnIfWorkflowFailed(key, 'start');
-    return this.#handleOfStart(key, event, sent);
+    return this.#handleOfStart<W>(key, event, sent);
   }
 
   /**
@@ -253,7 +254,7 @@ export class WorkflowClient {
   async signalWithStart<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
     options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
-  ): Promise<ExtendedHandle<W>> {
+  ): Promise<ClientHandle<W>> {
     const key = this.#resolveKeyForStart(workflow, options, SIGNAL_WITH_START_OPTIONS);
     const [start, signal] = await Promise.all([
       this.#buildStartEvent(key, options),
@@ -263,12 +264,12 @@ export class WorkflowClient {
     const sent = await this.#sender.send(key, event);
     if (sent.ignoreReason === 'ended')
       throw wrongStateError(key, 'has ended, so the signal was not delivered; delete the workflow or use another id');
-    return this.#handleOfStart(key, event, sent);
+    return this.#handleOfStart<W>(key, event, sent);
   }
 
   /** Returns a handle to whichever workflow has the id, regardless of where or when it was started. */
-  handle<W extends WorkflowReference>(workflow: W, id: string): ExtendedHandle<W> {
-    return this.#createHandle(validateWorkflowKey(this.#host, workflow, id), this.#sender);
+  handle<W extends WorkflowReference>(workflow: W, id: string): ClientHandle<W> {
+    return this.#createHandle<W>(validateWorkflowKey(this.#host, workflow, id), this.#sender);
   }
 
   /** Returns a handle that does not reach a later workflow with the same id. @internal */
@@ -419,7 +420,7 @@ export class WorkflowClient {
    * Like `retry`, but starts a copy under a new id. The original may have any status and does not change.
    * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE if the new id belongs to an unrelated workflow
    */
-  async fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<ExtendedHandle<W>> {
+  async fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<ClientHandle<W>> {
     const copy = copyArgument(options);
     await forkWorkflow(this.#host, validateWorkflowKey(this.#host, workflow, id), copy);
     return this.handle(workflow, copy.id);

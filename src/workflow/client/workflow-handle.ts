@@ -19,7 +19,7 @@ import type {
   UpdateName,
   UpdateResult,
 } from '../define/contract-types.js';
-import type { WorkflowResult } from '../define/definition.js';
+import type { WorkflowClass, WorkflowResult } from '../define/definition.js';
 import type { ForkOptions, RetryWorkflowOptions } from './rerun.js';
 import type { UpdateOptions } from './update.js';
 import { validateStoredValue } from '../define/runnable-workflow.js';
@@ -136,6 +136,23 @@ export interface ExtendedHandle<W = string> extends HandleOf<W> {
   ): AsyncIterableIterator<StreamEvent<ReadChunk<W, N>>>;
   fork(options: ForkOptions): Promise<ExtendedHandle<W>>;
 }
+
+/**
+ * The handle that a client returns. It is an `ExtendedHandle` if the workflow declares streams, or is a name or a class,
+ * whose type may not show them. Otherwise it is a `HandleOf`, so that a hand-written fake needs no `stream`.
+ */
+export type ClientHandle<W> = { plain: HandleOf<W>; extended: ExtendedHandle<W> }[HandleKind<MayHaveStreams<W>>];
+
+/** The compiler resolves a generic index from its constraint. `unknown` absorbs `true` there, which gives `plain`. */
+type HandleKind<Streams> = Streams extends unknown ? (unknown extends Streams ? 'plain' : 'extended') : never;
+
+type MayHaveStreams<W> = false extends HasNoStreams<W> ? true : unknown;
+
+type HasNoStreams<W> = [W] extends [string | WorkflowClass]
+  ? false
+  : string extends StreamName<W, never>
+    ? true
+    : false;
 
 /** The shortest interval between reads after a store error, or if the store does not report changes. */
 const MIN_POLL_INTERVAL_MS = 50;
