@@ -190,6 +190,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       stalls: this.#storeStalls,
       codec: workflowCodec,
       retentionMs: options.retentionMs,
+      workflowStore: options.store,
       connect: options.connectEffectStore,
     });
     this.#outboxRelay = new WorkflowOutboxRelay({

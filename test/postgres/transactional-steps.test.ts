@@ -177,3 +177,28 @@ test.for(['connection', 'file'])('SQLite: a rollback spares the workflow store i
   const entries = toSqliteConnection(database).prepare('SELECT entry FROM ledger ORDER BY 1').all();
   expect(entries.map(({ entry }) => entry)).toEqual(['debit a', 'debit b', 'fee b', 'refund']);
 });
+
+test.for(['connection', 'file'])(
+  'SQLite: a step that blocks renewals in the same %s outlasts its lease',
+  async (shared) => {
+    const dir = mkdtempSync(join(tmpdir(), 'pulsework-steps-'));
+    const path = join(dir, 'app.db');
+    const database = new sqliteDrivers['libsql']!(path);
+    onTestFinished(() => {
+      database.close();
+      rmSync(dir, { recursive: true, force: true });
+    });
+    const leaseMs = 1_000;
+    const effects = sqliteEffects({ database });
+    let runs = 0;
+    const outlastLease = async () => {
+      if (++runs === 1) await new Promise((resolve) => setTimeout(resolve, 1.2 * leaseMs));
+      return runs;
+    };
+    const pay = workflowOf((flow) => flow.step('import', outlastLease, { effects }));
+    await new Fleet(() => sqliteWorkflowStore(shared === 'file' ? { path } : { database })).run(async (fleet) => {
+      const { workflows } = await fleet.worker([pay], { leaseMs, scanIntervalMs: 100 });
+      expect(await (await workflows.start(pay, FIRST)).result()).toBe(1);
+    });
+  },
+);

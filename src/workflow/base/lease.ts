@@ -36,6 +36,7 @@ export class Lease {
   #renewalTimer: Timer | undefined;
   #stopWatchingInbox: (() => void) | undefined;
   #isLost = false;
+  #expirySuspensions = 0;
   /** Interrupts the retry delay. */
   #onLost: (() => void) | undefined;
 
@@ -98,7 +99,26 @@ export class Lease {
   }
 
   get isHeld(): boolean {
-    return !this.#isLost && this.#deps.clock.now() < this.#expiresAtMs;
+    return !this.#isLost && (this.#expirySuspensions > 0 || this.#deps.clock.now() < this.#expiresAtMs);
+  }
+
+  /**
+   * Call while a step holds the write lock of the workflow store. No renewal can succeed then, but no other worker can
+   * take the lease either.
+   * @returns the function to call once the lock is released
+   */
+  suspendExpiry(): () => void {
+    if (!this.isHeld) return () => undefined;
+    this.#expirySuspensions += 1;
+    const resume = (): void => {
+      this.#expirySuspensions -= 1;
+      this.#markLostIfExpired();
+    };
+    return () => {
+      const isOverdue = this.#expiresAtMs - this.#deps.clock.now() < this.#deps.heartbeatMs;
+      if (isOverdue) void this.#extend().then(resume);
+      else resume();
+    };
   }
 
   /** @throws WorkflowError WORKFLOW_LEASE_LOST */
@@ -160,11 +180,26 @@ export class Lease {
     this.#renewalTimer = this.#deps.clock.setTimer(this.#deps.heartbeatMs, () => void this.#renew());
   }
 
+  #markLostIfExpired(): void {
+    if (this.#renewalTimer !== undefined && !this.isHeld) this.markLost();
+  }
+
   async #renew(): Promise<void> {
+    const { clock } = this.#deps;
+    const expiresAtMs = this.#expiresAtMs;
+    // Abort running steps on expiry even if the renewal call hangs.
+    const tooLate = clock.setTimer(Math.max(0, expiresAtMs - clock.now()), () => {
+      if (this.#expirySuspensions === 0 && this.#expiresAtMs === expiresAtMs) this.markLost();
+    });
+    await this.#extend();
+    tooLate.cancel();
+    this.#markLostIfExpired();
+    if (this.#renewalTimer !== undefined) this.#scheduleRenewal();
+  }
+
+  async #extend(): Promise<void> {
     const { clock, leaseMs } = this.#deps;
     const nowMs = clock.now();
-    // Abort running steps on expiry even if the renewal call hangs.
-    const tooLate = clock.setTimer(Math.max(0, this.#expiresAtMs - nowMs), () => this.markLost());
     try {
       const renewed = await this.#deps.storeOnce('renewing a lease', (store) =>
         store.renew(this.key, this.#acquiredWorkflow?.epoch ?? 0, { nowMs, leaseMs }),
@@ -178,12 +213,7 @@ export class Lease {
       this.#onInboxSeq(renewed.inboxSeq);
     } catch (error) {
       this.#deps.logger.warn('workflow lease was not renewed', { ...this.#logFields, error: toError(error) });
-    } finally {
-      tooLate.cancel();
     }
-    if (this.#renewalTimer === undefined) return;
-    if (clock.now() >= this.#expiresAtMs) this.markLost();
-    else this.#scheduleRenewal();
   }
 
   async withRetries<T>(

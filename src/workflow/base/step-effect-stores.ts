@@ -9,6 +9,7 @@ import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/e
 import type { Logger } from '../../ports/logger.js';
 import type { OperationStalls } from '../../ports/operation-stalls.js';
 import { databaseOf } from '../../ports/store-database.js';
+import { sharesWriteLock } from '../../ports/write-lock.js';
 import type { TimedCalls } from '../../runtime/base/timed-calls.js';
 import { rollBackIfStarted } from '../../runtime/effects/effects.js';
 import { startPurgingExpiredKeys } from '../../runtime/effects/expired-key-purger.js';
@@ -36,6 +37,7 @@ export interface StepEffectStoresOptions {
   readonly stalls: OperationStalls;
   readonly codec: WorkflowCodec | undefined;
   readonly retentionMs: number;
+  readonly workflowStore: object;
   /** The test kit puts the store behind a simulated connection. */
   readonly connect: ((store: Store) => Store) | undefined;
 }
@@ -96,6 +98,11 @@ export class StepEffectStores {
       stalls.failed(name, toError(error));
       throw error;
     }
+  }
+
+  /** Whether a transaction of this store keeps every process from writing to the workflow store. */
+  blocksWorkflowStore(store: Store): boolean {
+    return sharesWriteLock(store, this.#options.workflowStore);
   }
 
   /** @throws as `EffectTransaction.commit` */

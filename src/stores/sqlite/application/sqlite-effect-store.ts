@@ -4,6 +4,7 @@ import { PulseworkError } from '../../../core/base/errors.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import { rolledBackByHandlerError } from '../../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../../ports/effect-store.js';
+import { WRITE_LOCK_KEY } from '../../../ports/write-lock.js';
 import { enableDurableCommits, withBusyTimeout } from '../database/temporary-settings.js';
 import { toSqliteConnection, type SqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
 import { isBusy, isDiskFault, ignoreErrors, translateSqliteError } from '../database/sqlite-errors.js';
@@ -37,6 +38,10 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     this.#file = new SqliteFile(settings);
     this.#connection = toSqliteConnection(settings.pathOrDatabase);
     this.#mutex = new Mutex(settings.clock);
+  }
+
+  get [WRITE_LOCK_KEY](): unknown {
+    return this.#file.writeLock;
   }
 
   async open(): Promise<void> {

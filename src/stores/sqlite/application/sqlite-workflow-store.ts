@@ -41,6 +41,7 @@ import type {
 } from '../../../ports/workflow-store.js';
 import { PolledWorkflowChanges } from '../../../ports/workflow-changes.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
+import { WRITE_LOCK_KEY } from '../../../ports/write-lock.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { WorkflowStatements, toWorkflowRecord, type WorkflowRow } from './workflow-statements.js';
 import { workflowLeaseLostError } from '../../../core/records/lease-lost.js';
@@ -148,6 +149,10 @@ export class SqliteWorkflowStore implements WorkflowStore {
       const isKnown = isCacheCurrent(known, { ...row.state, writeVersion });
       return { ...readWorkflowSnapshot(statements, held, maxJournalBytes, !isKnown), epoch, writeVersion };
     });
+  }
+
+  get [WRITE_LOCK_KEY](): unknown {
+    return this.#openFile?.file.writeLock;
   }
 
   renew(

@@ -96,6 +96,11 @@ export class SqliteFile {
     for (const file of this.#fileIdentities) file.checkStillAtPath();
   }
 
+  /** Identifies the database once it is open. A database in memory has no path. */
+  get writeLock(): string | object {
+    return this.#path || this.#options.pathOrDatabase;
+  }
+
   /** Call after ending a transaction that was held open across event loop turns. */
   onLockReleased(): void {
     wakeLockWaiters(this.#path);

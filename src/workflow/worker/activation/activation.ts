@@ -132,6 +132,7 @@ export class Activation {
       onStopIgnored: (command, reason) => this.#log.logStopIgnored(command, reason),
       withStreams: (command, work, copies) => this.#streams.withWrite(command, work, copies),
       writeChunksAgain: (command, chunks) => this.#streams.writeAgain(command, chunks),
+      suspendLeaseExpiry: () => this.#lease.suspendExpiry(),
       holdsLease: () => this.#lease.isHeld,
     });
     this.#streams = new ActivationStreams(deps.clock, this.#lease, {

@@ -32,6 +32,7 @@ interface StepListener {
   withStreams(command: StepCommand, work: StepFunction, copies: StoredChunk[] | undefined): StepFunction;
   writeChunksAgain(command: StepCommand, chunks: readonly StoredChunk[]): void;
   holdsLease(): boolean;
+  readonly suspendLeaseExpiry: () => () => void;
 }
 
 export class RunningSteps {
@@ -118,7 +119,7 @@ export class RunningSteps {
     const mayCommit = (): boolean => this.#listener.holdsLease() && !execution.hasMisusedFlow;
     const writeAgain = (chunks: readonly StoredChunk[]): void => this.#listener.writeChunksAgain(command, chunks);
     const host = { deps: this.#deps, record: execution.record, writeAgain, mayCommit, onEnd, onStopIgnored };
-    return new TransactionalStepRun(command, store, host);
+    return new TransactionalStepRun(command, store, { ...host, suspendLeaseExpiry: this.#listener.suspendLeaseExpiry });
   }
 
   /** Returns the entry of the oldest finished attempt, unless it stays in doubt or the run has stopped waiting for it. */

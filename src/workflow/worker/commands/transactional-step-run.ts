@@ -37,6 +37,8 @@ export interface TransactionalStepHost {
   writeAgain(chunks: readonly StoredChunk[]): void;
   /** False once this worker may be unable to record a result, for example because its lease has expired. */
   mayCommit(): boolean;
+  /** See `Lease.suspendExpiry`. */
+  suspendLeaseExpiry(): () => void;
   /** Called once, never inside `start`. */
   onEnd(end: AttemptEnd): void;
   onStopIgnored(reason: StopReason): void;
@@ -70,10 +72,14 @@ export class TransactionalStepRun {
 
   async #runWithConnection(args: StartArguments): Promise<AttemptEnd> {
     const release = await this.#host.deps.effectStores.reserveConnection(this.#store, this.#stopController.signal);
+    let resumeExpiry: (() => void) | undefined;
     try {
       const next = release === undefined ? this.#endWithoutAnswer(undefined) : await this.#findResultOrBegin();
-      return 'kind' in next ? next : await this.#runInTransaction(next.transaction, args);
+      if ('kind' in next) return next;
+      if (this.#host.deps.effectStores.blocksWorkflowStore(this.#store)) resumeExpiry = this.#host.suspendLeaseExpiry();
+      return await this.#runInTransaction(next.transaction, args);
     } finally {
+      resumeExpiry?.();
       release?.();
     }
   }
