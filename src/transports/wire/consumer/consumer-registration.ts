@@ -15,7 +15,7 @@ import { PartialBatchCompleter } from './acks/partial-batch-completer.js';
 import { DispatchNudger } from './dispatch/dispatch-nudger.js';
 import { DispatchWatchdog } from './dispatch/dispatch-watchdog.js';
 import { requestLastMessageId, type LastMessageIdResponse } from './dispatch/last-message.js';
-import { checkForOrphanedReader } from './dispatch/orphaned-reader-check.js';
+import { checkForOrphanedReader } from './orphaned-reader-check.js';
 import { Permits } from './dispatch/permits.js';
 import { UnackedLimitMonitor } from './dispatch/unacked-limit-monitor.js';
 import { buildSubscribeCommand, type ConsumerSpec } from './subscribe-command.js';

@@ -3,12 +3,12 @@
 // If a reader subscribes during an unload, Pulsar 4.0.7 can add its subscription to the closing topic. The broker never
 // disconnects that reader or sends it a new message, and keeps reporting the old end of the topic. A second SUBSCRIBE
 // with the same name goes to the live topic, which answers "busy" only if it has the reader.
-import { TransportError, catchIfPromise, isPermanentError, toError } from '../../../../core/base/errors.js';
-import { Alarm } from '../../../../core/base/timers.js';
-import type { WireContext } from '../../cluster/wire-context.js';
-import type { Connection } from '../../network/connection.js';
-import { isServiceNotReady } from '../../network/server-errors.js';
-import { buildSubscribeCommand, type ConsumerSpec } from '../subscribe-command.js';
+import { TransportError, catchIfPromise, isPermanentError, toError } from '../../../core/base/errors.js';
+import { Alarm } from '../../../core/base/timers.js';
+import type { WireContext } from '../cluster/wire-context.js';
+import type { Connection } from '../network/connection.js';
+import { isServiceNotReady } from '../network/server-errors.js';
+import { buildSubscribeCommand, type ConsumerSpec } from './subscribe-command.js';
 
 /** Most short-lived readers have closed by then, which spares the broker a request and a warning in its log. */
 const CHECK_DELAY_MS = 2_000;
