@@ -13,7 +13,6 @@ import { systemGlobalGuard } from '../../system/global-guard.js';
 import { DETERMINISM_GUARD_TEST_HOOK, EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
-import { withoutFixedPort } from '../runtime/fixed-ports.js';
 import { planTestRuntime, type TestConfig } from '../runtime/test-runtime-options.js';
 import { mistakesOnlyLogger } from '../runtime/visible-mistakes.js';
 import type { FleetWorld } from './fleet-world.js';
@@ -136,8 +135,7 @@ export class SimulatedProcess {
     return {
       ...plan.config,
       resolve,
-      // A test may probe the health endpoint of one runtime, but the processes of a fleet cannot share its port.
-      plugins: withoutFixedPort('health-endpoint', plan.config.plugins),
+      plugins: plan.config.plugins?.filter((plugin) => !listensOnFixedPort(plugin)),
       status: given.status,
       logger: this.#createLogger(given.logger),
       attemptStore: given.attemptStore && memoryAttemptStore({ memory: this.#disk }),
@@ -173,4 +171,9 @@ export class SimulatedProcess {
       signal?.addEventListener('abort', abort, { once: true });
     });
   }
+}
+
+/** All processes of a fleet are on one machine, where only one of them could open that port. */
+function listensOnFixedPort({ name, options }: Plugin & { readonly options?: { readonly port?: number } }): boolean {
+  return (name === 'dashboard' || name === 'health-endpoint') && options !== undefined && options.port !== 0;
 }

@@ -11,7 +11,6 @@ import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
 import { RANDOM_TEST_HOOK } from '../../workflow/base/workflows-options.js';
-import { withoutFixedPort } from './fixed-ports.js';
 import { replaceOrRejectRealStores } from './real-stores.js';
 
 /** A config, as for `pulsework run`. By default only mistakes in the tested code are shown, and `random` returns 0.5. */
@@ -80,17 +79,7 @@ export function planTestRuntime(
   const partitions = resolvePartitionCounts(options['partitions'], plan, check);
   if (plan === undefined || check.problems.length > 0) throw new ConfigurationError(check.problems);
   // No operator watches a test, and a report every 5 s would slow long jumps in virtual time.
-  return {
-    ...plan,
-    config: {
-      ...config,
-      ...replaced,
-      workflows,
-      status: false,
-      plugins: withoutFixedPort('dashboard', config.plugins),
-    },
-    partitionCountByTopic: partitions,
-  };
+  return { ...plan, config: { ...config, ...replaced, workflows, status: false }, partitionCountByTopic: partitions };
 }
 
 /** Work that is due between scans has its own timer. Rare scans keep long sleeps fast. */
