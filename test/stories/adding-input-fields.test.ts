@@ -122,3 +122,24 @@ test('two releases that each lack a field of the other do not wait for each othe
   await startAll(fleet, { ...PAY, premium: 50 });
   expect(await paidAfter(fleet, seconds(30))).toEqual(everyone({ cents: 1_000, premium: 50 }));
 });
+
+test('old workers without a trigger leave the runs with a bonus that a new worker has begun', async () => {
+  const paidBy = (release: string, input: WorkflowOptions['input']) =>
+    running(
+      defineWorkflow({
+        name: 'pay',
+        version: 1,
+        input,
+        async run(flow) {
+          await flow.signal('approved');
+          return flow.step('transfer', () => release);
+        },
+      }),
+    );
+  const fleet = await startFleet(paidBy('old', Salary));
+  await fleet.deploy(paidBy('new', WithBonus), { workers: 1, pauseMs: 1 });
+  for (const id of EMPLOYEES) await fleet.worker(1).workflows.start('pay', { id, input: PAY });
+  await fleet.advanceBy(seconds(1));
+  for (const id of EMPLOYEES) await fleet.worker(3).workflows.signal('pay', id, 'approved');
+  expect(await paidAfter(fleet, seconds(30))).toEqual(everyone('new'));
+});

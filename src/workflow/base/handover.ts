@@ -30,19 +30,19 @@ export async function findMissingRelease(
   run: Run,
   deps: HandoverDependencies,
 ): Promise<string | undefined> {
-  return (await findMissingForReplay(workflow, run, deps)) ?? findMissingInputField(workflow, run, deps);
+  return (await findMissingForReplay(workflow, run, deps)) ?? findMissingInputField(workflow, run.record, deps);
 }
 
 async function findMissingInputField(
   workflow: RunnableWorkflow,
-  { record, journal }: Run,
+  record: WorkflowRecord,
   deps: HandoverDependencies,
 ): Promise<string | undefined> {
   const presence = deps.presenceOf?.(record.name);
   const { fields } = fieldsOfSchema(workflow.options.input);
   if (presence === undefined || findUnknownField(record.input, fields) === undefined) return undefined;
-  // The release that started the run may be only a moment old.
-  if (journal.length === 0) await presence.refresh();
+  // The release that started the run may be only a moment old, and a worker with no traits does not read in its scans.
+  await presence.refresh();
   const name = findUnknownField(record.input, fields, fieldsOfLaterReleases(workflow, presence.traits));
   return name === undefined ? undefined : `input field ${JSON.stringify(name)}`;
 }
