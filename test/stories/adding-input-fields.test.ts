@@ -63,6 +63,11 @@ test.each([
 test.each([
   ['Zod', z.object({ lines: z.array(Salary).nullable() }), z.object({ lines: z.array(WithBonus).nullable() })],
   [
+    'named Zod',
+    z.object({ lines: z.array(Salary.meta({ id: 'Salary' })) }),
+    z.object({ lines: z.array(WithBonus.meta({ id: 'WithBonus' })) }),
+  ],
+  [
     'Valibot',
     v.object({ lines: v.nullable(v.array(v.object({ cents: v.number() }))) }),
     v.object({ lines: v.nullable(v.array(v.object({ cents: v.number(), bonus: v.optional(v.number(), 0) }))) }),

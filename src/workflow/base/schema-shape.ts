@@ -29,7 +29,8 @@ export function shapeOf(schema: StandardSchemaV1): object | undefined {
   const { jsonSchema } = schema['~standard'] as Partial<StandardJSONSchemaV1.Props>;
   const isPlainData = Object.getPrototypeOf(schema) === Object.prototype;
   try {
-    const options = { target: 'draft-2020-12', libraryOptions: { unrepresentable: 'any' } };
+    // With an empty metadata registry, Zod writes a schema that has an id in place instead of referring to it.
+    const options = { target: 'draft-2020-12', libraryOptions: { unrepresentable: 'any', metadata: new Map() } };
     return jsonSchema?.input(options) ?? (isPlainData ? schema : undefined);
   } catch {
     return undefined;
