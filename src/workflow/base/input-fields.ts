@@ -53,7 +53,7 @@ export function withDroppedFields(
   return { ...parsed, ...Object.fromEntries(parts) };
 }
 
-function withKnownFields(value: unknown, trees: readonly FieldTree[]): unknown {
+export function withKnownFields(value: unknown, trees: readonly FieldTree[]): unknown {
   if (!isContainer(value) || trees.every(isLeaf)) return value;
   if (Array.isArray(value)) return value.map((item) => withKnownFields(item, trees));
   return Object.fromEntries(

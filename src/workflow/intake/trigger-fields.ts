@@ -7,7 +7,7 @@ import { fieldsOfSchema } from '../base/schema-shape.js';
 import { fromStoredValue, toStoredValue } from '../define/plain-value.js';
 import type { WorkflowTrigger } from '../define/triggers.js';
 import type { EventMessage } from '../events/event-message.js';
-import { decodeForTrigger, type TriggerSubscription } from './trigger-versions.js';
+import { decodeWithoutSchema, type TriggerSubscription } from './trigger-versions.js';
 
 /** Applies only if the payload is the input. Otherwise, only the later code can compute the input. @throws store errors */
 export async function withAddedInputFields(
@@ -24,7 +24,7 @@ export async function withAddedInputFields(
   await presence.refreshIfOld();
   const later = fieldsOfLaterReleases(newest.workflow, presence.traits);
   if (later.length === 0) return events;
-  const raw = await decodeForTrigger({ ...first, topic: { ...first.topic, schema: undefined } }, encoded());
+  const raw = await decodeWithoutSchema(first, encoded());
   return events.map((event) => {
     if (event.kind !== 'start') return event;
     const input = withDroppedFields(fromStoredValue(event.input), raw, fieldsOfSchema(schema).fields, later);

@@ -12,6 +12,7 @@ import { withoutCodec } from '../events/stored-records.js';
 import { takesSignal, type ValidationDependencies } from './event-validation.js';
 import { allowsReuse, idReuseOf } from './id-reuse.js';
 import { eventOf } from './trigger-events.js';
+import { withoutRepeatedTransform } from './trigger-transforms.js';
 
 /** The triggers of one version on one subscription. */
 export interface VersionTriggers {
@@ -69,6 +70,10 @@ export async function decodeForTrigger({ topic }: WorkflowTrigger, encoded: Enco
   return payload instanceof PayloadWithRoundedIntegers ? payload.payload : payload;
 }
 
+export function decodeWithoutSchema(trigger: WorkflowTrigger, encoded: EncodedPayload): Promise<unknown> {
+  return decodeForTrigger({ ...trigger, topic: { ...trigger.topic, schema: undefined } }, encoded);
+}
+
 /** Copies the getters of a delivery too. */
 export function withPayload(message: Delivery, payload: unknown): Delivery {
   const { originId, position, signal } = message;
@@ -90,7 +95,13 @@ export function eventsByVersion(
       const active = triggers.filter(({ kind }) => i === 0 || kind === 'signal');
       try {
         const own = active[0] === undefined ? message : await read(active[0]);
-        return { workflow, triggers, events: active.flatMap((trigger) => eventOf(trigger, own) ?? []) };
+        const events: EventMessage[] = [];
+        for (const trigger of active) {
+          const event = eventOf(trigger, own);
+          const payload = { output: own.payload, readUnparsed: () => decodeWithoutSchema(trigger, encoded()) };
+          if (event !== undefined) events.push(await withoutRepeatedTransform(event, trigger, workflow, payload));
+        }
+        return { workflow, triggers, events };
       } catch (error) {
         if (triggers.includes(first)) throw error;
         // The message may have a form that only the newest triggers can read, so those stand in.

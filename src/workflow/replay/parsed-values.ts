@@ -74,7 +74,7 @@ export async function parseKept(
   return 'problem' in checked ? parseOnce(schema, stored) : { parsed: checked.parsed ?? { value: filled } };
 }
 
-function withMissingFields(stored: unknown, parsed: unknown): unknown {
+export function withMissingFields(stored: unknown, parsed: unknown): unknown {
   if (stored === undefined) return parsed;
   if (typeof stored !== 'object' || stored === null || typeof parsed !== 'object' || parsed === null) return stored;
   const fill = (part: unknown, name: string | number): unknown => withMissingFields(part, partOf(parsed, name));
