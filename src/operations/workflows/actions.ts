@@ -11,9 +11,11 @@ import {
 import { uncompletedChildren } from '../../workflow/client/unfinished-children.js';
 import type { StartOptions, WorkflowClient } from '../../workflow/client/workflow-client.js';
 import type { HandleOf } from '../../workflow/client/workflow-handle.js';
+import { findCleanupOfKeptWork } from '../../workflow/rerun/repeated-work.js';
 import { parseExactJson } from './exact-json.js';
 
 const MAX_NAMED_CHILDREN = 5;
+const MAX_NAMED_CLEANUP_STEPS = 3;
 
 export type UntypedWorkflowHandle = HandleOf<string>;
 
@@ -160,10 +162,14 @@ export async function describeRepeats(
 ): Promise<string | undefined> {
   if (action.kind === 'retry' && !hasEnded(status)) return undefined;
   const repeats = await client.previewRetry(name, id, { from: action.from });
+  const cleanup =
+    repeats.length > 0 && action.from === undefined ? findCleanupOfKeptWork(await client.history(name, id)) : [];
   const children =
     action.kind === 'fork' && status === 'terminated' ? await describeLeftChildren(client, { name, id }) : [];
   const warnings = [
     repeats.length > 0 && `Finished work that may run again (${repeats.length}): ${[...new Set(repeats)].join(', ')}.`,
+    cleanup.length > 0 &&
+      `If ${cleanup.slice(0, MAX_NAMED_CLEANUP_STEPS).join(' or ')} has undone an earlier step, set "from" to that step, or its result is reused.`,
     children.length > 0 &&
       `The fork would repeat the work of children that the termination did not undo (${children.length}): ${children.slice(0, MAX_NAMED_CHILDREN).join(', ')}. To keep their work, retry the original once they have ended.`,
     !hasEnded(status) && 'The original has not ended, so both workflows will run the remaining steps.',

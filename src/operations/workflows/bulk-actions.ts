@@ -29,6 +29,7 @@ export const MAX_SELECTED_WORKFLOWS = 1_000;
 /** Records include their inputs, so few are read at a time. */
 const PAGE_SIZE = 100;
 const MAX_ERROR_DETAIL_LENGTH = 200;
+const MAX_WARNING_LENGTH = 600;
 
 export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs'> {
   /** The redacted start of its error. */
@@ -146,11 +147,16 @@ async function withRepeats(operations: WorkflowOperations, workflow: SelectedWor
   const repeats = await describeRepeats(operations.clientFor(workflow.name), workflow, { kind: 'retry' }).catch(
     (error: unknown) => void skipReasonOf(workflow, error),
   );
-  return { ...workflow, repeats: redactDetail(operations, workflow.name, repeats) };
+  return { ...workflow, repeats: redactDetail(operations, workflow.name, repeats, MAX_WARNING_LENGTH) };
 }
 
-function redactDetail(operations: WorkflowOperations, name: string, text: string | undefined): string | undefined {
-  return text && redactText(text, operations.redactRuleFor(name)).slice(0, MAX_ERROR_DETAIL_LENGTH);
+function redactDetail(
+  operations: WorkflowOperations,
+  name: string,
+  text: string | undefined,
+  maxLength: number = MAX_ERROR_DETAIL_LENGTH,
+): string | undefined {
+  return text && redactText(text, operations.redactRuleFor(name)).slice(0, maxLength);
 }
 
 /** Leaves out the targets that the retry of another target runs again. */

@@ -17,7 +17,7 @@ import { withEventIdsOf } from '../events/event-ids.js';
 import { permitsIdReuse } from '../events/start-requests.js';
 import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../rerun/run-origin.js';
 import { awaitChildren } from './unfinished-children.js';
-import { findRepeatedWork } from '../rerun/repeated-work.js';
+import { findCleanupOfKeptWork, findRepeatedWork } from '../rerun/repeated-work.js';
 import { withStartOptions } from '../events/start-options.js';
 
 export interface RetryWorkflowOptions {
@@ -144,6 +144,12 @@ async function storeRerunWorkflow(
       repeats: repeats.slice(0, MAX_LOGGED_REPEATS),
       count: repeats.length,
     });
+  const cleanup = repeats.length > 0 && from === undefined ? findCleanupOfKeptWork(source) : [];
+  if (cleanup.length > 0)
+    host.logger.warn(
+      'workflow reuses results that its cleanup may have undone; if so, cancel it and retry it with "from" set to the undone step',
+      { workflow: name, id, cleanup: cleanup.slice(0, MAX_LOGGED_REPEATS) },
+    );
   host.feed.emit({ workflow: name, id, run, atMs: runStartedMs, kind: 'started', version });
   host.dispatch({ name, id }, false);
   return true;
