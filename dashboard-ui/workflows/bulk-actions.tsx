@@ -131,6 +131,11 @@ function Confirmation({
       {hasMore && (
         <Notice tone="warn">More workflows match than are listed here. Repeat the action for the others.</Notice>
       )}
+      {pending.mayMissForks && (
+        <Notice tone="warn">
+          There are too many later workflows to find every fork. A retry repeats the work of a fork.
+        </Notice>
+      )}
       {workflows.length > 0 && <AffectedWorkflows workflows={workflows} />}
       {sent > 0 && <progress aria-label="Workflows done" value={sent} max={workflows.length} />}
     </Dialog>

@@ -7,6 +7,7 @@ import {
   performBulkAction,
   selectWorkflows,
   type BulkAction,
+  type WorkflowSelection,
 } from '../operations/workflows/bulk-actions.js';
 import { nameValueCollector, parsePointInTime, rejectRepeatedFilters } from './arguments.js';
 import type { Cli } from './cli.js';
@@ -74,16 +75,15 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
     createdFromMs: flags.since?.getTime(),
     createdBeforeMs: flags.until?.getTime(),
   };
-  const { workflows, hasMore } = await selectWorkflows(operations, action, filter);
+  const selection = await selectWorkflows(operations, action, filter);
+  const { workflows, hasMore } = selection;
   if (workflows.length === 0) out.printToStderr(`No workflows to ${action}.`);
   else if (!cli.isJsonOutput)
     out.printTable(
       ['ID', 'STATUS', 'DETAIL'],
       workflows.map(({ id, status, detail }) => [id, status, detail]),
     );
-  for (const { id, repeats } of workflows) if (repeats !== undefined) out.printToStderr(`${id}: ${repeats}`);
-  if (hasMore)
-    out.printToStderr(`More than ${MAX_SELECTED_WORKFLOWS} workflows match. Run the command again for the others.`);
+  printWarnings(cli, selection);
   if (workflows.length > 0) await notePausedType(cli, operations, name);
   if (flags.dryRun === true) {
     if (cli.isJsonOutput) out.printJson({ workflows, hasMore });
@@ -101,6 +101,14 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
   });
   for (const { reason } of result.skipped) out.printToStderr(`Skipped: ${reason}`);
   if (result.skipped.length > 0 || hasMore) cli.exitCode = EXIT.failed;
+}
+
+function printWarnings({ out }: Cli, { workflows, hasMore, mayMissForks }: WorkflowSelection): void {
+  for (const { id, repeats } of workflows) if (repeats !== undefined) out.printToStderr(`${id}: ${repeats}`);
+  if (mayMissForks)
+    out.printToStderr('There are too many later workflows to find every fork. A retry repeats the work of a fork.');
+  if (hasMore)
+    out.printToStderr(`More than ${MAX_SELECTED_WORKFLOWS} workflows match. Run the command again for the others.`);
 }
 
 function formatWorkflowCount(count: number): string {

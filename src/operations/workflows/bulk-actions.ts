@@ -21,6 +21,7 @@ import {
 } from './actions.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
 import { describeWaitingRetry, isHandledByParent, latestRequestMsOf } from './bulk-eligibility.js';
+import { findForks, type ForkSearch } from './fork-search.js';
 
 export const BULK_ACTIONS = ['retry', 'cancel', 'retry-now'] as const;
 export type BulkAction = (typeof BULK_ACTIONS)[number];
@@ -28,6 +29,8 @@ export type BulkAction = (typeof BULK_ACTIONS)[number];
 export const MAX_SELECTED_WORKFLOWS = 1_000;
 /** Records include their inputs, so few are read at a time. */
 const PAGE_SIZE = 100;
+/** The dashboard selects each of its rows by id, so those searches are shorter. */
+const MAX_RECORDS_IN_FORK_SEARCH = { byFilter: 10_000, byId: 500 };
 const MAX_ERROR_DETAIL_LENGTH = 200;
 const MAX_WARNING_LENGTH = 600;
 
@@ -56,6 +59,8 @@ export interface WorkflowSelection {
   readonly workflows: readonly SelectedWorkflow[];
   /** Whether more than `MAX_SELECTED_WORKFLOWS` workflows match. */
   readonly hasMore: boolean;
+  /** Set if there are too many later workflows to find every fork of the selected ones. */
+  readonly mayMissForks?: true | undefined;
 }
 
 export interface BulkResult {
@@ -80,10 +85,13 @@ export async function selectWorkflows(
     );
   const last = lastInLine(found, limit);
   if (last !== undefined) found.delete(workflowKeyString(last));
+  const selected = await withoutRetriedChildren(operations, found);
+  if (action !== 'retry') return { workflows: selected, hasMore };
+  const maxRecords = MAX_RECORDS_IN_FORK_SEARCH[filter.id === undefined ? 'byFilter' : 'byId'];
+  const { forks, isComplete } = await findForks(operations, selected, maxRecords);
   const workflows: SelectedWorkflow[] = [];
-  for (const workflow of await withoutRetriedChildren(operations, found))
-    workflows.push(action === 'retry' ? await withRepeats(operations, workflow) : workflow);
-  return { workflows, hasMore };
+  for (const workflow of selected) workflows.push(await withRepeats(operations, workflow, forks));
+  return { workflows, hasMore, ...(!isComplete && { mayMissForks: true }) };
 }
 
 /** Returns the candidates with the oldest requests, in the order of the search. One more than the limit may remain. */
@@ -143,11 +151,20 @@ async function toCandidate(
   return { name, id, status, createdMs, parent, detail: redactDetail(operations, name, detail) };
 }
 
-async function withRepeats(operations: WorkflowOperations, workflow: SelectedWorkflow): Promise<SelectedWorkflow> {
+async function withRepeats(
+  operations: WorkflowOperations,
+  workflow: SelectedWorkflow,
+  forks: ForkSearch['forks'],
+): Promise<SelectedWorkflow> {
   const repeats = await describeRepeats(operations.clientFor(workflow.name), workflow, { kind: 'retry' }).catch(
     (error: unknown) => void skipReasonOf(workflow, error),
   );
-  return { ...workflow, repeats: redactDetail(operations, workflow.name, repeats, MAX_WARNING_LENGTH) };
+  const fork = forks.get(workflowKeyString(workflow));
+  const forked =
+    fork &&
+    `Its fork ${JSON.stringify(fork.id)} is ${fork.status}, so both would do the work. If the fork replaces this workflow, delete this workflow first.`;
+  const warning = [forked, repeats].filter(Boolean).join(' ') || undefined;
+  return { ...workflow, repeats: redactDetail(operations, workflow.name, warning, MAX_WARNING_LENGTH) };
 }
 
 function redactDetail(

@@ -1,0 +1,83 @@
+// Finds the forks that have taken over the work of some workflows. A fork leaves no trace in its original, so the search
+// reads the histories of later workflows with the same input.
+import { isUnreadableData } from '../../core/records/workflow-codec.js';
+import { PulseworkError } from '../../core/base/errors.js';
+import { readRunOrigin } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
+import { shortHash } from '../../workflow/replay/run-values.js';
+import type { WorkflowOperations } from './workflow-operations.js';
+
+const PAGE_SIZE = 100;
+/** Beyond one history for each original. */
+const MAX_EXTRA_HISTORIES = 100;
+
+export interface ForkSearch {
+  /** One fork for each original that has any, by the original's key string. */
+  readonly forks: Map<string, Pick<WorkflowRecord, 'id' | 'status'>>;
+  /** False if the search has reached a limit. */
+  readonly isComplete: boolean;
+}
+
+/** @param maxRecords for each workflow name */
+export async function findForks(
+  operations: WorkflowOperations,
+  workflows: readonly Pick<WorkflowRecord, 'name' | 'id' | 'createdMs'>[],
+  maxRecords: number,
+): Promise<ForkSearch> {
+  const forks: ForkSearch['forks'] = new Map();
+  let isComplete = true;
+  for (const name of new Set(workflows.map((workflow) => workflow.name))) {
+    const createdMsById = new Map(
+      workflows.filter((each) => each.name === name).map((each) => [each.id, each.createdMs]),
+    );
+    const inputHashes = new Set<string>();
+    for (const id of createdMsById.keys())
+      inputHashes.add(inputHashOf(await operations.clientFor(name).describeOrOutline(name, id)));
+    let [recordsLeft, historiesLeft] = [maxRecords, createdMsById.size + MAX_EXTRA_HISTORIES];
+    for await (const record of recordsSince(operations, name, Math.min(...createdMsById.values()))) {
+      const isCandidate = mayBeActiveFork(record, createdMsById.has(record.id)) && inputHashes.has(inputHashOf(record));
+      if (--recordsLeft < 0 || (isCandidate && --historiesLeft < 0)) {
+        isComplete = false;
+        break;
+      }
+      const id = isCandidate ? await originalIdOf(operations, record) : undefined;
+      // An older fork belongs to an earlier use of the id.
+      if (id !== undefined && record.createdMs >= (createdMsById.get(id) ?? Infinity))
+        forks.set(workflowKeyString({ name, id }), { id: record.id, status: record.status });
+    }
+  }
+  return { forks, isComplete };
+}
+
+async function* recordsSince(
+  operations: WorkflowOperations,
+  name: string,
+  createdFromMs: number,
+): AsyncGenerator<WorkflowRecord> {
+  for (let after: WorkflowRecord | undefined, hasMore = true; hasMore;) {
+    const page = await operations.search({ name, createdFromMs, after, limit: PAGE_SIZE });
+    yield* page.records;
+    [after, hasMore] = [page.records.at(-1), page.hasMore];
+  }
+}
+
+/** A failed or cancelled fork has undone its work, and counts only if it is retried together with its original. */
+function mayBeActiveFork({ parent, status }: WorkflowRecord, isRetried: boolean): boolean {
+  return parent === undefined && (isRetried || (status !== 'failed' && status !== 'cancelled'));
+}
+
+function inputHashOf(record: WorkflowRecord | undefined): string {
+  return shortHash(JSON.stringify([record?.input]));
+}
+
+async function originalIdOf(operations: WorkflowOperations, { name, id }: WorkflowKey): Promise<string | undefined> {
+  try {
+    const origin = readRunOrigin((await operations.clientFor(name).history(name, id)).journal);
+    return origin?.id === id ? undefined : origin?.id;
+  } catch (error) {
+    const isDeleted = error instanceof PulseworkError && error.code === 'WORKFLOW_NOT_FOUND';
+    if (isDeleted || isUnreadableData(error)) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,58 @@
+// A fork leaves its original failed. The operator must learn of the fork before a bulk retry runs the original too.
+import { poison, seconds } from 'pulsework';
+import { defineWorkflow } from 'pulsework/workflow';
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { selectWorkflows } from '../../src/operations/workflows/bulk-actions.js';
+import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { ids, running, startFleet } from './story.js';
+
+const ship = defineWorkflow({
+  name: 'ship',
+  version: 1,
+  input: z.null(),
+  async run(flow) {
+    await flow.step('label', () => !['forked', 'other'].includes(flow.id) || poison('no'));
+    await flow.signal('collected');
+  },
+});
+
+async function forkFailedRun() {
+  const fleet = await startFleet(running(ship));
+  for (const id of ['forked', 'other']) await fleet.workflows.start(ship, { id, input: null });
+  await fleet.advanceBy(seconds(10));
+  const fork = await fleet.workflows.fork(ship, 'forked', { id: 'copy' });
+  await fleet.advanceBy(seconds(10));
+  async function select(id?: string) {
+    await fleet.advanceBy(seconds(10));
+    const operations = new WorkflowOperations(fleet.worker(1).runtime);
+    const { workflows, mayMissForks } = await fleet.run(selectWorkflows(operations, 'retry', { name: 'ship', id }));
+    return { mayMissForks, ...Object.fromEntries(workflows.map((each) => [each.id, each.repeats ?? 'no warning'])) };
+  }
+  return { fleet, fork, select };
+}
+
+test('a bulk retry names the fork of a failed workflow', async () => {
+  const { fork, select } = await forkFailedRun();
+  expect(await select()).toEqual({ forked: expect.stringContaining('fork "copy" is running'), other: 'no warning' });
+  await fork.signal('collected');
+  expect(await select('forked')).toEqual({ forked: expect.stringContaining('fork "copy" is completed') });
+});
+
+test('a bulk retry still names the fork after the original has failed again', async () => {
+  const { fleet, select } = await forkFailedRun();
+  await fleet.workflows.retry(ship, 'forked');
+  expect(await select('forked')).toEqual({ forked: expect.stringContaining('fork "copy"') });
+});
+
+test('a bulk retry leaves out a cancelled fork', async () => {
+  const { fork, select } = await forkFailedRun();
+  await fork.cancel();
+  expect(await select()).toEqual({ forked: 'no warning', other: 'no warning' });
+});
+
+test('a bulk retry reports that its search for forks has reached its limit', async () => {
+  const { fleet, select } = await forkFailedRun();
+  for (const id of ids('later', 102)) await fleet.workflows.start(ship, { id, input: null });
+  expect(await select('forked')).toMatchObject({ mayMissForks: true });
+});
