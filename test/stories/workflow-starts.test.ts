@@ -6,7 +6,7 @@ import { Workflow, defineWorkflow, workflowContract, type FlowOf, type WorkflowO
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { SHORT_EVENTS, stayDown } from './events.js';
-import { running, startFleet } from './story.js';
+import { outage, running, startFleet } from './story.js';
 
 const contract = workflowContract({ name: 'reminder', version: 1, input: z.string(), idReuse: 'after-end' });
 const at = (fleet: TestFleet, ms: number) => new Date(fleet.clock.now() + ms);
@@ -221,4 +221,29 @@ it('bad start options are rejected, and the running workflow continues', async (
   await expect(client.start(contract, bad)).rejects.toThrow(/"startAt"[^]*"timeoutMs"[^]*"ifRunning"/);
   await fleet.advanceBy(minutes(1));
   expect(await client.list()).toMatchObject([{ id: 'ann', status: 'running' }]);
+});
+
+it.each([
+  ['during the outage', minutes(2), minutes(3), /^send d at [56]$/],
+  ['during the outage, and the last one later', minutes(2), minutes(10), /^send d at 10$/],
+  ['just after the outage', minutes(5) + 100, minutes(10), /^send d at 10$/],
+])('only the last replacement of a database outage runs, if the others are due %s', async (_, dueMs, lastMs, sent) => {
+  const { fleet, effects, replace } = await reminders();
+  const [startAt, last, recovery] = [at(fleet, dueMs), at(fleet, lastMs), at(fleet, minutes(5))];
+  await replace('a', { startAt });
+  await fleet.advanceBy(seconds(1));
+  const end = fleet.isolateDatabase();
+  for (const input of ['b', 'c']) await replace(input, { startAt });
+  await replace('d', { startAt: last });
+  await fleet.advanceBy(+recovery - fleet.clock.now());
+  end();
+  await fleet.advanceBy(minutes(7));
+  expect(effects).toEqual([expect.stringMatching(sent)]);
+});
+
+it('a delayed workflow that is due during a broker outage begins after 90 seconds', async () => {
+  const { fleet, effects, replace } = await reminders();
+  await replace('a', { startAt: at(fleet, minutes(1)) });
+  await outage(fleet, fleet.isolateBroker());
+  expect(effects).toEqual(['send a at 2']);
 });

@@ -1,14 +1,17 @@
 // During a store outage a client publishes its event, and later stores a second copy to keep its calls in order. The
 // workflow's event ids cannot match the two copies, because a deletion or retry between them forgets ids. The first
 // copy therefore leaves a receipt outside the workflow: a buffered signal, which every store keeps and then purges.
-import { hours } from '../../core/base/options.js';
+import { hours, seconds } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { EventMessage } from '../events/event-message.js';
 import { withoutCodec } from '../events/stored-records.js';
 import { storeEvent, type IntakeDependencies } from './event-intake.js';
+import { anyVersionPermitsIdReuse } from './id-reuse.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
 
 const RECEIPT_RETENTION_MS = hours(24);
+/** Long enough for the replaced run to end, so that the next run is still delayed when it is created. */
+const OVERDUE_START_DELAY_MS = seconds(5);
 
 /** Like `storeEvent`, for an event that was published. @throws store errors */
 export async function storePublishedEvent(
@@ -23,13 +26,23 @@ export async function storePublishedEvent(
     kind === 'terminate' &&
     (await deps.store('reading a workflow', (store) => withoutCodec(store).get({ name, id }))) === undefined;
   if (typeof callId === 'string' && (await hasReceipt(callId, deps))) return STORED_RESULT;
-  const result: IntakeResult = isUnmatched ? { kind: 'unknown' } : await storeEvent(name, event, context, deps);
+  const result: IntakeResult = isUnmatched
+    ? { kind: 'unknown' }
+    : await storeEvent(name, postponeIfOverdue(name, event, deps), context, deps);
   if (result.kind === 'unknown')
     deps.logger.info('workflow event ignored', { workflow: name, id, event: kind, answer: 'unknown' });
   // The copy on the topic must still become a dead letter, which a redrive can deliver.
   const isRejected = result.kind === 'invalid' || (kind === 'start' && hasComeAfterEnd(result));
   if (typeof callId === 'string' && !isRejected) await writeReceipt(callId, deps);
   return result;
+}
+
+/** A start whose time has passed would run at once, although its replacement may be next on the topic. */
+function postponeIfOverdue(name: string, event: EventMessage, deps: IntakeDependencies): EventMessage {
+  if (event.kind !== 'start' || event.options?.startAtMs === undefined) return event;
+  const nowMs = deps.clock.now();
+  if (event.options.startAtMs > nowMs || !anyVersionPermitsIdReuse(deps.versions(name))) return event;
+  return { ...event, options: { ...event.options, startAtMs: Math.ceil(nowMs) + OVERDUE_START_DELAY_MS } };
 }
 
 /** Makes workers ignore any further copy of the call. */

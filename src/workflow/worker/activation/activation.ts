@@ -63,7 +63,7 @@ import { withBranchVerdict } from './branch-verdict.js';
 import { inputBeforeStart, takeNextInput } from './next-input.js';
 import { isParkedByPause, pausedStatus } from '../../base/pauses.js';
 import { awaitsDelayedStart } from '../../events/start-options.js';
-import { delayedStatus, returnEarlyPermits } from './start-delay.js';
+import { delayEndMs, delayedStatus, returnEarlyPermits } from './start-delay.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const UNKNOWN_VERSION_RETRY_MS = minutes(1);
@@ -349,7 +349,8 @@ export class Activation {
 
   #isDelayed(journal: readonly JournalEntry[]): boolean {
     const { record } = this.#lease;
-    return awaitsDelayedStart({ record, journal }) && (this.#inbox.has('cancel') || this.#nowMs < record.runStartedMs);
+    if (!awaitsDelayedStart({ record, journal })) return false;
+    return this.#inbox.has('cancel') || this.#nowMs < delayEndMs(this.#writer.context, this.#inbox.items);
   }
 
   /** Only a cancellation or termination ends the delay early, and the code then never runs. */
@@ -358,7 +359,10 @@ export class Activation {
     if (this.#inbox.has('cancel'))
       return this.#writeRunEnd(buildEndWithoutRunningCode('cancelled', record, this.#outboxRowBuilder, this.#nowMs));
     await returnEarlyPermits(this.#writer, this.#inbox.items);
-    return this.#releaseLease(delayedStatus(record), record.runStartedMs, phase);
+    const untilMs = delayEndMs(this.#writer.context, this.#inbox.items);
+    if (untilMs > record.runStartedMs)
+      this.#deps.requestMarker(this.key, { waitsMs: Infinity, deadlinesMs: record.runStartedMs });
+    return this.#releaseLease(delayedStatus(record, untilMs), untilMs, phase);
   }
 
   async #parkWithoutPermit(

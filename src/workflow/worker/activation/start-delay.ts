@@ -1,7 +1,9 @@
 // What an activation does with a delayed run whose code has not begun.
+import { seconds } from '../../../core/base/options.js';
 import type { WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
 import { itemsOfKind, type InboxItem } from '../../events/inbox-item.js';
 import { createStartDelayWait } from '../../events/start-options.js';
+import { anyVersionPermitsIdReuse } from '../../intake/id-reuse.js';
 import {
   createPermitGrantEvent,
   heldPermits,
@@ -12,9 +14,29 @@ import {
 } from '../../limits/limit-protocol.js';
 import type { ActivationWriter } from './activation-writer.js';
 
+/** Outlasts the pause of the event handler after a store outage. No marker arrives while the broker is down. */
+const MAX_MARKER_WAIT_MS = seconds(90);
+
+/**
+ * When the run may begin. After a store outage its replacement may still be on the event topic, so a due run waits for a
+ * marker. The `untilMs` of its wait then holds the time at which it begins without one.
+ */
+export function delayEndMs(
+  { deps, lease: { record } }: ActivationWriter['context'],
+  inbox: readonly InboxItem[],
+): number {
+  const { name, runStartedMs, waits } = record;
+  const { isStartDelay, untilMs = runStartedMs } = waits[0] ?? {};
+  const nowMs = deps.clock.now();
+  if (nowMs < runStartedMs || !isStartDelay || !anyVersionPermitsIdReuse(deps.versions(name))) return runStartedMs;
+  if (itemsOfKind(inbox, 'marker').some(({ sentMs, deadlinesMs = sentMs }) => deadlinesMs >= runStartedMs))
+    return runStartedMs;
+  return untilMs > runStartedMs ? untilMs : nowMs + MAX_MARKER_WAIT_MS;
+}
+
 /** Also undoes the status with which a worker of release 1.1.0 has left the run. */
-export function delayedStatus({ runStartedMs }: WorkflowRecord): WorkflowChange {
-  return { status: 'running', waits: [createStartDelayWait(runStartedMs)] };
+export function delayedStatus({ runStartedMs }: WorkflowRecord, untilMs: number): WorkflowChange {
+  return { status: 'running', waits: [{ ...createStartDelayWait(runStartedMs), untilMs }] };
 }
 
 /** A worker of release 1.1.0 asks for permits before it finds that it cannot run the workflow. */
