@@ -58,3 +58,17 @@ test('the preview of a fork leaves out the children of a cancelled parent', asyn
   const { warningAfter } = await stopHalfway('cancel');
   expect(await warningAfter(minutes(1))).toBeUndefined();
 });
+
+test.each([
+  ['terminate', 0, 1],
+  ['terminate', minutes(1), 1],
+  ['cancel', minutes(1), 0],
+] as const)('fork() after %s() and %d ms logs %d warnings of repeated children', async (stop, waitMs, count) => {
+  const { fleet } = await stopHalfway(stop);
+  if (waitMs > 0) await fleet.advanceBy(waitMs);
+  await fleet.workflows.fork(payrun, 'may', { id: 'copy' });
+  const warning = { level: 'warn', fields: { id: 'copy', original: 'may', children: ['"pay" "bob" is running'] } };
+  expect(fleet.logs.filter(({ message }) => message.includes('repeats the work of children'))).toMatchObject(
+    Array.from({ length: count }, () => warning),
+  );
+});

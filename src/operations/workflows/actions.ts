@@ -2,13 +2,8 @@
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
-import {
-  describeKey,
-  runReplacedError,
-  workflowNotFoundError,
-  wrongStateError,
-} from '../../workflow/define/workflow-errors.js';
-import { uncompletedChildren } from '../../workflow/client/unfinished-children.js';
+import { runReplacedError, workflowNotFoundError, wrongStateError } from '../../workflow/define/workflow-errors.js';
+import { describeLeftChildren } from '../../workflow/client/unfinished-children.js';
 import type { StartOptions, WorkflowClient } from '../../workflow/client/workflow-client.js';
 import type { HandleOf } from '../../workflow/client/workflow-handle.js';
 import { findCleanupOfKeptWork } from '../../workflow/rerun/repeated-work.js';
@@ -165,7 +160,9 @@ export async function describeRepeats(
   const cleanup =
     repeats.length > 0 && action.from === undefined ? findCleanupOfKeptWork(await client.history(name, id)) : [];
   const children =
-    action.kind === 'fork' && status === 'terminated' ? await describeLeftChildren(client, { name, id }) : [];
+    action.kind === 'fork' && status === 'terminated'
+      ? await describeLeftChildren(await client.history(name, id), (key) => client.describeOrOutline(key.name, key.id))
+      : [];
   const warnings = [
     repeats.length > 0 && `Finished work that may run again (${repeats.length}): ${[...new Set(repeats)].join(', ')}.`,
     cleanup.length > 0 &&
@@ -175,18 +172,6 @@ export async function describeRepeats(
     !hasEnded(status) && 'The original has not ended, so both workflows will run the remaining steps.',
   ];
   return warnings.filter(Boolean).join(' ') || undefined;
-}
-
-/** The children that had not reported to their parent, and have not compensated their steps. */
-async function describeLeftChildren(client: WorkflowClient, { name, id }: WorkflowKey): Promise<readonly string[]> {
-  const left: string[] = [];
-  for (const { key } of uncompletedChildren((await client.history(name, id)).journal)) {
-    // The client may lack the type of a child that another service runs.
-    const child = await client.describeOrOutline(key.name, key.id).catch(() => undefined);
-    if (child?.status !== 'failed' && child?.status !== 'cancelled')
-      left.push(`${describeKey(key)} is ${child?.status ?? 'in an unknown state'}`);
-  }
-  return left;
 }
 
 /** Whether the `retry` action accepts the status. */

@@ -15,8 +15,9 @@ import {
 } from '../define/workflow-errors.js';
 import { withEventIdsOf } from '../events/event-ids.js';
 import { permitsIdReuse } from '../events/start-requests.js';
+import { getRecordOrOutline } from '../events/stored-records.js';
 import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../rerun/run-origin.js';
-import { awaitChildren } from './unfinished-children.js';
+import { awaitChildren, describeLeftChildren } from './unfinished-children.js';
 import { findCleanupOfKeptWork, findRepeatedWork } from '../rerun/repeated-work.js';
 import { withStartOptions } from '../events/start-options.js';
 
@@ -84,10 +85,28 @@ export async function forkWorkflow(host: ClientHost, key: WorkflowKey, options: 
   const next = await buildNextRunOptions(host, source, 'fork', options);
   const fork = buildForkedWorkflow(source, next, (signal) => passesOn && startsNextRun(signal, source.record));
   const record = { ...fork.record, startId: fork.record.seed };
-  if (await storeRerunWorkflow(host, source, { ...fork, record }, options)) return;
+  if (await storeRerunWorkflow(host, source, { ...fork, record }, options))
+    return warnOfLeftChildren(host, source, options.id);
   const target = { name: key.name, id: options.id };
   if (readRunOrigin((await readWorkflow(host, target)).journal)?.id !== key.id)
     throw wrongStateError(target, 'already exists; choose another id for the fork');
+}
+
+/** Includes an unfinished original, which may have yet to read its termination. */
+async function warnOfLeftChildren(host: ClientHost, source: WorkflowSnapshot, id: string): Promise<void> {
+  const { name, id: original, status } = source.record;
+  if (hasEnded(status) && status !== 'terminated') return;
+  const children = await describeLeftChildren(source, (key) =>
+    host.storeOnce('reading a workflow', (store) => getRecordOrOutline(store, key)),
+  );
+  if (children.length > 0)
+    host.logger.warn('workflow fork repeats the work of children that its original has not undone', {
+      workflow: name,
+      id,
+      original,
+      children: children.slice(0, MAX_LOGGED_REPEATS),
+      count: children.length,
+    });
 }
 
 /** @throws WorkflowError WORKFLOW_NOT_FOUND */

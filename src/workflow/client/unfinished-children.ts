@@ -50,8 +50,23 @@ function childrenWithoutResult(
   });
 }
 
+/** The children that had not reported to their parent, and have not compensated their steps. A fork repeats their work. */
+export async function describeLeftChildren(
+  { journal }: Pick<WorkflowSnapshot, 'journal'>,
+  read: (key: WorkflowKey) => Promise<WorkflowRecord | undefined>,
+): Promise<readonly string[]> {
+  const left: string[] = [];
+  for (const { key } of uncompletedChildren(journal)) {
+    // The client may lack the type of a child that another service runs.
+    const child = await read(key).catch(() => undefined);
+    if (child?.status !== 'failed' && child?.status !== 'cancelled')
+      left.push(`${describeKey(key)} is ${child?.status ?? 'in an unknown state'}`);
+  }
+  return left;
+}
+
 /** The children whose completion the parent has not recorded. */
-export function uncompletedChildren(
+function uncompletedChildren(
   journal: WorkflowSnapshot['journal'],
 ): readonly { readonly key: WorkflowKey; readonly hasFailed: boolean }[] {
   const results = new Map(
