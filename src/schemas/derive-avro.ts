@@ -1,12 +1,7 @@
 // Derives an Avro definition from the input type of a validator that implements Standard JSON Schema.
 import { isAvroName } from '../core/message/avro-schema.js';
-import { ValidatorDefault } from './validator-defaults.js';
-import {
-  jsonSchemaOf,
-  type DefaultFactory,
-  type DerivedAvroType,
-  type JsonSchemaNode,
-} from './validator-json-schema.js';
+import { ValidatorDefault, warnOfUnwrittenDefault, type DefaultFactory } from './validator-defaults.js';
+import { jsonSchemaOf, type DerivedAvroType, type JsonSchemaNode } from './validator-json-schema.js';
 
 interface FieldLocation {
   /** For errors. */
@@ -109,7 +104,7 @@ class AvroSchemaDeriver {
       return {
         type,
         items: toUnionOrSingleType(this.deriveUnionBranches(items ?? {}, location)),
-        createItem: this.#findDefault(items),
+        ...this.#deriveItemDefault(items, location),
       };
     const simple = AVRO_TYPE_BY_JSON_TYPE[String(type)];
     if (simple === undefined) throw unsupportedTypeError(location, 'has no single JSON type');
@@ -134,7 +129,7 @@ class AvroSchemaDeriver {
       return {
         type: 'map',
         values: toUnionOrSingleType(this.deriveUnionBranches(typeof rest === 'object' ? rest : {}, location)),
-        createItem: this.#findDefault(rest),
+        ...this.#deriveItemDefault(rest, location),
       };
     if (rest !== false) throw unsupportedTypeError(location, 'allows undeclared properties');
     return this.#declareNamedType(shape, location, (name) => ({
@@ -168,21 +163,28 @@ class AvroSchemaDeriver {
         shape.anyOf?.some(({ avro }) => avro !== undefined) === true
       )
         throw unsupportedTypeError(location, 'is nullable and has a default that is not a simple value');
-      return { name, type: [...others, 'null'], default: this.#deriveNullableDefault(shape, shape.default) };
+      return { name, type: [...others, 'null'], default: this.#deriveNullableDefault(shape, shape.default, location) };
     }
     // The validator applies other defaults. A generated one would change the schema at every start.
     return {
       name,
       type: ['null', ...others],
-      default: isNullable && !isRequired ? this.#deriveNullableDefault(shape, null) : null,
+      default: isNullable && !isRequired ? this.#deriveNullableDefault(shape, null, location) : null,
       omitNull: !isNullable,
       mayBeMissing: !isRequired && shape.default === undefined,
     };
   }
 
-  #deriveNullableDefault(shape: JsonSchemaNode, registered: unknown): unknown {
-    const create = this.#findDefault(shape);
-    return create === undefined ? registered : new ValidatorDefault(create, registered);
+  #deriveNullableDefault(shape: JsonSchemaNode, registered: unknown, { path }: FieldLocation): unknown {
+    const factory = this.#findDefault(shape);
+    return factory === undefined
+      ? registered
+      : new ValidatorDefault(factory, registered, `${path} in ${this.#rootName}`);
+  }
+
+  #deriveItemDefault(shape: JsonSchemaNode | boolean | undefined, { path }: FieldLocation): object {
+    const subject = `${path}[] in ${this.#rootName}`;
+    return { createItem: this.#findDefault(shape)?.create, onUnwrittenItem: () => warnOfUnwrittenDefault(subject) };
   }
 
   /** Call after deriving the shape, which rejects the references that would make this loop. */
@@ -190,7 +192,7 @@ class AvroSchemaDeriver {
     if (typeof shape !== 'object') return undefined;
     if (shape.defaultIndex !== undefined) return this.#defaults[shape.defaultIndex];
     const inner = shape.$ref === undefined ? (shape.anyOf ?? []) : [this.#findReferenced(shape.$ref)];
-    return inner.map((option) => this.#findDefault(option)).find((create) => create !== undefined);
+    return inner.map((option) => this.#findDefault(option)).find((factory) => factory !== undefined);
   }
 
   /** Avro declares a named type once and then refers to it by name. */

@@ -3,7 +3,7 @@ import { toError } from '../core/base/errors.js';
 import { unionBranchesOf, type AvroField, type AvroRecord, type AvroType } from '../core/message/avro-schema.js';
 import { scalarConverterFor } from './scalar-values.js';
 import { conversionCost, declaresPath, rankUnionBranches, undeclaredKeys, type FieldPath } from './union-branches.js';
-import { ValidatorDefault } from './validator-defaults.js';
+import { ValidatorDefault, warnOfUnwrittenDefault } from './validator-defaults.js';
 
 export type Fields = Record<string, unknown>;
 
@@ -52,10 +52,11 @@ export function convertValue(value: unknown, type: AvroType, builder: ValueBuild
     : builder.buildScalar(value, type);
 }
 
-const UNWRITABLE_DEFAULT_TEXT =
-  'must be set, because its default is not an input that the validator returns unchanged; pass a value or use prefault()';
+const UNWRITABLE_DEFAULT_TEXT = 'must be set, because its default cannot be written; pass a value or use prefault()';
 
 type AvroContainer = AvroRecord | Extract<AvroType, { type: 'array' | 'map' }>;
+
+type ConvertPart = (name: string | number, part: unknown, type: AvroType) => unknown;
 
 function convertContainer(
   value: unknown,
@@ -63,9 +64,8 @@ function convertContainer(
   builder: ValueBuilder,
   changes: Changes | undefined,
 ): unknown {
-  const inner = (name: string | number, part: unknown, partType: AvroType): unknown => {
+  const inner: ConvertPart = (name, part, partType) => {
     try {
-      if (part === undefined) throw new TypeError(UNWRITABLE_DEFAULT_TEXT);
       if (changes === undefined) return convertValue(part, partType, builder);
       const { droppedPaths } = changes;
       const known = droppedPaths.length;
@@ -83,21 +83,52 @@ function convertContainer(
     const values = type.fields.map((field) => {
       if (keepsMissingFields && field.mayBeMissing && fields[field.name] === undefined) return undefined;
       const part = fieldValueOrDefault(fields, field);
-      return keepsMissingFields && part === undefined ? undefined : inner(field.name, part, field.type);
+      if (!(field.default instanceof ValidatorDefault) || hasValue(fields, field.name))
+        return inner(field.name, part, field.type);
+      const converted = tryConvertDefault(part, field.type, inner);
+      if (converted !== undefined || keepsMissingFields) return converted;
+      warnOfUnwrittenDefault(field.default.subject);
+      return (
+        tryConvertDefault(field.default.createApproximation(), field.type, inner) ??
+        inner(field.name, field.default.toJSON(), field.type)
+      );
     });
     return builder.buildRecord(values, type, fields);
   }
-  const { createItem } = type;
   const item = (part: unknown, name: string | number): unknown =>
-    inner(name, part === undefined && createItem !== undefined ? createItem() : (part ?? null), type.items);
+    part === undefined ? convertMissingItem(name, type, inner) : inner(name, part, type.items);
   if (type.type === 'map') {
-    const entries = createItem === undefined ? definedEntries(asFields(value)) : Object.entries(asFields(value));
-    const items = Object.fromEntries(entries.map(([key, part]) => [key, item(part, key)]));
+    const entries = Object.entries(asFields(value)).map(([key, part]) => [key, item(part, key)] as const);
+    const items = Object.fromEntries(entries.filter(([, part]) => part !== undefined));
     return builder.buildMap?.(items) ?? items;
   }
   if (!Array.isArray(value)) throw new TypeError('must be an array');
   const items = Array.from(value, item);
   return builder.buildArray?.(items) ?? items;
+}
+
+/** Without a default that can be written, an array gets null. A map gets undefined, and leaves the entry out. */
+function convertMissingItem(
+  name: string | number,
+  { type, items, createItem, onUnwrittenItem }: Exclude<AvroContainer, AvroRecord>,
+  convert: ConvertPart,
+): unknown {
+  if (createItem === undefined) return type === 'map' ? undefined : convert(name, null, items);
+  const converted = tryConvertDefault(createItem(), items, convert);
+  if (converted !== undefined) return converted;
+  const substitute = type === 'map' ? undefined : tryConvertDefault(null, items, convert);
+  if (type === 'array' && substitute === undefined) throw new FieldError(name, new TypeError(UNWRITABLE_DEFAULT_TEXT));
+  onUnwrittenItem?.();
+  return substitute;
+}
+
+/** Returns undefined if there is no input or the type cannot hold it, as with a bigint above 64 bits. */
+function tryConvertDefault(input: unknown, type: AvroType, convert: ConvertPart): unknown {
+  try {
+    return input === undefined ? undefined : convert('default', input, type);
+  } catch {
+    return undefined;
+  }
 }
 
 type AvroUnion = Extract<AvroType, { type: 'union' }>;
@@ -213,10 +244,13 @@ function asFields(value: unknown): Fields {
   return value;
 }
 
+function hasValue(fields: Fields, name: string): boolean {
+  return fields[name] !== undefined && typeof fields[name] !== 'function';
+}
+
 /** Returns undefined for a missing field whose default only the validator can apply. */
 export function fieldValueOrDefault(fields: Fields, field: AvroField): unknown {
-  const has = (name: string): boolean => fields[name] !== undefined && typeof fields[name] !== 'function';
-  const name = has(field.name) ? field.name : field.aliases.find(has);
+  const name = hasValue(fields, field.name) ? field.name : field.aliases.find((alias) => hasValue(fields, alias));
   if (name !== undefined) return fields[name];
   if (field.default === undefined) return null;
   const value = parseAvroDefault(field.default, field.type);

@@ -1,6 +1,12 @@
 // Asks a validator for the JSON Schema of its input, and adds what JSON Schema cannot express.
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
-import { createPipedDefaultInput, createZodDefaultInput, type ZodSchema } from './validator-defaults.js';
+import {
+  createPipedDefaultInput,
+  createValidScalarDefault,
+  createZodDefaultInput,
+  type DefaultFactory,
+  type ZodSchema,
+} from './validator-defaults.js';
 
 export interface JsonSchemaNode {
   readonly $ref?: string;
@@ -27,8 +33,6 @@ export interface JsonSchemaNode {
   isCaught?: boolean;
 }
 
-export type DefaultFactory = () => unknown;
-
 export type DerivedAvroType =
   | string
   | { readonly type: string; readonly name?: string; readonly [attribute: string]: unknown };
@@ -50,10 +54,15 @@ function zodOptions(defaults: DefaultFactory[]): Record<string, unknown> {
       if (avro !== undefined) jsonSchema.avro ??= avro;
       if (def.type === 'catch') jsonSchema.isCaught = true;
       if (def.type === 'default' || def.type === 'prefault')
-        jsonSchema.defaultIndex = defaults.push(() => createZodDefaultInput(zodSchema)) - 1;
-      const createInput = defaults[jsonSchema.defaultIndex ?? jsonSchema.anyOf?.[0]?.defaultIndex ?? -1];
-      if (def.type === 'pipe' && createInput !== undefined)
-        jsonSchema.defaultIndex = defaults.push(() => createPipedDefaultInput(zodSchema, createInput)) - 1;
+        jsonSchema.defaultIndex =
+          defaults.push({
+            create: () => createZodDefaultInput(zodSchema),
+            createApproximation: () => createValidScalarDefault(zodSchema),
+          }) - 1;
+      const inner = defaults[jsonSchema.defaultIndex ?? jsonSchema.anyOf?.[0]?.defaultIndex ?? -1];
+      if (def.type === 'pipe' && inner !== undefined)
+        jsonSchema.defaultIndex =
+          defaults.push({ ...inner, create: () => createPipedDefaultInput(zodSchema, inner.create) }) - 1;
     },
   };
 }

@@ -2,12 +2,13 @@
 import process from 'node:process';
 import type { Logger } from '../ports/logger.js';
 
-const emittedCodes = new Set<string>();
+const emittedKeys = new Set<string>();
 
-/** For code that never has a logger, such as a codec. */
-export function emitWarningOnce(code: string, message: string): void {
-  if (emittedCodes.has(code)) return;
-  emittedCodes.add(code);
+/** For code that never has a logger, such as a codec. @param subject separates the warnings of one code. */
+export function emitWarningOnce(code: string, message: string, subject = ''): void {
+  const key = code + subject;
+  if (emittedKeys.has(key)) return;
+  emittedKeys.add(key);
   process.emitWarning(message, { code });
 }
 

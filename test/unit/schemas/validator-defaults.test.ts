@@ -1,5 +1,5 @@
 // A missing nullable field gets the default that its Zod validator would give it.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { avroCodec } from '../../../src/avro.js';
 import { jsonSchemaCodec } from '../../../src/schemas.js';
@@ -142,13 +142,34 @@ describe.each([
     ['a bigint out of range', z.bigint().positive().nullable().default(0n), 0n],
     ['an infinite number', z.number().nullable().default(Infinity), Infinity],
     ['a default that fails an asynchronous check', z.string().refine(isFilled).default('').nullable(), ''],
-  ])('never turns a default that is no valid input into null: %s', async (_name, field, value) => {
+  ])('applies a default that is no valid input, unless Avro must write the field: %s', async (_name, field, value) => {
     const codec = codecOf(field);
     const validator = z.object({ a: field });
 
     expect(await validator.parseAsync(readOlder(codec))).toEqual({ a: value });
-    if (codec.name === 'avro') expect(() => codec.encode({})).toThrow(/^a must be set/);
+    if (codec.name === 'avro') expect(codec.decode(codec.encode({}))).toEqual({ a: null });
     else expect(await validator.parseAsync(codec.decode(codec.encode({})))).toEqual({ a: value });
+  });
+
+  it.each([
+    ['is no valid input', z.email().default('')],
+    ['contains a bigint above 64 bits', z.object({ n: z.bigint() }).default({ n: 2n ** 70n })],
+    ['has another type before coercion', z.array(z.coerce.boolean()).prefault([1])],
+  ])('accepts a missing field or item whose default %s', (_name, part) => {
+    const roundTrip = (field: z.ZodType, a: unknown) => codecOf(field).decode(codecOf(field).encode({ a })).a;
+
+    expect(roundTrip(part.nullable(), undefined)).toBe(createCodec === avroCodec ? null : undefined);
+    expect(roundTrip(z.array(part.nullable()), [undefined])).toEqual([null]);
+    expect(roundTrip(z.record(z.string(), part.nullable()), { key: undefined })).toStrictEqual({});
+    expect(roundTrip(z.record(z.string(), part), { key: undefined })).toStrictEqual({});
+    expect(() => roundTrip(z.array(part), [undefined])).toThrow(/^a.0 must be set/);
+  });
+
+  it('prefers a default that the validator normalizes to null', () => {
+    const field = z.string().toLowerCase().default('EN').nullable();
+    const codec = codecOf(field);
+
+    expect(field.parse(codec.decode(codec.encode({})).a)).toBe(codec.name === 'avro' ? 'en' : 'EN');
   });
 
   it('accepts two equal records with one title', () => {
@@ -164,4 +185,21 @@ describe.each([
 
     expect(codec.decode(codec.encode({ a: 5n }))).toEqual({ a: 5n });
   });
+});
+
+it('a codec warns once for each default that it cannot write, with its path', () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const email = z.email().default('').nullable();
+  const codec = avroCodec(z.object({ buyer: z.object({ email }), copies: z.array(email) }), { name: 'shop.Receipt' });
+  codec.encode({ buyer: { email: null }, copies: [null] });
+  expect(warn).not.toHaveBeenCalled();
+
+  codec.encode({ buyer: {}, copies: [undefined] });
+  codec.encode({ buyer: {}, copies: [undefined, undefined] });
+
+  expect(warn.mock.calls).toEqual([
+    [expect.stringContaining('payload.buyer.email in shop.Receipt'), { code: 'PULSEWORK_DEFAULT_NOT_WRITTEN' }],
+    [expect.stringContaining('payload.copies[] in shop.Receipt'), { code: 'PULSEWORK_DEFAULT_NOT_WRITTEN' }],
+  ]);
 });
