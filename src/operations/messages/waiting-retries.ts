@@ -93,11 +93,11 @@ async function advanceInWorkers(
     inspection.noteShortfall('Set "status" to run the retries that wait in a worker.');
     return 0;
   }
-  const { unblocked, unconfirmed } = await sendCommand(watch, {
-    ...handlerIdentityOf(plan),
-    action: 'retry-now',
-    messageId,
-  });
+  const { unblocked, unconfirmed } = await sendCommand(
+    watch,
+    { ...handlerIdentityOf(plan), action: 'retry-now', messageId },
+    { spec: plan.spec },
+  );
   for (const { worker, reason } of unconfirmed)
     inspection.noteShortfall(`Worker ${worker} did not confirm: ${reason}.`);
   return unblocked;

@@ -1,4 +1,5 @@
 // Finds the consumers of a subscription that belong to no reporting worker. They receive no commands.
+// Also finds the workers that have no consumer any more.
 import { toError } from '../../core/base/errors.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
@@ -20,6 +21,10 @@ export type ConsumerCheck =
   | { readonly state: 'checked'; readonly silentConsumers: readonly string[] }
   | { readonly state: 'skipped' | 'failed'; readonly reason: string };
 
+type ConsumerList =
+  | { readonly state: 'listed'; readonly names: readonly string[] }
+  | Exclude<ConsumerCheck, { state: 'checked' }>;
+
 /** The end of the name that a runtime gives its consumers. */
 const DEFAULT_CONSUMER_NAME = /@.*:\d+-\w+$/;
 
@@ -29,6 +34,35 @@ export async function checkConsumers(
   handler: HandlerIdentity,
   spec: SubscriptionSpec | undefined,
 ): Promise<ConsumerCheck> {
+  return toConsumerCheck(await listConsumers(watch, handler, spec), watch.workers(), handler);
+}
+
+export function toConsumerCheck(
+  list: ConsumerList,
+  workers: readonly KnownWorker[],
+  handler: HandlerIdentity,
+): ConsumerCheck {
+  if (list.state !== 'listed') return list;
+  return { state: 'checked', silentConsumers: withoutConsumersOf(workers, handler, list.names) };
+}
+
+/** False in case of doubt. An empty list may mean that the topic is moving, or that the admin API is another cluster's. */
+export function isDisconnected(
+  { report }: KnownWorker,
+  handler: HandlerIdentity,
+  list: ConsumerList | undefined,
+): boolean {
+  const own = report.handlers.find((each) => isSameHandler(each, handler))?.consumerName;
+  if (own === undefined || list?.state !== 'listed') return false;
+  return list.names.length > 0 && !list.names.includes(own);
+}
+
+/** Never rejects. */
+export async function listConsumers(
+  watch: WorkerStatusWatcher,
+  handler: HandlerIdentity,
+  spec: SubscriptionSpec | undefined,
+): Promise<ConsumerList> {
   const { transport } = watch.channel;
   const read = createStatsReader(transport, new AbortController().signal);
   if (typeof read !== 'function')
@@ -39,11 +73,11 @@ export async function checkConsumers(
     const topics = spec ? await listSubscribedTopics(spec, new TopicDirectory(transport as BrowsingTransport)) : named;
     if (topics === undefined) return { state: 'skipped', reason: "that needs the application's config" };
     const partitions = (await Promise.all(topics.map(read))).flat();
-    const consumers = mergeConsumerStats([
+    const names = mergeConsumerStats([
       ...subscriptionsOf(partitions, handler.subscription),
       ...broadcastSubscriptionsOf(partitions, handler.handler, spec?.consumerName),
     ]).map(({ name }) => name);
-    return { state: 'checked', silentConsumers: withoutConsumersOf(watch.workers(), handler, consumers) };
+    return { state: 'listed', names };
   } catch (thrown) {
     const { message, cause } = toError(thrown);
     return { state: isAdminAccessDenied(cause) ? 'skipped' : 'failed', reason: message };

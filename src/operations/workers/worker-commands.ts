@@ -6,19 +6,21 @@ import { endsWithin } from '../../core/base/waits.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import { isSameHandler } from '../../runtime/status/handler-identity.js';
 import type { OperatorCommand, CommandAction, HandlerIdentity } from '../../runtime/status/report-types.js';
-import { MAX_PAUSE_REASON_LENGTH } from '../../runtime/status/status-messages.js';
+import { MAX_PAUSE_REASON_LENGTH, REPORT_INTERVAL_MS } from '../../runtime/status/status-messages.js';
 import { publishCommand, trimControlTopic } from './control-topic.js';
-import { checkConsumers, type ConsumerCheck } from './silent-consumers.js';
+import { isDisconnected, listConsumers, toConsumerCheck, type ConsumerCheck } from './silent-consumers.js';
 import type { KnownWorker, WorkerStatusWatcher } from './worker-status-watcher.js';
 
 const STATUS_READ_TIMEOUT_MS = seconds(30);
 const CONFIRM_TIMEOUT_MS = seconds(10);
+/** A worker that has missed a report, and has no consumer, is taken to have crashed. */
+const REPORT_OVERDUE_MS = 1.5 * REPORT_INTERVAL_MS;
 const MAX_COMMANDS_BEFORE_TRIM = 100;
 
 export interface CommandResult {
   /** The ids of the workers that have carried out the command. */
   readonly confirmed: readonly string[];
-  /** Includes the consumers that belong to no reporting worker, by their names. */
+  /** Includes the consumers that belong to no reporting worker, by their names. Omits crashed workers. */
   readonly unconfirmed: readonly { readonly worker: string; readonly reason: string }[];
   /** The number of keys that a `release` or `skip` unblocked. */
   readonly unblocked: number;
@@ -71,9 +73,25 @@ export async function sendCommand(
     );
   while (isPending() && clock.elapsedMs() < deadlineMs)
     await endsWithin(clock, watch.waitForNextMessage(), deadlineMs - clock.elapsedMs());
+  return collectResult(watch, command, spec);
+}
+
+async function collectResult(
+  watch: WorkerStatusWatcher,
+  command: OperatorCommand,
+  spec: SubscriptionSpec | undefined,
+): Promise<CommandResult> {
+  const { clock } = watch.channel;
   const needsAllConsumers = command.action === 'pause' || ('keys' in command && 'all' in command.keys);
-  const consumerCheck = needsAllConsumers ? await checkConsumers(watch, command, spec) : undefined;
-  return summarizeConfirmations(workersRunningHandler(watch, command), command, consumerCheck);
+  const isSilent = (worker: KnownWorker): boolean =>
+    unblockedKeyCount(worker, command) === undefined && clock.now() - worker.reportedMs > REPORT_OVERDUE_MS;
+  const needsConsumerList = needsAllConsumers || workersRunningHandler(watch, command).some(isSilent);
+  const consumers = needsConsumerList ? await listConsumers(watch, command, spec) : undefined;
+  const workers = workersRunningHandler(watch, command).filter(
+    (worker) => !(isSilent(worker) && isDisconnected(worker, command, consumers)),
+  );
+  const consumerCheck = needsAllConsumers && consumers ? toConsumerCheck(consumers, workers, command) : undefined;
+  return summarizeConfirmations(workers, command, consumerCheck);
 }
 
 function workersRunningHandler(watch: WorkerStatusWatcher, handler: HandlerIdentity): KnownWorker[] {

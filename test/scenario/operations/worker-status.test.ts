@@ -259,6 +259,30 @@ it('a pause lists a consumer without "status" as unconfirmed, and recognises a w
   expect(await reasons()).toEqual(['no answer in time']);
 });
 
+it.each([
+  ['has just crashed', { silentMs: 0, isConnected: false, hasPeer: true }, []],
+  ['crashed a minute ago', { silentMs: 60_000, isConnected: false, hasPeer: true }, []],
+  ['still has a consumer', { silentMs: 60_000, isConnected: true, hasPeer: true }, ['silent']],
+  ['may be reconnecting with all others', { silentMs: 60_000, isConnected: false, hasPeer: false }, ['silent']],
+])('a command counts a silent worker only if it may be consuming: it %s', async (_, situation, expected) => {
+  const { world, start, send } = cluster();
+  const scoped = { ...CHARGE, sources: [world.broker.fullName('orders')] };
+  const peer = await start(defineHandler(base));
+  await world.clock.advanceBy(100);
+  const [report] = (await world.read('pulsework-status')).map(payloadOf) as { handlers: object[] }[];
+  if (!situation.hasPeer) await world.drain(peer);
+  if (situation.isConnected)
+    await start(defineHandler({ ...base, consumer: { consumerName: 'quiet' } }), { status: false });
+  const handlers = [{ ...report?.handlers[0], consumerName: 'quiet' }];
+  await world.publish('pulsework-status', { ...report, id: 'silent', handlers }, { key: 'silent' });
+  await world.clock.advanceBy(situation.silentMs);
+
+  for (const action of [PAUSE, { action: 'resume' }, { action: 'retry-now', messageId: undefined }] as const)
+    expect((await send(action, scoped)).unconfirmed.map(({ worker }) => worker)).toEqual(expected);
+  // Without the sources, the broker cannot be asked.
+  expect((await send(PAUSE)).unconfirmed).toMatchObject([{ worker: 'silent' }]);
+});
+
 it('a second copy of a command changes nothing, even after many other commands', async () => {
   const { world, start } = cluster();
   const runtime = await start(defineHandler({ ...blocking, handle: () => poison('declined') }));
