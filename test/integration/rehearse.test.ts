@@ -26,7 +26,7 @@ test('a rehearsal reports messages, schemas and handlers, and changes nothing', 
     onTestFinished(() => transport.close());
     return transport;
   };
-  const release = (payload: z.ZodType, subscription = 'billing'): PulseworkConfig => ({
+  const release = (payload: z.ZodType, subscription = 'billing', type?: 'key-shared'): PulseworkConfig => ({
     namespace,
     status: true,
     handlers: [
@@ -34,6 +34,7 @@ test('a rehearsal reports messages, schemas and handlers, and changes nothing', 
         name: 'charge',
         source: topic('orders', { payload }),
         subscription,
+        type,
         publishes: [topic('receipts', { payload, codec: avroCodec(payload, { name: 'Receipt' }) })],
         handle: (order) => ((order.payload as { id: string }).id === 'late' ? retryAfter(minutes(30)) : success()),
       }),
@@ -58,6 +59,9 @@ test('a rehearsal reports messages, schemas and handlers, and changes nothing', 
 
   const [same, strict, renamed] = [release(Order), release(Strict), release(Order, 'billing-v2')];
   expect(await rehearse(same, connect())).toMatchObject({ ok: true, findings: [] });
+  expect((await rehearse(release(Order, 'billing', 'key-shared'), connect())).findings).toMatchObject([
+    { status: 'warning', message: expect.stringContaining('changes its type from shared to key-shared') },
+  ]);
   expect((await rehearse(strict, connect())).findings).toMatchObject([
     { status: 'error', message: expect.stringMatching(/3 of 3 recent.*currency/) },
     { status: 'error', message: expect.stringMatching(/1 of 1 waiting.*currency/) },

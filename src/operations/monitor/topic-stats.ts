@@ -18,6 +18,8 @@ export interface PartitionStats {
 }
 
 export interface SubscriptionStats {
+  /** Pulsar writes `Key_Shared`, and the embedded broker `key-shared`. Undefined for a scalable topic. */
+  readonly type?: string | undefined;
   readonly msgBacklog: number;
   readonly msgDelayed: number;
   readonly msgOutCounter: number;
@@ -48,6 +50,7 @@ interface EmbeddedBrokerStatsSource {
 }
 
 interface EmbeddedSubscriptionStats {
+  readonly type: string | undefined;
   readonly backlog: number;
   readonly delayed: number;
   readonly blocked: boolean;
@@ -140,8 +143,9 @@ function readEmbeddedBrokerStats(broker: EmbeddedBrokerStatsSource, topic: strin
 }
 
 function toSubscriptionStats(stats: EmbeddedSubscriptionStats, messagesIn: number): SubscriptionStats {
-  const { backlog, delayed, blocked, consumers } = stats;
+  const { type, backlog, delayed, blocked, consumers } = stats;
   return {
+    type,
     msgBacklog: backlog,
     msgDelayed: delayed,
     lastAckedTimestamp: messagesIn - backlog,

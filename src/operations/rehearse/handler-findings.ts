@@ -34,7 +34,7 @@ export async function handlerFindings(
       const ofTopic =
         own === undefined
           ? [await newSubscriptionFinding(plan, topic, live, countRetained)]
-          : [...scopeFindings(plan, own), ...routeFindings(plan, own)];
+          : [typeFinding(plan, own), ...scopeFindings(plan, own), ...routeFindings(plan, own)];
       for (const found of ofTopic)
         if (found !== undefined && !findings.some(({ message }) => message === found.message)) findings.push(found);
     }
@@ -220,6 +220,23 @@ async function newSubscriptionFinding(
     message: `subscription "${subscription}" is new and would process ${amount} of ${topic}`,
     count,
     fix: `keep the old name, or set initialPosition: 'latest'; to process them, first create the subscription with "pulsework provision"`,
+  };
+}
+
+/** Only a warning, because `pulsework run` completes such a rollout. */
+function typeFinding(
+  { name, spec }: HandlerPlan,
+  { subscription, type, consumers }: LiveSubscription,
+): RehearsalFinding | undefined {
+  const before = [type, ...consumers.map(({ subscriptionType }) => subscriptionType)].find(
+    (each) => each !== undefined && each !== spec.type,
+  );
+  if (before === undefined) return undefined;
+  return {
+    check,
+    status: 'warning',
+    message: `subscription "${subscription}" changes its type from ${before} to ${spec.type}, so "${name}" cannot consume until the last old consumer has stopped`,
+    fix: 'under "pulsework run" the handler stands by, so use /runningz as the readiness probe; other workers fail to start, so stop all old workers first',
   };
 }
 

@@ -30,6 +30,8 @@ export interface LiveConsumer {
   readonly worker: string;
   /** Empty without `idempotent` and `effects`. Undefined unless the worker's status says. */
   readonly idempotencyScope?: string | undefined;
+  /** Undefined unless the worker's status says. */
+  readonly subscriptionType?: string | undefined;
   readonly routing?: ReportedRouting | undefined;
   /** For the handler of a workflow's triggers. Undefined unless the worker's status says. */
   readonly signals?: readonly TriggerSignal[] | undefined;
@@ -41,6 +43,8 @@ export interface LiveSubscription {
   readonly subscription: string;
   /** In entries. Undefined without statistics. */
   backlog: number | undefined;
+  /** As in the `type` option. Undefined without statistics or consumers. */
+  type?: string | undefined;
   readonly consumers: LiveConsumer[];
 }
 
@@ -78,8 +82,16 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
     const names = report.handlers.map(({ consumerName = '' }) => CONSUMER_NAME_PATTERN.exec(consumerName)?.[2]);
     const worker = names.find((name) => name !== undefined) ?? report.id;
     for (const reported of isMissing ? [] : report.handlers) {
-      const { handler, subscription, consumerName = '', idempotencyScope, signals, routing } = reported;
-      const consumer = { handler, worker, idempotencyScope, signals, routing };
+      const {
+        handler,
+        subscription,
+        consumerName = '',
+        idempotencyScope,
+        signals,
+        routing,
+        subscriptionType,
+      } = reported;
+      const consumer = { handler, worker, idempotencyScope, signals, routing, subscriptionType };
       reportedNames.set(consumer, consumerName);
       for (const topic of await reportedTopics(reported, inspection))
         entryOf(topic, reported.isBroadcast === true ? BROADCASTS : subscription).consumers.push(consumer);
@@ -95,7 +107,7 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
         if (!named.has(topic) && !/\/__[^/]*$/.test(topic)) others.push(topic);
     const read = async (topic: string): Promise<void> => {
       for (const { subscriptions } of await readStats(topic))
-        for (const [name, { msgBacklog, consumers }] of Object.entries(subscriptions)) {
+        for (const [name, { type, msgBacklog, consumers }] of Object.entries(subscriptions)) {
           const isReader = name.startsWith(READER_SUBSCRIPTION_PREFIX);
           const isBroadcast =
             isReader && consumers.some(({ consumerName }) => CONSUMER_NAME_PATTERN.test(consumerName));
@@ -103,6 +115,7 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
           const entry = entryOf(topic, isBroadcast ? BROADCASTS : name);
           entry.backlog = (entry.backlog ?? 0) + msgBacklog;
           for (const { consumerName } of consumers) {
+            entry.type = toTypeOption(type);
             const [, handler, worker = consumerName] = CONSUMER_NAME_PATTERN.exec(consumerName) ?? [];
             if (handler === undefined && entry.consumers.some((each) => reportedNames.get(each) === consumerName))
               continue;
@@ -122,6 +135,10 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
     sourcesByPlan,
     retryTopicsByPlan,
   };
+}
+
+function toTypeOption(brokerType: string | undefined): string | undefined {
+  return brokerType?.toLowerCase().replace('_', '-');
 }
 
 /** A report has the text of a pattern in place of its topics. */

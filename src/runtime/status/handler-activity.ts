@@ -135,6 +135,7 @@ export class HandlerActivity implements RunListener {
     return {
       ...handlerIdentityOf(plan),
       consumerName: plan.spec.consumerName,
+      subscriptionType: plan.spec.type,
       ...(plan.isBroadcast && { isBroadcast: true }),
       idempotencyScope: idempotencyScopeOf(plan) ?? '',
       signals: triggerSignalsByHandler.get(plan.definition),

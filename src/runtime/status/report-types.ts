@@ -73,6 +73,8 @@ export interface HandlerReport extends HandlerIdentity {
   readonly idempotencyScope?: string | undefined;
   /** For the handler of a workflow's triggers. @internal */
   readonly signals?: readonly TriggerSignal[] | undefined;
+  /** Pulsework 1.1 does not send it. @internal */
+  readonly subscriptionType?: string | undefined;
   /** True for a broadcast, whose `subscription` does not exist on the broker. Otherwise omitted. */
   readonly isBroadcast?: boolean | undefined;
   /** Omitted if the handler has no routes. @internal */

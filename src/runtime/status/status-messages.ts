@@ -62,6 +62,7 @@ const isHandlerReport = objectGuard({
   consumerName: optional(isString),
   idempotencyScope: optional(isString),
   signals: optional(listOf(objectGuard({ workflow: isString, version: isNumber, signal: isString }))),
+  subscriptionType: optional(isString),
   isBroadcast: optional(isBoolean),
   routing: optional(objectGuard({ types: listOf(isEventType), skipsUnmatched: isBoolean })),
   health: objectGuard({

@@ -282,3 +282,17 @@ test('a waiting signal reaches the same code as in a worker, after a race that i
   const buggy = racing(() => (undefined as never as { id: string }).id);
   expect(await verdictOf(fleet, buggy)).toMatchObject(fails(/would block/));
 });
+
+test.each([
+  ['shared', 'key-shared', true],
+  ['key-shared', 'failover', false],
+  ['failover', 'shared', false],
+])('a rehearsal warns when a subscription changes from %s to %s, with status: %s', async (before, after, status) => {
+  const release = (type: string) => ({ handlers: [handler({ type })], status });
+  const fleet = await startFleet(release(before));
+
+  expect(await verdictOf(fleet, release(before))).toMatchObject(passes());
+  expect(await verdictOf(fleet, release(after))).toMatchObject(
+    passes(new RegExp(`^warning: subscription "billing" changes its type from ${before} to ${after}.*$`)),
+  );
+});
