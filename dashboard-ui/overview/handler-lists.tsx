@@ -128,7 +128,7 @@ export function RecentFailures({ recentFailures, workerScope }: HandlerDetail): 
 export function WaitingRetries(detail: HandlerDetail): JSX.Element {
   const { waitingRetries, subscription, hasWorker, workerScope, retryTopics } = detail;
   const onTopic = subscription?.retryBacklog;
-  if (waitingRetries.total === 0 && retryTopics.length > 0)
+  if (waitingRetries.total === 0 && (retryTopics.length > 0 || (onTopic ?? 0) > 0))
     return (
       <Card title="Waiting retries" note={SCOPES.subscription}>
         <Empty

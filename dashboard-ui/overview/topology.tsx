@@ -128,8 +128,10 @@ function RetryNode({
   readonly handler: HandlerSummary;
   readonly style: Record<string, string>;
 }): JSX.Element {
-  const { retryTopics, worker } = handler;
-  const place = retryTopics.length > 0 ? 'on topic' : (worker?.workers ?? 1) > 1 ? 'in workers' : 'in worker';
+  const { retryTopics, subscription, worker } = handler;
+  const inWorkers = (worker?.workers ?? 1) > 1 ? 'in workers' : 'in worker';
+  const isOnFormerTopic = (subscription?.retryBacklog ?? 0) > 0;
+  const place = retryTopics.length > 0 ? 'on topic' : isOnFormerTopic ? 'waiting' : inWorkers;
   return (
     <div class="node node-retry node-warning" style={style} title={retryTopics.join('\n')}>
       <small>
@@ -173,7 +175,7 @@ function wiringOf(handler: HandlerSummary): Wiring {
 }
 
 function retryCountOf({ retryTopics, subscription, worker }: HandlerSummary): number {
-  return (retryTopics.length > 0 ? subscription?.retryBacklog : worker?.waitingRetries) ?? 0;
+  return (subscription?.retryBacklog ?? 0) + (retryTopics.length > 0 ? 0 : (worker?.waitingRetries ?? 0));
 }
 
 function captionOf({ status, worker, subscription }: HandlerSummary, overview: Overview): string {

@@ -280,3 +280,20 @@ it('CachedRead shares one read among callers, and returns an error instead of a 
   await clock.advanceBy(10_000);
   expect([await cached.get(), reads]).toEqual([{ error: 'no answer within 10 s' }, 2]);
 });
+
+it.each([
+  ['renamed', { retryTopic: 'old-retries' }, { retryTopic: 'new-retries' }],
+  ['removed', { retryTopic: true }, {}],
+])('the retry backlog includes a retry topic that was %s', async (_, before, after) => {
+  const world = new World();
+  const failing = { ...base, redelivery: { backoff: fixedBackoff(3_600_000) }, handle: () => retry('busy') };
+  const earlier = await world.start({ handlers: [defineHandler({ ...failing, ...before })] });
+  await world.publish('orders', 1);
+  await world.clock.advanceBy(1_000);
+  await world.drain(earlier);
+
+  const { detail } = await start(defineHandler({ ...failing, ...after }), world);
+  await world.clock.advanceBy(5_000);
+
+  expect((await detail()).subscription).toMatchObject({ backlog: 0, retryBacklog: 1 });
+});

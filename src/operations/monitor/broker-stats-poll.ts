@@ -42,11 +42,17 @@ export class BrokerStatsPoll {
   readonly #startPlan: StartPlan;
   readonly #clock: Clock;
   readonly #topicDirectory: TopicDirectory;
+  readonly #formerRetryTopicsByHandler: ReadonlyMap<string, readonly string[]> | undefined;
   readonly #statsRequestByTopic: Map<string, Promise<TopicStatsSample>> = new Map();
   readonly #counters: Map<string, CounterSample> = new Map();
   readonly #previousCounters: ReadonlyMap<string, CounterSample> | undefined;
 
-  constructor(startPlan: StartPlan, previousCounters: BrokerStatsPoll | undefined) {
+  constructor(
+    startPlan: StartPlan,
+    previousCounters: BrokerStatsPoll | undefined,
+    formerRetryTopicsByHandler: ReadonlyMap<string, readonly string[]> | undefined,
+  ) {
+    this.#formerRetryTopicsByHandler = formerRetryTopicsByHandler;
     this.#startPlan = startPlan;
     this.#clock = startPlan.options.clock;
     this.#topicDirectory = new TopicDirectory(startPlan.options.transport as BrowsingTransport);
@@ -89,6 +95,11 @@ export class BrokerStatsPoll {
     const name = spec.subscription;
     const sources = await this.#readStatsOfAllTopics(spec, read);
     const retries = retry && (await this.#readStatsOfAllTopics(retry.spec, read));
+    const former = await mapAndAwaitAll(this.#formerRetryTopicsByHandler?.get(plan.name) ?? [], (topic) =>
+      // The role may have lost its grant on a topic that the config no longer names.
+      read(topic).catch(() => []),
+    );
+    const retryParts = [...(retries ?? []).map(({ partitionStats }) => partitionStats), ...former];
     const own = sources.flatMap(({ partitionStats }) => subscriptionsOf(partitionStats, name));
     const delivered = sources.map(({ topic, partitionStats, sampledAtMs }) => {
       const value = sum(subscriptionsOf(partitionStats, name).map(({ msgOutCounter }) => msgOutCounter));
@@ -101,8 +112,7 @@ export class BrokerStatsPoll {
       atMs: this.#clock.now(),
       backlog: own.length === 0 ? undefined : sum(own.map(({ msgBacklog }) => msgBacklog)),
       delayed: sum(own.map(({ msgDelayed }) => msgDelayed)),
-      retryBacklog:
-        retries && sum(retries.map(({ partitionStats }) => backlogOf(partitionStats, retry.spec.subscription))),
+      retryBacklog: retries === undefined && former.length === 0 ? undefined : backlogOf(retryParts.flat(), name),
       publishedPerSecond: sumIfAllDefined(sources.map(({ topic }) => this.publishRateByTopic.get(topic))),
       deliveredPerSecond: sumIfAllDefined(delivered),
       retriedPerSecond: retries && sumIfAllDefined(retries.map(({ topic }) => this.publishRateByTopic.get(topic))),
@@ -127,7 +137,8 @@ export class BrokerStatsPoll {
       this.partitionCount += extents.size;
       return sumIfAllDefined([...extents.values()].map(({ entries }) => entries));
     });
-    const [backlog, retryBacklog] = await Promise.all(backlogs);
+    const [backlog, ...retries] = await Promise.all(backlogs);
+    const retryBacklog = retries.length === 0 ? undefined : sumIfAllDefined(retries);
     return { atMs: this.#clock.now(), backlog, retryBacklog };
   }
 

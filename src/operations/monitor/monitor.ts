@@ -12,6 +12,7 @@ import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-
 import { buildAttentionItems } from './attention.js';
 import { BrokerStatsPoll, countDeadLetters, sumIfAllDefined } from './broker-stats-poll.js';
 import { CachedRead, type ReadResult } from './cached-read.js';
+import { FormerRetryTopicCache } from './former-retry-topic-cache.js';
 import { mergeReportFigures, mergeReportLists } from './combined-figures.js';
 import { compareByUrgency, computeHandlerStatus } from './handler-status.js';
 import { judgeOutbox, type StoredBacklog } from './outbox-figures.js';
@@ -80,6 +81,7 @@ export class Monitor {
   readonly #outboxBacklog: CachedRead<StoredBacklog> | undefined;
   readonly #subscriptionHistoryByHandler: Map<string, readonly SubscriptionSample[]> = new Map();
   readonly #closeController: AbortController = new AbortController();
+  readonly #formerRetryTopics: FormerRetryTopicCache;
   #lastBrokerStats: BrokerStatsPoll | undefined;
 
   /** Create it before the first delivery. */
@@ -90,6 +92,7 @@ export class Monitor {
     const brokerStats = typeof reader === 'function' ? 'available' : reader;
     this.#options = options;
     this.#clock = clock;
+    this.#formerRetryTopics = new FormerRetryTopicCache(this.#closeController.signal);
     this.#availableData = {
       hasWorker: (options.worker ?? options.allWorkers) !== undefined,
       workerScope: options.allWorkers === undefined ? 'worker' : 'workers',
@@ -239,7 +242,9 @@ export class Monitor {
   }
 
   async #pollBrokerStats(read: TopicStatsReader | undefined): Promise<BrokerStatsPoll> {
-    const survey = new BrokerStatsPoll(this.#options.getStartPlan(), this.#lastBrokerStats);
+    const start = this.#options.getStartPlan();
+    const formerRetryTopics = read && (await this.#formerRetryTopics.read(start));
+    const survey = new BrokerStatsPoll(start, this.#lastBrokerStats, formerRetryTopics);
     await survey.run(read, this.#options.runners());
     for (const [name, figures] of survey.subscriptionStatsByHandler) {
       const { atMs, backlog, publishedPerSecond, deliveredPerSecond, retriedPerSecond, ackMarker } = figures;
