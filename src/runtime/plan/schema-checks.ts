@@ -2,6 +2,7 @@
 import { endsWithin } from '../../core/base/waits.js';
 import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
 import { jsonCodec, textCodec, type Codec } from '../../core/message/codec.js';
+import { findEnumChangedToString } from '../../core/message/enum-changes.js';
 import { splitKeyValueSchema } from '../../core/message/key-value-schema.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import type { Subscription, Transport } from '../../ports/transport.js';
@@ -15,6 +16,8 @@ type SchemaCheckDependencies = Pick<ResolvedRuntimeOptions, 'transport' | 'logge
 const CHECK_TIMEOUT_MS = 5_000;
 const SCHEMA_EVOLUTION_HINT =
   'declare the schema that "pulsar-admin schemas get" shows, and give every added or removed field a default';
+const ENUM_CHANGED_TO_STRING_HINT =
+  'was an enum and is now a string, which also happens if a value is not a valid Avro name; keep the enum, with values that have only letters, digits and _ and do not start with a digit';
 const CODEC_HINTS_BY_TYPE: Readonly<Record<string, string>> = {
   avro: 'avroCodec() from pulsework/avro',
   json: 'jsonSchemaCodec() from pulsework/schemas',
@@ -144,7 +147,12 @@ function isReadableAsText(schema: SchemaInfo): boolean {
 }
 
 export function schemaMismatchHint(codec: Codec, registered: SchemaInfo | undefined): string {
-  if (registered === undefined || registered.type === codec.pulsar?.schema?.type) return SCHEMA_EVOLUTION_HINT;
+  if (registered === undefined) return SCHEMA_EVOLUTION_HINT;
+  const own = codec.pulsar?.schema;
+  if (registered.type === own?.type) {
+    const path = findEnumChangedToString(registered, own);
+    return path === undefined ? SCHEMA_EVOLUTION_HINT : `${path} ${ENUM_CHANGED_TO_STRING_HINT}`;
+  }
   const { type } = registered;
   const other = /^(string|boolean|int\d+|float|double)$/.test(type) ? `${type}Codec` : 'autoCodec()';
   return `set the topic's "codec" to ${CODEC_HINTS_BY_TYPE[type] ?? `${other} from pulsework/schemas`}`;
