@@ -35,7 +35,7 @@ const LONG = [
   'test/scenario/dev-server/publishes.test.ts',
   'test/unit/plugins/health-endpoint.test.ts',
   // These use sockets or files, or run many virtual hours.
-  'test/stories/{connecting,dashboard,embedded-broker,scalable-topics,testing}.test.ts',
+  'test/stories/{connecting,dashboard,embedded-broker,podcast-publishing,scalable-topics,testing}.test.ts',
   // These generate hundreds of scenarios.
   'test/scenario/runtime/{crash-programs,ordering-model}.test.ts',
   'test/scenario/workflow/{generated-programs,large-limiters}.test.ts',
