@@ -1,10 +1,11 @@
 // One handler with default options drains a four-partition topic and a four-segment topic on the same Pulsar 5 broker.
 // Set PULSAR5_URL and PULSAR5_ADMIN_URL to use a running cluster.
 import { randomUUID } from 'node:crypto';
-import { Runtime, defineHandler, jsonCodec, success, topic } from '../../src/index.js';
-import { WireClient, wire } from '../../src/wire.js';
+import { jsonCodec } from '../../src/index.js';
+import { WireClient } from '../../src/wire.js';
 import type * as Cluster from '../../test/support/servers/real-pulsar/cluster/pulsar-cluster.js';
 import type * as Versions from '../../test/support/servers/real-pulsar/cluster/versions.js';
+import { loadEntryPoint, onBothBuilds, type Build } from '../harness/builds.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
 import { requiredVariable } from '../wire/wire-broker.js';
 import { Round } from './round.js';
@@ -21,8 +22,13 @@ export const segmentsBenchmark: Benchmark = {
   rounds: 5,
   prepare,
   variants: [
-    { name: 'four partitions', warmUpRounds: 2, measure: () => measure(classicTopic()) },
-    { name: 'four segments', warmUpRounds: 2, baseline: 'four partitions', measure: () => measure(scalableTopic()) },
+    { name: 'four partitions', warmUpRounds: 2, measure: () => measure(classicTopic(), 'this build') },
+    ...onBothBuilds((build) => ({
+      name: 'four segments',
+      warmUpRounds: 2,
+      baseline: 'four partitions',
+      measure: () => measure(scalableTopic(), build),
+    })),
   ],
 };
 
@@ -73,7 +79,9 @@ async function publishBacklog(client: WireClient, name: string): Promise<void> {
     await Promise.all(Array.from({ length: BURST }, (_, n) => publish(first + n)));
 }
 
-async function measure(name: string): Promise<Measurement> {
+async function measure(name: string, build: Build): Promise<Measurement> {
+  const { Runtime, defineHandler, success, topic } = await loadEntryPoint('index', build);
+  const { wire } = await loadEntryPoint('wire', build);
   const round = new Round(MESSAGES);
   const handler = defineHandler({
     name: 'worker',
