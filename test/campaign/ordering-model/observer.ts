@@ -67,6 +67,9 @@ export class Observer implements BrokerStore {
   readonly #keys = new Map<string, Seen[]>();
   readonly #running = new Set<OpenRun>();
   readonly #epochs = new Map<string, number>();
+  readonly #reportedOutage = new Set<Seen>();
+  /** Messages that reported an outage before another message succeeded. A further report may use an attempt. */
+  #suspected = new Set<Seen>();
   /** A process left, and what it knew of failures with it. */
   #someLeft = false;
 
@@ -144,7 +147,11 @@ export class Observer implements BrokerStore {
     this.#running.delete(run);
     this.tell(`process ${process} ends m${message.number} with ${ending.how} ${ending.delayMs} ms`);
     const { how } = ending;
-    if (how === 'success') message.successes += 1;
+    if (how === 'success') {
+      message.successes += 1;
+      this.#suspected = new Set(this.#reportedOutage);
+    }
+    if (how === 'dependency-down') this.#outageReported(message, attempt);
     const isFailure = how === 'retry' || how === 'retry-after' || how === 'throw';
     if (how === 'poison' || (isFailure && attempt >= this.#facts.maxDeliveries)) message.mayBeDead = true;
     if (!isFailure && how !== 'poison') return;
@@ -189,6 +196,13 @@ export class Observer implements BrokerStore {
       else if (this.#facts.isCalm && successes + deadLetters !== 1)
         this.violated('once', `m${number} had ${successes} successes and ${deadLetters} dead letters`);
     }
+  }
+
+  #outageReported(message: Seen, attempt: number): void {
+    this.#reportedOutage.add(message);
+    if (!this.#suspected.has(message)) return;
+    message.failures += 1;
+    if (attempt >= this.#facts.maxDeliveries) message.mayBeDead = true;
   }
 
   #stored(message: Seen, topic: string): void {

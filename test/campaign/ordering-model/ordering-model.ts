@@ -14,6 +14,7 @@
 //   letter, and the n-th run that counts is attempt n. Exceptions: failures of a message that waited in place are known to its
 //   process alone, and gone when that one leaves; after a release attempts begin anew in the process that was told, while the broker
 //   goes on counting what it was asked for, so that another process may see up to all failures.
+//   A repeated outage report may count as a failure once another message has succeeded.
 //
 // Not promised, so not in the programs: batches that mix keys where the broker keeps the order of a failed key, or where more than
 // one process is there, since such a batch goes where its first message belongs.

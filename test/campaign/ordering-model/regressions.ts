@@ -99,4 +99,40 @@ export const REGRESSIONS: readonly Regression[] = [
       ],
     },
   },
+  {
+    title: 'a message that reports an outage again after another has succeeded uses an attempt',
+    seed: 8832,
+    program: {
+      setting: { ...USUAL, mode: 'broker', concurrency: 2 },
+      steps: [
+        {
+          do: 'publish',
+          jobs: [
+            {
+              key: 'key-107',
+              endings: [
+                { how: 'retry', delayMs: 0, runMs: 1361 },
+                { how: 'dependency-down', delayMs: 0, runMs: 0 },
+                { how: 'dependency-down', delayMs: 100, runMs: 0 },
+                { how: 'dependency-down', delayMs: 0, runMs: 0 },
+              ],
+            },
+          ],
+        },
+        {
+          do: 'publish-batch',
+          jobs: [
+            {
+              key: undefined,
+              endings: [
+                { how: 'retry-after', delayMs: 0, runMs: 1349 },
+                { how: 'retry-after', delayMs: 0, runMs: 37 },
+              ],
+            },
+          ],
+        },
+        { do: 'pass', ms: 10_000 },
+      ],
+    },
+  },
 ];
