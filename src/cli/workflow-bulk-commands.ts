@@ -29,16 +29,19 @@ const WORDING_BY_BULK_ACTION = {
     description: 'retry the failed workflows of a type, and resume the stuck ones',
     verb: 'Retry',
     past: 'Retried',
+    none: 'No workflows to retry.',
   },
   'retry-now': {
     description: 'run the steps that wait for their next attempt now',
     verb: 'Run the waiting steps of',
     past: 'Ended the backoff of',
+    none: 'No steps are waiting for a retry.',
   },
   cancel: {
     description: 'cancel the unfinished workflows of a type',
     verb: 'Cancel',
     past: 'Requested the cancellation of',
+    none: 'No workflows to cancel.',
   },
 };
 
@@ -65,7 +68,7 @@ export function addBulkCommands(group: Command, cli: Cli): void {
 
 async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: BulkFlags): Promise<void> {
   const { out } = cli;
-  const { verb, past } = WORDING_BY_BULK_ACTION[action];
+  const { verb, past, none } = WORDING_BY_BULK_ACTION[action];
   const operations = await openWorkflowOperations(cli);
   const filter = {
     name,
@@ -77,7 +80,7 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
   };
   const selection = await selectWorkflows(operations, action, filter);
   const { workflows, hasMore } = selection;
-  if (workflows.length === 0) out.printToStderr(`No workflows to ${action}.`);
+  if (workflows.length === 0) out.printToStderr(none);
   else if (!cli.isJsonOutput)
     out.printTable(
       ['ID', 'STATUS', 'DETAIL'],

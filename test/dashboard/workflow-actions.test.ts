@@ -109,6 +109,7 @@ test('`workflows retry-all` asks for confirmation, and with --yes, `retry-all` a
     stdout: '',
     stderr: 'No workflows to retry.\n',
   });
+  expect((await run('run-retries approval --yes')).stderr).toBe('No steps are waiting for a retry.\n');
   await run('cancel-all approval --yes');
 
   await shop.reaches('order', 'a', 'completed');
