@@ -2,8 +2,8 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '../../../ports/clock.js';
 
-/** Flush immediately once this much is buffered. */
-const MAX_BUFFERED_BYTES = 128 * 1024;
+/** Well below a full producer batch, so that the broker stores one batch while this process fills the next. */
+const MAX_BUFFERED_BYTES = 32 * 1024;
 /** Frames of this size are cheaper to write as separate buffers than to copy. */
 const COALESCE_FRAMES_BELOW_BYTES = 16 * 1024;
 
